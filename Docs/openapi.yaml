@@ -160,6 +160,9 @@ components:
         replicas: {type: integer, minimum: 1, maximum: 9, default: 3}
         auto_split: {type: boolean, default: true, description: Split and merge the shards automatically by size and load.}
         colocation: *Name
+        sql: {type: boolean, enum: [true], writeOnly: true, description: "Creates a table of SQL. Only name, columns and primary_key may accompany it."}
+        storage: {type: string, readOnly: true, description: "For a table of SQL, the name under which its shards appear."}
+        indexes: {type: array, readOnly: true, description: The secondary indexes of a table of SQL., items: {type: object}}
     Column:
       type: object
       additionalProperties: false
@@ -169,6 +172,8 @@ components:
         type: {type: string, enum: [bool, int64, float64, decimal, text, bytes, timestamp, uuid, json]}
         nullable: {type: boolean}
         default: {description: A value of the column's type. Allowed only for nullable columns.}
+        sql_type: {type: string, description: The type in a table of SQL.}
+        sql_default: {type: string, description: "The default in a table of SQL, as an expression."}
     Operation:
       type: object
       description: Only put and patch have a `row`. At most one condition is allowed.
@@ -307,6 +312,7 @@ paths:
     get:
       operationId: listTables
       summary: List all tables except the system tables
+      description: In any call that names tables, the headers `fs-database` and `fs-schema` select another database or schema of SQL.
       responses:
         <<: &errors {"400": &problem {$ref: "#/components/responses/Problem"}, "401": *problem, "413": *problem, "421": *problem,
                      "429": *problem, "500": *problem, "501": *problem, "503": *problem, "504": *problem}
@@ -341,8 +347,35 @@ paths:
       responses: {<<: *errors, "200": {description: The table description., content: {application/json: {schema: *Table}}}, "404": *problem}
     patch:
       operationId: changeTable
-      summary: Not implemented (501)
-      responses: *errors
+      summary: Change a table of SQL in one transaction
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [changes]
+              properties:
+                changes:
+                  type: array
+                  minItems: 1
+                  items:
+                    type: object
+                    required: [op]
+                    description: Docs/API.md lists the other members of each operation.
+                    properties:
+                      op:
+                        type: string
+                        enum: [add_column, alter_column, drop_column, rename_column, add_index, drop_index, add_check, add_foreign_key,
+                               drop_constraint, rename]
+            example: {changes: [{op: add_column, name: note, type: text, nullable: true}]}
+      responses:
+        <<: *errors
+        "200": {description: The new description., content: {application/json: {schema: *Table}}}
+        "404": *problem
+        "409": *problem
+        "415": *problem
     delete:
       operationId: dropTable
       summary: Drop a table with its rows
@@ -376,6 +409,7 @@ paths:
         - {name: limit, in: query, description: "The maximum number of rows. For a page, the default is 1000 and the maximum 10000.", schema: {type: integer, minimum: 1}}
         - {name: order, in: query, schema: {type: string, enum: [asc, desc]}}
         - {name: cursor, in: query, description: The cursor from the previous page., schema: *text}
+        - {name: index, in: query, description: "An ordered index of a table of SQL, whose columns replace the key.", schema: *Name}
         - &columns {$ref: "#/components/parameters/columns"}
         - &read {$ref: "#/components/parameters/read"}
         - &inTransaction {$ref: "#/components/parameters/inTransaction"}

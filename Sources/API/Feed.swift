@@ -87,9 +87,32 @@ package enum FeedEvent: Sendable {
   case row(RowChange, Table, DateTime)
   /// The feed has returned every change up to this timestamp, and no later one.
   case checkpoint(TimeMark)
+  /// Replaces the events of SQL's stored tables, unless the feed has the scope `storage`.
+  case sql(SQLChange)
 }
 
-/// Consecutive events of a feed; at least one.
+/// A change of a table of SQL, or of one of its rows.
+package struct SQLChange: Sendable {
+  package typealias Row = [(name: String, value: Value)]
+  package enum SchemaAction: String, Sendable { case create, alter, drop }
+
+  package enum Content: Sendable {
+    case row(key: [Value], before: Row?, after: Row?, isSnapshot: Bool)
+    /// The description is JSON.
+    case schema(SchemaAction, description: [UInt8])
+  }
+
+  package var table: String
+  package var scope: TableScope
+  package var content: Content
+  package var mark: TimeMark
+
+  package init(table: String, scope: TableScope, _ content: Content, at mark: TimeMark) {
+    (self.table, self.scope, self.content, self.mark) = (table, scope, content, mark)
+  }
+}
+
+/// Consecutive events of a feed. A page is empty only if all its events concerned the indexes and catalogs of SQL.
 package final class FeedPage: Equatable, Sendable {
   package let events: [FeedEvent]
   /// Nil if the feed has ended.

@@ -22,7 +22,7 @@ extension Operation {
     case .write(let write): write.isBatch ? nil : write.changes[0].table.name
     case .snapshot(_, let read), .follower(let read): read.table
     case .idempotent(_, let write): write.table
-    case .describeTable(let name), .dropTable(let name): name
+    case .describeTable(let name), .alterTable(let name, _), .dropTable(let name): name
     default: nil
     }
   }
@@ -67,11 +67,11 @@ extension Catalog {
 
 extension Catalog {
   /// Returns the table whose rows `operation` accesses; for a batch, the table of its first operation. Returns nil if
-  /// the table does not exist or the operation accesses no rows.
+  /// the table does not exist or the operation accesses no rows, and for a scan of an index, which only SQL has.
   package func table(of operation: Operation) -> Table? {
     switch operation {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): table(named: path.table)
-    case .scan(let query): table(named: query.table)
+    case .scan(let query): query.index == nil ? table(named: query.table) : nil
     case .read(let read): table(named: read.table.name)
     case .write(let write): table(named: write.changes[0].table.name)
     case .snapshot(_, let read), .follower(let read): table(of: read)
@@ -137,5 +137,13 @@ extension ScanQuery {
       parameters.hasTextBounds = hasTextBounds
       return try body(parameters)
     }
+  }
+}
+
+extension [Operation] {
+  /// Returns the body of the reply to `Operation.lookups`, given the body for each of these lookups.
+  package func combine(bodies: [[UInt8]]) -> [UInt8] {
+    guard case .lookup? = first else { return [UInt8](bodies.joined()) }
+    return [UInt8](#"{"results":["#.utf8) + bodies.joined(separator: ",".utf8) + "]}".utf8
   }
 }

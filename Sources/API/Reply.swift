@@ -1,4 +1,5 @@
 import FSPrimitives
+import FSSchema
 import FSTables
 
 /// A complete reply. It says what happened; the server chooses the status code and the headers of its protocol.
@@ -76,6 +77,11 @@ package struct Reply: Equatable, Sendable {
   package init(responseBytesNeeded: Int) {
     self.init(Problem(.overloaded, "The node has no memory for this response now. Retry the request."))
     self.responseBytesNeeded = responseBytesNeeded
+  }
+
+  /// The reply to a lookup that exceeded its response limit. Its size is unknown, so the next limit is four times as large.
+  package static func lookupTooLarge(for responseBytesMax: Int) -> Reply {
+    Reply(responseBytesNeeded: 4 * min(responseBytesMax, TableLimits.pageBytesMax / 4))
   }
 
   /// The outcome of each operation of a successful batch, in order; empty for any other reply. A write that is not

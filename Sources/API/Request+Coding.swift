@@ -134,7 +134,12 @@ extension Operation {
       writer.write(UInt8(38))
       writer.writeVarint(term?.rawValue ?? 0)
       command.encode(into: &writer)
-    case .follower, .feed, .link, .clusterStatus, .nodesStatus, .recover:
+    case .scoped(let scope, let operation):
+      writer.write(UInt8(40))
+      writer.writeOptional(scope.database)
+      writer.writeOptional(scope.schema)
+      operation.encode(into: &writer)
+    case .follower, .feed, .link, .alterTable, .clusterStatus, .nodesStatus, .recover:
       preconditionFailure("local operations are never forwarded")
     }
   }
@@ -215,6 +220,10 @@ extension Operation {
     case 38:
       let term = try reader.readTerm()
       self = .linkCommand(try LinkCommand(from: &reader), term == .zero ? nil : term)
+    case 40 where !isInner:
+      let scope = TableScope(database: try reader.readOptionalText(), schema: try reader.readOptionalText())
+      guard try reader.read(UInt8.self) == 30 else { throw .invalid("a scope is forwarded only with a transaction") }
+      self = .scoped(scope, .transaction(try TransactionCall(from: &reader)))
     default: throw .invalid("unknown operation")
     }
   }
@@ -321,7 +330,8 @@ extension ScanQuery {
     writer.writeSized(table)
     for part in [start, end, prefix, limit, order, columns, cursor] { writer.writeOptional(part) }
     writer.write(lines)
-    writer.write(hasTextBounds)
+    writer.write(UInt8((hasTextBounds ? 1 : 0) | (index == nil ? 0 : 2)))
+    if let index { writer.writeSized(index) }
   }
   package init(from reader: inout ByteReader) throws(DecodeError) {
     self.init(table: try reader.readText(limit: PeerLimits.textBytesMax))
@@ -333,7 +343,10 @@ extension ScanQuery {
     columns = try reader.readOptionalBytes()
     cursor = try reader.readOptionalBytes()
     lines = try reader.readFlag()
-    hasTextBounds = try reader.readFlag()
+    let flags: UInt8 = try reader.read()
+    guard flags < 4 else { throw .invalid("unknown flags of a scan") }
+    hasTextBounds = flags & 1 != 0
+    if flags & 2 != 0 { index = try reader.readText(limit: PeerLimits.textBytesMax) }
   }
 }
 

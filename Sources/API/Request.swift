@@ -27,6 +27,8 @@ package struct ScanQuery: Equatable, Sendable {
   package var order: [UInt8]?
   package var columns: [UInt8]?
   package var cursor: [UInt8]?
+  /// The index whose order and key columns are used instead of the primary key's.
+  package var index: String?
   /// Whether to return one row per line instead of an object with an array. Streamed scans use this format.
   package var lines = false
   /// See `ScanParameters.hasTextBounds`.
@@ -54,6 +56,8 @@ package enum Operation: Equatable, Sendable {
   indirect case follower(Operation)
   /// A put, patch, delete or batch that takes effect once, no matter how often it is sent.
   indirect case idempotent(IdempotencyKey, Operation)
+  /// An operation whose tables are in another database or schema. It is always the outermost one.
+  indirect case scoped(TableScope, Operation)
   /// A call to a transaction's coordinator.
   indirect case transaction(TransactionCall)
   /// A transaction's request to a shard. The reply's body is an encoded `ShardResponse`.
@@ -77,6 +81,7 @@ package enum Operation: Equatable, Sendable {
   case takeTimestamps(UInt32)
   case batch(body: [UInt8])
   case createTable(body: [UInt8])
+  indirect case alterTable(String, body: [UInt8])
   case listTables
   case describeTable(String)
   /// Lists the shards of one table, or of all tables, with their leaders.
@@ -123,6 +128,7 @@ package enum Operation: Equatable, Sendable {
       .describeTable, .linkActivity,
       .listShards, .listSnapshots, .listSubscriptions, .listJobs, .clusterStatus, .nodesStatus, .recover:
       false
+    case .scoped(_, let operation): operation.isWrite
     case .shardAdmin(_, let command): command.isWrite
     case .transaction(let call): call.isWrite
     case .shard(let request): request.isWrite
@@ -141,12 +147,12 @@ package enum Operation: Equatable, Sendable {
     }
   }
 
-  package var isTransactionCall: Bool { if case .transaction = self { true } else { false } }
+  package var isTransactionCall: Bool { if case .transaction = unscoped { true } else { false } }
 
   /// Whether the node that receives the operation handles it, whichever shards it concerns.
   package var isCoordinated: Bool {
     switch self {
-    case .transaction, .feed, .link: true
+    case .transaction, .feed, .link, .scoped, .alterTable: true
     default: false
     }
   }
@@ -154,7 +160,7 @@ package enum Operation: Equatable, Sendable {
   /// Whether only a primary accepts the operation.
   package var needsPrimary: Bool {
     switch self {
-    case .idempotent, .createTable, .dropTable: true
+    case .idempotent, .createTable, .alterTable, .dropTable: true
     case .transaction(let call):
       if case .on(_, .execute(let statement, let lock)) = call.action {
         statement.isWrite || lock != nil
@@ -177,7 +183,7 @@ package enum Operation: Equatable, Sendable {
   package var isRowRead: Bool {
     switch self {
     case .get: true
-    case .transaction, .lookups, .feed, .link, .linkActivity: false
+    case .transaction, .scoped, .lookups, .feed, .link, .linkActivity: false
     case .snapshot(_, let read), .follower(let read): read.isRowRead
     case .shard(let request): !request.isWrite && !request.takesLocks
     default: !isWrite && !isNodeLevel
@@ -214,12 +220,12 @@ package enum Operation: Equatable, Sendable {
     switch self {
     case .get(let path, _), .delete(let path, _): path.key.count + 64
     case .put(let path, let body, _), .patch(let path, let body, _): path.key.count + body.count + 64
-    case .lookup(let body), .batch(let body), .createTable(let body): body.count + 64
+    case .lookup(let body), .batch(let body), .createTable(let body), .alterTable(_, let body): body.count + 64
     case .scan(let query): (query.start?.count ?? 0) + (query.end?.count ?? 0) + (query.cursor?.count ?? 0) + 128
     case .read(let read): read.byteCount
     case .write(let write): write.byteCount
     case .lookups(let lookups): lookups.reduce(0) { $0 + $1.byteCount }
-    case .snapshot(_, let read), .follower(let read): read.byteCount
+    case .snapshot(_, let read), .follower(let read), .scoped(_, let read): read.byteCount
     case .idempotent(let key, let write): write.byteCount + key.key.count + 64
     case .transaction(let call): call.statement?.byteCount ?? 64
     case .shard(let request): request.byteCount

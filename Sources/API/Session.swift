@@ -17,24 +17,36 @@ package struct SessionID: Hashable, Comparable, Sendable {
 package enum SessionCall: Sendable {
   /// Begins a transaction, whose begin timestamp is also its first snapshot. The result is `began`.
   case begin(Isolation, user: String)
-  /// At read committed, makes later reads see everything that has committed by now.
+  /// Continues a transaction of the row API that this node coordinates. The session cannot end it. The result is `began`.
+  case join(TransactionID)
+  /// Makes later reads see everything that has committed by now.
   case takeSnapshot
-  /// Fails with `mismatch` unless the key has this row: at the snapshot, or now under a shared lock.
-  case expect([UInt8], row: [UInt8]?, locks: Bool)
+  /// Makes later reads use this timestamp.
+  case useSnapshot(Timestamp)
+  /// Fails with `mismatch` unless the key has this row.
+  case expect([UInt8], row: [UInt8]?, SessionRead)
   /// Reads rows at the snapshot. The result is `rows`.
   case get([[UInt8]])
+  /// Reads rows with their versions. The result is `states`.
+  case inspect([[UInt8]], SessionRead)
   /// Reads the latest version of each row separately, outside any transaction. The result is `rows`.
   case getLatest([[UInt8]])
   /// Locks rows and reads their latest versions. The result is `rows`.
   case lock([[UInt8]], SessionLock)
   /// Reads the start of a range at the snapshot. The result is `page`.
   case scan(KeyRange, limit: Int, ReadValidation)
+  /// Makes the shard of this key decide the commit. It must precede all writes and `commitOnce`.
+  case setAnchor([UInt8])
   /// Writes rows that are locked for update. A nil row is a deletion.
   case write([(key: [UInt8], row: [UInt8]?)])
   case savepoint(String)
   case rollBackTo(savepoint: String)
   case release(savepoint: String)
+  /// The result is `committed`.
   case commit
+  /// Commits and records the result, unless the idempotency key has been used. If the result is a failure, the transaction is
+  /// rolled back instead; `.row(.malformed)` is not even recorded. The result is `recorded`.
+  case commitOnce(IdempotentWrite, CommandResult)
 
   /// These take effect immediately and are not part of the transaction. Creating an existing table and dropping a missing
   /// one succeed.
@@ -42,6 +54,39 @@ package enum SessionCall: Sendable {
   case dropTable(String)
   /// Waits until the reply's directory has every change that was acknowledged before the call.
   case refreshDirectory
+  /// Runs an operation of the API on the stored tables. The result is `reply`.
+  case perform(Operation)
+}
+
+extension SessionCall {
+  /// Whether the call only reads, and does so at the transaction's snapshot.
+  package var usesSnapshot: Bool {
+    switch self {
+    case .get, .scan, .expect(_, _, .snapshot), .inspect(_, .snapshot): true
+    default: false
+    }
+  }
+}
+
+/// Which version of a row is read. The transaction's own writes always take precedence.
+package enum SessionRead: Sendable {
+  case snapshot
+  case latest
+  /// The latest version, once the row is locked.
+  case locked(LockMode)
+}
+
+/// Identifies a write of the row API that must take effect only once.
+package struct IdempotentWrite: Sendable {
+  package var key: IdempotencyKey
+  /// The state key of the write's first row, whose shard stores the record.
+  package var anchor: [UInt8]
+  /// A hash of the request.
+  package var fingerprint: UInt64
+
+  package init(key: IdempotencyKey, anchor: [UInt8], fingerprint: UInt64) {
+    (self.key, self.anchor, self.fingerprint) = (key, anchor, fingerprint)
+  }
 }
 
 package struct SessionLock: Sendable {
@@ -62,8 +107,14 @@ package enum ReadValidation: Sendable {
 }
 
 package struct SessionRequest: Sendable {
-  /// A session can have one transaction of each kind. The autonomous one commits independently, as sequences require.
-  package enum Slot: Int, CaseIterable, Sendable { case main, autonomous }
+  /// A session can have one transaction in each slot.
+  package enum Slot: Hashable, Comparable, Sendable {
+    case main
+    /// Commits independently of the main one, as sequences require.
+    case autonomous
+    /// Holds one advisory lock of the session.
+    case advisory(Int)
+  }
 
   package var slot: Slot
   /// Executed in order until one fails.
@@ -71,6 +122,8 @@ package struct SessionRequest: Sendable {
   /// The longest time for a read or a lock wait, if the client has set one. Exceeding it fails with `deadline-exceeded`.
   package var readTimeout: Nanoseconds?
   package var lockTimeout: Nanoseconds?
+  /// Whether the reply lists the shards that the calls have read.
+  package var reportsShards = false
 
   package init(_ slot: Slot, _ calls: [SessionCall]) { (self.slot, self.calls) = (slot, calls) }
 }
@@ -78,6 +131,11 @@ package struct SessionRequest: Sendable {
 package enum SessionResult: Sendable {
   case done
   case began(Timestamp)
+  case committed(Timestamp)
+  /// The result of this write, or of an earlier one with its idempotency key.
+  case recorded(CommandResult)
+  indirect case reply(Reply)
+  case states([RowState])
   /// One element for each key; nil if there is no row.
   case rows([[UInt8]?])
   /// The rest is nil if the range is exhausted.
@@ -99,6 +157,8 @@ package struct SessionReply: Sendable {
   package var directory: TableDirectory
   /// After `refreshDirectory`: the begin timestamp of the oldest transaction that is known in the cluster.
   package var oldestTransaction: Timestamp?
+  /// See `SessionRequest.reportsShards`. Iterated only where the order does not matter.
+  package var shards: Set<ShardID> = []
 
   package init(
     results: [SessionResult], failure: SessionFailure?, directory: TableDirectory, oldestTransaction: Timestamp?
@@ -117,10 +177,12 @@ package final class TableDirectory: Sendable {
   package let tables: [Table]
   /// Whether the cluster rejects clients' writes.
   package let isStandby: Bool
+  /// The dropped tables whose changes are still retained for a feed.
+  package let retained: [Table]
   private let byName: [Name: Table]
 
-  package init(generation: UInt64, tables: [Table], isStandby: Bool) {
-    (self.generation, self.tables, self.isStandby) = (generation, tables, isStandby)
+  package init(generation: UInt64, tables: [Table], isStandby: Bool, retained: [Table] = []) {
+    (self.generation, self.tables, self.isStandby, self.retained) = (generation, tables, isStandby, retained)
     byName = Dictionary(tables.map { (Name($0.name), $0) }) { first, _ in first }
   }
 

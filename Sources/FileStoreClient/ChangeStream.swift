@@ -1,4 +1,5 @@
 import FSPrimitives
+import FSSchema
 
 /// Follows a change feed on a connection of its own, and returns its lines.
 ///
@@ -15,6 +16,8 @@ package final class ChangeStream {
     package var after: UInt64?
     package var startsWithSnapshot = false
     package var follows = true
+    /// Whether SQL's tables appear as they are stored, instead of as rows.
+    package var showsStorage = false
     /// How long to try to reach a node that can serve the feed.
     package var timeoutMilliseconds: UInt32 = 30_000
 
@@ -75,6 +78,7 @@ package final class ChangeStream {
     ].compactMap { $0 }
     var request = ClientRequest(
       .get, "/v1/changes" + (parameters.isEmpty ? "" : "?" + parameters.joined(separator: "&")))
+    if options.showsStorage { request.headers.append(.storageSchema) }
     request.timeoutMilliseconds = options.timeoutMilliseconds
     request.attemptMilliseconds =
       options.startsWithSnapshot ? Self.snapshotSilenceMilliseconds : Self.silenceMilliseconds
@@ -133,4 +137,9 @@ package final class ChangeStream {
     }
     lines.append(Line(json: Array(line), timestamp: timestamp, isCheckpoint: isCheckpoint))
   }
+}
+
+extension Header {
+  /// Makes a request see all tables as they are stored.
+  package static var storageSchema: Header { Header("fs-schema", KeyValueTable.storageSchema) }
 }

@@ -241,6 +241,7 @@ package final class Node {
     lane.tasks.cancelAll()
     transactions.client.cancelAll()
     transactions.coordinator.cancelAll()
+    transactions.sqlTables.cancelAll()
     linkRunner.cancelAll()
   }
 
@@ -261,6 +262,7 @@ package final class Node {
     case .leftBehind(let node, let generation): quorumRecovery.leftBehind(by: node, in: generation)
     case .requested(let request): router.accept(request)
     case .session(let id, let event): transactions.sessions.handle(event, of: id)
+    case .sqlTableReplied(let id, let reply): sqlTables.replied(id, reply)
     case .journal(let event): raftDriver.journalStep(event)
     case .checkpoint(let event): checkpointer.checkpointStep(event)
     case .pageReadFailed(let read, let errno): repair.pageReadFailed(read, errno)
@@ -537,6 +539,8 @@ extension Node: NodeHooks {
   func waitsForLock(_ replica: Replica, _ handle: RequestHandle) -> Bool {
     transactions.participant.waitsForLock(replica, handle)
   }
+
+  var sqlTables: SQLTableRequests { transactions.sqlTables }
 
   func runAcrossShards(_ handle: RequestHandle) { transactions.batches.run(handle) }
 

@@ -20,6 +20,8 @@ package enum NodeEvent {
   case leftBehind(by: NodeID, Generation)
   case requested(Request)
   case session(SessionID, SessionEvent)
+  /// The driver has performed one of `NodeEffects.sqlTableRequests`.
+  indirect case sqlTableReplied(RequestID, Reply)
   case journal(JournalEvent)
   case checkpoint(CheckpointEvent)
   /// A page read failed with an I/O error. Successful reads are reported through `pageLoaded`.
@@ -54,6 +56,8 @@ package struct NodeEffects {
   package var sends: [(to: NodeID, payload: [UInt8])] = []
   package var replies: [(id: RequestID, reply: Reply)] = []
   package var sessionReplies: [(id: SessionID, reply: SessionReply)] = []
+  /// The driver replies to each exactly once.
+  package var sqlTableRequests: [(id: RequestID, request: SQLTableRequest)] = []
   /// Requests to the other datacenter.
   package var linkSends: [LinkSend] = []
   /// Writes, preparations and reads of the log.

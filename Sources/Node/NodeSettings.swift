@@ -27,6 +27,8 @@ package struct NodeSettings: Sendable {
   package var limits: NodeLimits
   /// Only the values on the system shard's leader take effect.
   package var placement = PlacementSettings()
+  /// Whether the driver performs `NodeEffects.sqlTableRequests`.
+  package var servesSQLTables = false
   package var labels = NodeLabels()
   package var transactions = TransactionSettings()
   package var changes = ChangeSettings()

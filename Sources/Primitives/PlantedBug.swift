@@ -105,6 +105,10 @@
     case indexEntryKept = "index-entry-kept"
     /// A statement writes to a table without locking its descriptor, so it can miss a new index.
     case descriptorNotLocked = "descriptor-not-locked"
+    /// A concurrent index build writes the entries of rows that it has not locked.
+    case backfillWithoutLocks = "backfill-without-locks"
+    /// A foreign key is checked without locking the referenced key.
+    case referenceNotLocked = "reference-not-locked"
 
     /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?

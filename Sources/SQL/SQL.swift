@@ -8,14 +8,19 @@
 //
 // - Types/: values, their text and binary forms, and casts.
 // - Functions/: the table of functions, operators and aggregates.
-// - Catalog/: the definitions of objects, name resolution, sequences, and the tables of `pg_catalog`.
+// - Catalog/: the definitions of objects, name resolution and sequences.
+// - SystemCatalog/: the tables of `pg_catalog` and `information_schema`.
 // - Schema/: CREATE, ALTER, DROP and TRUNCATE.
+// - Constraints/: NOT NULL, CHECK and foreign keys.
+// - Statistics/: ANALYZE, and what the planner learns from it.
+// - Spill/: temporary files for rows that do not fit in memory.
+// - RowAPI/: the row API and change feeds for these tables. `TableService` is its entry point.
 // - Copy/: the formats of COPY.
 // - Session/: transaction blocks, prepared statements, portals and settings. `Session` is the entry point.
 //
 // # Threads
 //
-// Each session runs on a thread of its own, and the code is synchronous. It performs no I/O itself: `SessionHost` passes its
+// Each session runs on a thread of its own, and the code is synchronous. Its only I/O is spilling. `SessionHost` passes its
 // requests to the node's thread and blocks until the reply. No statement can therefore delay the node's heartbeats. Sessions
 // share only `SQLEngine`, whose contents are immutable or locked.
 //

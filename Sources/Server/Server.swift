@@ -229,6 +229,7 @@ package final class Server {
     if let free = try? FileSystem.freeBytes(directory.path) { step(.fileSystemMeasured(freeBytes: free)) }
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     certificates.check()
+    clients.sqlTables.releaseIdleThreads()
     if phase == .serving, node.leader == configuration.node, node.catalog.table(named: StorageName.catalog) != nil {
       clients.sql.sweepIfDue(at: now)
     }
@@ -374,6 +375,7 @@ package final class Server {
     if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
     for (id, reply) in effects.sessionReplies { clients.sql.deliver(reply, to: id) }
+    for (id, request) in effects.sqlTableRequests { clients.sqlTables.run(request, id: id) }
     for notice in effects.notices { notices.report(notice, at: now) }
     if let failure = effects.failed {
       log.error("the node has failed and stopped serving", metadata: ["reason": "\(failure.text)"])
@@ -500,6 +502,7 @@ extension NodeEffects {
     sends.removeAll(keepingCapacity: true)
     replies.removeAll(keepingCapacity: true)
     if !sessionReplies.isEmpty { sessionReplies.removeAll(keepingCapacity: true) }
+    if !sqlTableRequests.isEmpty { sqlTableRequests.removeAll(keepingCapacity: true) }
     if !linkSends.isEmpty { linkSends = [] }
     journal.removeAll(keepingCapacity: true)
     checkpoint.removeAll(keepingCapacity: true)

@@ -4,7 +4,7 @@ import Glibc
 @usableFromInline package enum KnownHeader: Int, CaseIterable, Sendable {
   case te, accept, expect, fsRead, ifMatch, fsRoute, userAgent, traceparent, contentType, requestID, grpcTimeout,
     authorization, ifNoneMatch, fsTimeout, grpcEncoding, contentLength, fsTransaction, idempotencyKey, acceptEncoding,
-    grpcAcceptEncoding, fsSequence, fsLock
+    grpcAcceptEncoding, fsSequence, fsLock, fsDatabase, fsSchema
 
   package var name: StaticString {
     switch self {
@@ -28,6 +28,8 @@ import Glibc
     case .idempotencyKey: "idempotency-key"
     case .fsSequence: "fs-sequence"
     case .fsLock: "fs-lock"
+    case .fsDatabase: "fs-database"
+    case .fsSchema: "fs-schema"
     case .acceptEncoding: "accept-encoding"
     case .grpcAcceptEncoding: "grpc-accept-encoding"
     }
@@ -48,8 +50,9 @@ import Glibc
       case 6: first(.accept, .expect)
       case 7: first(.fsRead, .fsLock)
       case 8: first(.ifMatch, .fsRoute)
+      case 9: first(.fsSchema)
       case 10: first(.userAgent)
-      case 11: first(.traceparent, .fsSequence)
+      case 11: first(.traceparent, .fsSequence, .fsDatabase)
       case 12: first(.contentType, .requestID, .grpcTimeout)
       case 13: first(.authorization, .fsTimeout, .ifNoneMatch)
       case 14: first(.contentLength, .fsTransaction)

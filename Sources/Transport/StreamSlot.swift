@@ -49,7 +49,8 @@ struct StreamSlot: SlabSlot {
   var path = HeaderRange()
   var authority = HeaderRange()
   var unknownFS = HeaderRange()
-  var known = InlineArray<22, HeaderRange>(repeating: HeaderRange())
+  /// One element for each `KnownHeader`.
+  var known = InlineArray<24, HeaderRange>(repeating: HeaderRange())
   /// The header size as HTTP/2 counts it: the name, the value and 32 bytes for each field.
   var headerBytes = 0
   var contentLength: UInt64?

@@ -45,6 +45,7 @@ import Testing
       case .created(let table, _): return "create \(table.name)"
       case .dropped(let table, _): return "drop \(table.name)"
       case .checkpoint(let mark): checkpoint = mark.timestamp
+      case .sql(let change): return "sql \(change.table)"
       case .change(let change, let table, let time), .row(let change, let table, let time):
         times.append(time)
         var key: [UInt8] = []

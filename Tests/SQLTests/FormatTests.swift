@@ -23,20 +23,25 @@ import Testing
     node.run(
       "create table t (k integer primary key, s text, n numeric, b boolean unique); create index by_s on t (s desc, n)")
     node.run("insert into t values (300, 'a', -1.50, true), (-1, null, null, null)")
-    #expect(try hex(".t") == ["7f0001 01040101ff", "82012c0001 010401022c01020161030c000200004000000200011388040101"])
-    #expect(try hex(".by_s") == ["01fe7f0001 7f0001", "7f9efefe80057efececafe82012c0001 82012c0001"])
-    #expect(try hex(".t_b_key") == ["80020001 82012c0001", "fe7f0001 7f0001"])
+    #expect(try hex(".t") == ["7f0001 01040101ff", "82012c0001 010401022c010201610304ff026aff040101"])
+    #expect(
+      try hex(".by_s") == [
+        "01fe7f0001 037f000101040101ff", "7f9efefe80057efececafe82012c0001 0582012c0001010401022c010201610304ff026aff",
+      ])
+    #expect(try hex(".t_b_key") == ["80020001 0582012c0001010401022c01040101", "fe7f0001 037f000101040101ff"])
   }
 
   @Test func aDescriptorHasItsGoldenText() throws {
     node.run("create table t (k integer primary key check (k > 0))")
     let rows = try stored("catalog").filter { $0.key.starts(with: "object/".utf8) }
     let expected = #"""
-      {"table":{"_0":{"checks":[{"expression":"(k > 0)","name":"t_k_check","oid":16388}],\#
-      "columns":[{"id":1,"isNotNull":true,"modifier":-1,"name":"k","sequences":[],"type":"int4"}],\#
-      "indexes":[],"name":"t","oid":16384,"owner":"u",\#
-      "primaryKey":{"columns":[{"id":1,"isDescending":false,"nullsFirst":false}],"constraint":16387,"isUnique":true,\#
-      "name":"t_pkey","nullsAreDistinct":true,"oid":16386},"schema":2200,"storage":"sql.x7dw9t.16385.t"}}}
+      {"table":{"checks":[{"expression":{"columns":[1],"objects":[],"text":"(\"1\" > 0)"},\#
+      "isValidated":true,"name":"t_k_check","oid":16388}],\#
+      "columns":[{"id":1,"isNotNull":true,"modifier":-1,"name":"k","type":"int4"}],\#
+      "foreignKeys":[],"indexes":[],"lastColumn":1,"name":"t","oid":16384,"owner":"u",\#
+      "primaryKey":{"columns":[{"id":1,"isDescending":false,"nullsFirst":false}],"constraint":16387,"included":[],\#
+      "isUnique":true,"isValid":true,"method":"btree","name":"t_pkey","nullsAreDistinct":true,"oid":16386},\#
+      "referencedBy":[],"revision":0,"schema":2200,"storage":"sql.x7dw9t.16385.t"}}
       """#
     #expect(rows.map { String(decoding: $0.value, as: UTF8.self) } == [expected])
   }

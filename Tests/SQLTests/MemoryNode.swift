@@ -12,7 +12,9 @@ final class MemoryNode {
   fileprivate var lastID: UInt32 = 100
   fileprivate var random = SeededRandom(seed: 1)
 
-  init(memoryBytes: Int = 256 << 20) { engine = SQLEngine(version: "test", memoryBytes: memoryBytes, nonce: 1) }
+  init(memoryBytes: Int = 256 << 20, spillDirectory: String? = nil) {
+    engine = SQLEngine(version: "test", memoryBytes: memoryBytes, nonce: 1, spillDirectory: spillDirectory)
+  }
 
   func create(_ wanted: TableDescription) {
     guard directory.table(named: wanted.name) == nil else { return }
@@ -60,7 +62,7 @@ final class MemoryHost: SessionHost {
   }
 
   private let node: MemoryNode
-  private var transactions = [Transaction(), Transaction()]
+  private var transactions: [SessionRequest.Slot: Transaction] = [:]
   private(set) var now = Instant.zero
   /// 2026-01-15 12:00:00 UTC.
   var wallTime: Int64 = 1_768_478_400_000_000
@@ -71,7 +73,7 @@ final class MemoryHost: SessionHost {
   func execute(_ request: SessionRequest) -> SessionReply {
     var (results, failure) = ([SessionResult](), SessionFailure?.none)
     for call in request.calls where failure == nil {
-      if let result = execute(call, &transactions[request.slot.rawValue]) {
+      if let result = execute(call, &transactions[request.slot, default: Transaction()]) {
         results.append(result)
       } else {
         failure = .mismatch
@@ -88,6 +90,9 @@ final class MemoryHost: SessionHost {
       return .began(Timestamp(UInt64(node.lastID)))
     case .expect(let key, let row, _): guard read([key])[0] == row else { return nil }
     case .get(let keys): return .rows(read(keys))
+    case .inspect(let keys, _):
+      return .states(
+        read(keys).map { RowState(version: $0.map { _ in Timestamp(1) }, storedBytes: 0, row: $0, isOwn: false) })
     case .getLatest(let keys): return .rows(keys.map { node.rows[$0] })
     case .lock(let keys, let lock):
       if lock.mode == .update { transaction.locks.formUnion(keys) }
@@ -112,12 +117,13 @@ final class MemoryHost: SessionHost {
       transaction = Transaction()
     case .createTable(let description): node.create(description)
     case .dropTable(let name): node.setTables(node.directory.tables.filter { $0.name != name })
-    case .takeSnapshot, .refreshDirectory: break
+    case .takeSnapshot, .useSnapshot, .refreshDirectory: break
+    case .join, .setAnchor, .commitOnce, .perform: preconditionFailure("only the row API makes these calls")
     }
     return .done
   }
 
-  func rollBack(_ slot: SessionRequest.Slot) { transactions[slot.rawValue] = Transaction() }
+  func rollBack(_ slot: SessionRequest.Slot) { transactions[slot] = nil }
   func sleep(_ duration: Nanoseconds) { now = now + duration }
   func random() -> UInt64 { node.random.next() }
   func requestSweep() {}

@@ -1,5 +1,6 @@
 import FSSQL
 import FSSchema
+import Foundation
 import Testing
 
 @Suite struct PlanTests {
@@ -25,6 +26,64 @@ import Testing
   func thePlanHas(statement: String, text: String) {
     let plan = node.run("explain " + statement)
     #expect(plan.contains { $0.contains(text) }, "\(plan)")
+  }
+
+  @Test(arguments: [
+    ("using hash (name)", "id where name = 'a'", "Index Scan"),
+    ("(lower(name))", "id where lower(name) = 'a'", "Index"),
+    ("(name) where size > 5", "size where name = 'a' and size > 5", "Index Scan"),
+    ("(name) include (size)", "id, size where name = 'a'", "Index Only Scan"),
+    ("using gin (tags)", "id where tags @> array['a']", "Index Scan"),
+    ("using gin (doc)", "id where doc @> '{\"a\": 1}'", "Index Scan"),
+    (
+      "using gin (to_tsvector('simple', name))",
+      "id where to_tsvector('simple', name) @@ plainto_tsquery('simple', 'a')", "Index Scan"
+    ),
+  ])
+  func eachKindOfIndexIsChosen(index: String, query: String, scan: String) {
+    node.run(
+      "create table v (id integer primary key, name text, size integer, tags text[], doc jsonb); create index i on v "
+        + index)
+    let plan = node.run("explain select " + query.replacing(" where ", with: " from v where "))
+    #expect(plan.contains { $0.contains(scan) && $0.contains("using i on v") }, "\(plan)")
+    #expect(!node.run("explain select * from v where size = 1").joined().contains("using i"))
+  }
+
+  @Test func statisticsChangeTheJoinOrder() {
+    func firstTable(withRowsIn large: String) -> String? {
+      node.run("create table l (k integer primary key); create table r (k integer primary key)")
+      node.run(
+        "insert into l values (0); insert into r values (0); insert into \(large) select generate_series(1, 2000); analyze"
+      )
+      defer { node.run("drop table l, r") }
+      return node.run("explain select * from l join r using (k)").first { $0.contains("Scan") }
+    }
+    #expect(firstTable(withRowsIn: "l")?.hasSuffix(" r") == true)
+    #expect(firstTable(withRowsIn: "r")?.hasSuffix(" l") == true)
+  }
+
+  @Test func explainAnalyzeShowsEstimatedAndActualRows() {
+    node.run("insert into u select g % 10 from generate_series(1, 200) g; analyze u")
+    let plan = node.run("explain (analyze, timing off) select * from u where a = 3")
+    #expect(plan.first == "Seq Scan on u  (rows=20) (actual rows=20 loops=1)")
+  }
+
+  @Test(arguments: [
+    ("select count(*), min(g) from (select g from wide order by text desc offset 1) s", "2999|1"),
+    (
+      "select count(*), sum(a.g) from wide a left join wide b on a.text = b.text and b.g > 1000 where b.g is null",
+      "1000|500500"
+    ),
+    ("select count(*), sum(n) from (select count(*) as n from wide group by text) s", "3000|3000"),
+  ])
+  func largeOperationsSpillToDisk(query: String, expected: String) {
+    let statements = [
+      "create view wide as select g, lpad(g::text, 4000, '0') as text from generate_series(1, 3000) g", query,
+    ]
+    #expect(node.run(statements)[1] == ["ERROR 53200"])
+    let spilling = MemoryNode(memoryBytes: 8 << 20, spillDirectory: FileManager.default.temporaryDirectory.path)
+    #expect(spilling.run(statements)[1] == [expected])
+    #expect(spilling.engine.reservedBytes == 0)
   }
 
   @Test func anIndexProvidesTheOrder() {
@@ -54,9 +113,8 @@ import Testing
   }
 
   @Test(arguments: [
-    "create view v as select 1", "alter table t add column d integer", "create table f (a integer references t)",
-    "listen x",
-    "select * from t tablesample system (1)", "create index on t using gin (b)", "select array[[1]]",
+    "create materialized view v as select 1", "alter table t set unlogged", "listen x",
+    "select * from t tablesample system (1)", "create index on t using gist (b)", "select array[[1]]",
   ])
   func unsupportedSyntaxIsRejected(statement: String) { #expect(node.run(statement) == ["ERROR 0A000"]) }
 

@@ -208,7 +208,7 @@ import Testing
     #expect(route(.get, "/v1/shards?watch=true&table=t") == .watchShards(table: "t"))
     #expect(errorCode(.get, "/v1/shards?watch=1") == .invalidArgument)
     #expect(errorCode(.get, "/v1/tables", unknown: "fs-nonsense") == .invalidArgument)
-    #expect(errorCode(.patch, "/v1/tables/t", body: "{}") == .notSupported)
+    #expect(route(.patch, "/v1/tables/t", body: "{}") == .operation(.alterTable("t", body: Array("{}".utf8))))
     #expect(errorCode(.get, "/v1/sql") == .methodNotAllowed)
   }
 

@@ -239,6 +239,10 @@ class Database:
         for position, shard in enumerate(self.shards(table)):
             retrying(self.client.call, "POST", f"/v1/shards/{shard['id']}/leader", {"to": f"n{NODES[position % 3]}"})
 
+    def stored_tables(self):
+        """Returns the names of all tables as they are stored, which includes the indexes and catalogs of SQL."""
+        return {table["name"] for table in self.client.using({"fs-schema": "fs_storage"}).call("GET", "/v1/tables").json["tables"]}
+
     def shards(self, table):
         return retrying(self.client.call, "GET", f"/v1/shards?table={table}").json["shards"]
 

@@ -392,6 +392,23 @@ class Backups(BackupCase):
 
 
 @unittest.skipUnless(FULL, "needs --full")
+class WithSQL(BackupCase):
+    def test_tables_keep_their_indexes_and_sequences(self):
+        def sql(cluster, statement):
+            return json.loads(self.fscluster("sql", "--json", "--directory", cluster, "-c", statement).stdout)["rows"]
+
+        sql(self.source, "create table t (id serial primary key, name text unique)")
+        sql(self.source, "insert into t (name) values ('a')")
+        self.create()
+        sql(self.source, "alter table t alter id type bigint, alter name type char(2)")
+        sql(self.source, "insert into t (name) values ('b')")
+        self.create()
+        self.fscluster(*self.restoring())
+        self.assertEqual(sql(self.target, "select id from t where name = 'b'"), [[2]])
+        self.assertGreater(sql(self.target, "insert into t (name) values ('c') returning id")[0][0], 2)
+
+
+@unittest.skipUnless(FULL, "needs --full")
 class UnderLoad(BackupCase):
     ACCOUNTS = range(0, 300, 10)
 

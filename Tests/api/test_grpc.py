@@ -502,6 +502,23 @@ class G2_Services(Case):
             list(execute(fs.ExecuteRequest(statement="select 1 / 0")))
         self.assertEqual(dict(caught.exception.trailing_metadata())["fs-sqlstate"], "22012")
 
+    def test_sql_tables_have_rows_and_changes(self):
+        def sql(statement):
+            list(services.SQLStub(nodes[2].channel).Execute(fs.ExecuteRequest(statement=statement)))
+
+        sql("create table in_sql (k varchar(5) primary key, int64 smallint default 7)")
+        self.addCleanup(sql, "drop table in_sql")
+        etag = self.rows.Put(write("a", table="in_sql")).etag
+        self.assertEqual(self.rows.Get(get("a", table="in_sql", columns=["int64"])).row, row(int64=7))
+        self.fails("INVALID_ARGUMENT", "type-mismatch", self.rows.Put, write("b", table="in_sql", int64=2**20))
+        sql("alter table in_sql add column text date")
+        self.rows.Batch(fs.BatchRequest(table="in_sql", operations=[
+            fs.Operation(kind="CHECK", key=key("a"), if_match=etag), fs.Operation(kind="PUT", key=key("b"), row=row(text="2020-01-02"))]))
+        pages = self.rows.Scan(fs.ScanRequest(table="in_sql", start=key("b"), columns=["text"]))
+        self.assertEqual([one for page in pages for one in page.rows], [row(text="2020-01-02")])
+        events = services.ChangesStub(nodes[3].channel).Watch(fs.WatchRequest(table="in_sql", snapshot=True, no_follow=True))
+        self.assertEqual([event.change.key for event in events if event.HasField("change")], [key("a"), key("b")])
+
     def test_only_health_needs_no_authentication(self):
         for token in (None, cluster.make_token("late", seconds=-3600)):
             client = Client(1, token)

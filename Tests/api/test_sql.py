@@ -243,16 +243,88 @@ class Transactions(SQLCase):
         self.assertEqual(len({value for some in values for value in some}), 150)
 
 
+class References(SQLCase):
+    def setUp(self):
+        super().setUp()
+        self.create_accounts()
+        self.a.execute("create table cards (id integer primary key, account integer references accounts)")
+
+    def test_a_deletion_waits_for_a_new_reference_but_an_update_does_not(self):
+        with self.a.transaction():
+            self.a.execute("insert into cards values (1, 1)")
+            self.b.execute("update accounts set balance = 0 where id = 1")
+            deletion = self.blocked(self.b, "delete from accounts where id = 1")
+        self.fails("23503", deletion.result)
+
+    def test_a_new_reference_waits_for_a_deletion(self):
+        with self.a.transaction():
+            self.a.execute("delete from accounts where id = 1")
+            insertion = self.blocked(self.b, "insert into cards values (1, 1)")
+        self.fails("23503", insertion.result)
+
+    def test_a_cascade_finds_a_row_whose_key_is_being_changed(self):
+        self.a.execute("create table notes (id integer primary key, account integer references accounts on delete cascade)")
+        self.a.execute("insert into notes values (1, 1)")
+        with self.a.transaction():
+            self.a.execute("update notes set id = 2")
+            deletion = self.blocked(self.b, "delete from accounts where id = 1")
+        deletion.result()
+        self.assertEqual(self.rows(self.a, "table notes"), [])
+
+
+class AdvisoryLocks(SQLCase):
+    def test_a_transaction_keeps_a_lock_that_its_session_releases(self):
+        self.a.execute("select pg_advisory_lock(9)")
+        with self.a.transaction():
+            self.a.execute("select pg_advisory_xact_lock(9), pg_advisory_unlock(9)")
+            waiting = self.blocked(self.b, "select pg_advisory_lock(9)")
+        waiting.result()
+
+    def test_a_lock_outlives_transactions_and_ends_with_its_session(self):
+        self.a.execute("begin; select pg_advisory_lock(7); rollback")
+        self.assertEqual(self.rows(self.b, "select pg_try_advisory_lock(7), pg_try_advisory_lock(8)"), [(False, True)])
+        waiting = self.blocked(self.b, "select pg_advisory_lock(7)")
+        self.a.close()
+        waiting.result()
+
+
 class Schemas(SQLCase):
-    def storage(self):
-        return [table["name"] for table in database.client.call("GET", "/v1/tables").json["tables"]]
+    def test_a_prepared_statement_notices_a_change_on_another_node(self):
+        self.create_accounts()
+        insert = "insert into accounts (id, balance) values (%s, 0)"
+        self.b.execute(insert, [3], prepare=True)
+        self.a.execute("alter table accounts add column opened boolean not null default false; alter table accounts alter opened set default true")
+        self.b.execute(insert, [4], prepare=True)
+        self.assertEqual(self.rows(self.a, "select id from accounts where opened"), [(4,)])
+
+    def test_a_failed_change_names_a_row_and_changes_nothing(self):
+        self.create_accounts()
+        for state, statement, part in (("23505", "create unique index concurrently on accounts (balance)", "(balance)=(100)"),
+                                       ("22P02", "alter table accounts alter name type integer using name::integer", "(1, 100, one)")):
+            self.assertIn(part, self.fails(state, self.a.execute, statement).diag.message_detail)
+        self.assertEqual(self.rows(self.b, "select count(*) from pg_index where indrelid = 'accounts'::regclass"), [(2,)])
+
+    def test_a_concurrent_index_build_shows_progress_and_can_be_canceled(self):
+        self.create_accounts()
+        observer = self.connect(3)
+        self.a.execute("insert into accounts select g, g from generate_series(3, 600) g")
+        # Unlike FOR UPDATE, this locks only the row, and so lets the build begin.
+        holder = database.client.begin()
+        self.addCleanup(holder.rollback)
+        holder.using({"fs-schema": self.schema}).locking("update").on("accounts").row("GET", 600)
+        build = self.threads.submit(self.b.execute, "create index concurrently by_balance on accounts (balance)")
+        database.wait(lambda: self.rows(observer, "select from pg_stat_progress_create_index where tuples_done >= 500"), "the build waits")
+        observer.execute("update accounts set balance = 1 where id = 1")
+        self.b.cancel()
+        self.fails("57014", build.result)
+        self.assertEqual(self.rows(observer, "select to_regclass('by_balance')"), [(None,)])
 
     def test_the_storage_of_dropped_and_rolled_back_tables_is_removed(self):
         self.a.execute("create table doomed (id integer primary key); create table survivor (id integer primary key)")
         self.a.execute("begin; create table doomed_too (id integer primary key); rollback")
-        self.assertTrue(any("doomed" in name for name in self.storage()))
+        self.assertTrue(any("doomed" in name for name in database.stored_tables()))
         self.a.execute("drop table doomed")
-        cluster.wait(lambda: not any("doomed" in name for name in self.storage()), "the storage is removed")
+        cluster.wait(lambda: not any("doomed" in name for name in database.stored_tables()), "the storage is removed")
         self.b.execute("insert into survivor values (1)")
 
     def test_databases_are_separate(self):
@@ -272,7 +344,115 @@ class Schemas(SQLCase):
         self.assertEqual(self.rows(self.a, "select k, v from shared_rows where k <> 100 order by k desc"), [(101, 101), (99, 99), (1, 10)])
         self.assertEqual(table.get(100), 100)
         self.a.execute("drop table shared_rows")
-        self.assertNotIn("shared_rows", self.storage())
+        self.assertNotIn("shared_rows", database.stored_tables())
+
+
+class RowAPI(SQLCase):
+    """The row API on tables that SQL has created."""
+
+    def setUp(self):
+        super().setUp()
+        self.client = database.client.via(3).using({"fs-schema": self.schema}).on("t")
+        self.a.execute("""create table owners (id integer primary key); insert into owners values (1);
+                          create table t (k integer primary key, v integer check (v >= 0), name varchar(5) unique, n serial,
+                                          owner integer references owners on delete cascade, tags text[])""")
+
+    def problem(self, call, *arguments):
+        with self.assertRaises(Problem) as caught:
+            call(*arguments)
+        return caught.exception.json
+
+    def test_rows_have_defaults_etags_and_conditions(self):
+        created = self.client.row("PUT", 1, {"v": 1, "name": "a", "tags": ["x", None]})
+        row = self.client.row("GET", 1)
+        self.assertEqual((created.status, row.headers["etag"]), (201, created.headers["etag"]))
+        self.assertEqual(row.json, {"k": 1, "v": 1, "name": "a", "n": 1, "owner": None, "tags": ["x", None]})
+        matching = self.client.using({"if-match": row.headers["etag"]})
+        matching.row("PATCH", 1, {"v": 2})
+        self.assertEqual(self.problem(matching.delete, 1)["code"], "condition-failed")
+        self.assertEqual(self.rows(self.a, "select v from t where name = 'a'"), [(2,)])
+        self.assertEqual((self.client.lookup(1, 2), self.client.using({"fs-read": "snapshot=" + row.headers["etag"].strip('"')}).get(1)), ([2, None], 1))
+        self.client.delete(1)
+        self.assertIsNone(self.client.get(1))
+
+    def test_constraints_are_enforced(self):
+        self.client.row("PUT", 1, {"name": "a", "owner": 1})
+        for row, code in (({"v": -1}, "invalid-row"), ({"n": None}, "invalid-row"), ({"name": "a"}, "conflict"), ({"owner": 2}, "conflict"),
+                          ({"name": "too long"}, "type-mismatch"), ({"v": 2**40}, "type-mismatch"), ({"x": 1}, "unknown-column"), ({"k": 3}, "invalid-key")):
+            problem = self.problem(self.client.row, "PUT", 2, row)
+            self.assertEqual((problem["code"], problem["retry"]), (code, "never"), problem)
+        operations = [self.client.operation("put", key, row={"name": name}) for key, name in ((2, "b"), (3, "a"), (4, "c"))]
+        self.assertEqual(self.problem(self.client.batch, *operations)["operation"], 1)
+        self.client.on("owners").delete(1)
+        self.assertEqual(self.rows(self.a, "table t"), [])
+
+    def test_scans_by_key_and_by_index(self):
+        self.a.execute("insert into t (k, v, name) select g, g, 'n' || 30 - g from generate_series(1, 25) g")
+
+        def keys(query):
+            return [key for key, _ in self.client.scan(f"&limit=2&{query}")]
+
+        self.assertEqual(keys("start=3&end=8&order=desc"), [7, 6, 5, 4, 3])
+        self.assertEqual(keys("index=t_name_key&prefix=n1"), list(range(20, 10, -1)))
+        self.assertEqual(len(self.client.stream()), 25)
+
+    def test_a_repeated_write_takes_effect_once(self):
+        once = self.client.using({"idempotency-key": "a"})
+        first = once.row("PUT", 1, {"name": "a"})
+        self.a.execute("delete from t; insert into t (k, name) values (2, 'a')")
+        again = once.row("PUT", 1, {"name": "a"})
+        self.assertEqual((again.status, again.headers["etag"], again.headers["fs-replayed"]), (201, first.headers["etag"], "true"))
+        self.assertEqual(self.problem(once.row, "PUT", 1, {})["code"], "idempotency-mismatch")
+        self.assertEqual(self.problem(once.row, "PUT", 3, {"v": -1})["code"], "invalid-row")
+
+    def test_a_transaction_spans_both_kinds_of_tables(self):
+        native = database.create("beside_sql")
+        self.a.execute("create table public.in_sql (k integer primary key, v integer check (v > 0))")
+        transaction = native.begin()
+        transaction.batch(native.operation("put", 1, row={"v": 1}), native.on("in_sql").operation("put", 1, row={"v": 2}))
+        self.assertEqual(self.problem(transaction.on("in_sql").put, 2, 0)["code"], "invalid-row")
+        self.assertEqual((transaction.on("in_sql").get(1), self.rows(self.a, "table in_sql")), (2, []))
+        transaction.commit()
+        self.assertEqual(self.rows(self.a, "select a.v, b.v from beside_sql a, in_sql b"), [(1, 2)])
+
+    def test_a_table_is_created_changed_and_dropped(self):
+        self.client.call("POST", "/v1/tables", {"name": "u", "sql": True, "primary_key": ["k"], "columns": [{"name": "k", "type": "text"}]})
+        self.client.on("u").row("PUT", "abc", {})
+        changes = [{"op": "add_column", "name": "day", "sql_type": "date", "default": "2020-01-02"},
+                   {"op": "add_index", "name": "by_day", "columns": ["day"]}, {"op": "rename", "to": "w"}]
+        self.assertEqual(self.problem(self.client.call, "PATCH", "/v1/tables/u", {"changes": [*changes, {"op": "drop_column", "name": "x"}]})["code"],
+                         "unknown-column")
+        described = self.client.call("PATCH", "/v1/tables/u", {"changes": changes}).json
+        self.assertEqual((described["name"], described["indexes"][0]["columns"]), ("w", ["day"]))
+        self.assertEqual(self.client.on("w").row("GET", "abc").json, {"k": "abc", "day": "2020-01-02"})
+        self.client.call("PATCH", "/v1/tables/w", {"changes": [{"op": "alter_column", "name": "k", "sql_type": "char(3)"}]})
+        self.assertEqual(self.rows(self.a, "select k from w"), [("abc",)])
+        self.assertIn("belongs to table w", self.problem(self.client.call, "PATCH", "/v1/tables/t", {"changes": [{"op": "drop_index", "name": "by_day"}]})["detail"])
+        self.client.call("DELETE", "/v1/tables/w?confirm=w")
+        self.assertEqual([table["name"] for table in self.client.call("GET", "/v1/tables").json["tables"]], ["owners", "t"])
+        self.assertEqual(self.problem(self.client.call, "DELETE", "/v1/tables/owners?confirm=owners")["code"], "conflict")
+
+    def test_a_feed_has_rows_and_ends_at_the_drop(self):
+        def feed(query):
+            return [json.loads(line) for line in self.client.call("GET", f"/v1/changes?follow=false&{query}").body.splitlines()]
+
+        self.client.put(1, 10)
+        snapshot, after = feed("table=t&snapshot=true"), feed("")[-1]["resolved"]
+        self.assertEqual([(line["op"], line["key"], line["after"]["v"]) for line in snapshot if "op" in line], [("r", 1, 10)])
+        self.a.execute("update t set v = 11, name = 'a'")
+        self.a.execute("drop table t")
+        for query in ("table=t&", ""):
+            lines = sorted((line for line in feed(f"{query}after={after}") if "table" in line), key=lambda line: int(line["timestamp"]))
+            self.assertEqual([(line["table"], line.get("op") or line["schema"]) for line in lines], [("t", "u"), ("t", "drop")])
+
+    def test_import_and_export(self):
+        self.a.execute("create table public.imported (k integer primary key, name text unique, n serial)")
+        command = [FSCLUSTER, "import", "imported", "-", "--directory", cluster.path, "--format", "csv"]
+        subprocess.run(command, input="k,name\n1,a\n2,b\n", text=True, check=True, stdout=subprocess.DEVNULL)
+        self.assertEqual(self.rows(self.a, "select k, n from imported where name = 'b'"), [(2, 2)])
+        exported = subprocess.check_output([FSCLUSTER, "export", "imported", "-", "--directory", cluster.path, "--format", "csv"], text=True,
+                                           stderr=subprocess.DEVNULL)
+        self.assertEqual(exported.split(), ["k,name,n", "1,a,1", "2,b,2"])
 
 
 class OverHTTP(SQLCase):

@@ -18,7 +18,7 @@ transferLeadership listShards splitShard mergeShard moveShard dropTable detachTa
 getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
 planRecovery recover getCertificates updateCertificates injectFaults describeAPI alive ready metrics""".split()
-# In order: not implemented, needs the setting `faults`, needs quorum loss, needs a fourth member.
+# In order: needs a table of SQL, needs the setting `faults`, needs quorum loss, needs a fourth member.
 EXPECTED_FAILURES = {"changeTable": 501, "injectFaults": 403, "recover": 409, "moveShard": 404}
 # These need a join token and are covered by test_join.py.
 EXPECTED_FAILURES |= dict.fromkeys(("enrol", "getJoin", "certify", "enter", "listJobsWhileJoining"), 403)

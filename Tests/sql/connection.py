@@ -2,7 +2,9 @@
 
 from dataclasses import dataclass
 
-from psycopg import pq
+from psycopg import postgres, pq
+
+ARRAYS = {info.array_oid for info in postgres.types}
 
 
 @dataclass
@@ -34,12 +36,18 @@ class Connection:
             fields = (pq.DiagnosticField.SQLSTATE, pq.DiagnosticField.MESSAGE_PRIMARY)
             return Result(*(result.error_field(field).decode() for field in fields))
         columns = range(result.nfields)
-        decode = bytes.hex if binary else bytes.decode
+
+        def decode(value, column):
+            if not binary:
+                return value.decode()
+            # The header of an array says whether it may have nulls. PostgreSQL leaves that set in a slice without any.
+            return (value[:4] + value[8:] if result.ftype(column) in ARRAYS else value).hex()
+
         values = ((result.get_value(row, column) for column in columns) for row in range(result.ntuples))
         return Result(
             None, tag=(result.command_status or b"").decode(), names=tuple(result.fname(column).decode() for column in columns),
             types=tuple(result.ftype(column) for column in columns),
-            rows=tuple(tuple(None if value is None else decode(value) for value in row) for row in values))
+            rows=tuple(tuple(None if value is None else decode(value, column) for column, value in enumerate(row)) for row in values))
 
     def require(self, statement):
         """Runs a statement that must succeed."""

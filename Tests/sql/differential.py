@@ -73,7 +73,7 @@ def compare(server, reference, seed, count, extra_variants=()):
     postgres = prepare(reference, "differential", tables)
     variants = {"plain": prepare(server, "plain", tables), "indexed": prepare(server, "indexed", tables + indexes)}
     for name, create in extra_variants:
-        variants[name] = create(functools.partial(prepare, server, name, tables))
+        variants[name] = create(functools.partial(prepare, server, name, tables + indexes))
     counts, forms, types, problems = collections.Counter(), set(), set(), []
     for number in range(count):
         form, statement = generator.statement()

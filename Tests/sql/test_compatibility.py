@@ -44,14 +44,11 @@ class Compatibility(unittest.TestCase):
     def test_damaged_statements_get_ordinary_errors(self):
         self.assertEqual(mutations.run(self.server, seed=1, count=100_000 if os.environ.get("FS_LONG") else 10_000), [])
 
-    def tables(self):
-        return {table["name"] for table in self.database.client.call("GET", "/v1/tables").json["tables"]}
-
     def split(self, fill):
-        """Creates the tables, and spreads each of them over two shards with different leaders."""
-        before = self.tables()
+        """Creates the tables and indexes, and spreads each of them over two shards with different leaders."""
+        before = self.database.stored_tables()
         connection = fill()
-        for table in self.tables() - before:
+        for table in self.database.stored_tables() - before:
             (key,) = self.database.client.call("GET", f"/v1/tables/{table}").json["primary_key"]
             rows = self.database.client.call("GET", f"/v1/tables/{table}/rows?columns={key}").json["rows"]
             self.database.detach(table)

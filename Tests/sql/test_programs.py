@@ -44,8 +44,7 @@ class Programs(unittest.TestCase):
         self.run_program("pgbench", "-b", "simple-update", "-c", "4", "-t", "50")
 
     def run_with_failover(self):
-        tables = self.database.client.call("GET", "/v1/tables").json["tables"]
-        victim = self.cluster.leader_of(next(table["name"] for table in tables if "pgbench_branches" in table["name"]))
+        victim = self.cluster.leader_of(next(name for name in self.database.stored_tables() if "pgbench_branches" in name))
         # A client stops if the outcome of its commit is unknown, so the exit code may be 2.
         with subprocess.Popen(["pgbench", "-n", "-M", "prepared", "-c", "8", "-T", "8", "--max-tries=0"],
                               env=postgres.environment(self.cluster, victim % 3 + 1)) as pgbench:

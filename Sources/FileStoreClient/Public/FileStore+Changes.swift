@@ -37,6 +37,8 @@ extension FileStore {
     case row(RowChange)
     /// A table was created. A snapshot of all tables also reports each existing table in this way.
     case created(Schema)
+    /// The columns or the name of a table of SQL have changed.
+    case altered(Schema)
     case dropped(Schema)
     /// The feed has returned every change up to `timestamp`, and no later one. A copy that has applied them is consistent.
     case checkpoint(timestamp: UInt64, time: Date)
@@ -181,7 +183,7 @@ extension FileStore.ChangeEvent {
         .init(operation: operation, table: table, timestamp: line.timestamp, time: fields.time, json: line.json))
     } else {
       let schema = try FileStore.Schema(describedIn: line.json)
-      self = fields.schema == "drop" ? .dropped(schema) : .created(schema)
+      self = fields.schema == "drop" ? .dropped(schema) : fields.schema == "alter" ? .altered(schema) : .created(schema)
     }
   }
 }

@@ -23,6 +23,8 @@ protocol NodeHooks: AnyObject {
   func serveAtOnce(_ replica: Replica, _ request: PendingRequest) -> Bool
   /// Executes a request that has been routed to this node.
   func dispatch(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest)
+  /// Holds the calls of the row API that the driver's SQL engine serves.
+  var sqlTables: SQLTableRequests { get }
   /// Delivers the reply to a request that a component has made.
   func internalReply(_ origin: Origin, _ reply: Reply)
   /// Runs a read of several rows at a new timestamp instead of at the latest version.

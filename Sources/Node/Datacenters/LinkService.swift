@@ -269,6 +269,7 @@ final class LinkService {
     case .checkpoint(let mark):
       response.checkpoint = mark
       return 0
+    case .sql: preconditionFailure("a standby's feed has the stored tables")
     case .created(let table, _), .dropped(let table, _):
       guard let lineage = lane.catalog.placement(table.id)?.lineage else { return nil }
       if case .created = event {

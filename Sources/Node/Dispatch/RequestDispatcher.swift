@@ -50,6 +50,10 @@ final class RequestDispatcher {
     case .clusterStatus, .nodesStatus, .recover: return statusCollector.startStatusRound(handle)
     case .follower: return readPath.readHere(replica, handle)
     case .transaction(let call): return transactions.calls.handle(handle, request, call)
+    case .scoped(_, .transaction(let call)): return transactions.calls.handle(handle, request, call)
+    case .scoped(.storage, let operation): return router.route(handle, as: operation)
+    case .scoped, .alterTable:
+      return router.finish(handle, Reply(Problem(.notSupported, "This operation needs a table of SQL.")))
     case .shard(let request): return transactions.participant.execute(replica, handle, request)
     case .feed(let call): return feeds.handle(handle, call)
     case .link(let call): return linkService.handle(handle, call)

@@ -45,11 +45,3 @@ extension Operation {
     }
   }
 }
-
-extension [Operation] {
-  /// Returns the body of the reply to `Operation.lookups`, given the body for each of these lookups.
-  func combine(bodies: [[UInt8]]) -> [UInt8] {
-    guard case .lookup? = first else { return [UInt8](bodies.joined()) }
-    return [UInt8](#"{"results":["#.utf8) + bodies.joined(separator: ",".utf8) + "]}".utf8
-  }
-}

@@ -80,6 +80,10 @@ final class RequestRouter {
   /// Serves a request immediately if possible, and otherwise queues and routes it.
   func admit(_ request: PendingRequest) {
     if let problem = rejection(of: request) { return deliver(request.origin, Reply(problem)) }
+    if request.shard == system.shard, case .client = request.origin, lane.hooks.sqlTables.concernsSQL(request.operation)
+    {
+      return enqueue(request).map(lane.hooks.sqlTables.run) ?? ()
+    }
     if let replica = replicaSet.replica(request.shard), lane.hooks.serveAtOnce(replica, request) { return }
     guard let handle = enqueue(request) else { return }
     if request.operation.isNodeLevel { return lane.hooks.dispatch(system, handle, request) }
@@ -127,7 +131,7 @@ final class RequestRouter {
       return .draining(leader: leader)
     }
     guard lane.catalog.wasLinked, case .client = request.origin else { return nil }
-    return lane.catalog.linkRejection(of: request.operation)
+    return lane.catalog.linkRejection(of: request.operation.unscoped)
   }
 
   /// Returns whether a node that has left the system shard still serves the request. It may lead user shards until they
@@ -229,8 +233,10 @@ final class RequestRouter {
 
   // MARK: - Finishing requests
 
-  /// Replies to a request and removes it. Does nothing if the request has already finished.
-  func finish(_ handle: RequestHandle, _ reply: Reply) {
+  /// Replies to a request and removes it. Does nothing if the request has already finished. Unless the reply `isFinal`, a
+  /// table that was not found is looked for in SQL.
+  func finish(_ handle: RequestHandle, _ reply: Reply, isFinal: Bool = false) {
+    if reply.outcome == .failed, !isFinal, lane.hooks.sqlTables.takeOver(handle, after: reply) { return }
     if reply.isStaleRoute, awaitRoute(handle) { return }
     guard let request = requests.remove(handle) else { return }
     if request.isResent { return deliver(request.origin, reply.afterResending) }

@@ -58,11 +58,6 @@ extension Reply {
     return reply
   }()
 
-  /// The reply to a lookup that exceeded its response limit. Its size is unknown, so the next limit is four times as large.
-  static func lookupTooLarge(for responseBytesMax: Int) -> Reply {
-    Reply(responseBytesNeeded: 4 * min(responseBytesMax, TableLimits.pageBytesMax / 4))
-  }
-
   @inline(__always) var isStaleRoute: Bool { outcome == .staleRoute }
 }
 

@@ -11,8 +11,12 @@ final class SessionCalls {
 
   /// A session's transaction, and the timestamp at which it currently reads.
   final class Slot {
-    fileprivate(set) var transaction: Transaction?
+    fileprivate var transaction: Transaction?
     fileprivate var snapshot = Timestamp.zero
+    fileprivate var isJoined = false
+
+    /// The transaction, unless it belongs to a client of the row API.
+    var owned: Transaction? { isJoined ? nil : transaction }
   }
 
   /// The client's timeouts, and whether it still waits.
@@ -26,11 +30,16 @@ final class SessionCalls {
   private let client: ShardClient
   private let coordinator: TransactionCoordinator
   private let statements: StatementRunner
+  private let writePath: WritePath
 
   /// The time for a call without a timeout. It covers a failover. A lock wait is renewed after it.
   private static let callTime = Nanoseconds.seconds(30)
 
-  init(lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner) {
+  init(
+    lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner,
+    writePath: WritePath
+  ) {
+    self.writePath = writePath
     (self.lane, self.client, self.coordinator, self.statements) = (lane, client, coordinator, statements)
   }
 
@@ -52,6 +61,14 @@ final class SessionCalls {
         slot?.snapshot = transaction.id.begin
         done(.success(.began(transaction.id.begin)))
       }
+    case .join(let id):
+      guard let slot, let transaction = coordinator.transaction(id) else { return finish(.expired("has ended")) }
+      (slot.transaction, slot.snapshot, slot.isJoined) = (transaction, id.begin, true)
+      done(.success(.began(id.begin)))
+    case .perform(let operation):
+      client.call(operation, until: limits.statement == .never ? deadline : limits.statement) {
+        done(.success(.reply($0)))
+      }
     case .getLatest(let keys): getLatest(keys, until: min(deadline, limits.statement), then: done)
     case .createTable(let description):
       var json: [UInt8] = []
@@ -69,7 +86,13 @@ final class SessionCalls {
           coordinator.abort(transaction, because: problem)
         }
         coordinator.recount(transaction)
-        if case .commit = call { return done(result) }
+        if call.commits { return done(result) }
+        // A read waits until a large transaction has resolved its intents, which can take longer than one call.
+        if case .failure(.problem(let problem)) = result, problem.code == .deadlineExceeded, call.usesSnapshot,
+          lane.now < limits.statement, limits.isWanted(), transaction.end == nil
+        {
+          return execute(call, in: slot, limits, then: done)
+        }
         if let problem = Self.problem(after: transaction.end) { finish(problem) } else { done(result) }
       }
     }
@@ -104,19 +127,22 @@ final class SessionCalls {
         if case .success(let timestamp) = result, limits.isWanted() { slot.snapshot = timestamp }
         done(result.map { _ in .done }.mapError(SessionFailure.problem))
       }
-    case .expect(let key, let row, let locks):
-      let check: Completion = { result in
-        guard case .success(.rows(let rows)) = result else { return done(result) }
-        done(rows == [row] ? .success(.done) : .failure(.mismatch))
-      }
-      guard !locks else { return lock([key], SessionLock(.share), in: transaction, limits, then: check) }
-      statements.get([key], at: slot.snapshot, isTracked: false, in: transaction, until: readDeadline) {
-        check(Self.rows($0))
+    case .useSnapshot(let timestamp):
+      slot.snapshot = timestamp
+      finish(nil)
+    case .expect(let key, let row, let mode):
+      read([key], mode, isTracked: false, slot, transaction, limits) { result in
+        done(result.flatMap { $0.map(\.row) == [row] ? .success(.done) : .failure(.mismatch) })
       }
     case .get(let keys):
-      statements.get(keys, at: slot.snapshot, isTracked: transaction.tracksReads, in: transaction, until: readDeadline)
-      { deliver(Self.rows($0)) }
-    case .lock(let keys, let request): lock(keys, request, in: transaction, limits, then: deliver)
+      read(keys, .snapshot, isTracked: transaction.tracksReads, slot, transaction, limits) {
+        deliver($0.map(Self.rows))
+      }
+    case .inspect(let keys, let mode):
+      read(keys, mode, isTracked: transaction.tracksReads, slot, transaction, limits) {
+        deliver($0.map { .states($0) })
+      }
+    case .lock(let keys, let request): lock(keys, request, in: transaction, limits) { deliver($0.map(Self.rows)) }
     case .scan(let range, let limit, let validation):
       let isTracked = validation == .always || validation == .ifSerializable && transaction.tracksReads
       statements.scan(
@@ -124,51 +150,134 @@ final class SessionCalls {
       ) {
         deliver($0.map { .page($0.rows, rest: $0.rest) }.mapError(SessionFailure.problem))
       }
+    case .setAnchor(let key):
+      transaction.anchor = transaction.anchor ?? key
+      finish(nil)
     case .write(let changes):
       if let problem = statements.buffer(changes, in: transaction) { return finish(problem) }
       coordinator.relieveMemory(transaction, until: deadline, then: finish)
     case .savepoint(let name): finish(coordinator.addSavepoint(name, to: transaction))
     case .rollBackTo(let name): finish(coordinator.rollBack(transaction, toSavepoint: name))
     case .release(let name): finish(coordinator.release(savepoint: name, of: transaction))
-    case .commit: coordinator.commit(transaction, until: deadline) { finish(Self.problem(after: $0)) }
-    case .begin, .getLatest, .createTable, .dropTable, .refreshDirectory:
+    case .commit:
+      coordinator.commit(transaction, until: deadline) { end in
+        if case .committed(let timestamp) = end {
+          done(.success(.committed(timestamp)))
+        } else {
+          finish(Self.problem(after: end))
+        }
+      }
+    case .commitOnce(let write, let result): commit(transaction, as: write, result, then: done)
+    case .begin, .join, .perform, .getLatest, .createTable, .dropTable, .refreshDirectory:
       preconditionFailure("these calls need no transaction")
     }
   }
 
-  private static func rows(_ result: Result<[RowState], Problem>) -> Result<SessionResult, SessionFailure> {
-    result.map { .rows($0.map(\.row)) }.mapError(SessionFailure.problem)
+  private typealias RowsCompletion = (Result<[RowState], SessionFailure>) -> Void
+
+  private static func rows(_ states: [RowState]) -> SessionResult { .rows(states.map(\.row)) }
+
+  /// Only reads at the snapshot are ever tracked.
+  private func read(
+    _ keys: [[UInt8]], _ mode: SessionRead, isTracked: Bool, _ slot: Slot, _ transaction: Transaction, _ limits: Limits,
+    then done: @escaping RowsCompletion
+  ) {
+    let timestamp: Timestamp?
+    switch mode {
+    case .locked(let mode): return lock(keys, SessionLock(mode), in: transaction, limits, then: done)
+    case .snapshot: timestamp = slot.snapshot
+    case .latest: timestamp = nil
+    }
+    statements.get(
+      keys, at: timestamp, isTracked: isTracked && timestamp != nil, in: transaction,
+      until: min(deadline, limits.statement)
+    ) { done($0.mapError(SessionFailure.problem)) }
   }
 
   private func lock(
     _ keys: [[UInt8]], _ request: SessionLock, in transaction: Transaction, _ limits: Limits,
-    then done: @escaping Completion
+    then done: @escaping RowsCompletion
   ) {
     statements.lock(keys, request, in: transaction, until: min(deadline, limits.statement, limits.lock)) {
       [self] result in
-      guard case .failure(let problem) = result else { return done(Self.rows(result)) }
+      guard case .failure(let problem) = result else { return done(result.mapError(SessionFailure.problem)) }
       let isLate = problem.code == .deadlineExceeded
       if problem == .rowLocked || isLate && lane.now >= limits.lock { return done(.failure(.locked)) }
       guard isLate, lane.now < limits.statement, limits.isWanted(), transaction.end == nil else {
-        return done(Self.rows(result))
+        return done(.failure(.problem(problem)))
       }
       lock(keys, request, in: transaction, limits, then: done)
     }
   }
 
+  /// Adjacent keys of one shard share a request.
   private func getLatest(_ keys: [[UInt8]], until deadline: Instant, then done: @escaping Completion) {
     var rows = [[UInt8]?](repeating: nil, count: keys.count)
     // No transaction has this id, so the read sees no intents.
     let reader = TransactionID(begin: .zero, coordinator: lane.settings.me.node, user: "")
-    client.forEach(Array(keys.indices)) { [self] position, next in
-      let request = ShardRequest(reader, .get([keys[position]], at: nil))
-      client.send(request, until: deadline) { [self] result in
-        guard case .success(.rows(let states, _)) = result else { return next(client.problem(result, for: request)) }
-        rows[position] = states.first?.row
-        next(nil)
+    let runs = client.partition(Array(keys.indices), countMax: TransactionLimits.keysMax) {
+      keys[$0]
+    } bytes: {
+      keys[$0].count
+    }
+    client.forEach(runs) { [self] run, next in
+      client.sendAll(run, until: deadline) {
+        ShardRequest(reader, .get($0.map { keys[$0] }, at: nil))
+      } take: { response, positions in
+        guard case .rows(let states, _) = response else { return nil }
+        for (position, state) in zip(positions, states) { rows[position] = state.row }
+        return states.count
+      } then: {
+        next($0)
       }
     } then: {
       done($0.map { .failure(.problem($0)) } ?? .success(.rows(rows)))
+    }
+  }
+
+  // MARK: - Idempotent writes
+
+  /// Returns the record that a batch with the same first row, key and fingerprint would have.
+  private func record(for write: IdempotentWrite) -> RecordedResult? {
+    guard let table = lane.catalog.table(StateKey.table(of: write.anchor)) else { return nil }
+    let check = TypedWrite.Change(
+      .check, TableReference(table), key: Array(write.anchor.dropFirst(StateKey.rowPrefixBytes)),
+      condition: .ifMatch(Timestamp(write.fingerprint >> 2 | 1)))
+    do throws(Rejection) {
+      try writePath.encode(lane.system, .idempotent(write.key, .write(TypedWrite(batch: [check]))))
+      return try lane.commands.takeRecordedResult(partOperations: lane.settings.limits.partOperations)
+    } catch { return nil }
+  }
+
+  private func commit(
+    _ transaction: Transaction, as write: IdempotentWrite, _ result: CommandResult, then done: @escaping Completion
+  ) {
+    func finish(_ result: CommandResult) { done(.success(.recorded(result))) }
+    guard let recorded = record(for: write) else {
+      return done(.failure(.problem(Problem(.tableNotFound, "The table was dropped."))))
+    }
+    guard case .batch(let outcomes) = result else {
+      let decision = CommitDecision(
+        anchor: write.anchor, timestamp: nil, participants: [], result: recorded.with(result))
+      let request = transaction.request(.decide(decision))
+      return client.send(request, until: deadline) { [self] response in
+        switch response {
+        case .success(.done): finish(result)
+        case .success(.notExecuted(let earlier)): finish(earlier)
+        default: done(.failure(.problem(client.problem(response, for: request))))
+        }
+      }
+    }
+    func committed(at timestamp: Timestamp) -> CommandResult { .batch(outcomes.map { $0.committed(at: timestamp) }) }
+    precondition(transaction.anchor == write.anchor, "the shard that decides also stores the record")
+    coordinator.commit(transaction, until: deadline) {
+      recorded.with(committed(at: $0))
+    } then: { end in
+      switch end {
+      case .committed(let timestamp): finish(committed(at: timestamp))
+      case .notExecuted(let earlier): finish(earlier)
+      default: done(.failure(.problem(Self.problem(after: end) ?? .commitInDoubt)))
+      }
     }
   }
 

@@ -33,30 +33,27 @@ final class SessionService {
     var call: SessionCall? { request.calls.dropFirst(results.count).first }
   }
 
-  private struct Key: Hashable {
-    let session: SessionID
-    let slot: SessionRequest.Slot
-  }
-
   private let lane: Lane
+  private let client: ShardClient
   private let coordinator: TransactionCoordinator
   private let monitor: TransactionMonitor
   private let calls: SessionCalls
 
   /// Iterated only if followed by a sort.
   private var runs: [SessionID: Run] = [:]
-  /// Never iterated.
-  private var transactions: [Key: SessionCalls.Slot] = [:]
+  /// Iterated only if followed by a sort.
+  private var transactions: [SessionID: [SessionRequest.Slot: SessionCalls.Slot]] = [:]
   private var directory = TableDirectory(generation: 0, tables: [], isStandby: false)
   /// The catalog's generation and next table id when the directory was made. A snapshot can repeat a generation.
   private var directorySource: (UInt64, TableID)?
 
   init(
     lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner,
-    monitor: TransactionMonitor
+    writePath: WritePath, monitor: TransactionMonitor
   ) {
-    (self.lane, self.coordinator, self.monitor) = (lane, coordinator, monitor)
-    calls = SessionCalls(lane: lane, client: client, coordinator: coordinator, statements: statements)
+    (self.lane, self.client, self.coordinator, self.monitor) = (lane, client, coordinator, monitor)
+    calls = SessionCalls(
+      lane: lane, client: client, coordinator: coordinator, statements: statements, writePath: writePath)
   }
 
   func handle(_ event: SessionEvent, of session: SessionID) {
@@ -70,16 +67,18 @@ final class SessionService {
       guard let run = runs[session] else { return }
       run.isCancelled = true
       if run.call?.isInterruptible == true { finish(run, .cancelled) }
-    case .rolledBack(let slot):
-      transactions.removeValue(forKey: Key(session: session, slot: slot))?.transaction.map(coordinator.rollBack)
-    case .closed: for slot in SessionRequest.Slot.allCases { handle(.rolledBack(slot), of: session) }
+    case .rolledBack(let slot): transactions[session]?.removeValue(forKey: slot)?.owned.map(coordinator.rollBack)
+    case .closed:
+      for (_, slot) in (transactions.removeValue(forKey: session) ?? [:]).sorted(by: { $0.key < $1.key }) {
+        slot.owned.map(coordinator.rollBack)
+      }
     }
   }
 
   /// Ends all requests, because the node has failed or is closing.
   func finishAll() {
     for run in runs.values.sorted(by: { $0.session < $1.session }) {
-      if case .commit = run.call {
+      if run.call?.commits == true {
         finish(run, .problem(.commitInDoubt))
       } else {
         finish(run, .problem(.draining(leader: nil)))
@@ -90,16 +89,19 @@ final class SessionService {
   private func proceed(_ run: Run) {
     guard let call = run.call else { return finish(run, nil) }
     guard !run.isCancelled || !call.isInterruptible else { return finish(run, .cancelled) }
-    let key = Key(session: run.session, slot: run.request.slot)
-    if case .begin = call {
-      transactions.updateValue(SessionCalls.Slot(), forKey: key)?.transaction.map(coordinator.rollBack)
+    let slot = run.request.slot
+    switch call {
+    case .begin, .join:
+      transactions[run.session, default: [:]].updateValue(SessionCalls.Slot(), forKey: slot)?.owned.map(
+        coordinator.rollBack)
+    default: break
     }
     let limits = SessionCalls.Limits(
       statement: run.limit, lock: run.request.lockTimeout.map { lane.now + $0 } ?? .never
     ) { [self] in runs[run.session] === run }
-    calls.execute(call, in: transactions[key], limits) { [self] result in
+    calls.execute(call, in: transactions[run.session]?[slot], limits) { [self] result in
       guard runs[run.session] === run else { return }
-      if case .commit = call { transactions[key] = nil }
+      if call.commits { handle(.rolledBack(slot), of: run.session) }
       switch result {
       case .failure(let failure): finish(run, failure)
       case .success(let result):
@@ -121,12 +123,24 @@ final class SessionService {
       || directory.isStandby != catalog.isFenced
     {
       directory = TableDirectory(
-        generation: directory.generation + 1, tables: catalog.userTables, isStandby: catalog.isFenced)
+        generation: directory.generation + 1, tables: catalog.userTables, isStandby: catalog.isFenced,
+        retained: (catalog.dropping + catalog.retained).compactMap { catalog.table($0) })
       directorySource = (catalog.generation, catalog.nextTable)
     }
     var reply = SessionReply(results: run.results, failure: failure, directory: directory, oldestTransaction: nil)
     if case .refreshDirectory = run.request.calls.first { reply.oldestTransaction = monitor.oldestBegin }
+    if run.request.reportsShards {
+      reply.shards = Set(zip(run.request.calls, run.results).flatMap(keysRead).map(client.shard))
+    }
     lane.effects.sessionReplies.append((run.session, reply))
+  }
+
+  private func keysRead(by call: SessionCall, _ result: SessionResult) -> [[UInt8]] {
+    switch (call, result) {
+    case (.get(let keys), _), (.inspect(let keys, _), _), (.lock(let keys, _), _): keys
+    case (.scan(let range, _, _), .page(let rows, _)): [range.lower] + rows.map(\.key)
+    default: []
+    }
   }
 }
 
@@ -134,7 +148,15 @@ extension SessionCall {
   /// Whether the call can be abandoned without leaving its effect in doubt.
   fileprivate var isInterruptible: Bool {
     switch self {
-    case .expect, .get, .getLatest, .lock, .scan, .takeSnapshot, .refreshDirectory: true
+    case .expect, .get, .inspect, .getLatest, .lock, .scan, .takeSnapshot, .refreshDirectory: true
+    case .perform(let operation): !operation.isWrite
+    default: false
+    }
+  }
+
+  var commits: Bool {
+    switch self {
+    case .commit, .commitOnce: true
     default: false
     }
   }

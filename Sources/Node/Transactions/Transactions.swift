@@ -34,6 +34,7 @@ final class Transactions {
   let batches: CrossShardBatches
   let monitor: TransactionMonitor
   let sessions: SessionService
+  let sqlTables: SQLTableRequests
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, peerSet: PeerSet,
@@ -53,14 +54,16 @@ final class Transactions {
     let rows = TransactionRows(
       lane: lane, renderer: renderer, router: router, readPath: readPath, writePath: writePath, client: client,
       coordinator: coordinator, statements: statements)
+    sqlTables = SQLTableRequests(lane: lane, router: router)
     calls = TransactionCalls(
-      lane: lane, peerSet: peerSet, router: router, coordinator: coordinator, rows: rows,
+      lane: lane, peerSet: peerSet, router: router, coordinator: coordinator, rows: rows, sqlTables: sqlTables,
       statusSearch: StatusSearch(lane: lane, client: client), monitor: monitor)
     batches = CrossShardBatches(
       lane: lane, renderer: renderer, router: router, writePath: writePath, client: client, coordinator: coordinator,
       statements: statements)
     sessions = SessionService(
-      lane: lane, client: client, coordinator: coordinator, statements: statements, monitor: monitor)
+      lane: lane, client: client, coordinator: coordinator, statements: statements, writePath: writePath,
+      monitor: monitor)
   }
 }
 

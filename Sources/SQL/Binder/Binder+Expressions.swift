@@ -131,6 +131,10 @@ extension Binder {
         return range.isScalar ? range.columns[0].value : row(range.columns)
       }
     }
+    if name == "tableoid" {
+      let ranges = parts.count > 1 ? [try scope.requireRange(named: parts.dropLast(), at: location)] : scope.ranges
+      if ranges.count == 1, let value = ranges[0].tableOID { return reference(value) }
+    }
     guard !["ctid", "xmin", "xmax", "cmin", "cmax", "tableoid"].contains(name) else {
       throw SQLError.unsupported("the system column \(name)")
     }
@@ -280,7 +284,7 @@ extension Binder {
   // MARK: - Casts and arrays
 
   private func cast(_ operand: Syntax.Expression, to name: Syntax.TypeName, in scope: Scope) throws -> Expression {
-    let (type, modifier) = try SQLType.resolve(name)
+    let (type, modifier) = try resolve(name)
     func converted(_ value: Expression, to type: SQLType, modifier: Int32) throws -> Expression {
       guard value.type != .record || type != .record else { return value }
       guard type != .unknown || value.type == .unknown,
@@ -312,9 +316,9 @@ extension Binder {
     return Expression(.array, values, type: try type.arrayType(), modifier: modifier)
   }
 
-  private func container(_ syntax: Syntax.Expression, in scope: Scope) throws -> Expression {
+  private func container(_ syntax: Syntax.Expression, in scope: Scope, allowsName: Bool = false) throws -> Expression {
     let value = try bind(syntax, in: scope)
-    guard value.type.element == nil, value.type != .jsonb else { return value }
+    guard value.type.element == nil, value.type != .jsonb, !allowsName || value.type != .name else { return value }
     if case .element = syntax.kind { throw SQLError.multidimensionalArray }
     throw SQLError(
       .datatypeMismatch, "cannot subscript type \(value.type.displayName) because it does not support subscripting")
@@ -328,7 +332,12 @@ extension Binder {
   }
 
   private func element(of syntax: Syntax.Expression, _ index: Syntax.Expression, in scope: Scope) throws -> Expression {
-    let value = try container(syntax, in: scope)
+    let value = try container(syntax, in: scope, allowsName: true)
+    if value.type == .name {
+      let (text, one) = (try require(value, toBe: .text, in: "a subscript"), Expression(.int(1), type: .int4))
+      let letter = try call("substr", [text, call("+", [arraySubscript(index, in: scope), one]), one])
+      return try require(letter, toBe: .byte, in: "a subscript")
+    }
     if let element = value.type.element {
       return Expression(
         .element, [value, try arraySubscript(index, in: scope)], type: element, modifier: value.modifier)

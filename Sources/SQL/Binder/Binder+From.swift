@@ -77,28 +77,50 @@ extension Binder {
     {
       return try read(query, alias, at: name.location, in: scope)
     }
-    let relation = try names.relation(name)
-    let fields: [Field]
-    switch relation {
-    case .table(let table): return try scan(table, alias, in: scope)
-    case .system(let table): (fields, readsSystemTables) = (table.columns, true)
-    case .sequence: fields = SequenceDescriptor.fields
-    case .index: throw SQLError(.wrongObjectType, "\"\(name.name)\" is an index", at: name.location)
+    let (relation, reference) = try relation(name, hasAlias: alias != nil)
+    var source = try read(relation, as: alias?.name ?? name.name, at: name.location, in: scope)
+    var outputs = source.visible
+    if let frozen = reference?.columns {
+      // A column that was dropped since is not used, but still counts for a list of aliases.
+      let current = Dictionary(zip(relation.columns.map(\.id), outputs.map(\.value))) { first, _ in first }
+      outputs = frozen.map { Output(name: $0.name, value: current[$0.id] ?? Expression(.null, type: .text)) }
     }
-    let ids = fields.map { newColumn($0.name, of: alias?.name ?? name.name, type: $0.type, depth: scope.depth) }
-    var source = BoundSource(Plan(.catalogScan(relation, ids)), try range(ids, named: name.name, alias))
-    if alias == nil { source.ranges[0].schema = names.catalog.schema(relation.identity.schema)?.name }
+    source.visible = try Self.rename(outputs, alias)
+    source.ranges[0].columns = source.visible
+    let schema = reference == nil ? nil : name.schema
+    source.ranges[0].schema = alias == nil ? schema ?? names.catalog.schema(relation.identity.schema)?.name : nil
     return source
+  }
+
+  private func read(_ relation: Relation, as name: String, at location: Int, in scope: Scope) throws -> BoundSource {
+    switch relation {
+    case .table(let table): return try scan(table, Syntax.Alias(name: name, columns: []), in: scope)
+    case .index(let index, _): throw SQLError(.wrongObjectType, "\"\(index.name)\" is an index", at: location)
+    case .view(let view):
+      let (plan, ids) = try expand(view, as: name, depth: scope.depth)
+      var source = BoundSource(plan, try range(ids, named: name, nil))
+      source.ranges[0].isSubquery = true
+      return source
+    case .system, .sequence:
+      if case .system = relation { readsSystemTables = true }
+      let ids = relation.columns.map { newColumn($0.name, of: name, type: $0.type, depth: scope.depth) }
+      let tableOID = newColumn("tableoid", of: name, type: .oid, depth: scope.depth)
+      var source = BoundSource(Plan(.catalogScan(relation, ids + [tableOID])), try range(ids, named: name, nil))
+      source.ranges[0].tableOID = tableOID
+      return source
+    }
   }
 
   func scan(_ table: TableDescriptor, _ alias: Syntax.Alias?, in scope: Scope) throws -> BoundSource {
     referencedTables.append(table.oid)
     let name = alias?.name ?? table.name
-    let scan = Scan(
+    var scan = Scan(
       table: table, alias: name, columns: newColumns(of: table, alias: name, depth: scope.depth),
       positions: Array(table.columns.indices),
       keyColumn: newColumn("key", type: .bytea, depth: scope.depth),
       rowColumn: newColumn("row", type: .bytea, depth: scope.depth))
+    scan.indexes = try table.allIndexes.filter(\.isValid).map { try rule(for: $0, of: table, columns: scan.columns) }
+    scan.statistics = names.catalog.stored.statistics(of: table.oid)
     var range = try range(scan.columns, named: name, alias)
     (range.scan, range.schema) = (scan, alias == nil ? names.catalog.schema(table.schema)?.name : nil)
     return BoundSource(Plan(.scan(scan)), range)

@@ -6,9 +6,10 @@ extension Binder {
   ) {
     let outer = try bind(syntax.with, in: parent, isTopLevel: isTopLevel)
     let (scope, table) = (Scope(parent: outer), try names.table(syntax.table))
+    references.append(.init(location: syntax.table.location, oid: table.oid))
     let target = try scan(table, syntax.alias.map { Syntax.Alias(name: $0, columns: []) }, in: scope)
     guard let scan = target.ranges[0].scan else { preconditionFailure("the target is a table") }
-    var change = Modification(table: table, columns: scan.columns)
+    var change = Modification(rules: try rules(for: table, columns: scan.columns))
     let input: Plan
     if case .insert(let names, let source, let overriding, let onConflict) = syntax.action {
       (input, change.values) = try insertion(into: table, names, source, overriding, in: outer)
@@ -25,27 +26,12 @@ extension Binder {
     }
     let outputs = try bind(syntax.returning, in: scope, clause: .returning)
     change.buffersInput = referencedTables.count { $0 == table.oid } > 1
-    return (BoundQuery(plan: try plan(change, input), outputs: outputs), change.verb)
+    return (BoundQuery(plan: plan(change, input), outputs: outputs), change.verb)
   }
 
-  private func plan(_ modification: Modification, _ input: Plan) throws -> Plan {
-    var change = modification
-    if change.values != nil { change.checks = try checks(of: change.table, columns: change.columns) }
+  private func plan(_ change: Modification, _ input: Plan) -> Plan {
     lockedTables.append((change.table, change.verb))
     return Plan(.modify(change), input)
-  }
-
-  func checks(of table: TableDescriptor, columns: [ColumnID]?) throws -> [Expression] {
-    let scope = scope(for: table, columns: columns).scope
-    return try table.checks.map {
-      .all(try bindCondition(Parser.expression(text: $0.expression), in: scope, clause: .check))
-    }
-  }
-
-  private func defaultValue(of column: ColumnDescriptor) throws -> Expression {
-    try assign(
-      column.defaultValue.map { try bind(Parser.expression(text: $0), in: Scope(), clause: .defaultValue) }
-        ?? Expression(.null, type: .unknown), to: column)
   }
 
   // MARK: - INSERT
@@ -70,7 +56,7 @@ extension Binder {
       try positions.firstIndex(of: position).map { try assign(reference(ids[$0]), to: column) }
         ?? defaultValue(of: column)
     }
-    let change = Modification(table: table, columns: newColumns(of: table, alias: table.name, depth: 0), values: values)
+    let change = Modification(rules: try rules(for: table), values: values)
     return try finish(BoundQuery(plan: plan(change, Plan(.values(ids, rows: []))), outputs: []), verb: "COPY")
   }
 
@@ -148,7 +134,8 @@ extension Binder {
   {
     let (table, scope) = (scan.table, Scope(parent: outer))
     let excluded = newColumns(of: table, alias: "excluded", depth: scope.depth)
-    var conflict = Modification.OnConflict(arbiters: try arbiters(syntax, of: table).map(\.oid), excluded: excluded)
+    var conflict = Modification.OnConflict(
+      arbiters: try arbiters(syntax, of: scan, target).map(\.oid), excluded: excluded)
     guard let assignments = syntax.assignments else { return conflict }
     scope.add(target)
     scope.add(
@@ -159,8 +146,8 @@ extension Binder {
     return conflict
   }
 
-  private func arbiters(_ syntax: Syntax.OnConflict, of table: TableDescriptor) throws -> [IndexDescriptor] {
-    let unique = table.allIndexes.filter(\.isUnique)
+  private func arbiters(_ syntax: Syntax.OnConflict, of scan: Scan, _ target: Scope.Range) throws -> [IndexDescriptor] {
+    let (table, unique) = (scan.table, scan.indexes.map(\.index).filter(\.isUnique))
     if let name = syntax.constraint {
       guard let index = unique.first(where: { $0.name == name && $0.constraint != nil }) else {
         throw SQLError(.undefinedObject, "constraint \"\(name)\" for table \"\(table.name)\" does not exist")
@@ -174,8 +161,14 @@ extension Binder {
         hint: "For example, ON CONFLICT (column_name).",
         at: syntax.location)
     }
-    let wanted = Set(try syntax.columns.map { table.columns[try table.position(of: $0)].id })
-    let matches = unique.filter { Set($0.columns.map(\.id)) == wanted }
+    let scope = Scope()
+    scope.add(target)
+    let wanted = try syntax.columns.map { try bind($0.value, in: scope, clause: .index) }
+    let given = try bindCondition(syntax.predicate, in: scope, clause: .index)
+    let matches = scan.indexes.filter {
+      $0.index.isUnique && $0.keys.allSatisfy(wanted.contains) && wanted.allSatisfy($0.keys.contains)
+        && $0.predicate.allSatisfy { $0.isImplied(by: given) }
+    }.map(\.index)
     guard !matches.isEmpty else {
       throw SQLError(
         .invalidColumnReference, "there is no unique or exclusion constraint matching the ON CONFLICT specification")

@@ -1,22 +1,6 @@
 // Type names, conversions and common types.
 
 extension SQLType {
-  /// Resolves a type's name. Throws 42704, or 0A000 for a type that only PostgreSQL has.
-  static func resolve(_ syntax: Syntax.TypeName) throws -> (type: SQLType, modifier: Int32) {
-    let name = syntax.name
-    guard name.schema ?? "pg_catalog" == "pg_catalog", let base = SQLType(name: name.name), !base.isPolymorphic else {
-      guard !Unsupported.isType(name.name) else {
-        throw SQLError.unsupported("the type \(name.name)", at: name.location)
-      }
-      throw SQLError(.undefinedObject, "type \"\(name.description)\" does not exist", at: name.location)
-    }
-    do {
-      return (syntax.isArray ? try base.arrayType() : base, try TypeModifier.encode(syntax.modifiers, for: base))
-    } catch {
-      throw SQLError(error).located(at: name.location)
-    }
-  }
-
   /// Returns the type to which all of these can be converted, or the first two that do not match. Unknown types are ignored.
   static func common(_ types: some Sequence<SQLType>) -> (type: SQLType, mismatch: SQLType?) {
     var result = SQLType.unknown
@@ -24,7 +8,7 @@ extension SQLType {
       guard result == .unknown || type.category == result.category else { return (result, type) }
       let isWider =
         Cast.isAllowed(from: result, to: type, in: .implicit) && !Cast.isAllowed(from: type, to: result, in: .implicit)
-      if result == .unknown || !result.info.isPreferred && isWider { result = type }
+      if result == .unknown || !result.isPreferred && isWider { result = type }
     }
     return (result == .unknown ? .text : result, nil)
   }
@@ -58,6 +42,10 @@ extension Binder {
     } else if let literal = value.constant {
       let base = type.element ?? type
       if base.category == .dateTime { hasSessionValues = true }
+      if isBindingStored, base.isEnum, !literal.isNull { return try enumConstant(literal.bytes, as: type) }
+      if type == .regclass, let known = view?.references.first(where: { $0.location == value.location }) {
+        return Expression(.integer(known.oid), type: type)
+      }
       // A name must be resolved in the catalog for which the plan is made.
       let context: any TypeContext =
         base == .regclass || base == .regnamespace ? NamingContext(session: session, names: names) : session
@@ -68,9 +56,24 @@ extension Binder {
       } catch {
         throw SQLError(error).located(at: value.location)
       }
+      if type == .regclass, view == nil, !isBindingStored, case .int(let oid)? = typed.constant,
+        literal.bytes.first?.isDigit == false
+      {
+        references.append(.init(location: value.location, oid: OID(oid)))
+      }
     }
     typed.location = value.location
     return typed
+  }
+
+  /// A stored expression has ranks in place of labels.
+  private func enumConstant(_ text: [UInt8], as type: SQLType) throws -> Expression {
+    guard let element = type.element else {
+      return Expression(try TextFormat.parse(text, as: .int8, session), type: type)
+    }
+    var array = try TextFormat.parse(text, as: .int8.arrayType(), session).array
+    array.elementType = element
+    return Expression(.array(array), type: type)
   }
 
   func resolvingUnknown(_ value: Expression) throws -> Expression {
@@ -156,7 +159,10 @@ extension NameResolver {
   }
 
   func name(of oid: OID, as type: SQLType) -> String? {
-    type == .regnamespace
-      ? catalog.schema(oid).map { Quoting.identifier($0.name) } : catalog.relation(oid).map { displayName($0) }
+    switch type {
+    case .regnamespace: catalog.schema(oid).map { Quoting.identifier($0.name) }
+    case .regtype: catalog.type(oid).map { displayName($0, modifier: -1) }
+    default: catalog.relation(oid).map { displayName($0) }
+    }
   }
 }

@@ -7,9 +7,10 @@ final class Binder {
     case condition = "WHERE", join = "JOIN conditions", groupBy = "GROUP BY", filter = "FILTER", limit = "LIMIT"
     case from = "functions in FROM", values = "VALUES", update = "UPDATE", returning = "RETURNING"
     case check = "check constraints", defaultValue = "DEFAULT expressions", parameter = "EXECUTE parameters"
+    case index = "index expressions", transform = "transform expressions"
 
     var allowsAggregates: Bool { self == .select || self == .having || self == .window }
-    var allowsSubqueries: Bool { self != .check && self != .defaultValue && self != .parameter }
+    var allowsSubqueries: Bool { ![.check, .defaultValue, .parameter, .index, .transform].contains(self) }
   }
 
   let session: SessionState
@@ -27,6 +28,14 @@ final class Binder {
   private(set) var usesCatalog = false
   var readsSystemTables = false
   var hasSessionValues = false
+  /// Whether the expression that is being bound comes from the catalog, and so has numbers in place of names.
+  var isBindingStored = false
+  /// The view whose query is being bound. Its names refer to what they did when it was created.
+  var view: ViewDescriptor?
+  /// What the names of tables and types in the statement's own text refer to.
+  var references: [ViewDescriptor.Reference] = []
+  /// The primary key constraints on which its GROUP BY clauses rely. Iterated only if followed by a sort.
+  var primaryKeys: Set<OID> = []
   private var relationCount = 0
   private var nodeCount = 0
 
@@ -65,7 +74,8 @@ final class Binder {
       plan: plan, result: verb == "SELECT" || !result.isEmpty ? result : nil, outputs: outputs, verb: verb,
       sideEffects: sideEffects,
       columns: columns, lockedTables: lockedTables, holdsWrites: !sideEffects.isEmpty || rereads && readsWhileWriting,
-      usesCatalog: usesCatalog, readsSystemTables: readsSystemTables, hasSessionValues: hasSessionValues)
+      usesCatalog: usesCatalog, readsSystemTables: readsSystemTables, hasSessionValues: hasSessionValues,
+      namedObjects: references.map(\.oid))
   }
 
   func bind(_ statement: Syntax.Statement, in scope: Scope, isTopLevel: Bool) throws -> (

@@ -31,7 +31,7 @@ struct Overloads {
     }
     candidates = candidates.filter { $0.accepts(arguments) }
     keepBest { $0 == $1 }
-    keepBest { $0 == $1 || $1.info.isPreferred && $1.category == $0.category }
+    keepBest { $0 == $1 || $1.isPreferred && $1.category == $0.category }
     guard candidates.count > 1, known.count < arguments.count else { return candidates }
     narrowByCategory()
     guard candidates.count > 1, let assumed, Set(known).count == 1 else { return candidates }
@@ -52,9 +52,9 @@ struct Overloads {
       let types = candidates.map { $0.parameters[position] }
       let category = types.contains { $0.category == .string } ? SQLType.Category.string : types[0].category
       guard category == .string || types.allSatisfy({ $0.category == category }) else { return }
-      let hasPreferred = types.contains { $0.category == category && $0.info.isPreferred }
+      let hasPreferred = types.contains { $0.category == category && $0.isPreferred }
       narrowed.removeAll {
-        $0.parameters[position].category != category || hasPreferred && !$0.parameters[position].info.isPreferred
+        $0.parameters[position].category != category || hasPreferred && !$0.parameters[position].isPreferred
       }
     }
     if !narrowed.isEmpty { candidates = narrowed }
@@ -73,7 +73,8 @@ extension Overloads.Candidate {
     for (argument, parameter) in zip(arguments, parameters) where argument != .unknown {
       switch parameter {
       case .anyNonArray where argument.element != nil: return nil
-      case .anyElement, .anyNonArray: exact.insert(argument)
+      case .anyEnum where !argument.isEnum: return nil
+      case .anyElement, .anyNonArray, .anyEnum: exact.insert(argument)
       case .anyCompatible: compatible.append(argument)
       case .anyArray, .anyCompatibleArray:
         guard let element = argument.element else { return nil }
@@ -98,7 +99,7 @@ extension Overloads.Candidate {
       case .any: return argument
       case .anyCompatible: return compatible
       case .anyCompatibleArray: return try compatible.arrayType()
-      case .anyElement, .anyNonArray, .anyArray:
+      case .anyElement, .anyNonArray, .anyEnum, .anyArray:
         guard let exact else {
           throw SQLError(.datatypeMismatch, "could not determine polymorphic type because input has type unknown")
         }

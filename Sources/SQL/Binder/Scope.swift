@@ -8,6 +8,8 @@ final class Scope {
     var schema: String?
     /// Set for a table.
     var scan: Scan?
+    /// For a system table: the column `tableoid`, which `*` does not include.
+    var tableOID: ColumnID?
     /// Whether an outer join can replace its row with nulls.
     var isNullable = false
     /// Whether it is a function with one column, for which the alias also stands.

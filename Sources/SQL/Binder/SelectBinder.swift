@@ -160,7 +160,7 @@ struct SelectBinder {
     let determined = scope.ranges.compactMap(\.scan).filter { scan in
       scan.table.primaryKey?.columns.allSatisfy { keys.contains(scan.columns[scan.table.position(ofColumn: $0.id)]) }
         ?? false
-    }.flatMap(\.columns)
+    }
     let (binder, depth, computed) = (binder, scope.depth, Set(scope.level.aggregates.map(\.column) + windowColumns))
     func rewrite(_ expression: Expression) throws -> Expression {
       try expression.replacing { node in
@@ -168,7 +168,7 @@ struct SelectBinder {
         for id in node.column.map({ [$0] }) ?? node.subquery?.outerColumns ?? [] where binder.columns[id].depth == depth
         {
           guard !computed.contains(id), !keys.contains(id) else { continue }
-          guard determined.contains(id) else {
+          guard let key = determined.first(where: { $0.columns.contains(id) })?.table.primaryKey?.constraint else {
             let name = [binder.columns[id].qualifier, binder.columns[id].name].compactMap(\.self).joined(separator: ".")
             throw SQLError(
               .groupingError,
@@ -176,6 +176,7 @@ struct SelectBinder {
               at: node.location)
           }
           keys.append(id)
+          if binder.view == nil { binder.primaryKeys.insert(key) }
         }
         return nil
       }

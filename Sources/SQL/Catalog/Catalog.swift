@@ -2,11 +2,12 @@ import FSAPI
 import FSSchema
 import FSTables
 
-/// A table, an index or a sequence. They share one namespace in each schema.
+/// A table, a view, an index or a sequence. They share one namespace in each schema.
 enum Relation: Sendable {
   case table(TableDescriptor)
   case index(IndexDescriptor, of: TableDescriptor)
   case sequence(SequenceDescriptor)
+  case view(ViewDescriptor)
   case system(SystemTable)
 
   var identity: (oid: OID, schema: OID, name: String) {
@@ -14,7 +15,31 @@ enum Relation: Sendable {
     case .table(let table): (table.oid, table.schema, table.name)
     case .index(let index, let table): (index.oid, table.schema, index.name)
     case .sequence(let sequence): (sequence.oid, sequence.schema, sequence.name)
+    case .view(let view): (view.oid, view.schema, view.name)
     case .system(let table): (table.oid, table.schema, table.name)
+    }
+  }
+
+  var kind: Syntax.ObjectKind {
+    switch self {
+    case .table, .system: .table
+    case .index: .index
+    case .sequence: .sequence
+    case .view: .view
+    }
+  }
+
+  /// The columns that a query can read.
+  var columns: [ColumnDescriptor] {
+    func numbered(_ fields: [Field]) -> [ColumnDescriptor] {
+      fields.enumerated().map { ColumnDescriptor(id: UInt16($0 + 1), name: $1.name, type: $1.type) }
+    }
+    return switch self {
+    case .table(let table): table.columns
+    case .view(let view): view.columns
+    case .system(let table): numbered(table.columns)
+    case .sequence: numbered(SequenceDescriptor.fields)
+    case .index: []
     }
   }
 
@@ -36,27 +61,39 @@ final class StoredCatalog: Sendable {
   let databases: [DatabaseDescriptor]
   let schemas: [SchemaDescriptor]
   let relations: [Relation]
+  let enums: [EnumType]
   // These are never iterated.
-  private let entries: [OID: (row: [UInt8], entry: CatalogEntry)]
+  private let entries: [CatalogKey: (row: [UInt8], entry: CatalogEntry)]
   private let byName: [QualifiedName: Relation]
   private let byOID: [OID: Relation]
 
   static let empty = StoredCatalog(version: nil, [])
 
   private init(version: [UInt8]?, _ list: [(row: [UInt8], entry: CatalogEntry)]) {
-    var (databases, relations) = ([DatabaseDescriptor.standard], [Relation]())
+    let sorted = list.map(\.entry).sorted { $0.oid < $1.oid }
+    var (databases, relations, enums) = ([DatabaseDescriptor.standard], [Relation](), [EnumType]())
     var schemas = [SchemaDescriptor.system, .standard, .information]
-    for (_, entry) in list.sorted(by: { $0.entry.oid < $1.entry.oid }) {
+    for case .schema(let schema) in sorted {
+      schemas = schemas.filter { $0.oid != schema.oid } + (schema.isDropped ? [] : [schema])
+    }
+    for case .enumeration(let type) in sorted {
+      enums.append(EnumType(type, schemaName: schemas.first { $0.oid == type.schema }?.name ?? ""))
+    }
+    func enumeration(_ oid: OID) -> EnumType? { enums.first { $0.descriptor.oid == oid } }
+    for entry in sorted {
       switch entry {
       case .database(let database): databases.append(database)
-      case .schema(let schema):
-        if schema.isDropped { schemas.removeAll { $0.oid == schema.oid } } else { schemas.append(schema) }
-      case .table(let table): relations += Relation.all(of: table)
+      case .table(let table): relations += Relation.all(of: table.resolvingTypes(enumeration))
       case .sequence(let sequence): relations.append(.sequence(sequence))
+      case .view(var view):
+        view.columns = view.columns.map { $0.resolvingType(enumeration) }
+        relations.append(.view(view))
+      case .schema, .enumeration, .statistics: break
       }
     }
+    self.enums = enums
     (self.version, self.databases, self.schemas, self.relations) = (version, databases, schemas, relations)
-    entries = Dictionary(list.map { ($0.entry.oid, $0) }) { first, _ in first }
+    entries = Dictionary(list.map { ($0.entry.key, $0) }) { first, _ in first }
     byName = Dictionary(relations.map { (QualifiedName(schema: $0.identity.schema, name: Name($0.identity.name)), $0) })
     { first, _ in first }
     byOID = Dictionary(relations.map { ($0.identity.oid, $0) }) { first, _ in first }
@@ -71,11 +108,9 @@ final class StoredCatalog: Sendable {
     var list: [(row: [UInt8], entry: CatalogEntry)] = []
     try storage.scan(table.objects, .never) { rows in
       for row in rows {
-        guard case (.object(let oid), let value)? = table.decode(row) else { throw SQLError.invalidCatalog }
+        guard let (key, value) = table.decode(row) else { throw SQLError.invalidCatalog }
         let entry =
-          try previous.entries[oid].flatMap { $0.row == row.row ? $0.entry : nil } ?? CatalogEntry(json: value)
-        if case .table(let table) = entry, !table.isConsistent { throw SQLError.invalidCatalog }
-        if case .sequence(let sequence) = entry, sequence.increment == 0 { throw SQLError.invalidCatalog }
+          try previous.entries[key].flatMap { $0.row == row.row ? $0.entry : nil } ?? CatalogEntry(json: value)
         list.append((row.row, entry))
       }
     }
@@ -83,7 +118,11 @@ final class StoredCatalog: Sendable {
   }
 
   /// The stored row of an object.
-  func row(of oid: OID) -> [UInt8]? { entries[oid]?.row }
+  func row(of oid: OID) -> [UInt8]? { entries[.object(oid)]?.row }
+
+  func statistics(of table: OID) -> TableStatistics? {
+    if case .statistics(let statistics)? = entries[.statistics(table)]?.entry { statistics } else { nil }
+  }
 
   fileprivate func relation(_ oid: OID) -> Relation? { byOID[oid] }
   fileprivate func relation(named name: String, in schema: OID) -> Relation? {
@@ -110,7 +149,7 @@ struct Catalog {
   func schema(named name: String) -> SchemaDescriptor? { stored.schemas.first { $0.name == name } }
 
   private func isVisible(_ native: Table) -> Bool {
-    !native.name.utf8.starts(with: StorageName.prefix.utf8) && !Name(native.name).isReserved
+    !StorageName.isStored(native.name) && !Name(native.name).isReserved
       && !hidden.contains(native.name)
   }
 
@@ -120,8 +159,29 @@ struct Catalog {
 
   var relations: [Relation] { SystemTable.all.map(Relation.system) + stored.relations + nativeRelations }
   var tables: [TableDescriptor] { relations.compactMap { if case .table(let table) = $0 { table } else { nil } } }
+  var views: [ViewDescriptor] { stored.relations.compactMap { if case .view(let view) = $0 { view } else { nil } } }
   var sequences: [SequenceDescriptor] {
     stored.relations.compactMap { if case .sequence(let sequence) = $0 { sequence } else { nil } }
+  }
+
+  func table(_ oid: OID) -> TableDescriptor? { if case .table(let table)? = relation(oid) { table } else { nil } }
+
+  func type(_ oid: OID) -> SQLType? {
+    SQLType(oid: oid)
+      ?? stored.enums.first { $0.descriptor.oid == oid || $0.descriptor.oid + 1 == oid }.map {
+        SQLType($0, isArray: $0.descriptor.oid != oid)
+      }
+  }
+
+  func enumeration(named name: String, in schema: OID) -> EnumType? {
+    stored.enums.first { $0.descriptor.schema == schema && $0.descriptor.name == name }
+  }
+
+  /// The foreign keys that refer to a table, each with the table that has it.
+  func references(to table: TableDescriptor) -> [(child: TableDescriptor, key: ForeignKeyDescriptor)] {
+    table.referencedBy.compactMap(self.table).flatMap { child in
+      child.foreignKeys.filter { $0.parent == table.oid }.map { (child, $0) }
+    }
   }
 
   func relation(_ oid: OID) -> Relation? {
@@ -177,6 +237,24 @@ struct NameResolver {
     return schemas.lazy.compactMap { catalog.relation(named: name.name, in: $0.oid) }.first
   }
 
+  func findEnum(_ name: Syntax.Name) throws -> EnumType? {
+    try checkDatabase(of: name)
+    let schemas = name.schema.map { catalog.schema(named: $0).map { [$0] } ?? [] } ?? existingSchemas
+    return schemas.lazy.compactMap { catalog.enumeration(named: name.name, in: $0.oid) }.first
+  }
+
+  /// Returns the name of a type, with the schema if that is necessary.
+  func displayName(_ type: SQLType, modifier: Int32) -> String {
+    guard let enumeration = type.enumeration else { return type.displayName(modifier: modifier) }
+    let name = isVisible(enumeration) ? Quoting.identifier(enumeration.descriptor.name) : enumeration.qualifiedName
+    return name + (type.isEnum ? "" : "[]")
+  }
+
+  func isVisible(_ type: EnumType) -> Bool {
+    SQLType(name: type.descriptor.name) == nil
+      && (try? findEnum(Syntax.Name(name: type.descriptor.name)))?.descriptor.oid == type.descriptor.oid
+  }
+
   /// Throws 42P01 if there is no such relation.
   func relation(_ name: Syntax.Name) throws -> Relation {
     if let relation = try find(name) { return relation }
@@ -192,6 +270,7 @@ struct NameResolver {
   func table(_ name: Syntax.Name) throws -> TableDescriptor {
     switch try relation(name) {
     case .table(let table): return table
+    case .view: throw SQLError.unsupported("changing the view \"\(name.name)\" as a table", at: name.location)
     case .system:
       throw SQLError(
         .insufficientPrivilege, "permission denied: \"\(name.name)\" is a system catalog", at: name.location)

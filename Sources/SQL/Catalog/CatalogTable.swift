@@ -9,6 +9,14 @@ enum CatalogKey: Hashable {
   case allocator
   /// A `CatalogEntry`. Writers of a table hold a shared lock on its entry, and schema changes an exclusive one.
   case object(OID)
+  /// The `CatalogEntry` with a table's statistics.
+  case statistics(OID)
+  /// The `RetiredTable` whose rows were in the stored table with this id.
+  case retired(OID)
+  /// The `IndexBuildProgress` of the index with this OID.
+  case build(OID)
+  /// Only ever locked, as an advisory lock.
+  case advisory(String)
   /// Only ever locked, by a transaction that creates an object with this name.
   case name(schema: OID, String)
   /// Exists while the stored table or the counter with this id is in use.
@@ -23,6 +31,10 @@ enum CatalogKey: Hashable {
     case .version: "version"
     case .allocator: "allocator"
     case .object(let oid): "object/\(oid)"
+    case .statistics(let oid): "object/\(oid)/statistics"
+    case .retired(let id): "retired/\(id)"
+    case .build(let oid): "build/\(oid)"
+    case .advisory(let key): "advisory/\(key)"
     case .name(let schema, let name): "name/\(schema)/\(name)"
     case .claim(let id): "claim/\(id)"
     case .counter(let id): "counter/\(id)"
@@ -30,12 +42,16 @@ enum CatalogKey: Hashable {
     }
   }
 
-  fileprivate init?(text: String) {
-    let parts = text.split(separator: "/", maxSplits: 1).map(String.init)
-    switch (parts.first, parts.last.flatMap { OID($0) }) {
+  /// Decodes a key without the prefix of its table.
+  init?(encoded: ArraySlice<UInt8>) {
+    let text = String(utf8: encoded.dropLast(KeyValueTable.keyTerminator.count))
+    let parts = text.split(separator: "/", maxSplits: 2).map(String.init)
+    switch (parts.first, parts.dropFirst().first.flatMap { OID($0) }) {
     case ("version", _): self = .version
     case ("allocator", _): self = .allocator
-    case ("object", let oid?): self = .object(oid)
+    case ("object", let oid?): self = parts.count == 2 ? .object(oid) : .statistics(oid)
+    case ("retired", let id?): self = .retired(id)
+    case ("build", let oid?): self = .build(oid)
     case ("claim", let id?): self = .claim(id)
     case ("counter", let id?): self = .counter(id)
     case ("dropped", _): self = .droppedDatabase(parts[parts.count - 1])
@@ -57,13 +73,18 @@ struct CatalogTable {
   }
 
   var wholeRange: KeyRange { KeyRange(lower: prefix, upper: prefixEnd(prefix)) }
-  var objects: KeyRange { KeyRange(lower: prefix + "object/".utf8, upper: prefixEnd(prefix + "object/".utf8)) }
+  var objects: KeyRange { range("object/") }
+  var retired: KeyRange { range("retired/") }
+  var builds: KeyRange { range("build/") }
+
+  private func range(_ start: String) -> KeyRange {
+    KeyRange(lower: prefix + start.utf8, upper: prefixEnd(prefix + start.utf8))
+  }
 
   /// Returns the state key. Names contain no zero that would need escaping.
   func key(_ key: CatalogKey) -> [UInt8] { prefix + key.text.utf8 + KeyValueTable.keyTerminator }
 
   func decode(_ row: KeyedRow) -> (key: CatalogKey, value: [UInt8])? {
-    let text = String(utf8: row.key.dropFirst(prefix.count).dropLast(KeyValueTable.keyTerminator.count))
-    return CatalogKey(text: text).map { ($0, Array(KeyValueTable.value(in: row.row))) }
+    CatalogKey(encoded: row.key.dropFirst(prefix.count)).map { ($0, Array(KeyValueTable.value(in: row.row))) }
   }
 }

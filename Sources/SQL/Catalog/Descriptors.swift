@@ -21,12 +21,21 @@ struct SchemaDescriptor: Codable, Sendable {
   var name: String
   /// `public` exists without being stored, so its removal is stored instead.
   var isDropped = false
+  var comment: String?
 
   static let system = SchemaDescriptor(oid: 11, name: "pg_catalog")
   static let information = SchemaDescriptor(oid: 13_000, name: "information_schema")
-  static let standard = SchemaDescriptor(oid: 2_200, name: "public")
+  static let standard = SchemaDescriptor(oid: 2_200, name: "public", comment: "standard public schema")
 
   var isBuiltIn: Bool { oid == Self.system.oid || oid == Self.information.oid }
+}
+
+/// An expression in the catalog. Its text refers to columns and objects by number, so renaming them does not change it.
+struct StoredExpression: Codable, Sendable {
+  var text: String
+  /// The ids of the columns that it uses, and the OIDs of the relations and types.
+  var columns: [UInt16] = []
+  var objects: [OID] = []
 }
 
 struct ColumnDescriptor: Codable, Sendable {
@@ -38,18 +47,28 @@ struct ColumnDescriptor: Codable, Sendable {
   var type: SQLType
   var modifier: Int32 = -1
   var isNotNull = false
-  /// An expression in which all names are qualified.
-  var defaultValue: String?
-  /// The sequences that the default uses.
-  var sequences: [OID] = []
+  var defaultValue: StoredExpression?
   var identity: Identity?
+  /// The encoded value in rows that were written before the column was added. Nil stands for null.
+  var missingValue: [UInt8]?
+  var comment: String?
 }
 
 struct IndexDescriptor: Codable, Sendable {
+  enum Method: String, Codable, Sendable {
+    case btree, hash
+    /// An inverted index.
+    case gin
+  }
+
   struct Column: Codable, Sendable {
+    /// 0 for an expression.
     var id: UInt16
     var isDescending = false
     var nullsFirst = false
+    var expression: StoredExpression?
+    /// The name of an operator class other than the default one. It does not change the entries.
+    var operatorClass: String?
   }
 
   var oid: OID
@@ -57,16 +76,61 @@ struct IndexDescriptor: Codable, Sendable {
   var columns: [Column]
   var isUnique: Bool
   var nullsAreDistinct = true
+  var method = Method.btree
+  /// The ids of the columns of INCLUDE.
+  var included: [UInt16] = []
+  /// The condition of a partial index.
+  var predicate: StoredExpression?
   /// The OID of the PRIMARY KEY or UNIQUE constraint that the index implements.
   var constraint: OID?
   /// The name of the stored table with the entries. Nil for a primary key, whose entries are the rows.
   var storage: String?
+  /// False during a concurrent build. Writers maintain the index, but readers do not use it.
+  var isValid = true
+  var comment: String?
+  var constraintComment: String?
+
+  var expressions: [StoredExpression] { columns.compactMap(\.expression) + (predicate.map { [$0] } ?? []) }
+  var usedColumns: [UInt16] { columns.map(\.id).filter { $0 != 0 } + included + expressions.flatMap(\.columns) }
 }
 
 struct CheckDescriptor: Codable, Sendable {
   var oid: OID
   var name: String
-  var expression: String
+  var expression: StoredExpression
+  /// False after NOT VALID: older rows may violate the constraint.
+  var isValidated = true
+  var comment: String?
+}
+
+struct ForeignKeyDescriptor: Codable, Sendable {
+  /// The raw values are those of `pg_constraint`.
+  enum Action: String, Codable, Sendable {
+    case noAction = "a"
+    case restrict = "r"
+    case cascade = "c"
+    case setNull = "n"
+    case setDefault = "d"
+  }
+
+  struct Options: Codable, Sendable {
+    var onUpdate = Action.noAction
+    var onDelete = Action.noAction
+    var matchesFull = false
+    var isDeferrable = false
+    var isInitiallyDeferred = false
+  }
+
+  var oid: OID
+  var name: String
+  var columns: [UInt16]
+  /// The referenced table, its columns in the order of `columns`, and its unique index on them.
+  var parent: OID
+  var parentColumns: [UInt16]
+  var parentIndex: OID
+  var options: Options
+  var isValidated = true
+  var comment: String?
 }
 
 struct TableDescriptor: Codable, Sendable {
@@ -75,6 +139,8 @@ struct TableDescriptor: Codable, Sendable {
   var name: String
   var owner: String
   var columns: [ColumnDescriptor]
+  /// The highest id that a column has ever had.
+  var lastColumn: UInt16
   /// The name of the stored table with the rows.
   var storage: String
   var primaryKey: IndexDescriptor?
@@ -82,19 +148,33 @@ struct TableDescriptor: Codable, Sendable {
   var indexes: [IndexDescriptor] = []
   /// Sorted by name, which is the order in which they are checked.
   var checks: [CheckDescriptor] = []
+  var foreignKeys: [ForeignKeyDescriptor] = []
+  /// The tables that have a foreign key to this one.
+  var referencedBy: [OID] = []
+  var comment: String?
+  /// Increases when writers must notice a change elsewhere: a new foreign key to the table, or a change of a column's enum type.
+  var revision: UInt32 = 0
   /// Set for a table that was created through the row API. It has no entry in the catalog.
   var native: Table?
 
-  private enum CodingKeys: CodingKey { case oid, schema, name, owner, columns, storage, primaryKey, indexes, checks }
+  private enum CodingKeys: CodingKey {
+    case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys, referencedBy,
+      comment, revision
+  }
 
   var allIndexes: [IndexDescriptor] { (primaryKey.map { [$0] } ?? []) + indexes }
+  var constraintNames: [String] {
+    allIndexes.filter { $0.constraint != nil }.map(\.name) + checks.map(\.name) + foreignKeys.map(\.name)
+  }
 
   func position(ofColumn id: UInt16) -> Int {
     guard let position = columns.firstIndex(where: { $0.id == id }) else {
-      preconditionFailure("an index has columns of its table")
+      preconditionFailure("an index or a constraint has columns of its table")
     }
     return position
   }
+
+  func column(_ id: UInt16) -> ColumnDescriptor { columns[position(ofColumn: id)] }
 
   /// Throws 42703 if there is no such column.
   func position(of name: Syntax.Name) throws -> Int {
@@ -105,20 +185,88 @@ struct TableDescriptor: Codable, Sendable {
     return position
   }
 
+  /// Changes the secondary index or the primary key with this OID.
+  mutating func updateIndex(_ oid: OID, _ change: (inout IndexDescriptor) throws -> Void) rethrows {
+    if let position = indexes.firstIndex(where: { $0.oid == oid }) {
+      try change(&indexes[position])
+    } else if var key = primaryKey, key.oid == oid {
+      try change(&key)
+      primaryKey = key
+    }
+  }
+
   /// Whether a decoded descriptor has the properties on which the executor relies.
   var isConsistent: Bool {
     let ids = columns.map(\.id)
-    return zip(ids, ids.dropFirst()).allSatisfy(<) && columns.allSatisfy(\.type.isStorable)
-      && allIndexes.allSatisfy { !$0.columns.isEmpty && $0.columns.allSatisfy { ids.contains($0.id) } }
-      && primaryKey?.isUnique != false && indexes.allSatisfy { $0.storage != nil }
+    return zip([0] + ids, ids).allSatisfy(<) && ids.last ?? 0 <= lastColumn && columns.allSatisfy(\.type.isStorable)
+      && allIndexes.allSatisfy { index in
+        !index.columns.isEmpty && index.usedColumns.allSatisfy(ids.contains)
+          && index.columns.allSatisfy { ($0.id == 0) == ($0.expression != nil) }
+      }
+      && primaryKey?.isUnique != false && primaryKey?.expressions.isEmpty != false
+      && indexes.allSatisfy { $0.storage != nil }
+      && foreignKeys.allSatisfy { $0.columns.count == $0.parentColumns.count && $0.columns.allSatisfy(ids.contains) }
   }
+
+  /// Returns the descriptor with the current definitions of its enum types.
+  func resolvingTypes(_ find: (OID) -> EnumType?) -> TableDescriptor {
+    var table = self
+    table.columns = columns.map { $0.resolvingType(find) }
+    return table
+  }
+}
+
+extension ColumnDescriptor {
+  func resolvingType(_ find: (OID) -> EnumType?) -> ColumnDescriptor {
+    guard let enumeration = type.enumeration.flatMap({ find($0.descriptor.oid) }) else { return self }
+    var column = self
+    column.type = SQLType(enumeration, isArray: !type.isEnum)
+    return column
+  }
+}
+
+/// A view keeps the text of its query, and what each name in it referred to when the view was created.
+struct ViewDescriptor: Codable, Sendable {
+  struct Reference: Codable, Sendable {
+    struct Column: Codable, Sendable {
+      var id: UInt16
+      var name: String
+    }
+
+    /// The offset of the name in the text, in bytes.
+    var location: Int
+    var oid: OID
+    /// A relation's columns as they were. Nil for a type, and for a literal of type `regclass`.
+    var columns: [Column]?
+    var hasAlias = false
+    /// The ids of the columns that the query uses.
+    var usedColumns: [UInt16] = []
+  }
+
+  var oid: OID
+  var schema: OID
+  var name: String
+  var owner: String
+  var columns: [ColumnDescriptor]
+  var text: String
+  var references: [Reference]
+  /// The OIDs of the primary key constraints on which a GROUP BY clause relies.
+  var primaryKeys: [OID] = []
+  var comment: String?
+}
+
+/// What a change feed needs in order to decode the rows of a stored table that is no longer in use.
+struct RetiredTable: Codable {
+  var table: TableDescriptor
+  var schemaName: String
+  var enums: [EnumDescriptor]
 }
 
 extension SQLType {
   /// Whether a column can have this type.
   var isStorable: Bool {
     let base = element ?? self
-    return base.category != .pseudo && base != .unknown && (base == .oid || !base.isOID)
+    return base.category != .pseudo && base != .unknown && (base == .oid || !base.isOID) && !base.isTextSearch
       && (element == nil || base.array == self)
   }
 }
@@ -134,7 +282,9 @@ extension TableDescriptor {
       let text = value.isNull ? nil : try? TextFormat.format(value, as: type, context)
       return ColumnDescriptor(
         id: column.id, name: column.name, type: type, isNotNull: !column.nullable,
-        defaultValue: text.map { "\(Quoting.standardLiteral(String(utf8: $0)))::\(type.displayName)" })
+        defaultValue: text.map {
+          StoredExpression(text: "\(Quoting.standardLiteral(String(utf8: $0)))::\(type.displayName)")
+        })
     }
     let key = IndexDescriptor(
       oid: oid + 1, name: table.name.truncated(toBytes: 58) + "_pkey",
@@ -142,7 +292,7 @@ extension TableDescriptor {
       constraint: oid + 2)
     self.init(
       oid: oid, schema: SchemaDescriptor.standard.oid, name: table.name, owner: DatabaseDescriptor.standard.owner,
-      columns: columns,
+      columns: columns, lastColumn: columns.last?.id ?? 0,
       storage: table.name, primaryKey: key, native: table)
   }
 }
@@ -170,14 +320,18 @@ struct SequenceDescriptor: Codable, Sendable {
   var first: Int64 = 1
   /// The column with which the sequence is dropped.
   var column: Owner?
+  var comment: String?
 }
 
-/// One object in a database's catalog.
-enum CatalogEntry: Codable, Sendable {
+/// One row of a database's catalog. It is stored as a JSON object whose only member names the kind.
+enum CatalogEntry: Sendable {
   case database(DatabaseDescriptor)
   case schema(SchemaDescriptor)
   case table(TableDescriptor)
   case sequence(SequenceDescriptor)
+  case view(ViewDescriptor)
+  case enumeration(EnumDescriptor)
+  case statistics(TableStatistics)
 
   var oid: OID {
     switch self {
@@ -185,6 +339,47 @@ enum CatalogEntry: Codable, Sendable {
     case .schema(let schema): schema.oid
     case .table(let table): table.oid
     case .sequence(let sequence): sequence.oid
+    case .view(let view): view.oid
+    case .enumeration(let type): type.oid
+    case .statistics(let statistics): statistics.table
+    }
+  }
+
+  var key: CatalogKey { if case .statistics = self { .statistics(oid) } else { .object(oid) } }
+}
+
+extension CatalogEntry: Codable {
+  private enum Kind: CodingKey { case database, schema, table, sequence, view, enumeration, statistics }
+
+  /// Throws XX001 unless the entry has the properties on which the executor relies.
+  init(from decoder: any Decoder) throws {
+    let container = try decoder.container(keyedBy: Kind.self)
+    guard container.allKeys.count == 1, let kind = container.allKeys.first else { throw SQLError.invalidCatalog }
+    func decoded<Descriptor: Decodable>() throws -> Descriptor { try container.decode(Descriptor.self, forKey: kind) }
+    self =
+      switch kind {
+      case .database: .database(try decoded())
+      case .schema: .schema(try decoded())
+      case .table: .table(try decoded())
+      case .sequence: .sequence(try decoded())
+      case .view: .view(try decoded())
+      case .enumeration: .enumeration(try decoded())
+      case .statistics: .statistics(try decoded())
+      }
+    if case .table(let table) = self, !table.isConsistent { throw SQLError.invalidCatalog }
+    if case .sequence(let sequence) = self, sequence.increment == 0 { throw SQLError.invalidCatalog }
+  }
+
+  func encode(to encoder: any Encoder) throws {
+    var container = encoder.container(keyedBy: Kind.self)
+    switch self {
+    case .database(let database): try container.encode(database, forKey: .database)
+    case .schema(let schema): try container.encode(schema, forKey: .schema)
+    case .table(let table): try container.encode(table, forKey: .table)
+    case .sequence(let sequence): try container.encode(sequence, forKey: .sequence)
+    case .view(let view): try container.encode(view, forKey: .view)
+    case .enumeration(let type): try container.encode(type, forKey: .enumeration)
+    case .statistics(let statistics): try container.encode(statistics, forKey: .statistics)
     }
   }
 }
@@ -198,7 +393,7 @@ struct Allocator: Codable {
 
 /// The names of the tables in which SQL stores its data: `sql.TOKEN.ID.NAME`. The last part is only for people.
 package enum StorageName {
-  package static let prefix = "sql."
+  package static let prefix = KeyValueTable.namePrefix
   /// The catalog of the default database, which exists once anything has been created through SQL.
   package static let catalog = DatabaseDescriptor.standard.catalogName
 
@@ -206,9 +401,11 @@ package enum StorageName {
     "\(prefix)\(token).\(id).\(name)".truncated(toBytes: 63)
   }
 
+  static func isStored(_ name: String) -> Bool { name.utf8.starts(with: prefix.utf8) }
+
   /// The id is nil for a catalog.
   static func parse(_ name: String) -> (token: String, id: OID?)? {
     let parts = name.utf8.split(separator: UInt8(ascii: "."), maxSplits: 3).map { String(utf8: $0) }
-    return name.utf8.starts(with: prefix.utf8) && parts.count >= 3 ? (parts[1], OID(parts[2])) : nil
+    return isStored(name) && parts.count >= 3 ? (parts[1], OID(parts[2])) : nil
   }
 }

@@ -19,7 +19,7 @@ enum Unsupported {
     abbrev acosd age area array_fill array_to_json array_to_tsvector asind atan2d atand bit_count broadcast center
     convert corr cosd cotd covar_pop covar_samp current_query cursor_to_xml cursor_to_xmlschema database_to_xml
     database_to_xml_and_xmlschema database_to_xmlschema daterange_canonical daterange_subdiff diagonal diameter
-    enum_first enum_last enum_range enum_send family fmgr_c_validator fmgr_internal_validator fmgr_sql_validator gcd
+    enum_send family fmgr_c_validator fmgr_internal_validator fmgr_sql_validator gcd
     get_bit get_current_ts_config has_any_column_privilege has_column_privilege has_database_privilege
     has_foreign_data_wrapper_privilege has_function_privilege has_language_privilege has_parameter_privilege
     has_schema_privilege has_sequence_privilege has_server_privilege has_table_privilege has_tablespace_privilege
@@ -51,8 +51,8 @@ enum Unsupported {
     """
     aclitem bit box cid cidr circle datemultirange daterange gtsvector inet int4multirange int4range int8multirange
     int8range jsonpath line lseg macaddr macaddr8 money nummultirange numrange path point polygon refcursor regcollation
-    regconfig regdictionary regoper regoperator regprocedure regrole tid timetz tsmultirange tsquery tsrange
-    tstzmultirange tstzrange tsvector txid_snapshot varbit xid xid8 xml
+    regdictionary regoper regoperator regprocedure regrole tid timetz tsmultirange tsrange
+    tstzmultirange tstzrange txid_snapshot varbit xid xid8 xml
     """)
 
   private static let settings = words(
@@ -69,8 +69,8 @@ enum Unsupported {
     parallel_leader_participation parallel_setup_cost parallel_tuple_cost password_encryption plan_cache_mode
     quote_all_identifiers random_page_cost recursive_worktable_factor restrict_nonsystem_relation_kind role seed
     segment_size seq_page_cost session_replication_role shared_buffers shared_memory_size
-    shared_memory_size_in_huge_pages ssl_library stats_fetch_consistency synchronize_seqscans tcp_keepalives_count
+    shared_memory_size_in_huge_pages ssl_library stats_fetch_consistency tcp_keepalives_count
     tcp_keepalives_idle tcp_keepalives_interval tcp_user_timeout temp_buffers temp_tablespaces timezone_abbreviations
-    transform_null_equals wal_block_size wal_segment_size wal_sender_timeout wal_skip_threshold work_mem xmlbinary
+    transform_null_equals wal_block_size wal_segment_size wal_sender_timeout wal_skip_threshold xmlbinary
     """)
 }

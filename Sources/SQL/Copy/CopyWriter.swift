@@ -31,7 +31,7 @@ struct CopyWriter {
         }
         header.appendBigEndian(Int16(columns.count))
         for (value, column) in zip(row, columns) {
-          BinaryFormat.appendSized(value, as: column.type, to: &header)
+          try BinaryFormat.appendSized(value, as: column.type, to: &header)
           try SQLLimits.checkLength(header.count)
         }
         try client.sendCopyData(header)

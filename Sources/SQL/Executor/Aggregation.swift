@@ -1,5 +1,7 @@
 /// Groups rows in a hash table and computes their aggregates. Groups are returned in the order of their first rows.
-struct Aggregation {
+///
+/// Once the table is too large, the rows of further groups are partitioned on disk, and aggregated afterwards.
+final class Aggregation {
   /// One aggregate's state for one group.
   private final class State {
     let accumulator: any Accumulator
@@ -12,31 +14,55 @@ struct Aggregation {
   private let keys: [ColumnID]
   private let calls: [AggregateCall]
   private let evaluator: Evaluator
+  private let input: Operator
   private let memory: MemoryReservation
+  /// How often the input has been partitioned.
+  private let level: Int
+  private var rest: Operator?
 
-  init(keys: [ColumnID], _ calls: [AggregateCall], _ evaluator: Evaluator, _ memory: MemoryReservation) {
-    (self.keys, self.calls, self.evaluator, self.memory) = (keys, calls, evaluator, memory)
+  init(keys: [ColumnID], _ calls: [AggregateCall], _ input: Operator, level: Int = 0, _ evaluator: Evaluator) {
+    (self.keys, self.calls, self.input, self.level, self.evaluator) = (keys, calls, input, level, evaluator)
+    memory = MemoryReservation(evaluator.context.session.memory)
   }
 
-  func run(_ input: Operator) throws -> Batch {
-    var (numbers, groups, states) = ([[Datum]: Int](), [[Datum]](), calls.map { _ in [State]() })
-    func group(_ key: [Datum]) throws -> Int {
-      if let number = numbers[key] { return number }
-      try memory.add(key.reduce(128 + 192 * calls.count) { $0 + $1.byteCount })
-      numbers[key] = groups.count
-      groups.append(key)
-      for (position, call) in calls.enumerated() { states[position].append(State(call.function)) }
-      return groups.count - 1
+  func produce(wanted: Int) throws -> Batch? {
+    guard let rest else { return try aggregateInput() }
+    memory.releaseAll()
+    return try rest.next(wanted)
+  }
+
+  private func aggregateInput() throws -> Batch {
+    let session = evaluator.context.session
+    var (groups, states, partitions) = (KeyTable(width: keys.count), calls.map { _ in [State]() }, Partitions?.none)
+    func insert(_ vectors: [[Datum]], count: Int) throws -> [Int] {
+      let numbers = try groups.insert(vectors, count: count, memory, extraBytes: 160 * calls.count)
+      for (position, call) in calls.enumerated() {
+        while states[position].count < groups.count { states[position].append(State(call.function)) }
+      }
+      return numbers
     }
-    if keys.isEmpty { _ = try group([]) }
-    while let batch = try input.next() {
+    if keys.isEmpty { _ = try insert([], count: 1) }
+    while var batch = try input.next() {
       let vectors = evaluator.vectors(columns: keys, batch)
-      let membership = try (0..<batch.count).map { keys.isEmpty ? 0 : try group(vectors.row($0)) }
+      var membership =
+        try partitions == nil ? insert(vectors, count: batch.count) : groups.find(vectors, count: batch.count)
+      if let partitions {
+        let others = batch.selecting(membership.indices.filter { membership[$0] < 0 })
+        try partitions.add(others, keys: evaluator.vectors(columns: keys, others))
+        (batch, membership) = (
+          batch.selecting(membership.indices.filter { membership[$0] >= 0 }), membership.filter { $0 >= 0 }
+        )
+      } else if memory.bytes > session.spillBytes, !keys.isEmpty, level < Partitions.levelsMax {
+        partitions = Partitions(level: level, session)
+      }
       for (call, states) in zip(calls, states) { try add(batch, to: call, states: states, membership: membership) }
     }
+    let later = try (partitions?.readers() ?? []).map {
+      Operator(session, produce: Aggregation(keys: keys, calls, $0, level: level + 1, evaluator).produce)
+    }
+    rest = Operator(session, concatenating: later)
     let results = try zip(calls, states).map { call, states in try states.map { try finish(call, $0) } }
-    return Batch(columns: keys, rows: groups).beside(
-      Batch(columns: calls.map(\.column), vectors: results, count: groups.count))
+    return Batch(columns: keys + calls.map(\.column), vectors: groups.vectors + results, count: groups.count)
   }
 
   private func add(_ batch: Batch, to aggregate: AggregateCall, states: [State], membership: [Int]) throws {

@@ -9,9 +9,12 @@ final class Execution {
   private(set) var count = 0
 
   /// A modification runs to completion here. `input` replaces its input, for COPY.
-  init(_ statement: StatementPlan, parameters: [Datum], input: Operator? = nil, _ session: SessionState) throws {
+  init(
+    _ statement: StatementPlan, parameters: [Datum], input: Operator? = nil, profile: Profile? = nil,
+    _ session: SessionState
+  ) throws {
     (self.statement, context) = (statement, ExecutionContext(session, parameters: parameters))
-    context.holdsWrites = statement.holdsWrites
+    (context.holdsWrites, context.profile) = (statement.holdsWrites, profile)
     if let input, case .modify(let modification) = statement.plan.operation {
       root = try context.modify(modification, input)
     } else {
@@ -33,17 +36,16 @@ final class Execution {
   /// Computes the remaining rows now, so that they do not depend on what the transaction does next.
   func materialize() throws {
     guard !isFinished else { return }
-    var rows = Batch(nulls: 0, in: [])
+    let rows = RowBuffer(context.session)
     while let batch = try next(Batch.sizeMax) {
-      guard statement.result != nil else { continue }
-      try context.memory.add(batch.byteCount)
-      rows.append(batch)
+      if statement.result != nil { try rows.append(batch) }
     }
     for table in statement.sideEffects {
       let rest = try context.read(table, as: table.columns)
       while try rest.next() != nil {}
     }
     try context.flushWrites()
-    (root, isFinished) = (Operator(context.session, all: { [rows] _ in rows }), true)
+    (root, isFinished) = (try rows.reader(), true)
+    if !statement.lockedTables.isEmpty { try context.session.transaction.foreignKeys.finishStatement() }
   }
 }

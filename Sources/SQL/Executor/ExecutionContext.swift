@@ -16,6 +16,8 @@ final class ExecutionContext {
   /// The keys of the rows that the statement has changed, if it could reach them again.
   var changedKeys: Set<[UInt8]> = []
   var holdsWrites = false
+  /// Set for EXPLAIN ANALYZE.
+  var profile: Profile?
   /// Pays for the caches above.
   private(set) lazy var memory = MemoryReservation(session.memory)
   /// Pays for large intermediate values until the outermost expression has been evaluated.

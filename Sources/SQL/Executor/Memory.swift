@@ -1,6 +1,6 @@
 import Synchronization
 
-/// The memory that all statements on a node may hold together.
+/// The bytes that all statements on a node may hold together, in memory or on disk.
 final class MemoryPool: Sendable {
   let limit: Int
   private let reserved = Atomic(0)
@@ -9,13 +9,13 @@ final class MemoryPool: Sendable {
 
   var reservedBytes: Int { reserved.load(ordering: .relaxed) }
 
-  fileprivate func take(_ bytes: Int) -> Bool {
+  func take(_ bytes: Int) -> Bool {
     guard reserved.add(bytes, ordering: .relaxed).newValue > limit else { return true }
     give(bytes)
     return false
   }
 
-  fileprivate func give(_ bytes: Int) { reserved.subtract(bytes, ordering: .relaxed) }
+  func give(_ bytes: Int) { reserved.subtract(bytes, ordering: .relaxed) }
 }
 
 /// One session's share of the pool. The first chunk is free, so that a large statement cannot make small ones fail.

@@ -17,9 +17,8 @@ private struct Modifier {
 
   init(_ change: Modification, _ context: ExecutionContext) throws {
     (self.change, self.context, evaluator) = (change, context, Evaluator(context))
-    writer = try TableWriter(change.table, writes: context.writes, context.session)
-    constraints = ConstraintChecker(
-      table: change.table, columns: change.columns, checks: change.checks, evaluator: evaluator)
+    writer = try TableWriter(change.rules, context)
+    constraints = ConstraintChecker(change.rules, evaluator)
   }
 
   func apply(_ input: Batch) throws -> Batch {
@@ -70,11 +69,16 @@ private struct Modifier {
   // MARK: - ON CONFLICT
 
   private func insert(_ rows: [[Datum]], _ conflict: Modification.OnConflict) throws -> [[Datum]] {
-    let arbiters = ([writer.primary] + writer.secondary).filter {
-      $0.index.map { conflict.arbiters.contains($0.oid) } ?? false
-    }
+    let arbiters = writer.secondary.filter { conflict.arbiters.contains($0.rule.index.oid) }
+    let hasPrimary = writer.primary.index.map { conflict.arbiters.contains($0.oid) } ?? false
     var candidates = try rows.map { row in
-      (row: row, keys: try arbiters.filter { $0.isUnique(row) }.map { (key: try $0.key(of: row), layout: $0) })
+      var keys =
+        hasPrimary ? [(key: try writer.primary.key(writer.primary.keyValues(of: row)), layout: writer.primary)] : []
+      for arbiter in arbiters {
+        guard let values = try arbiter.keyValues(of: row), arbiter.layout.isUnique(values) else { continue }
+        keys.append((try arbiter.layout.key(values), arbiter.layout))
+      }
+      return (row: row, keys: keys)
     }
     if conflict.values == nil {
       // DO NOTHING must not lock the rows that already exist.
@@ -113,44 +117,5 @@ private struct Modifier {
     let new = try newRows(values, both)[0]
     _ = try writer.apply([TableWriter.Change(old: (key, old), new: new)])[0].map(claim)
     return new
-  }
-}
-
-/// Checks NOT NULL and CHECK constraints.
-struct ConstraintChecker {
-  let table: TableDescriptor
-  /// The columns that `checks` use, one for each of the table's.
-  let columns: [ColumnID]
-  let checks: [Expression]
-  let evaluator: Evaluator
-
-  /// With `isExisting`, the errors say that the table already contains the row.
-  func check(_ rows: [[Datum]], isExisting: Bool = false) throws {
-    let session = evaluator.context.session
-    func violation(_ state: SQLState, _ message: String, _ row: [Datum]) throws -> SQLError {
-      SQLError(state, message, detail: "Failing row contains (\(try table.describe(row, at: row.indices, session))).")
-        .naming(table, session)
-    }
-    for (position, column) in table.columns.enumerated() where column.isNotNull {
-      guard let row = rows.first(where: { $0[position].isNull }) else { continue }
-      let place = "column \"\(column.name)\" of relation \"\(table.name)\""
-      var error = try violation(
-        .notNullViolation,
-        isExisting ? "\(place) contains null values" : "null value in \(place) violates not-null constraint", row)
-      error.column = column.name
-      throw error
-    }
-    guard !checks.isEmpty else { return }
-    let batch = Batch(columns: columns, rows: rows)
-    for (check, name) in zip(checks, table.checks.map(\.name)) {
-      guard let position = try evaluator.vector(check, batch).firstIndex(where: \.isFalse) else { continue }
-      let message =
-        isExisting
-        ? "check constraint \"\(name)\" of relation \"\(table.name)\" is violated by some row"
-        : "new row for relation \"\(table.name)\" violates check constraint \"\(name)\""
-      var error = try violation(.checkViolation, message, rows[position])
-      error.constraint = name
-      throw error
-    }
   }
 }

@@ -25,6 +25,17 @@ final class Operator {
     }
   }
 
+  convenience init(_ session: SessionState, concatenating sources: [Operator]) {
+    var rest = Array(sources.reversed())
+    self.init(session) { wanted in
+      while let source = rest.last {
+        if let batch = try source.next(wanted) { return batch }
+        rest.removeLast()
+      }
+      return nil
+    }
+  }
+
   /// Returns between 1 and `wanted` rows, or nil at the end.
   func next(_ wanted: Int = Batch.sizeMax) throws -> Batch? {
     try session.checkInterrupt()
@@ -58,7 +69,11 @@ final class Operator {
 
 extension ExecutionContext {
   /// Creates the operators of a plan. Nothing is read until rows are pulled.
-  func open(_ plan: Plan) throws -> Operator {
+  func open(_ plan: Plan) throws -> Operator { try measured(plan, makeOperator(plan)) }
+
+  func measured(_ plan: Plan, _ source: Operator) -> Operator { profile?.measuring(source, as: plan.id) ?? source }
+
+  private func makeOperator(_ plan: Plan) throws -> Operator {
     let evaluator = Evaluator(self)
     switch plan.operation {
     case .values(let columns, let rows): return values(columns, rows)
@@ -74,10 +89,12 @@ extension ExecutionContext {
             count: batch.count))
       }
     case .projectSet(let calls): return projectSet(calls, try open(plan.inputs[0]))
-    case .join(let join): return Operator(session, produce: try JoinOperator(join, plan, self).produce)
+    case .join(let join):
+      let join = JoinOperator(
+        join, plan, left: try open(plan.inputs[0]), right: { [self] in try open(plan.inputs[1]) }, self)
+      return Operator(session, produce: join.produce)
     case .aggregate(let keys, let calls):
-      let input = try open(plan.inputs[0])
-      return Operator(session, all: { try Aggregation(keys: keys, calls, evaluator, $0).run(input) })
+      return Operator(session, produce: Aggregation(keys: keys, calls, try open(plan.inputs[0]), evaluator).produce)
     case .window(let window, let calls):
       let input = try open(plan.inputs[0])
       return Operator(session, all: { try WindowEvaluation(window, input.collect($0), evaluator, $0).run(calls) })
@@ -118,11 +135,13 @@ extension ExecutionContext {
         switch relation {
         case .system(let table):
           let (vectors, count) = try table.read(session)
-          batch = Batch(columns: columns, vectors: vectors, count: count)
+          batch = Batch(
+            columns: columns, vectors: vectors + [Array(repeating: .integer(table.oid), count: count)], count: count)
         case .sequence(let sequence):
           let counter = try Sequences.read(sequence, session)
-          return Batch(columns: columns, rows: [[.int(counter.value), .int(0), .bool(counter.isUsed)]])
-        case .table, .index: preconditionFailure("only system tables and sequences are read from the catalog")
+          return Batch(
+            columns: columns, rows: [[.int(counter.value), .int(0), .bool(counter.isUsed), .integer(sequence.oid)]])
+        case .table, .index, .view: preconditionFailure("only system tables and sequences are read from the catalog")
         }
         try self.memory.add(batch.byteCount)
         smallTables[columns[0]] = batch

@@ -1,37 +1,8 @@
 // Sorting, DISTINCT and LIMIT.
 
 extension ExecutionContext {
-  /// Sorts stably. If only the first rows are needed, the others are dropped as the input is read.
   func sort(_ input: Operator, by keys: [SortColumn], keeping count: Int) -> Operator {
-    func sorted(_ rows: Batch) throws -> Batch {
-      guard rows.count > 1 else { return rows }
-      let vectors = Evaluator(self).vectors(columns: keys.map(\.column), rows)
-      let orders = keys.map { SortOrder(isDescending: $0.isDescending, nullsFirst: $0.nullsFirst) }
-      let positions = try (0..<rows.count).sorted { a, b in
-        try session.checkInterruptOccasionally()
-        for key in orders.indices {
-          let order = orders[key].compare(vectors[key][a], vectors[key][b])
-          if order != 0 { return order < 0 }
-        }
-        return false
-      }
-      return rows.selecting(positions.prefix(count))
-    }
-    return Operator(
-      session,
-      all: { memory in
-        var rows = Batch(nulls: 0, in: [])
-        while let batch = try input.next() {
-          // Sorting copies the vectors.
-          try memory.add(batch.byteCount + 16 * batch.count * batch.columns.count)
-          rows.append(batch)
-          guard rows.count / 2 > max(count, Batch.sizeMax) else { continue }
-          rows = try sorted(rows)
-          memory.releaseAll()
-          try memory.add(rows.byteCount)
-        }
-        return try sorted(rows)
-      })
+    Operator(session, produce: Sorter(input, by: keys, keeping: count, Evaluator(self)).produce)
   }
 
   func distinct(_ input: Operator, by keys: [ColumnID]) -> Operator {
@@ -54,7 +25,7 @@ extension ExecutionContext {
           try number(count, "LIMIT", .invalidRowCountInLimit) ?? 1 << 60
         )
         if case .sort(let keys) = plan.operation, ties.isEmpty {
-          input = sort(try open(plan.inputs[0]), by: keys, keeping: skipped + left)
+          input = measured(plan, sort(try open(plan.inputs[0]), by: keys, keeping: skipped + left))
         } else {
           input = try open(plan)
         }
@@ -80,16 +51,19 @@ extension ExecutionContext {
 
 /// The combinations of values that have occurred.
 final class SeenRows {
-  private var seen: Set<[Datum]> = []
+  private var seen: KeyTable?
   private let memory: MemoryReservation
 
   init(_ session: SessionState) { memory = MemoryReservation(session.memory) }
 
   func removingSeen(from batch: Batch, keys: [[Datum]]) throws -> Batch {
-    let new = try (0..<batch.count).filter { row in
-      let (isNew, key) = seen.insert(keys.row(row))
-      if isNew { try memory.add(row: key) }
-      return isNew
+    var table = seen.take() ?? KeyTable(width: keys.count)
+    var count = table.count
+    defer { seen = table }
+    let new = try table.insert(keys, count: batch.count, memory).enumerated().compactMap { row, number -> Int? in
+      guard number == count else { return nil }
+      count += 1
+      return row
     }
     return batch.selecting(new)
   }

@@ -13,16 +13,19 @@ final class TableScanner {
   /// The keys or the ranges that remain, in scan order.
   private var points: ArraySlice<[UInt8]> = []
   private var ranges: ArraySlice<KeyRange> = []
+  private var pointMemory: MemoryReservation?
   /// Pages start small, in case the consumer stops early, and then grow.
   private var pageRows = 0
 
-  /// The number of ranges that one request reads.
-  private static let rangesPerRequest = 16
+  /// The number of ranges that one request reads. It grows while ranges turn out to be short.
+  private var rangesPerRequest = 4
 
   init(_ scan: Scan, _ context: ExecutionContext) throws {
     (self.scan, self.context) = (scan, context)
     primary = try context.session.transaction.layout(of: scan.table)
-    layout = try scan.access.index.map { try context.session.transaction.layout(of: scan.table, index: $0) } ?? primary
+    // An inverted index only provides the keys of the rows, which are then read as points.
+    let index = scan.access.search == nil ? scan.access.index : nil
+    layout = try index.map { try context.session.transaction.layout(of: scan.table, index: $0) } ?? primary
   }
 
   func produce(wanted: Int) throws -> Batch? {
@@ -37,8 +40,8 @@ final class TableScanner {
       max(4 * pageRows, wanted, scan.access.isWhole && !context.outerValues.isEmpty ? Batch.sizeMax : 16), Batch.sizeMax
     )
     var rows = points.isEmpty ? try readRanges() : try readPoints()
-    if scan.access.index != nil { rows = try lookUp(rows) }
-    var vectors = try primary.decode(rows, positions: scan.positions)
+    if layout.index?.storage != nil, !scan.isIndexOnly { rows = try lookUp(rows) }
+    var vectors = try (scan.isIndexOnly ? layout : primary).decode(rows, positions: scan.positions)
     if scan.returnsStoredRow { vectors += [rows.map { .bytes($0.key) }, rows.map { .bytes($0.row) }] }
     let batch = Batch(columns: scan.outputColumns, vectors: vectors, count: rows.count)
     // A scan that has outer values is likely to be repeated.
@@ -51,6 +54,9 @@ final class TableScanner {
 
   private func prepare() throws {
     let (access, evaluator) = (scan.access, Evaluator(context))
+    if let (symbol, operand) = access.search {
+      return try prepare(InvertedTerms.search(symbol, evaluator.value(of: operand)))
+    }
     var prefixes: [[Datum]] = [[]]
     for (expression, isList) in access.prefix {
       let value = try evaluator.value(of: expression)
@@ -78,18 +84,45 @@ final class TableScanner {
     ranges = Set(found.filter { !$0.isEmpty }).sorted { ($0.lower.compare($1.lower) < 0) != access.isBackward }[...]
   }
 
+  private func prepare(_ search: InvertedTerms.Search) throws {
+    let (transaction, memory) = (context.session.transaction, MemoryReservation(context.session.memory))
+    let index = try transaction.layout(of: scan.table, index: scan.access.index)
+    func rowKeys(of term: [UInt8]) throws -> Set<[UInt8]> {
+      var keys: Set<[UInt8]> = []
+      let start = index.keyPrefix(term: term)
+      try transaction.storage.scan(KeyRange(lower: start, upper: prefixEnd(start)), .ifSerializable) { entries in
+        try memory.add(entries.reduce(0) { $0 + 64 + $1.row.count })
+        keys.formUnion(try entries.map { try primary.rowKey(in: $0.row) })
+      }
+      return keys
+    }
+    var found: Set<[UInt8]> = []
+    switch search {
+    case .unrestricted: return ranges = [primary.wholeRange]
+    case .any(let terms): for term in terms { found.formUnion(try rowKeys(of: term)) }
+    case .all(let terms):
+      found = try rowKeys(of: terms[0])
+      // A few candidates are cheaper to check than another term is to read.
+      for term in terms.dropFirst().prefix(8) where found.count > 16 { found.formIntersection(try rowKeys(of: term)) }
+    }
+    (points, pointMemory) = (found.sorted { $0.compare($1) < 0 }[...], memory)
+  }
+
   private func readPoints() throws -> [KeyedRow] {
-    let keys = Array(points.prefix(pageRows))
+    let (keys, transaction) = (Array(points.prefix(pageRows)), context.session.transaction)
     points = points.dropFirst(keys.count)
-    return zip(keys, try context.session.transaction.get(keys)).compactMap { key, row in
+    let locks = scan.locksRow && transaction.readsLatest
+    if locks { try context.writes.lock(keys) }
+    return zip(keys, try locks ? keys.map { context.writes[$0] } : transaction.get(keys)).compactMap { key, row in
       row.map { KeyedRow(key: key, row: $0) }
     }
   }
 
   /// Reads a page of each of the first ranges. The pages after an incomplete one are dropped, to keep the order.
   private func readRanges() throws -> [KeyedRow] {
-    let count = min(ranges.count, Self.rangesPerRequest, 1 + pageRows / 64)
+    let count = min(ranges.count, rangesPerRequest, 1 + pageRows / 16)
     let calls = ranges.prefix(count).map { SessionCall.scan($0, limit: pageRows, .ifSerializable) }
+    rangesPerRequest = min(2 * rangesPerRequest, 32)
     var rows: [KeyedRow] = []
     for page in try context.session.transaction.storage.execute(calls).map(\.page) {
       rows += page.rows
@@ -97,7 +130,7 @@ final class TableScanner {
         ranges.removeFirst()
         continue
       }
-      ranges[ranges.startIndex] = rest
+      (ranges[ranges.startIndex], rangesPerRequest) = (rest, 1)
       break
     }
     return rows

@@ -105,7 +105,7 @@ extension FunctionTable {
     }
     let ordered: [SQLType] = [
       .int2, .int4, .int8, .oid, .float4, .float8, .numeric, .text, .bpchar, .date, .time, .timestamp, .timestamptz,
-      .interval, .anyArray,
+      .interval, .anyArray, .anyEnum,
     ]
     for type in ordered {
       // Of equal values, PostgreSQL returns the later one, except for these types.

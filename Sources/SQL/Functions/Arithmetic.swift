@@ -87,7 +87,11 @@ extension FunctionTable {
         throw SQLError(.numericValueOutOfRange, "factorial of a negative number is undefined")
       }
       guard call[0].int <= 32_177 else { throw Numeric.overflow }
-      return .numeric((1...max(call[0].int, 1)).reduce(Numeric.one) { $0 * Numeric($1) })
+      let product = try (1...max(call[0].int, 1)).reduce(Numeric.one) { product, factor in
+        try call.session.checkInterruptOccasionally()
+        return product * Numeric(factor)
+      }
+      return .numeric(product)
     }
     add("width_bucket", [.float8, .float8, .float8, .int4], .int4) { call in
       let (value, low, high, count) = (call[0].float, call[1].float, call[2].float, call[3].index)

@@ -9,7 +9,11 @@ extension FunctionTable {
   mutating func addCatalogFunctions() {
     add("format_type", [.oid, .int4], .text, [.stable, .acceptsNull]) { call in
       guard !call[0].isNull else { return .null }
-      guard let type = SQLType(oid: call.oid) else { return .text(call.oid == 0 ? "-" : "???") }
+      let names = call.oid < 16_384 ? nil : try call.session.names()
+      guard let type = names?.catalog.type(call.oid) ?? SQLType(oid: call.oid) else {
+        return .text(call.oid == 0 ? "-" : "???")
+      }
+      if let names { return .text(names.displayName(type, modifier: -1)) }
       return .text(call[1].isNull ? type.displayName : type.displayName(modifier: Int32(call[1].int)))
     }
     for type in [SQLType.regclass, .regtype, .regnamespace] {
@@ -23,26 +27,64 @@ extension FunctionTable {
       let names = try call.session.names()
       return names.catalog.relation(call.oid).map { .bool(names.isVisible($0)) } ?? .null
     }
-    add("pg_type_is_visible", [.oid], .bool, .stable) { SQLType(oid: $0.oid) == nil ? .null : .bool(true) }
+    add("pg_type_is_visible", [.oid], .bool, .stable) { call in
+      let names = try call.session.names()
+      return names.catalog.type(call.oid).map { .bool($0.enumeration.map(names.isVisible) ?? true) } ?? .null
+    }
+    add("pg_collation_is_visible", [.oid], .bool, .stable) { [100, 950, 951].contains($0.oid) ? .bool(true) : .null }
     add("pg_get_userbyid", [.oid], .name, .stable) { call in
       if call[0] == SystemView.roleOID(call.session.user) { return .text(call.session.user) }
       return .text(try call.view().roles.first { SystemView.roleOID($0) == call[0] } ?? "unknown (OID=\(call.oid))")
     }
     add("pg_encoding_to_char", [.int4], .name, .stable) { .text($0[0].int == 6 ? "UTF8" : "") }
     addDefinitions()
-    // There are no comments, publications or extended statistics.
-    add("obj_description shobj_description", [.oid, .name], .text, .stable, optional: 1) { _ in .null }
-    add("col_description", [.oid, .int4], .text, .stable) { _ in .null }
+    add("obj_description shobj_description", [.oid, .name], .text, .stable, optional: 1) { call in
+      let list = call.optional(1).map { name in SystemTable.all.first { $0.name == name.string }?.oid ?? 0 }
+      let comment = try call.view().comments.first {
+        $0.object == call.oid && $0.column == 0 && $0.list == list ?? $0.list
+      }
+      return comment.map { .text($0.text) } ?? .null
+    }
+    add("col_description", [.oid, .int4], .text, .stable) { call in
+      let comment = try call.session.names().catalog.relation(call.oid)?.columns.first { $0.id == call[1].int }?.comment
+      return comment.map(Datum.text) ?? .null
+    }
+    add("acldefault", [.byte, .oid], .textArray, .stable) { call in
+      let privileges =
+        ["r": "arwdDxt", "s": "rwU", "n": "UC", "d": "CTc", "t": "C", "f": "X", "L": "rw"][call[0].string] ?? "U"
+      let owner = try call.view().roles.first { SystemView.roleOID($0) == call[1] } ?? String(call[1].int)
+      return .list([.text("\(owner)=\(privileges)/\(owner)")], of: .text)
+    }
+    addRows(
+      "pg_options_to_table", [.textArray], .record, fields: [Field("option_name", .text), Field("option_value", .text)]
+    ) { call in
+      call[0].array.elements.filter { !$0.isNull }.map { option in
+        let parts = option.string.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+        return [.text(String(parts[0])), parts.count == 2 ? .text(String(parts[1])) : .null]
+      }
+    }
+    // There are no triggers, partitions, publications or extended statistics.
+    add("pg_get_triggerdef", [.oid, .bool], .text, .stable, optional: 1) { _ in .null }
+    addRows("pg_partition_ancestors", [.regclass], .regclass, fields: [Field("relid", .regclass)]) { _ in [] }
     add("pg_get_statisticsobjdef_columns", [.oid], .text, .stable) { _ in .null }
     add("pg_relation_is_publishable", [.regclass], .bool, .stable) { _ in .bool(false) }
   }
 
   private mutating func addDefinitions() {
     add("pg_get_expr", [.text, .oid, .bool], .text, .stable, optional: 1) { call in
-      guard call.optional(2)?.isTrue == true, case let view = try call.view(),
-        case .table(let table)? = view.catalog.relation(OID(call[1].int))
-      else { return call[0] }
-      return .text(try view.display(call[0].string, in: table, isPretty: true))
+      let (view, stored) = (try call.view(), StoredExpression(text: call[0].string))
+      guard let table = view.catalog.table(OID(call[1].int)) else { return .null }
+      return .text(try view.display(stored, in: table, isPretty: call.optional(2)?.isTrue ?? false))
+    }
+    for parameters in [[SQLType.oid], [.oid, .bool], [.oid, .int4], [.text], [.text, .bool]] {
+      add("pg_get_viewdef", parameters, .text, .stable) { call in
+        let view = try call.view()
+        let relation =
+          parameters[0] == .oid
+          ? view.catalog.relation(call.oid) : try view.names.relation(Syntax.Name(text: call[0].string))
+        guard case .view(let stored)? = relation else { return .null }
+        return .text(try view.definition(stored))
+      }
     }
     add("pg_get_constraintdef", [.oid, .bool], .text, .stable, optional: 1) { call in
       try call.view().constraintDefinition(call.oid, isPretty: call.optional(1)?.isTrue ?? false).map(Datum.text)
@@ -52,11 +94,14 @@ extension FunctionTable {
       add("pg_get_indexdef", parameters, .text, .stable) { call in
         let view = try call.view()
         guard case .index(let index, let table)? = view.catalog.relation(call.oid) else { return .null }
+        let isPretty = call.optional(2)?.isTrue ?? false
         guard let number = call.optional(1)?.index, number != 0 else {
-          return .text(view.definition(index, of: table, isPretty: call.optional(2)?.isTrue ?? false))
+          return .text(try view.definition(index, of: table, isPretty: isPretty))
         }
-        guard index.columns.indices.contains(number - 1) else { return .text("") }
-        return .text(Quoting.identifier(table.columns[table.position(ofColumn: index.columns[number - 1].id)].name))
+        let columns =
+          try view.keys(of: index, in: table, isPretty: isPretty).map(\.text)
+          + index.included.map { Quoting.identifier(table.column($0).name) }
+        return .text(columns.indices.contains(number - 1) ? columns[number - 1] : "")
       }
     }
     add("pg_get_serial_sequence", [.text, .text], .text, .stable) { call in

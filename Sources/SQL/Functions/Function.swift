@@ -119,6 +119,9 @@ struct FunctionTable: Sendable {
     table.addWindowFunctions()
     table.addSessionFunctions()
     table.addCatalogFunctions()
+    table.addEnumFunctions()
+    table.addTextSearchFunctions()
+    table.addAdvisoryLockFunctions()
     return table
   }()
 
@@ -157,7 +160,7 @@ struct FunctionTable: Sendable {
     let types: [SQLType] = [
       .bool, .bytea, .byte, .name, .int2, .int4, .int8, .text, .oid, .float4, .float8, .bpchar, .date, .time,
       .timestamp,
-      .timestamptz, .interval, .numeric, .uuid, .jsonb, .anyArray, .record,
+      .timestamptz, .interval, .numeric, .uuid, .jsonb, .anyArray, .anyEnum, .record,
     ]
     for pair in types.map({ [$0, $0] }) + [[.float4, .float8], [.float8, .float4]] {
       for comparison in Comparison.allCases {

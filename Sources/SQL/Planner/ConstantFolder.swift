@@ -21,6 +21,7 @@ struct ConstantFolder {
     case .subquery: return folded
     case .call(let function):
       guard !function.returnsSet else { return folded }
+      if function.comparison != nil, let dates = Self.comparingDates(folded) { return dates }
       if isNull, !function.traits.contains(.acceptsNull) { return constant(.null, like: folded) }
       guard function.traits.isDisjoint(with: [.stable, .volatile]) else { return folded }
     case .cast: guard isNull || !Cast.isStable(from: folded.arguments[0].type, to: folded.type) else { return folded }
@@ -28,6 +29,16 @@ struct ConstantFolder {
     }
     return folded.arguments.allSatisfy { $0.constant != nil }
       ? constant(try evaluator.value(of: folded), like: folded) : folded
+  }
+
+  /// Compares a date column with midnight as dates, so that its index and its statistics apply.
+  private static func comparingDates(_ comparison: Expression) -> Expression? {
+    let (left, right) = (comparison.arguments[0], comparison.arguments[1])
+    guard case .cast = left.operation, left.type == .timestamp, left.arguments[0].type == .date,
+      left.arguments[0].column != nil,
+      case .int(let time)? = right.constant, time % Microseconds.day == 0
+    else { return nil }
+    return comparison.with([left.arguments[0], Expression(.int(time / Microseconds.day), type: .date)])
   }
 
   private func constant(_ value: Datum, like expression: Expression) -> Expression {

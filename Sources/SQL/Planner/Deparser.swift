@@ -5,7 +5,7 @@ struct Deparser {
   let session: SessionState
   /// Whether parentheses that precedence makes unnecessary are omitted.
   var isPretty = false
-  /// Whether the text is for the catalog, and so must not depend on the search path.
+  /// Whether the text is for the catalog, and so has numbers in place of names.
   var isStored = false
   var qualifiesColumns = false
   /// The expressions to show in place of computed columns. Never iterated.
@@ -17,7 +17,16 @@ struct Deparser {
     try expressions.map(text).joined(separator: ", ")
   }
 
+  private func name(ofType expression: Expression) -> String {
+    guard let enumeration = expression.type.enumeration else {
+      return expression.type.displayName(modifier: expression.modifier)
+    }
+    guard isStored else { return session.cachedNames.displayName(expression.type, modifier: -1) }
+    return "\"\(enumeration.descriptor.oid)\"" + (expression.type.isEnum ? "" : "[]")
+  }
+
   func name(of column: ColumnID) -> String {
+    if isStored, let origin = columns[column].origin { return "\"\(origin.column)\"" }
     let qualifier = qualifiesColumns ? columns[column].qualifier.map { Quoting.identifier($0) + "." } : nil
     return definitions[column] ?? (qualifier ?? "") + Quoting.identifier(columns[column].name)
   }
@@ -48,13 +57,20 @@ struct Deparser {
       return "\(Quoting.identifier(function.name))(\(try list(arguments)))"
     case .call(let function):
       guard arguments.count == 2 else { return "(\(function.name) \(try operand(0)))" }
+      // PostgreSQL has operators for integers of different widths, and so shows no cast.
+      if let narrow = arguments.firstIndex(where: \.widensInteger),
+        arguments[1 - narrow].type == arguments[narrow].type,
+        !arguments[1 - narrow].widensInteger
+      {
+        return try text(expression.with(arguments.map { $0.widensInteger ? $0.arguments[0] : $0 }), within: outer)
+      }
       return try infix(function.name, ["+": 6, "-": 6, "*": 7, "/": 7, "%": 7][function.name] ?? 5)
     case .cast:
       let isBare =
         isPretty && arguments[0].operation != .conditional
         && !(arguments[0].constant != nil && arguments[0].type != .int4)
       return (isBare ? try operand(0) : "(\(try text(arguments[0])))") + "::"
-        + expression.type.displayName(modifier: expression.modifier)
+        + name(ofType: expression)
     case .and: return try infix("AND", 2)
     case .or: return try infix("OR", 1)
     case .not: return wrapped(3, "NOT " + (try text(arguments[0], within: 3)))
@@ -71,7 +87,7 @@ struct Deparser {
       return "CASE \(branches.joined())ELSE \(try text(arguments[arguments.count - 1])) END"
     case .coalesce: return "COALESCE(\(try list(arguments)))"
     case .extremum(let isGreatest): return "\(isGreatest ? "GREATEST" : "LEAST")(\(try list(arguments)))"
-    case .array: return "ARRAY[\(try list(arguments))]" + (arguments.isEmpty ? "::\(expression.type.displayName)" : "")
+    case .array: return "ARRAY[\(try list(arguments))]" + (arguments.isEmpty ? "::" + name(ofType: expression) : "")
     case .row: return "ROW(\(try list(arguments)))"
     case .field(let position):
       return
@@ -89,25 +105,37 @@ struct Deparser {
 
   private func literal(_ value: Datum, _ expression: Expression) throws -> String {
     let type = expression.type
-    let cast = type == .unknown ? "" : "::" + type.displayName(modifier: expression.modifier)
+    let cast = type == .unknown ? "" : "::" + name(ofType: expression)
     guard !value.isNull else { return "NULL" + cast }
     guard type != .bool else { return value.isTrue ? "true" : "false" }
-    var text = String(utf8: try TextFormat.format(value, as: type, session))
-    if isStored, type.isFloat { text = String(utf8: FloatText.format(value.float, as: type, extraDigits: 1)) }
-    if isStored, type == .regclass, case let names = try session.names(),
-      let relation = names.catalog.relation(OID(value.int))
-    {
-      text = names.displayName(relation, isQualified: true)
-    }
+    let text = String(utf8: try isStored ? storedText(value, type) : TextFormat.format(value, as: type, session))
     let isBare =
       type == .int4 && value.int >= 0
       || type == .numeric && text.first?.isNumber == true && text.contains(".") && expression.modifier < 0
     return isBare ? text : Quoting.standardLiteral(text) + cast
+  }
+
+  /// The text does not depend on settings or on names.
+  private func storedText(_ value: Datum, _ type: SQLType) throws -> [UInt8] {
+    if type.isFloat { return FloatText.format(value.float, as: type, extraDigits: 1) }
+    if type.isEnum || type == .regclass { return Array(String(value.int).utf8) }
+    guard type.enumeration != nil, case .array(var array) = value else {
+      return try TextFormat.format(value, as: type, session)
+    }
+    array.elementType = .int8
+    return try TextFormat.format(.array(array), as: .int8.arrayType(), session)
   }
 }
 
 extension Deparser {
   init(_ binder: Binder, isPretty: Bool = false, isStored: Bool = false) {
     self.init(columns: binder.columns, session: binder.session, isPretty: isPretty, isStored: isStored)
+  }
+}
+
+extension Expression {
+  fileprivate var widensInteger: Bool {
+    operation == .cast(isExplicit: false) && type.isInteger && arguments[0].type.isInteger
+      && arguments[0].type.length < type.length
   }
 }

@@ -82,12 +82,7 @@ struct Expression: Equatable {
   @inline(never) var subquery: Subquery? { if case .subquery(let subquery) = operation { subquery } else { nil } }
 
   /// The column whose values this expression returns unchanged.
-  var underlyingColumn: ColumnID? {
-    guard case .cast = operation, modifier < 0, Cast.preservesValues(from: arguments[0].type, to: type) else {
-      return column
-    }
-    return arguments[0].underlyingColumn
-  }
+  var underlyingColumn: ColumnID? { withoutCasts.column }
 
   /// The conditions that must all hold.
   var conjuncts: [Expression] {
@@ -130,6 +125,47 @@ struct Expression: Equatable {
   var isVolatile: Bool {
     contains { $0.function?.traits.contains(.volatile) == true || $0.subquery?.isVolatile == true }
   }
+  /// Whether the result depends only on the values of the columns.
+  var isImmutable: Bool {
+    !contains { node in
+      guard case .cast = node.operation else {
+        return node.subquery != nil || node.function?.traits.isDisjoint(with: [.stable, .volatile]) == false
+      }
+      return Cast.isStable(from: node.arguments[0].type, to: node.type)
+    }
+  }
+
+  /// The expression without the casts that keep its values.
+  var withoutCasts: Expression {
+    guard case .cast = operation, modifier < 0, Cast.preservesValues(from: arguments[0].type, to: type) else {
+      return self
+    }
+    return arguments[0].withoutCasts
+  }
+
+  /// Whether this condition holds for every row that satisfies all of the others, as far as simple rules show.
+  func isImplied(by conditions: [Expression]) -> Bool {
+    if operation == .or, arguments.contains(where: { $0.conjuncts.allSatisfy { $0.isImplied(by: conditions) } }) {
+      return true
+    }
+    return conditions.contains { given in
+      guard given != self, let known = given.function?.comparison else { return given == self }
+      if operation == .isNull(isNegated: true) {
+        return given.arguments.contains { $0.withoutCasts == arguments[0].withoutCasts }
+      }
+      guard let wanted = function?.comparison, given.arguments[0] == arguments[0],
+        let value = given.arguments[1].constant,
+        let limit = arguments[1].constant, !value.isNull, !limit.isNull, given.arguments[1].type == arguments[1].type
+      else { return false }
+      guard known != .equal else { return wanted.holds(for: value.compare(limit)) }
+      // The direction in which the given values extend from their bound.
+      let direction = known.holds(for: 1) == known.holds(for: -1) ? 0 : known.holds(for: 1) ? 1 : -1
+      let distance = direction * value.compare(limit).signum()
+      return direction != 0 && wanted.holds(for: direction)
+        && (distance > 0 || distance == 0 && (wanted.holds(for: 0) || !known.holds(for: 0)))
+    }
+  }
+
   var hasSubquery: Bool { contains { $0.subquery != nil } }
   var returnsSet: Bool { contains { $0.function?.returnsSet == true } }
 }

@@ -1,9 +1,11 @@
-/// Rewrites a statement's plan: removes unused columns, folds constants, pushes conditions toward the scans, orders joins, and
-/// chooses indexes. There are no statistics yet, so it estimates sizes from the kinds of conditions.
+/// Rewrites a statement's plan: turns subqueries into joins, removes unused columns, folds constants, pushes conditions toward the
+/// scans, and chooses the order of joins and the indexes by their estimated costs.
 final class Optimizer {
   private let folder: ConstantFolder
   private let session: SessionState
   private var columns: [ColumnInfo]
+  private var estimator = Estimator()
+  private var nodeCount = 0
   private var used: Set<ColumnID> = []
   /// The subqueries and common tables that have been found, in the order in which they were first used.
   private var subqueries: [Subquery] = []
@@ -13,15 +15,20 @@ final class Optimizer {
     let optimizer = Optimizer(columns: statement.columns, session)
     var result = statement
     optimizer.used = Set(statement.outputs)
-    result.plan = optimizer.prune(statement.plan)
-    for table in statement.sideEffects { optimizer.note(table) }
-    result.plan = try optimizer.optimize(result.plan)
-    for subquery in optimizer.subqueries {
-      subquery.plan = try optimizer.optimize(subquery.plan, isLimited: subquery.kind == .exists)
+    // A locked row is checked again with the original conditions, so these must stay as they are.
+    if statement.lockedTables.isEmpty {
+      result.plan = Decorrelator.rewrite(result.plan, newColumn: optimizer.newColumn)
     }
-    for table in optimizer.commonTables { table.plan = try optimizer.optimize(table.plan) }
+    result.plan = optimizer.prune(result.plan)
+    for table in statement.sideEffects { optimizer.note(table) }
+    result.plan = optimizer.numbered(try optimizer.optimize(result.plan))
+    for subquery in optimizer.subqueries {
+      subquery.plan = optimizer.numbered(try optimizer.optimize(subquery.plan, isLimited: subquery.kind == .exists))
+    }
+    for table in optimizer.commonTables { table.plan = optimizer.numbered(try optimizer.optimize(table.plan)) }
     result.columns = optimizer.columns
-    result.isSingleRead = optimizer.subqueries.isEmpty && statement.sideEffects.isEmpty && isSingleRead(result.plan)
+    result.needsSnapshot =
+      !optimizer.subqueries.isEmpty || !statement.sideEffects.isEmpty || !accessesOneRow(&result.plan)
     return result
   }
 
@@ -29,14 +36,31 @@ final class Optimizer {
     (self.columns, self.session, folder) = (columns, session, ConstantFolder(session))
   }
 
-  private static func isSingleRead(_ plan: Plan) -> Bool {
+  /// Returns whether a plan reads no row, or one by its primary key. If that row is changed without any further condition, the scan
+  /// is marked as locking it.
+  private static func accessesOneRow(_ plan: inout Plan, isChanged: Bool = false) -> Bool {
     switch plan.operation {
-    case .scan(let scan):
-      scan.access.isPoint && scan.access.index == nil && !scan.access.prefix.contains(where: \.isList)
-    case .filter, .project, .limit: !plan.isVolatile && isSingleRead(plan.inputs[0])
-    default: false
+    case .scan(var scan):
+      guard scan.access.isPoint, scan.access.index == nil, !scan.access.prefix.contains(where: \.isList) else {
+        return false
+      }
+      scan.locksRow = isChanged
+      plan.operation = .scan(scan)
+      return true
+    case .modify(let change):
+      guard change.source != nil else { return change.onConflict == nil && isValues(plan.inputs[0]) }
+      guard case .filter(let conditions) = plan.inputs[0].operation,
+        case .scan(let scan) = plan.inputs[0].inputs[0].operation,
+        conditions.count == scan.access.prefix.count
+      else { return false }
+      return accessesOneRow(&plan.inputs[0].inputs[0], isChanged: true)
+    case .filter, .project, .limit:
+      return !plan.expressions.contains(where: \.isVolatile) && accessesOneRow(&plan.inputs[0])
+    default: return false
     }
   }
+
+  private static func isValues(_ plan: Plan) -> Bool { if case .values = plan.operation { true } else { false } }
 
   // MARK: - Unused columns
 
@@ -87,12 +111,43 @@ final class Optimizer {
     Expression(.column(id), type: columns[id].type, modifier: columns[id].modifier)
   }
 
+  private func newColumn(like value: Expression) -> Expression {
+    columns.append(
+      ColumnInfo(
+        name: value.column.map { columns[$0].name } ?? "key", qualifier: value.column.flatMap { columns[$0].qualifier },
+        type: value.type, modifier: -1, fields: [], depth: 0))
+    return reference(columns.count - 1)
+  }
+
   // MARK: - Conditions and order
 
   /// Returns a plan for the rows of `original` that satisfy `conditions`. A scan provides `order` if it can do so cheaply.
   private func optimize(
     _ original: Plan, _ conditions: [Expression] = [], order: [SortColumn] = [], isLimited: Bool = false
   ) throws -> Plan {
+    estimated(try rewrite(original, conditions, order: order, isLimited: isLimited))
+  }
+
+  private func estimated(_ original: Plan) -> Plan {
+    guard original.estimatedRows == nil else { return original }
+    var plan = original
+    plan.inputs = plan.inputs.map(estimated)
+    estimator.add(plan)
+    plan.estimatedRows = estimator.rows(of: plan)
+    return plan
+  }
+
+  private func numbered(_ original: Plan) -> Plan {
+    var plan = original
+    nodeCount += 1
+    plan.id = nodeCount
+    plan.inputs = plan.inputs.map(numbered)
+    return plan
+  }
+
+  private func rewrite(_ original: Plan, _ conditions: [Expression], order: [SortColumn], isLimited: Bool) throws
+    -> Plan
+  {
     try session.checkInterrupt()
     var plan = original
     try plan.updateExpressions(folder.fold)
@@ -108,13 +163,22 @@ final class Optimizer {
     }
     switch plan.operation {
     case .filter(let own):
-      return try optimize(plan.inputs[0], own.flatMap(\.conjuncts) + conditions, order: order, isLimited: isLimited)
+      return try optimize(
+        plan.inputs[0], own.flatMap(\.factoredConjuncts) + conditions, order: order, isLimited: isLimited)
     case .scan(var scan):
-      scan.access = AccessChooser(scan, conditions: conditions).choose(order: order, isLimited: isLimited)
+      estimator.add(plan)
+      for position in scan.indexes.indices where scan.indexes[position].isComputed {
+        scan.indexes[position].keys = try scan.indexes[position].keys.map(folder.fold)
+        scan.indexes[position].predicate = try scan.indexes[position].predicate.flatMap {
+          try folder.fold($0).conjuncts
+        }
+      }
+      scan = AccessChooser(scan, conditions: conditions, estimator).choose(order: order, isLimited: isLimited).scan
       return Plan(.scan(scan)).filtered(by: Self.cheapestFirst(conditions))
     case .join(let join):
       return join.kind == .inner
-        ? try optimizeInnerJoins(plan, conditions) : try optimizeOuterJoin(join, plan, conditions)
+        ? try optimizeInnerJoins(plan, conditions)
+        : try optimizeOuterJoin(join, plan, conditions, isLimited: isLimited && order.isEmpty)
     case .project(let projections):
       return try optimizeProjection(projections, plan.inputs[0], conditions, order: order, isLimited: isLimited)
     case .sort(let keys):
@@ -190,9 +254,8 @@ final class Optimizer {
     input.forEach { node in
       guard case .scan(let scan) = node.operation, scan.keyColumn == source.keyColumn, let values = modification.values
       else { return }
-      let keys = ((scan.access.index?.columns ?? []) + (scan.table.primaryKey?.columns ?? [])).map {
-        scan.table.position(ofColumn: $0.id)
-      }
+      let keys = ((scan.access.index?.usedColumns ?? []) + (scan.table.primaryKey?.columns.map(\.id) ?? [])).map(
+        scan.table.position)
       moves = moves || keys.contains { values[$0].column != scan.columns[$0] }
     }
     return moves
@@ -200,43 +263,49 @@ final class Optimizer {
 
   // MARK: - Joins
 
-  private func optimizeOuterJoin(_ join: Join, _ plan: Plan, _ conditions: [Expression]) throws -> Plan {
+  private func optimizeOuterJoin(_ join: Join, _ plan: Plan, _ conditions: [Expression], isLimited: Bool) throws -> Plan
+  {
     let (left, right) = (Set(plan.inputs[0].outputColumns), Set(plan.inputs[1].outputColumns))
     func divide(_ list: [Expression], avoiding other: Set<ColumnID>) -> (pushed: [Expression], kept: [Expression]) {
       func isMovable(_ condition: Expression) -> Bool {
-        join.kind == .left && !condition.isVolatile && condition.freeColumns.isDisjoint(with: other)
+        join.kind != .full && !condition.isVolatile && condition.freeColumns.isDisjoint(with: other)
       }
       return (list.filter(isMovable), list.filter { !isMovable($0) })
     }
     let (above, within) = (
-      divide(conditions, avoiding: right), divide(join.conditions.flatMap(\.conjuncts), avoiding: left)
+      divide(conditions, avoiding: right), divide(join.conditions.flatMap(\.factoredConjuncts), avoiding: left)
     )
     let inputs = (try optimize(plan.inputs[0], above.pushed), try optimize(plan.inputs[1], within.pushed))
-    return makeJoin(join.kind, JoinInput(inputs.0), JoinInput(inputs.1), within.kept).plan.filtered(
-      by: Self.cheapestFirst(above.kept))
+    return makeJoin(join.kind, JoinInput(inputs.0), JoinInput(inputs.1), within.kept, isLimited: isLimited).plan
+      .filtered(by: Self.cheapestFirst(above.kept))
   }
 
   private struct JoinInput {
     let plan: Plan
     let columns: Set<ColumnID>
     let freeColumns: Set<ColumnID>
-    let rows: Double
 
-    init(_ plan: Plan, rows: Double? = nil) {
-      (self.plan, columns, freeColumns, self.rows) = (
-        plan, Set(plan.outputColumns), plan.freeColumns, rows ?? plan.estimatedRows
-      )
+    init(_ plan: Plan) { (self.plan, columns, freeColumns) = (plan, Set(plan.outputColumns), plan.freeColumns) }
+
+    var rows: Double { plan.estimatedRows ?? 1 }
+
+    /// The table that the input reads, and its conditions. Nil if the input does more than that.
+    var table: (scan: Scan, conditions: [Expression], projections: [[Projection]])? {
+      var (base, conditions, projections) = (plan, [Expression](), [[Projection]]())
+      while case .project(let own) = base.operation { (base, projections) = (base.inputs[0], [own] + projections) }
+      if case .filter(let own) = base.operation { (base, conditions) = (base.inputs[0], own) }
+      guard case .scan(let scan) = base.operation else { return nil }
+      return (scan, conditions, projections)
     }
   }
 
-  /// Joins the inputs of adjacent inner joins one at a time, starting with the smallest and preferring those that a condition
-  /// connects to the result so far.
+  /// Joins the inputs of adjacent inner joins one at a time.
   private func optimizeInnerJoins(_ plan: Plan, _ outer: [Expression]) throws -> Plan {
     var (leaves, all) = ([Plan](), [Expression]())
     func flatten(_ plan: Plan) throws {
       guard case .join(let join) = plan.operation, join.kind == .inner else { return leaves.append(plan) }
       for input in plan.inputs { try flatten(input) }
-      all += try join.conditions.flatMap { try folder.fold($0).conjuncts }
+      all += try join.conditions.flatMap { try folder.fold($0).factoredConjuncts }
     }
     try flatten(plan)
     let local = Set(leaves.flatMap(\.outputColumns))
@@ -248,102 +317,126 @@ final class Optimizer {
       defer { pending.removeAll { $0.needs.isSubset(of: available) } }
       return pending.filter { $0.needs.isSubset(of: available) }.map(\.condition)
     }
-    var waiting = try leaves.map { JoinInput(try optimize($0, takeConditions(within: Set($0.outputColumns)))) }
+    let inputs = try leaves.map { leaf in
+      let columns = Set(leaf.outputColumns)
+      let own = takeConditions(within: columns)
+      return JoinInput(try optimize(leaf, own + pending.compactMap { $0.condition.weakened(to: columns) }))
+    }
     var result: JoinInput?
-    while !waiting.isEmpty {
+    for next in order(inputs, pending).map({ inputs[$0] }) {
       try session.checkInterrupt()
-      let available = result?.columns ?? []
-      let linked = pending.filter { !$0.needs.isDisjoint(with: available) }.map { $0.needs.subtracting(available) }
-      let ranks = waiting.map { input -> (Int, Double) in
-        let isBlocked = !input.freeColumns.intersection(local).isSubset(of: available)
-        return (isBlocked ? 2 : linked.contains { $0.isSubset(of: input.columns) } ? 0 : 1, input.rows)
-      }
-      let next = waiting.remove(at: ranks.indices.min { ranks[$0] < ranks[$1] } ?? 0)
-      result = result.map { makeJoin(.inner, $0, next, takeConditions(within: available.union(next.columns))) } ?? next
+      result = result.map { makeJoin(.inner, $0, next, takeConditions(within: $0.columns.union(next.columns))) } ?? next
     }
     return result?.plan ?? plan
   }
 
-  private func makeJoin(_ kind: JoinKind, _ left: JoinInput, _ right: JoinInput, _ conditions: [Expression])
-    -> JoinInput
-  {
+  private func order(_ inputs: [JoinInput], _ conditions: [(condition: Expression, needs: Set<ColumnID>)]) -> [Int] {
+    let owners = Dictionary(inputs.enumerated().flatMap { position, input in input.columns.map { ($0, position) } }) {
+      first, _ in first
+    }
+    func owning(_ columns: Set<ColumnID>) -> Set<Int> { Set(columns.compactMap { owners[$0] }) }
+    let links = conditions.map { condition, needs in
+      var link = JoinOrder.Condition(inputs: owning(needs), value: condition)
+      let pair = link.inputs.sorted()
+      if pair.count == 2, let key = Join.key(condition, left: inputs[pair[0]].columns, right: inputs[pair[1]].columns) {
+        link.sides = zip(pair, [key.left, key.right]).map { ($0, $1, lookup(in: inputs[$0], by: $1, count: 1)?.cost) }
+      }
+      return link
+    }
+    return JoinOrder(
+      inputs: inputs.map { JoinOrder.Input(rows: $0.rows, cost: cost(of: $0), dependencies: owning($0.freeColumns)) },
+      conditions: links,
+      estimator: estimator
+    ).best()
+  }
+
+  /// The cost of running an input once.
+  private func cost(of input: JoinInput) -> Double {
+    input.table.map {
+      AccessChooser($0.scan, conditions: $0.conditions, estimator).choose(order: [], isLimited: false).cost
+    } ?? input.rows
+  }
+
+  private func makeJoin(
+    _ kind: JoinKind, _ left: JoinInput, _ right: JoinInput, _ conditions: [Expression], isLimited: Bool = false
+  ) -> JoinInput {
     var join = Join(kind: kind, conditions: [], isLateral: !right.freeColumns.isDisjoint(with: left.columns))
     for condition in Self.cheapestFirst(conditions) {
-      if let key = Self.joinKey(condition, left.columns, right.columns) {
+      if let key = Join.key(condition, left: left.columns, right: right.columns) {
         join.keys.append(key)
       } else {
         join.conditions.append(condition)
       }
     }
-    let rows = min(
-      join.keys.isEmpty ? left.rows * right.rows * (conditions.isEmpty ? 1 : 0.3) : max(left.rows, right.rows / 10),
-      1e15)
-    if kind != .full, !join.isLateral, let (key, plan, column) = lookup(right, by: join.keys, leftRows: left.rows) {
-      join.lookup = (key, column)
-      return JoinInput(Plan(.join(join), left.plan, plan), rows: rows)
+    let rows = estimator.rows(of: join, left: left.rows, right: right.rows)
+    func result(_ first: Plan, _ second: Plan) -> JoinInput {
+      var plan = Plan(.join(join), first, second)
+      plan.estimatedRows = rows
+      return JoinInput(plan)
+    }
+    let lookups = join.keys.indices.compactMap { key in
+      kind == .full || join.isLateral
+        ? nil
+        : lookup(in: right, by: join.keys[key].right, count: isLimited ? min(left.rows, 20) : left.rows).map {
+          (key, $0)
+        }
+    }
+    if let (key, best) = lookups.min(by: { $0.1.cost < $1.1.cost }), best.cost <= cost(of: right) {
+      join.lookup = (key, best.column)
+      return result(left.plan, estimated(best.plan))
     }
     // The right input is held in memory, so it should be the smaller one.
-    guard kind == .inner, !join.isLateral, left.rows < right.rows else {
-      return JoinInput(Plan(.join(join), left.plan, right.plan), rows: rows)
-    }
+    guard kind == .inner, !join.isLateral, left.rows < right.rows else { return result(left.plan, right.plan) }
     join.keys = join.keys.map { ($0.right, $0.left) }
-    return JoinInput(Plan(.join(join), right.plan, left.plan), rows: rows)
+    return result(right.plan, left.plan)
   }
 
-  private static func joinKey(_ condition: Expression, _ left: Set<ColumnID>, _ right: Set<ColumnID>) -> (
-    left: Expression, right: Expression
+  /// Returns a plan that reads only the rows of a table that match a list of values, and its cost for `count` values. Returns nil if
+  /// no index finds them.
+  private func lookup(in input: JoinInput, by key: Expression, count: Double) -> (
+    plan: Plan, column: ColumnID, cost: Double
   )? {
-    guard condition.function?.comparison == .equal, !condition.isVolatile else { return nil }
-    let sides = condition.arguments.map(\.freeColumns).map {
-      (left: !$0.isDisjoint(with: left), right: !$0.isDisjoint(with: right))
+    guard let (scan, conditions, projections) = input.table, !scan.access.isPoint, let arrayType = key.type.array,
+      let equals = Function.named("=").first
+    else { return nil }
+    let value = projections.reversed().reduce(key) { key, list in
+      key.replacing { node in list.first { $0.column == node.column }?.value }
     }
-    guard sides[0].left != sides[0].right, sides[1].left != sides[1].right, sides[0].left != sides[1].left else {
-      return nil
-    }
-    return sides[0].left
-      ? (condition.arguments[0], condition.arguments[1]) : (condition.arguments[1], condition.arguments[0])
-  }
-
-  /// Returns a plan that reads only the rows of a table that match a batch of join keys, if an index makes that worthwhile.
-  private func lookup(_ right: JoinInput, by keys: [(left: Expression, right: Expression)], leftRows: Double) -> (
-    Int, Plan, ColumnID
-  )? {
-    var (base, conditions) = (right.plan, [Expression]())
-    if case .filter(let own) = base.operation { (base, conditions) = (base.inputs[0], own) }
-    guard case .scan(var scan) = base.operation, !scan.access.isPoint else { return nil }
-    for (position, key) in keys.enumerated() {
-      guard let arrayType = key.right.type.array, let equals = Function.named("=").first else { continue }
-      let list = Expression(.column(columns.count), type: arrayType)
-      let condition = Expression(.arrayComparison(equals, isAll: false), [key.right, list], type: .bool)
-      scan.access = AccessChooser(scan, conditions: [condition] + conditions).choose(order: [], isLimited: false)
-      guard scan.access.conditions.contains(condition), scan.access.isPoint || 4 * leftRows <= right.rows else {
-        continue
-      }
-      columns.append(ColumnInfo(name: "batch keys", type: arrayType, modifier: -1, fields: [], depth: 0))
-      return (position, Plan(.scan(scan)).filtered(by: conditions), columns.count - 1)
-    }
-    return nil
+    let (column, list) = (columns.count, Expression(.column(columns.count), type: arrayType))
+    let condition = Expression(.arrayComparison(equals, isAll: false), [value, list], type: .bool)
+    estimator.listLengths[column] = count
+    let (chosen, cost) = AccessChooser(scan, conditions: [condition] + conditions, estimator).choose(
+      order: [], isLimited: false)
+    estimator.listLengths[column] = nil
+    guard chosen.access.conditions.contains(condition) else { return nil }
+    estimator.listLengths[column] = min(count, Double(Batch.sizeMax))
+    columns.append(ColumnInfo(name: "batch keys", type: arrayType, modifier: -1, fields: [], depth: 0))
+    return (projections.reduce(Plan(.scan(chosen)).filtered(by: conditions)) { $0.projecting($1) }, column, cost)
   }
 }
 
-extension Plan {
-  /// A guess at the number of rows, which only has to order the inputs of a join.
-  var estimatedRows: Double {
-    switch operation {
-    case .values(_, let rows): Double(rows.count)
-    case .scan(let scan): scan.access.isPoint ? 1 : 10_000
-    case .catalogScan, .functions, .workTable, .commonTable: 100
-    case .filter(let conditions):
-      max(
-        1,
-        conditions.reduce(inputs[0].estimatedRows) {
-          $0 * ($1.function?.comparison == .equal ? 0.01 : $1.operation == .or ? 0.3 : 0.2)
-        })
-    case .aggregate(let keys, _): keys.isEmpty ? 1 : max(1, inputs[0].estimatedRows / 10)
-    case .limit(let count, _, _):
-      min(inputs[0].estimatedRows, count?.constant.flatMap { $0.isNull ? nil : Double($0.int) } ?? 100)
-    case .join(let join) where join.lookup != nil: inputs[0].estimatedRows
-    default: inputs.map(\.estimatedRows).max() ?? 1
+extension Expression {
+  /// Like `conjuncts`, but a condition that all branches of an OR have is moved out of it, where it can become a join key.
+  fileprivate var factoredConjuncts: [Expression] {
+    conjuncts.flatMap { condition -> [Expression] in
+      guard condition.operation == .or, condition.size < 10_000, !condition.isVolatile else { return [condition] }
+      let branches = condition.arguments.map(\.conjuncts)
+      let common = branches[0].filter { shared in branches.allSatisfy { $0.contains(shared) } }
+      let rest = branches.map { $0.filter { !common.contains($0) } }
+      return common.isEmpty
+        ? [condition] : rest.contains(where: \.isEmpty) ? common : common + [.any(rest.map(Expression.all))]
     }
+  }
+
+  /// Returns a condition on only these columns that follows from an OR, if each of its branches compares one with a constant.
+  fileprivate func weakened(to columns: Set<ColumnID>) -> Expression? {
+    guard operation == .or else { return nil }
+    let branches = arguments.map { branch in
+      branch.conjuncts.filter {
+        $0.function?.comparison != nil && $0.arguments[1].constant != nil
+          && $0.arguments[0].underlyingColumn.map(columns.contains) == true
+      }
+    }
+    return branches.contains(where: \.isEmpty) ? nil : .any(branches.map(Expression.all))
   }
 }

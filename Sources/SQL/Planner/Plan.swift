@@ -36,6 +36,9 @@ struct Plan {
 
   var operation: Operation
   var inputs: [Plan]
+  /// Set by the optimizer: the expected number of rows, and a number that identifies the node within its statement.
+  var estimatedRows: Double?
+  var id = 0
 
   init(_ operation: Operation, _ inputs: Plan...) { (self.operation, self.inputs) = (operation, inputs) }
 
@@ -67,6 +70,7 @@ struct Plan {
     switch operation {
     case .aggregate(let keys, _): keys + newColumns
     case .setOperation, .recursion: newColumns
+    case .join(let join) where join.kind == .semi || join.kind == .anti: inputs[0].outputColumns
     default: inputs.prefix(2).flatMap(\.outputColumns) + newColumns
     }
   }
@@ -193,7 +197,14 @@ struct Scan {
   var keyColumn: ColumnID
   var rowColumn: ColumnID
   var returnsStoredRow = true
+  /// The indexes that can be read, starting with the primary key.
+  var indexes: [IndexRule] = []
+  var statistics: TableStatistics?
   var access = Access()
+  /// Whether the entries of the index have all the columns that are read.
+  var isIndexOnly = false
+  /// Whether the one row that is read is certain to be changed, so that it can be locked instead of read.
+  var locksRow = false
 
   var outputColumns: [ColumnID] { positions.map { columns[$0] } + (returnsStoredRow ? [keyColumn, rowColumn] : []) }
 }
@@ -212,13 +223,15 @@ struct Access {
   /// The bounds on the next column.
   var lower: Bound?
   var upper: Bound?
+  /// For an inverted index: an operator and its right operand.
+  var search: (symbol: String, operand: Expression)?
   var isBackward = false
   /// Whether the prefix covers all columns of a unique index.
   var isPoint = false
   /// The conditions from which the above were derived.
   var conditions: [Expression] = []
 
-  var isWhole: Bool { prefix.isEmpty && lower == nil && upper == nil }
+  var isWhole: Bool { prefix.isEmpty && lower == nil && upper == nil && search == nil }
 }
 
 struct Join {
@@ -299,15 +312,11 @@ struct Modification {
     var condition: Expression?
   }
 
-  var table: TableDescriptor
-  /// One column for each of the table's.
-  var columns: [ColumnID]
+  var rules: TableRules
   /// The scan that finds the rows. Nil for INSERT.
   var source: Scan?
   /// The new value of each column. Nil for DELETE.
   var values: [Expression]?
-  /// One for each of the table's checks.
-  var checks: [Expression] = []
   /// The conditions that a row must still satisfy if it has changed since the snapshot.
   var recheck: [Expression] = []
   var onConflict: OnConflict?
@@ -316,6 +325,9 @@ struct Modification {
   /// Whether the whole input must be read first, because it could otherwise see the statement's own writes.
   var buffersInput = false
 
+  var table: TableDescriptor { rules.table }
+  /// One column for each of the table's.
+  var columns: [ColumnID] { rules.columns }
   var verb: String { source == nil ? "INSERT" : values == nil ? "DELETE" : "UPDATE" }
 
   func updating(_ update: (Expression) throws -> Expression) rethrows -> Modification {
@@ -357,8 +369,10 @@ struct StatementPlan {
   var readsSystemTables: Bool
   /// Whether the plan contains a value that depends on the time or on settings, such as `'today'::date`.
   var hasSessionValues: Bool
-  /// Whether the statement's only access to storage is to read one row by its primary key.
-  var isSingleRead = false
+  /// The OIDs of the relations and types that the statement names.
+  var namedObjects: [OID]
+  /// False if the statement reads at most one row, by its primary key.
+  var needsSnapshot = true
 }
 
 struct ColumnInfo {

@@ -1,17 +1,63 @@
+import FSPrimitives
+
+struct ExplainOptions {
+  private(set) var analyzes = false
+  /// Whether the estimated rows are shown. By default, they are only with ANALYZE.
+  private(set) var showsEstimates: Bool?
+  private(set) var showsTime = true
+
+  init(_ options: [Syntax.Option]) throws {
+    for option in options where (option.name, option.values) != ("format", ["text"]) {
+      switch (option.name, option.values.first.map(TextFormat.boolean) ?? true) {
+      case ("analyze", let isOn?): analyzes = isOn
+      case ("costs", let isOn?): showsEstimates = isOn
+      case ("timing", let isOn?): showsTime = isOn
+      case (_, false): break
+      default: throw SQLError.unsupported("the EXPLAIN option \(option.name.uppercased())", at: option.location)
+      }
+    }
+  }
+}
+
 /// Describes a plan for EXPLAIN, in PostgreSQL's text format and with its names for operations, but without costs.
 struct PlanExplainer {
+  private let options: ExplainOptions
+  private let profile: Profile?
   private var deparser: Deparser
   private var lines: [String] = []
   private var explained: [ObjectIdentifier] = []
 
-  static func explain(_ statement: StatementPlan, _ session: SessionState) throws -> [String] {
-    var explainer = PlanExplainer(deparser: Deparser(columns: statement.columns, session: session))
+  static func explain(
+    _ statement: StatementPlan, _ options: ExplainOptions, _ profile: Profile?, _ session: SessionState
+  ) throws -> [String] {
+    var explainer = PlanExplainer(
+      options: options, profile: profile, deparser: Deparser(columns: statement.columns, session: session))
     explainer.deparser.qualifiesColumns = Set(statement.columns.compactMap(\.qualifier)).count > 1
     try explainer.add(statement.plan, indent: 0)
     for table in statement.sideEffects {
       try explainer.add(table.plan, titled: "CTE \(table.name)", id: table, indent: 2)
     }
-    return explainer.lines
+    guard let total = profile?.total else { return explainer.lines }
+    return explainer.lines + ["Shards: \(total.shards.count)"]
+      + (options.showsTime ? ["Execution Time: \(text(total.time)) ms"] : [])
+  }
+
+  /// In milliseconds.
+  private static func text(_ time: Nanoseconds) -> String {
+    String(utf8: Numeric(time.rawValue / 1_000, scale: 3).text)
+  }
+
+  /// The actual rows and time are those of all loops together.
+  private func numbers(of plan: Plan) -> String {
+    let estimate =
+      options.showsEstimates ?? options.analyzes ? "  (rows=\(Int(min(plan.estimatedRows ?? 1, 1e15).rounded())))" : ""
+    guard let profile else { return estimate }
+    guard let actual = profile.measurements[plan.id] else { return estimate + " (never executed)" }
+    let (time, shards) = (
+      options.showsTime ? "time=\(Self.text(actual.time)) " : "",
+      actual.shards.isEmpty ? "" : " shards=\(actual.shards.count)"
+    )
+    return estimate + " (actual \(time)rows=\(actual.rows) loops=\(actual.loops)\(shards))"
   }
 
   private mutating func add(_ plan: Plan, titled title: String, id: AnyObject, indent: Int) throws {
@@ -37,6 +83,7 @@ struct PlanExplainer {
       filters.removeAll { scan.access.conditions.contains($0) && $0.function?.name != "~~" }
     }
     if !filters.isEmpty { details.append("Filter: " + (try deparser.text(.all(filters)))) }
+    title += numbers(of: top)
     title = indent == 0 ? title : String(repeating: " ", count: indent) + "->  " + title
     lines.insert(contentsOf: [title] + details.map { String(repeating: " ", count: inner) + $0 }, at: start)
     if case .commonTable(let table, _) = plan.operation {
@@ -81,10 +128,10 @@ struct PlanExplainer {
     case .join(let join):
       let keys = try join.keys.map { "(\(try deparser.text($0.left)) = \(try deparser.text($0.right)))" }
       let method = join.lookup != nil ? "Index" : join.keys.isEmpty || join.isLateral ? "Nested Loop" : "Hash"
-      let title =
-        method
-        + (join.kind == .left
-          ? " Left Join" : join.kind == .full ? " Full Join" : method == "Nested Loop" ? "" : " Join")
+      let kinds: [JoinKind: String] = [
+        .left: " Left Join", .full: " Full Join", .semi: " Semi Join", .anti: " Anti Join",
+      ]
+      let title = method + (kinds[join.kind] ?? (method == "Nested Loop" ? "" : " Join"))
       let filter = join.conditions.isEmpty ? [] : ["Join Filter: " + (try deparser.text(.all(join.conditions)))]
       return (title, (keys.isEmpty ? [] : ["Join Cond: " + keys.joined(separator: " AND ")]) + filter)
     case .aggregate(let keys, _):
@@ -124,7 +171,8 @@ struct PlanExplainer {
     }
     let details = access.conditions.isEmpty ? [] : ["Index Cond: " + (try deparser.text(.all(access.conditions)))]
     return (
-      "Index Scan\(access.isBackward ? " Backward" : "") using \(Quoting.identifier(index.name)) on \(table)", details
+      "Index \(scan.isIndexOnly ? "Only " : "")Scan\(access.isBackward ? " Backward" : "") using \(Quoting.identifier(index.name)) on \(table)",
+      details
     )
   }
 }

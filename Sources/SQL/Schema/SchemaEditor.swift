@@ -16,33 +16,44 @@ struct SchemaEditor {
 
   init(_ session: SessionState) { self.session = session }
 
+  /// Must precede the first change of a statement.
+  func begin(_ command: String) throws {
+    try session.checkWritable(command)
+    try session.requireCatalog(of: transaction.database)
+    try transaction.confirmCatalog()
+  }
+
   /// Returns the command tag.
   func run(_ definition: Syntax.Definition) throws -> String {
-    try session.checkWritable(definition.tag)
-    try session.perform(.refreshDirectory)
-    if CatalogTable(transaction.database, in: session.engine.directory) == nil, transaction.database == .standard {
-      try createCatalog(of: .standard)
-    }
-    try transaction.confirmCatalog()
+    try begin(definition.tag)
+    let (tables, indexes) = (TableEditor(self), IndexEditor(self))
     switch definition {
     case .createTable(let name, let columns, let constraints, let ifNotExists):
-      _ = try createTable(name, columns, constraints, ifNotExists: ifNotExists)
+      try tables.create(name, columns, constraints, ifNotExists: ifNotExists)
     case .createTableAs(let name, let columns, let query, let hasData, let ifNotExists):
-      if let count = try createTable(name, columns: columns, as: query, hasData: hasData, ifNotExists: ifNotExists) {
+      if let count = try tables.create(name, columns: columns, as: query, hasData: hasData, ifNotExists: ifNotExists) {
         return "SELECT \(count)"
       }
-    case .alterTable(let name, let changes, let ifExists): try alterTable(name, changes, ifExists: ifExists)
-    case .createIndex(let name, let table, let columns, let isUnique, let nullsAreDistinct, let ifNotExists):
-      try createIndex(
-        name, on: table, columns, isUnique: isUnique, nullsAreDistinct: nullsAreDistinct, ifNotExists: ifNotExists)
+    case .alterTable(let name, let changes, let ifExists): try tables.alter(name, changes, ifExists: ifExists)
+    case .truncate(let names, let restartsIdentity, let cascades):
+      try tables.truncate(names, restartsIdentity: restartsIdentity, cascades: cascades)
+    case .createIndex(let index, let table, _, let ifNotExists):
+      _ = try indexes.create(index, on: table, ifNotExists: ifNotExists, fills: true)
+    case .reindex(let object, _): try indexes.rebuild(object)
     case .createSequence(let name, let options, let ifNotExists):
       try createSequence(name, options, ifNotExists: ifNotExists)
     case .alterSequence(let name, let options, let ifExists): try alterSequence(name, options, ifExists: ifExists)
+    case .createView(let name, let columns, let text, let replaces):
+      try ViewEditor(self).create(name, columns: columns, text: text, replaces: replaces)
+    case .createEnum(let name, let labels): try EnumEditor(self).create(name, labels: labels)
+    case .alterEnum(let name, let change): try EnumEditor(self).alter(name, change)
     case .createSchema(let name, let ifNotExists): try createSchema(name, ifNotExists: ifNotExists)
+    case .rename(let object, let name): try ObjectEditor(self).rename(object, to: name)
+    case .setSchema(let object, let schema): try ObjectEditor(self).move(object, to: schema)
+    case .setOwner(let object, let owner): try ObjectEditor(self).setOwner(of: object, to: owner ?? session.user)
+    case .comment(let object, let text): try ObjectEditor(self).comment(on: object, text)
     case .drop(let kind, let names, let ifExists, let cascades):
-      try drop(kind, names, ifExists: ifExists, cascades: cascades)
-    case .truncate(let tables, let restartsIdentity):
-      for table in tables { try truncate(table, restartsIdentity: restartsIdentity) }
+      try ObjectDropper(self, cascades: cascades).drop(kind, names, ifExists: ifExists)
     case .createDatabase(let name): try createDatabase(name)
     case .dropDatabase(let name, let ifExists): try dropDatabase(name, ifExists: ifExists)
     }
@@ -78,12 +89,50 @@ struct SchemaEditor {
     return nil
   }
 
+  /// Locks a table that was created through SQL. Returns nil if there is none and `ifExists` is set.
+  func lockTable(_ name: Syntax.Name, ifExists: Bool = false) throws -> TableDescriptor? {
+    guard let relation = try lockRelation(name) else {
+      try skip(SQLError(.undefinedTable, "relation \"\(name.description)\" does not exist"), if: ifExists)
+      return nil
+    }
+    guard case .table(let table) = relation else { throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a table") }
+    guard table.native == nil else { throw SQLError.nativeTable }
+    return table
+  }
+
+  /// Locks a table and returns its current descriptor. Throws 40001 if it has been dropped in the meantime.
+  func lockTable(_ oid: OID) throws -> TableDescriptor {
+    try lock([.object(oid)])
+    guard let table = names.catalog.table(oid) else { throw SQLError.droppedConcurrently }
+    return table
+  }
+
+  /// Changes the current descriptor of a table.
+  func updateTable(_ oid: OID, _ change: (inout TableDescriptor) throws -> Void) throws {
+    var table = try lockTable(oid)
+    try change(&table)
+    try save(.table(table))
+  }
+
+  /// Keeps objects from being dropped or changed before a new object that depends on them is visible.
+  func depend(on objects: [OID]) throws {
+    guard !objects.isEmpty else { return }
+    try lock(objects.map { .object($0) }, SessionLock(.share))
+    guard objects.allSatisfy({ names.catalog.relation($0) != nil || names.catalog.type($0) != nil }) else {
+      throw SQLError.droppedConcurrently
+    }
+  }
+
+  func qualifiedName(_ relation: Relation) -> Syntax.Name {
+    Syntax.Name(schema: names.catalog.schema(relation.identity.schema)?.name, name: relation.identity.name)
+  }
+
   func write(_ key: CatalogKey, _ value: [UInt8]?) throws {
     _ = try transaction.storage.lock([transaction.catalogTable().key(key)], SessionLock(.update))
     try transaction.writeCatalog(key, value)
   }
 
-  func save(_ entry: CatalogEntry) throws { try write(.object(entry.oid), entry.json) }
+  func save(_ entry: CatalogEntry) throws { try write(entry.key, entry.json) }
 
   /// Reserves a name for a new relation. Returns nil if it exists and `ifNotExists` is set.
   func claim(_ name: Syntax.Name, ifNotExists: Bool = false) throws -> SchemaDescriptor? {
@@ -92,6 +141,9 @@ struct SchemaEditor {
     try lock([.name(schema: schema.oid, name.name)])
     guard names.catalog.schema(schema.oid) != nil else {
       throw SQLError(.invalidSchemaName, "schema \"\(schema.name)\" does not exist")
+    }
+    guard names.catalog.enumeration(named: name.name, in: schema.oid) == nil else {
+      throw SQLError(.duplicateObject, "type \"\(name.name)\" already exists")
     }
     guard names.catalog.relation(named: name.name, in: schema.oid) != nil else { return schema }
     try skip(SQLError(.duplicateTable, "relation \"\(name.name)\" already exists"), if: ifNotExists)
@@ -137,8 +189,9 @@ struct SchemaEditor {
 
   func randomToken() -> String { String(session.host.random() % 0x7FFF_FFFF | 0x4000_0000, radix: 36) }
 
-  func allocateOID() throws -> OID {
-    if transaction.reserved.oids.isEmpty {
+  /// Returns the first of `count` consecutive OIDs.
+  func allocateOID(count: Int = 1) throws -> OID {
+    if transaction.reserved.oids.count < count {
       let key = try transaction.catalogTable().key(.allocator)
       transaction.reserved = try session.autonomously { storage in
         let row = try storage.lock([key], SessionLock(.update))[0]
@@ -153,7 +206,8 @@ struct SchemaEditor {
         return (allocator.next - Self.oidsPerReservation..<allocator.next, allocator.token)
       }
     }
-    return transaction.reserved.oids.removeFirst()
+    defer { transaction.reserved.oids.removeFirst(count) }
+    return transaction.reserved.oids.lowerBound
   }
 
   /// Returns a new id for a stored table or a counter, and claims it (see `StorageSweeper`).
@@ -172,30 +226,34 @@ struct SchemaEditor {
     return storage
   }
 
+  /// Releases the stored tables of a table and its indexes. Change feeds can still decode its rows.
+  func retireStorage(of table: TableDescriptor) throws {
+    for name in [table.storage] + table.indexes.map(\.storage) { try releaseStorage(name) }
+    let retired = RetiredTable(
+      table: table, schemaName: names.catalog.schema(table.schema)?.name ?? "",
+      enums: table.columns.compactMap { $0.type.enumeration?.descriptor })
+    if let id = StorageName.parse(table.storage)?.id { try write(.retired(id), retired.json) }
+  }
+
   func releaseStorage(_ name: String?) throws {
     if let id = name.flatMap(StorageName.parse)?.id { try write(.claim(id), nil) }
   }
+}
+
+extension SessionState {
+  /// Refreshes the directory, and creates the catalog of the default database if nothing has needed it yet.
+  func requireCatalog(of database: DatabaseDescriptor) throws {
+    try perform(.refreshDirectory)
+    if database == .standard, CatalogTable(database, in: engine.directory) == nil { try createCatalog(of: database) }
+  }
 
   func createCatalog(of database: DatabaseDescriptor) throws {
-    try session.perform(
-      .createTable(KeyValueTable.description(name: database.catalogName, group: database.colocationGroup)))
+    try perform(.createTable(KeyValueTable.description(name: database.catalogName, group: database.colocationGroup)))
   }
 }
 
-extension Syntax.Definition {
-  fileprivate var tag: String {
-    switch self {
-    case .createTable: "CREATE TABLE"
-    case .createTableAs: "CREATE TABLE AS"
-    case .alterTable: "ALTER TABLE"
-    case .createIndex: "CREATE INDEX"
-    case .createSequence: "CREATE SEQUENCE"
-    case .alterSequence: "ALTER SEQUENCE"
-    case .createSchema: "CREATE SCHEMA"
-    case .drop(let kind, _, _, _): "DROP " + kind.rawValue.uppercased()
-    case .truncate: "TRUNCATE TABLE"
-    case .createDatabase: "CREATE DATABASE"
-    case .dropDatabase: "DROP DATABASE"
-    }
-  }
+extension SQLError {
+  static let nativeTable = unsupported(
+    "changing or referencing a table that was created through the row API", hint: "Copy it with CREATE TABLE … AS.")
+  static let droppedConcurrently = SQLError(.serializationFailure, "an object was dropped concurrently")
 }

@@ -1,60 +1,118 @@
 import FSAPI
+import FSTables
 
 /// Reads all rows of a table to check a new constraint, to fill a new index, or to move them to new storage. The caller holds
 /// the exclusive lock on the table's descriptor, so no other transaction can change the rows.
 struct TableRebuilder {
   private let session: SessionState
+  private let context: ExecutionContext
 
-  init(_ session: SessionState) { self.session = session }
+  init(_ session: SessionState) { (self.session, context) = (session, ExecutionContext(session, parameters: [])) }
 
-  private func forEachPage(of table: TableDescriptor, _ body: ([[UInt8]], [[Datum]]) throws -> Void) throws {
+  private func forEachPage(of table: TableDescriptor, _ body: ([KeyedRow]) throws -> Void) throws {
     let (storage, layout) = (session.transaction.storage, try session.transaction.layout(of: table))
     // Above read committed, the snapshot is older than the lock, and the commit must fail if the table has changed since.
-    try storage.scan(layout.wholeRange, storage.isolation == .readCommitted ? .never : .always) { rows in
-      try body(rows.map(\.key), rows.map { try layout.decode(key: $0.key, row: $0.row) })
+    try storage.scan(layout.wholeRange, storage.isolation == .readCommitted ? .never : .always, visit: body)
+  }
+
+  private func values(_ rows: [KeyedRow], of table: TableDescriptor) throws -> [[Datum]] {
+    let vectors = try session.transaction.layout(of: table).decode(rows, positions: Array(table.columns.indices))
+    return rows.indices.map(vectors.row)
+  }
+
+  private func rules(for table: TableDescriptor) throws -> TableRules {
+    try Binder(session, names: session.cachedNames).rules(for: table)
+  }
+
+  /// Checks NOT NULL, and the checks with these names.
+  func validate(_ table: TableDescriptor, checks names: [String]) throws {
+    var checked = table
+    checked.checks.removeAll { !names.contains($0.name) }
+    let checker = ConstraintChecker(try rules(for: checked), Evaluator(context))
+    try forEachPage(of: table) { try checker.check(values($0, of: table), isExisting: true) }
+  }
+
+  /// The caller has also locked the referenced table.
+  func validate(_ key: ForeignKeyDescriptor, of table: TableDescriptor) throws {
+    let reference = try Reference(key, of: table, session)
+    try forEachPage(of: table) { rows in
+      let keys = try values(rows, of: table).compactMap { try key.values(in: $0, of: table, session) }
+      if let missing = try reference.missingParents(among: keys, locks: false).first {
+        throw try reference.orphaned(missing)
+      }
     }
   }
 
-  private func checker(for table: TableDescriptor) throws -> ConstraintChecker {
-    let binder = Binder(session, names: session.cachedNames)
-    let columns = binder.scope(for: table).columns
-    return ConstraintChecker(
-      table: table, columns: columns, checks: try binder.checks(of: table, columns: columns),
-      evaluator: Evaluator(ExecutionContext(session, parameters: [])))
-  }
-
-  func validate(_ table: TableDescriptor) throws {
-    let checker = try checker(for: table)
-    try forEachPage(of: table) { try checker.check($1, isExisting: true) }
-  }
-
   func fill(_ index: IndexDescriptor, of table: TableDescriptor) throws {
-    let (layout, writes) = (try session.transaction.layout(of: table, index: index), WriteSet(session))
-    try forEachPage(of: table) { keys, rows in
-      let entries = try zip(rows, keys).map { try layout.key(of: $0, rowKey: $1) }
-      try writes.lock(entries)
-      for (position, entry) in entries.enumerated() {
-        guard writes[entry] == nil else {
-          throw duplicate(
-            in: index.name, of: table, "\(try layout.describeKey(of: rows[position], session)) is duplicated.")
+    try forEachPage(of: table) { try addEntries(to: index, of: table, for: $0) }
+  }
+
+  /// Writes the entries that some rows do not have yet.
+  func addEntries(to index: IndexDescriptor, of table: TableDescriptor, for rows: [KeyedRow]) throws {
+    let (rules, writes, primary) = (try rules(for: table), context.writes, try session.transaction.layout(of: table))
+    guard let rule = rules.indexes.first(where: { $0.index.oid == index.oid }) else {
+      preconditionFailure("the table has the index")
+    }
+    let writer = try IndexWriter(rule, of: rules, Evaluator(context))
+    let entries = try zip(rows, values(rows, of: table)).flatMap { row, values in
+      try naming(values, of: table) { try writer.entries(of: values, rowKey: row.key) }.map {
+        (entry: $0, rowKey: row.key)
+      }
+    }
+    for start in stride(from: 0, to: entries.count, by: Batch.sizeMax) {
+      let part = entries[start...].prefix(Batch.sizeMax)
+      try writes.lock(part.map(\.entry.key))
+      for (entry, rowKey) in part {
+        guard let existing = writes[entry.key] else {
+          try writes.write(entry.key, entry.value)
+          continue
         }
-        try writes.write(entry, TableLayout.entry(for: keys[position]))
+        if try primary.rowKey(in: existing) != rowKey {
+          throw duplicate(
+            in: index.name, of: table,
+            "\(try table.describeKey(entry.uniqueValues ?? [], in: index, session)) is duplicated.")
+        }
       }
       try writes.flush()
     }
   }
 
-  func copy(_ old: TableDescriptor, to new: TableDescriptor) throws {
-    let (writes, checker) = (WriteSet(session), try checker(for: new))
-    let writer = try TableWriter(new, writes: writes, session)
-    try forEachPage(of: old) { _, rows in
-      try checker.check(rows, isExisting: true)
+  func copy(_ old: TableDescriptor, to new: TableDescriptor, values computed: (ids: [ColumnID], list: [Expression])?)
+    throws
+  {
+    var checked = new
+    checked.checks.removeAll { !$0.isValidated }
+    let (rules, evaluator) = (try rules(for: checked), Evaluator(context))
+    var writer = try TableWriter(rules, context)
+    writer.checksForeignKeys = false
+    try forEachPage(of: old) { page in
+      var rows = try values(page, of: old)
+      if let (ids, list) = computed {
+        func converted(_ rows: [[Datum]]) throws -> [[Datum]] {
+          try rows.indices.map(evaluator.vectors(list, Batch(columns: ids, rows: rows)).row)
+        }
+        do { rows = try converted(rows) } catch let error as SQLError where error.isDataException {
+          for row in rows { _ = try naming(row, of: old) { try converted([row]) } }
+          throw error
+        }
+      }
+      try ConstraintChecker(rules, evaluator).check(rows, isExisting: true)
       do { try writer.apply(rows.map { TableWriter.Change(new: $0) }) } catch let error as SQLError
         where error.state == .uniqueViolation
       {
         throw duplicate(in: error.constraint ?? "", of: new, error.detail)
       }
-      try writes.flush()
+      try context.flushWrites()
+    }
+  }
+
+  /// Adds the offending row to an error about one of its values.
+  private func naming<Result>(_ row: [Datum], of table: TableDescriptor, _ body: () throws -> Result) throws -> Result {
+    do { return try body() } catch var error as SQLError
+      where error.isDataException || error.state == .programLimitExceeded
+    {
+      error.detail = [error.detail, try table.describe(row, session)].compactMap(\.self).joined(separator: " ")
+      throw error
     }
   }
 
@@ -63,4 +121,8 @@ struct TableRebuilder {
     error.constraint = index
     return error.naming(table, session)
   }
+}
+
+extension SQLError {
+  var isDataException: Bool { state.code.hasPrefix("22") }
 }

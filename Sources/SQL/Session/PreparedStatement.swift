@@ -52,7 +52,7 @@ final class PreparedStatement {
       let plan = try Optimizer.optimize(bound, session)
       cached = plan.hasSessionValues ? nil : (plan, names.catalog, session.settings.current.searchPath)
       return plan
-    } catch let error as SQLError where binder.usesCatalog && ["42", "3F", "0A"].contains(error.state.code.prefix(2)) {
+    } catch let error as SQLError where binder.usesCatalog && error.mayStemFromOldCatalog {
       try Self.requireCurrent(names.catalog, session, refreshesDirectory: true)
       throw error
     }
@@ -110,6 +110,8 @@ struct StatementResult {
   /// The rows that have been fetched but not sent.
   var pending: Batch?
   var execution: Execution?
+  /// The rows of FETCH.
+  var fetch: ((_ wanted: Int) throws -> Batch?)?
   var tag: String
   /// Whether the tag ends with the number of rows that were sent.
   var countsRows = false
@@ -123,9 +125,14 @@ struct StatementResult {
 
   /// Returns up to `wanted` rows.
   mutating func next(_ wanted: Int) throws -> Batch? {
-    guard let batch = pending.take(), batch.count > 0 else { return try execution?.next(wanted) }
+    guard let batch = pending.take(), batch.count > 0 else { return try fetch?(wanted) ?? execution?.next(wanted) }
     guard batch.count > wanted else { return batch }
     pending = batch.selecting(wanted..<batch.count)
     return batch.selecting(0..<wanted)
   }
+}
+
+extension SQLError {
+  /// Whether the statement might succeed with a newer catalog.
+  var mayStemFromOldCatalog: Bool { cause == nil && ["0A", "22", "23", "3F", "42"].contains(state.code.prefix(2)) }
 }

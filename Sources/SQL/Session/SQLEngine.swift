@@ -13,14 +13,19 @@ package final class SQLEngine: Sendable {
   /// The value of `server_version`. Drivers decide by its number which syntax they send.
   package let serverVersion: String
   let memory: MemoryPool
+  /// Where statements keep the rows that do not fit in memory, and how much of them. If nil, such statements fail.
+  let spillDirectory: String?
+  let spillSpace: MemoryPool
+  let staleStatistics = StaleStatistics()
   /// Distinguishes the row ids of different nodes.
   private let nonce: Int64
   private let state = Mutex(State())
 
   static let postgresVersion = (text: "15.0", number: 150_000)
 
-  /// `memoryBytes` limits what all statements hold together. The nonce must be random.
-  package init(version: String, memoryBytes: Int, nonce: UInt32) {
+  /// `memoryBytes` limits what all statements hold together, and they can spill 64 times as much. The nonce must be random.
+  package init(version: String, memoryBytes: Int, nonce: UInt32, spillDirectory: String? = nil) {
+    (self.spillDirectory, spillSpace) = (spillDirectory, MemoryPool(limit: 64 * memoryBytes))
     (serverVersion, memory, self.nonce) = (
       "\(Self.postgresVersion.text) (FileStore \(version))", MemoryPool(limit: memoryBytes), Int64(nonce)
     )

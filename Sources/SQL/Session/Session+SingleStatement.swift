@@ -7,7 +7,7 @@ package enum UntypedParameter: Equatable, Sendable {
   /// array for an SQL array.
   case json([UInt8])
 
-  fileprivate func text(as type: SQLType) throws -> [UInt8]? {
+  func text(as type: SQLType) throws -> [UInt8]? {
     switch self {
     case .null: return nil
     case .text(let text): return text

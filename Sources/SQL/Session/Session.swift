@@ -39,6 +39,8 @@ package final class Session {
     try state.perform(.refreshDirectory)
     guard let database, database != state.database.name else { return }
     guard let found = try state.databases().first(where: { $0.name == database }) else {
+      // Tools connect to this database in order to create or drop another.
+      if database == "postgres" { return }
       throw SQLError(
         .invalidCatalogName, "database \"\(database)\" does not exist",
         hint: "The default database is \(state.database.name).")
@@ -71,6 +73,7 @@ package final class Session {
     state.stopStatementTimer()
     state.host.clearCancellation()
     portals = [:]
+    state.cursors.closeUnfinished()
     blocks.fail()
     try? sendNotices()
     return error is StaleCatalog
@@ -81,7 +84,9 @@ package final class Session {
   package func close() {
     (portals, recentQueries) = ([:], [])
     blocks.rollBack()
-    runner.statements = [:]
+    (runner.statements, state.internalStatements) = ([:], [:])
+    try? state.cursors.close(nil)
+    state.advisoryLocks.releaseAll()
   }
 
   private func sendNotices() throws {
@@ -121,7 +126,7 @@ package final class Session {
     }
     try blocks.checkUsable(for: statements[0].syntax)
     let types = try parameterTypes.map { oid in
-      guard let type = oid == 0 ? .unknown : SQLType(oid: oid), !type.isPolymorphic else {
+      guard let type = try oid == 0 ? .unknown : SQLType(oid: oid) ?? runner.userType(oid), !type.isPolymorphic else {
         throw SQLError.unsupported("a parameter of the type with OID \(oid)")
       }
       return type
@@ -169,6 +174,7 @@ package final class Session {
   }
 
   package func describe(portal name: String) throws -> (columns: [ResultColumn]?, formats: [Bool]) {
+    if portals[name] == nil, let cursor = state.cursors[name] { return (cursor.columns, [cursor.isBinary]) }
     let portal = try portal(named: name)
     return (portal.statement.description ?? nil, portal.formats)
   }
@@ -180,7 +186,9 @@ package final class Session {
   }
 
   package func close(statement name: String) { runner.statements[name] = nil }
-  package func close(portal name: String) { portals[name] = nil }
+  package func close(portal name: String) {
+    if portals.removeValue(forKey: name) == nil { try? state.cursors.close(name) }
+  }
 
   /// Commits the implicit transaction, if there is one.
   package func sync() throws {
@@ -210,6 +218,7 @@ package final class Session {
           try result.execution?.materialize()
         }
       }
+      if statement.syntax?.disturbsCursors == true { try state.cursors.materialize() }
       return try body()
     } catch let error as SQLError { throw error.positioned(in: statement.text) }
   }
@@ -236,6 +245,11 @@ package final class Session {
       try sendNotices()
       var sent = 0
       if let columns = result.columns {
+        if announcesColumns, case .cursor(.fetch(let name, _, _))? = portal.statement.syntax,
+          state.cursors[name]?.isBinary == true
+        {
+          throw SQLError.unsupported("a binary cursor in a simple query")
+        }
         if announcesColumns { try client.begin(columns) }
         while sent < rowsMax, let batch = try result.next(min(rowsMax - sent, Batch.sizeMax)) {
           try client.send(ResultRows(columns: columns, batch: batch, formats: portal.formats, context: state))

@@ -29,7 +29,7 @@ package struct ResultRows {
   /// Appends a value that is not null, in the format that the client has requested.
   package func append(row: Int, column: Int, to out: inout [UInt8]) throws {
     if formats.isBinary(column) {
-      BinaryFormat.append(self[row, column], as: columns[column].type, to: &out)
+      try BinaryFormat.append(self[row, column], as: columns[column].type, to: &out)
     } else {
       out += try TextFormat.format(self[row, column], as: columns[column].type, context)
     }

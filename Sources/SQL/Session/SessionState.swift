@@ -5,11 +5,17 @@ import FSPrimitives
 final class SessionState: TypeContext {
   let engine: SQLEngine
   unowned let host: any SessionHost
-  let user: String
+  var user: String
   let processID: Int32
   var database = DatabaseDescriptor.standard
   let memory: MemoryAccount
   var sequences = Sequences()
+  private(set) lazy var cursors = Cursors()
+  private(set) lazy var advisoryLocks = AdvisoryLocks(self)
+  /// The statements that check foreign keys, by their text. Never iterated.
+  var internalStatements: [String: PreparedStatement] = [:]
+  /// While EXPLAIN ANALYZE runs: the shards that have been read. Iterated only where the order does not matter.
+  var shardsRead: Set<ShardID>?
 
   /// The values that RESET restores.
   var initialSettings = Settings()
@@ -77,6 +83,34 @@ final class SessionState: TypeContext {
     }
   }
 
+  /// Runs `body` in a transaction at read committed, with a current catalog. It is repeated after a transient failure. The
+  /// session must have no transaction.
+  func inOwnTransaction<Result>(on database: DatabaseDescriptor, _ body: () throws -> Result) throws -> Result {
+    let start = host.now
+    while true {
+      let transaction = Transaction(self, database: database, isolation: .readCommitted)
+      currentTransaction = transaction
+      defer { currentTransaction = nil }
+      do {
+        try transaction.beginStatement(isCounted: true)
+        try transaction.confirmCatalog()
+        let result = try body()
+        try transaction.commit()
+        return result
+      } catch {
+        transaction.rollBack()
+        guard error is StaleCatalog || SQLError(error).isTransient, try pauseBeforeRetry(since: start) else {
+          throw error
+        }
+      }
+    }
+  }
+
+  /// The memory above which a sort, a join or an aggregation moves rows to disk, in bytes.
+  var spillBytes: Int {
+    engine.spillDirectory == nil ? .max : min(settings.current.workMemory, engine.memory.limit / 8)
+  }
+
   /// Returns false if the attempts have taken too long.
   func pauseBeforeRetry(since start: Instant) throws -> Bool {
     let elapsed = host.now - start
@@ -90,7 +124,9 @@ final class SessionState: TypeContext {
   func send(_ request: SessionRequest) -> SessionReply {
     var request = request
     (request.readTimeout, request.lockTimeout) = (deadline.map { $0 - host.now }, settings.current.lockTimeout)
+    request.reportsShards = shardsRead != nil
     let reply = host.execute(request)
+    shardsRead?.formUnion(reply.shards)
     engine.note(reply.directory)
     oldestTransaction = reply.oldestTransaction
     return reply
@@ -118,8 +154,8 @@ final class SessionState: TypeContext {
   var clockTime: Int64 { host.wallTime - Microseconds.unixEpoch }
   var transactionTime: Int64 { transaction.startTime }
 
-  func startStatementTimer() {
-    (statementTime, deadline) = (clockTime, settings.current.statementTimeout.map { host.now + $0 })
+  func startStatementTimer(timeout: Nanoseconds? = nil) {
+    (statementTime, deadline) = (clockTime, (timeout ?? settings.current.statementTimeout).map { host.now + $0 })
   }
   func stopStatementTimer() { deadline = nil }
 
@@ -194,12 +230,13 @@ final class SessionState: TypeContext {
     else {
       throw SQLError(.syntaxError, "invalid type name \"\(name)\"")
     }
-    return try SQLType.resolve(typeName).type.oid
+    return try Binder(self, names: names()).resolve(typeName).type.oid
   }
 
   func name(of oid: OID, as type: SQLType) throws -> String? {
     if type == .regproc { return SQLType.all.map(\.type.inputFunction).first { $0.oid == oid }?.name }
-    return type == .regtype ? SQLType(oid: oid)?.displayName : try names().name(of: oid, as: type)
+    if type == .regtype, let builtIn = SQLType(oid: oid) { return builtIn.displayName }
+    return try names().name(of: oid, as: type)
   }
 
   // MARK: - Settings and notices

@@ -33,6 +33,8 @@ struct Settings {
   private(set) var lockTimeout: Nanoseconds?
   private(set) var isolation = Isolation.readCommitted
   private(set) var isReadOnly = false
+  /// In bytes.
+  private(set) var workMemory = 64 << 20
 
   /// The parameters whose changes are sent to the client.
   static let reported = [
@@ -63,6 +65,7 @@ struct Settings {
     Definition("lock_timeout", "0", duration),
     Definition("statement_timeout", "0", duration),
     Definition("search_path", "\"$user\", public") { Quoting.identifiers(in: $0, separator: ",") == nil ? nil : $0 },
+    Definition("work_mem", "64MB", memory),
     Definition("TimeZone", "UTC") { timeZone($0)?.name },
 
     Definition("bytea_output", only: "hex"),
@@ -75,12 +78,14 @@ struct Settings {
     Definition("idle_in_transaction_session_timeout", only: "0"),
     Definition("IntervalStyle", only: "postgres"),
     Definition("standard_conforming_strings", only: "on") { TextFormat.boolean($0) == true },
+    Definition("transaction_timeout", only: "0"),
     Definition("xmloption", only: "content"),
     // These control features that FileStore does not have, so both values behave alike.
     Definition("check_function_bodies", "on", boolean),
     Definition("escape_string_warning", "on", boolean),
     Definition("jit", "off", boolean),
     Definition("row_security", "on", boolean),
+    Definition("synchronize_seqscans", "on", boolean),
     Definition("synchronous_commit", "on", boolean),
 
     Definition("integer_datetimes", "on"), Definition("is_superuser", "on"), Definition("lc_collate", "C.UTF-8"),
@@ -116,6 +121,25 @@ struct Settings {
       let unit = units.first(where: { total.truncatingRemainder(dividingBy: $0.milliseconds) == 0 })
     else { return nil }
     return total == 0 ? "0" : "\(Int(total / unit.milliseconds))\(unit.name)"
+  }
+
+  private static let memoryUnits: [(name: String, kilobytes: Int)] = [
+    ("TB", 1 << 30), ("GB", 1 << 20), ("MB", 1 << 10), ("kB", 1),
+  ]
+
+  private static func kilobytes(_ value: String) -> Int? {
+    let (number, unit) = (value.prefix(while: \.isNumber), value.drop { $0.isNumber || $0 == " " })
+    guard let count = Int32(number),
+      let size = unit.isEmpty ? 1 : memoryUnits.first(where: { $0.name == unit })?.kilobytes
+    else { return nil }
+    return (64...Int(Int32.max)).contains(Int(count) * size) ? Int(count) * size : nil
+  }
+
+  @Sendable private static func memory(_ value: String) -> String? {
+    guard let total = kilobytes(value), let unit = memoryUnits.first(where: { total % $0.kilobytes == 0 }) else {
+      return nil
+    }
+    return "\(total / unit.kilobytes)\(unit.name)"
   }
 
   /// A plain number counts hours east of Greenwich.
@@ -167,6 +191,7 @@ struct Settings {
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
     case "statement_timeout": statementTimeout = timeout
     case "lock_timeout": lockTimeout = timeout
+    case "work_mem": workMemory = (Self.kilobytes(canonical) ?? 64) << 10
     case "default_transaction_isolation": isolation = Isolation(sql: canonical) ?? .readCommitted
     case "default_transaction_read_only": isReadOnly = canonical == "on"
     default: break

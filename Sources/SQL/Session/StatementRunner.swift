@@ -1,3 +1,6 @@
+import FSAPI
+import FSTables
+
 /// Starts statements of every kind, and holds a session's prepared statements.
 final class StatementRunner {
   private let session: SessionState
@@ -7,7 +10,7 @@ final class StatementRunner {
   var statements: [String: PreparedStatement] = [:]
 
   /// How often a statement is planned again because other sessions keep changing the schema.
-  private static let plansMax = 100
+  static let plansMax = 100
 
   init(_ session: SessionState, blocks: TransactionBlocks, client: any SessionClient) {
     (self.session, self.blocks, self.client) = (session, blocks, client)
@@ -20,6 +23,11 @@ final class StatementRunner {
         name.isEmpty ? "unnamed prepared statement does not exist" : "prepared statement \"\(name)\" does not exist")
     }
     return statement
+  }
+
+  /// Returns nil if the catalog has no type with this OID.
+  func userType(_ oid: OID) throws -> SQLType? {
+    try withCatalog(isCounted: false) { try session.names().catalog.type(oid) }
   }
 
   /// Determines the types of a statement's parameters and result, and registers it.
@@ -37,6 +45,10 @@ final class StatementRunner {
     case .explain(let inner, _):
       _ = try described(inner)
       columns = [ResultColumn(name: "QUERY PLAN", type: .text)]
+    case .cursor(.declare(_, let query, _, _, _)):
+      _ = try described(.query(query))
+      columns = nil
+    case .cursor(.fetch(let name, _, returnsRows: true)): columns = session.cursors[name]?.columns
     case .show(let name): columns = try show(name).columns
     case .execute(let name, _): columns = statements[name]?.description ?? nil
     case .unsupported(let error): throw error
@@ -78,9 +90,15 @@ final class StatementRunner {
     switch syntax {
     case .query, .modification:
       return try withCatalog { try execute(syntax, of: statement, parameters, rowsWanted: rowsWanted) }
-    case .explain(let inner, let options): return try withCatalog { try explain(inner, options, of: statement) }
+    case .explain(let inner, let options):
+      return try withCatalog { try explain(inner, options, of: statement, parameters) }
     case .copy(let copy): return StatementResult(tag: "COPY \(try self.copy(copy, of: statement))")
     case .definition(.createDatabase), .definition(.dropDatabase): return try changeDatabases(syntax)
+    case .definition(let definition) where definition.isConcurrent:
+      try blocks.requireNoBlock(definition.tag + " CONCURRENTLY")
+      try blocks.commit()
+      try ConcurrentIndexBuild(session, database: session.database).run(definition)
+      return StatementResult(tag: definition.tag)
     case .definition(let definition):
       return StatementResult(tag: try withCatalog { try SchemaEditor(session).run(definition) })
     case .transaction(let control): return StatementResult(tag: try blocks.run(control))
@@ -90,7 +108,10 @@ final class StatementRunner {
     case .show(let name): return try show(name)
     case .discard(let target): return try discard(target)
     case .prepare(let name, let types, let inner):
-      try prepare(statement.inner(inner), as: name, parameterTypes: types.map { try SQLType.resolve($0).type })
+      let resolved = try withCatalog(isCounted: false) {
+        try types.map { try Binder(session, names: session.names()).resolve($0).type }
+      }
+      try prepare(statement.inner(inner), as: name, parameterTypes: resolved)
       return StatementResult(tag: "PREPARE")
     case .execute(let name, let arguments):
       let prepared = try self.statement(named: name)
@@ -107,13 +128,62 @@ final class StatementRunner {
         statements = statements.filter(\.key.isEmpty)
       }
       return StatementResult(tag: name == nil ? "DEALLOCATE ALL" : "DEALLOCATE")
-    case .maintenance(let tag, let tables):
-      // Old versions are removed automatically, and there are no statistics to collect.
+    case .maintenance(let tag, let tables, let analyzes):
+      // Old versions are removed automatically, so VACUUM has nothing to do.
       if tag == "VACUUM" { try blocks.requireNoBlock(tag) }
       try session.perform(.refreshDirectory)
-      try withCatalog { for table in tables { _ = try session.names().relation(table) } }
+      try withCatalog {
+        try analyzes ? TableAnalyzer(session).analyze(tables) : tables.forEach { _ = try session.names().relation($0) }
+      }
       return StatementResult(tag: tag)
+    case .cursor(let command): return try run(command, of: statement, parameters)
+    case .setConstraints(let names, let isDeferred):
+      blocks.warnIfNoBlock("SET CONSTRAINTS")
+      try withCatalog { try session.transaction.foreignKeys.setTiming(of: names, isDeferred: isDeferred) }
+      return StatementResult(tag: "SET CONSTRAINTS")
+    case .lock(let tables, let mode, let waits):
+      try blocks.requireTransaction("LOCK TABLE")
+      try withCatalog { try lock(tables, mode, waits: waits) }
+      return StatementResult(tag: "LOCK TABLE")
+    case .withoutEffect(let tag): return StatementResult(tag: tag)
     case .unsupported(let error): throw error
+    }
+  }
+
+  private func lock(_ tables: [Syntax.Name], _ mode: LockMode?, waits: Bool) throws {
+    try session.perform(.refreshDirectory)
+    let relations = try tables.map(session.names().relation)
+    guard let mode else { return }
+    try session.checkWritable("LOCK TABLE")
+    for case .table(let table) in relations where table.native != nil {
+      throw SQLError.unsupported("locking a table that was created through the row API")
+    }
+    try SchemaEditor(session).lock(relations.map { .object($0.identity.oid) }, SessionLock(mode, waits: waits))
+  }
+
+  private func run(_ command: Syntax.CursorCommand, of statement: PreparedStatement, _ parameters: [Datum]) throws
+    -> StatementResult
+  {
+    switch command {
+    case .declare(let name, let query, let scrolls, let isHeld, let isBinary):
+      if !isHeld { try blocks.requireTransaction("DECLARE CURSOR") }
+      try session.cursors.checkIsFree(name)
+      let inner = statement.inner(.query(query))
+      inner.parameterTypes = statement.parameterTypes
+      let result = try run(inner, parameters, rowsWanted: 1)
+      session.cursors.add(try Cursor(result, scrolls: scrolls, isHeld: isHeld, isBinary: isBinary, session), as: name)
+      return StatementResult(tag: "DECLARE CURSOR")
+    case .fetch(let name, let movement, let returnsRows):
+      let cursor = try session.cursors.cursor(named: name)
+      if returnsRows { try statement.check(cursor.columns) }
+      var (result, rows, count) = (StatementResult(tag: "FETCH"), try cursor.move(movement), 0)
+      (result.columns, result.fetch, result.countsRows) = (cursor.columns, rows, true)
+      guard !returnsRows else { return result }
+      while let batch = try rows(Batch.sizeMax) { count += batch.count }
+      return StatementResult(tag: "MOVE \(count)")
+    case .close(let name):
+      try session.cursors.close(name)
+      return StatementResult(tag: name == nil ? "CLOSE CURSOR ALL" : "CLOSE CURSOR")
     }
   }
 
@@ -125,29 +195,38 @@ final class StatementRunner {
     let plan = try statement.plan(syntax, session)
     if plan.readsSystemTables { try session.perform(.refreshDirectory) }
     try session.transaction.prepare(for: plan)
-    do { try statement.check(plan.result) } catch {
+    var result: StatementResult
+    do {
+      try statement.check(plan.result)
+      let execution = try Execution(plan, parameters: parameters, session)
+      result = StatementResult(
+        tag: plan.verb + (plan.verb == "INSERT" ? " 0" : "") + (plan.result == nil ? " \(execution.count)" : ""))
+      (result.columns, result.execution, result.countsRows) = (plan.result, execution, plan.result != nil)
+      if plan.result != nil { result.pending = try execution.next(rowsWanted) }
+    } catch let error as SQLError where error.mayStemFromOldCatalog {
+      // A default or a constraint is evaluated before the first request has checked the catalog.
       try session.transaction.confirmPlan()
       throw error
     }
-    let execution = try Execution(plan, parameters: parameters, session)
-    var result = StatementResult(
-      tag: plan.verb + (plan.verb == "INSERT" ? " 0" : "") + (plan.result == nil ? " \(execution.count)" : ""))
-    (result.columns, result.execution, result.countsRows) = (plan.result, execution, plan.result != nil)
-    if plan.result != nil { result.pending = try execution.next(rowsWanted) }
     try session.transaction.checkPreconditions()
     return result
   }
 
-  private func explain(_ syntax: Syntax.Statement, _ options: [Syntax.Option], of statement: PreparedStatement) throws
+  private func explain(
+    _ syntax: Syntax.Statement, _ options: [Syntax.Option], of statement: PreparedStatement, _ parameters: [Datum]
+  ) throws
     -> StatementResult
   {
-    for option in options where option.name != "costs" && (option.name, option.values) != ("format", ["text"]) {
-      guard option.values.first.flatMap(TextFormat.boolean) == false else {
-        throw SQLError.unsupported("the EXPLAIN option \(option.name.uppercased())", at: option.location)
-      }
-    }
+    let options = try ExplainOptions(options)
     try session.transaction.confirmCatalog()
-    let lines = try PlanExplainer.explain(statement.plan(syntax, session), session)
+    var (plan, profile) = (try statement.plan(syntax, session), Profile?.none)
+    if options.analyzes {
+      plan.needsSnapshot = true
+      try session.transaction.prepare(for: plan)
+      profile = try Profile(running: plan, parameters: parameters, session)
+      try session.transaction.checkPreconditions()
+    }
+    let lines = try PlanExplainer.explain(plan, options, profile, session)
     return StatementResult(tag: "EXPLAIN", columns: ["QUERY PLAN"], rows: lines.map { [$0] })
   }
 
@@ -232,6 +311,8 @@ final class StatementRunner {
       try blocks.requireNoBlock("DISCARD ALL")
       try set(nil, nil, isLocal: false)
       statements = statements.filter(\.key.isEmpty)
+      try session.cursors.close(nil)
+      session.advisoryLocks.releaseAll()
     }
     if target == "ALL" || target == "SEQUENCES" { session.sequences = Sequences() }
     return StatementResult(tag: "DISCARD " + target)
@@ -242,8 +323,17 @@ extension Syntax.Statement {
   /// Whether running the statement again after a rollback has the same effect as running it once.
   fileprivate var isRetryable: Bool {
     switch self {
-    case .query, .modification, .definition, .execute: true
+    case .query, .modification, .execute, .maintenance: true
+    case .definition(let definition): !definition.isConcurrent
     default: false
+    }
+  }
+
+  /// Whether the statement may take a new snapshot or write rows, which an open cursor must not see.
+  var disturbsCursors: Bool {
+    switch self {
+    case .cursor(.fetch), .cursor(.close): false
+    default: !endsTransaction
     }
   }
 

@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSSchema
+import FSTables
 
 /// A transaction as SQL sees it: the node's transaction, its version of the catalog, and its savepoints.
 final class Transaction {
@@ -9,6 +10,7 @@ final class Transaction {
     let settings: (current: Settings, committed: Settings)
     let isReadOnly: Bool
     let droppedNative: [String]
+    let foreignKeys: ForeignKeyChecks.State
   }
 
   private unowned let session: SessionState
@@ -26,11 +28,17 @@ final class Transaction {
   private var stored: StoredCatalog
   /// Whether `stored` has been checked against the snapshot, or will be by the next request.
   private var isCatalogChecked = false
-  /// Whether the statement reads its one row without a snapshot.
-  private var readsLatest = false
-  /// The tables whose descriptors are locked, and those that the next request locks.
-  private var lockedTables: Set<OID> = []
-  private var pendingLocks: [OID] = []
+  /// Whether any statement has checked the catalog's version.
+  private var hasCheckedVersion = false
+  /// Whether the statement accesses one row, and so needs no snapshot. If it `readsAlone`, it needs no transaction either.
+  private(set) var readsLatest = false
+  private var readsAlone = false
+  /// The descriptors that are locked, and those that the next request locks, each with its stored row. Never iterated.
+  private var lockedTables: [OID: [UInt8]?] = [:]
+  private var pendingLocks: [(table: OID, row: [UInt8]?)] = []
+  private(set) lazy var foreignKeys = ForeignKeyChecks(session)
+  /// The number of rows that were written in each table. Iterated only where the order does not matter.
+  var changedRows: [OID: Int] = [:]
 
   /// Whether the transaction has written to the catalog, and whether `stored` lacks such writes.
   private(set) var changesCatalog = false
@@ -40,10 +48,15 @@ final class Transaction {
   /// The OIDs that have been reserved for new objects, and the database's token.
   var reserved: (oids: Range<OID>, token: String) = (0..<0, "")
 
-  init(_ session: SessionState, database: DatabaseDescriptor) {
+  /// `outer` is a transaction of the row API, of which this one becomes a part.
+  init(
+    _ session: SessionState, database: DatabaseDescriptor, isolation: Isolation? = nil,
+    within outer: TransactionID? = nil
+  ) {
     (self.session, self.database) = (session, database)
     (initialSettings, initialSettingsVersion) = (session.settings.committed, session.settingsVersion)
-    storage = StorageTransaction(.main, isolation: session.settings.current.isolation, session)
+    storage = StorageTransaction(
+      .main, isolation: isolation ?? session.settings.current.isolation, within: outer, session)
     (startTime, isReadOnly, stored) = (
       session.statementTime, session.settings.current.isReadOnly, session.engine.catalog(of: database)
     )
@@ -110,9 +123,9 @@ final class Transaction {
 
   /// Like `beginStatement`, for a further step of the same statement.
   func renewSnapshot() throws {
-    if !storage.hasPreconditions { lockedTables.formUnion(pendingLocks) }
+    notePendingLocks()
     if storage.isolation == .readCommitted || storage.hasPreconditions { isCatalogChecked = false }
-    (pendingLocks, readsLatest) = ([], false)
+    (readsLatest, readsAlone) = (false, false)
     storage.beginStatement()
     if needsReload {
       try loadCatalog()
@@ -125,23 +138,37 @@ final class Transaction {
   func prepare(for plan: StatementPlan) throws {
     for (_, command) in plan.lockedTables { try session.checkWritable(command) }
     guard plan.usesCatalog else { return }
-    readsLatest =
-      plan.isSingleRead && storage.isolation == .readCommitted && storage.beginTimestamp == nil && !isCatalogChecked
-    guard !readsLatest, let table = try existingCatalogTable() else { return }
-    expectCatalog(in: table)
-    for (locked, _) in plan.lockedTables
-    where locked.native == nil && !lockedTables.contains(locked.oid) && !pendingLocks.contains(locked.oid) {
-      #if PLANTED_BUGS
-        if PlantedBug.descriptorNotLocked.isPlanted { continue }
-      #endif
-      storage.expect(table.key(.object(locked.oid)), row: stored.row(of: locked.oid), locks: true)
-      pendingLocks.append(locked.oid)
+    readsLatest = !plan.needsSnapshot && storage.isolation == .readCommitted
+    readsAlone = readsLatest && plan.lockedTables.isEmpty && storage.beginTimestamp == nil && !isCatalogChecked
+    guard !readsAlone, let table = try existingCatalogTable() else { return }
+    let written = plan.lockedTables.filter { $0.table.native == nil }.map(\.table.oid)
+    // The lock on a descriptor shows that it is current, so a plan that uses nothing else needs no check of the version.
+    if readsLatest, hasCheckedVersion, plan.namedObjects.allSatisfy({ written.contains($0) || isLocked($0) }) {
+      isCatalogChecked = true
     }
+    expectCatalog(in: table)
+    for oid in written { expectDescriptor(oid, in: table, .share) }
+  }
+
+  private func isLocked(_ oid: OID) -> Bool { lockedTables[oid] == .some(stored.row(of: oid)) }
+
+  private func expectDescriptor(_ oid: OID, in table: CatalogTable, _ mode: LockMode) {
+    guard mode == .update || !isLocked(oid) && !pendingLocks.contains(where: { $0.table == oid }) else { return }
+    #if PLANTED_BUGS
+      if PlantedBug.descriptorNotLocked.isPlanted { return }
+    #endif
+    storage.expect(table.key(.object(oid)), row: stored.row(of: oid), .locked(mode))
+    pendingLocks.append((oid, stored.row(of: oid)))
+  }
+
+  private func notePendingLocks() {
+    if !storage.hasPreconditions { for (table, row) in pendingLocks { lockedTables[table] = .some(row) } }
+    pendingLocks = []
   }
 
   private func expectCatalog(in table: CatalogTable) {
-    if !isCatalogChecked { storage.expect(table.key(.version), row: stored.version, locks: false) }
-    isCatalogChecked = true
+    if !isCatalogChecked { storage.expect(table.key(.version), row: stored.version, readsLatest ? .latest : .snapshot) }
+    (isCatalogChecked, hasCheckedVersion) = (true, true)
   }
 
   /// Makes the checks that `prepare` has arranged, unless a request already has. Throws `StaleCatalog`.
@@ -149,12 +176,12 @@ final class Transaction {
 
   /// Throws `StaleCatalog` unless the plan's catalog is current, also if the statement will not read its row.
   func confirmPlan() throws {
-    if readsLatest { _ = try get([]) } else { try checkPreconditions() }
+    if readsAlone { _ = try get([]) } else { try checkPreconditions() }
   }
 
   /// Makes `catalog` the one at the snapshot. Throws `StaleCatalog` if a plan depends on an older one.
   func confirmCatalog() throws {
-    guard !isCatalogChecked, !readsLatest, let table = try existingCatalogTable() else {
+    guard !isCatalogChecked, !readsAlone, let table = try existingCatalogTable() else {
       return try checkPreconditions()
     }
     expectCatalog(in: table)
@@ -175,6 +202,16 @@ final class Transaction {
     )
   }
 
+  /// Locks the descriptors of some tables, which are then current in `catalog`. A table may turn out to have been dropped.
+  func lockDescriptors(_ tables: [OID], _ mode: LockMode = .share) throws {
+    for _ in 0..<StatementRunner.plansMax {
+      notePendingLocks()
+      for oid in tables { expectDescriptor(oid, in: try catalogTable(), mode) }
+      do { return try checkPreconditions() } catch is StaleCatalog { try reloadCatalog() }
+    }
+    throw StaleCatalog()
+  }
+
   /// Writes rows of the catalog that are locked. They become visible in `catalog` with the next snapshot.
   func writeCatalog(_ key: CatalogKey, _ value: [UInt8]?) throws {
     guard value?.count ?? 0 <= KeyValueTable.valueBytesMax else {
@@ -190,13 +227,15 @@ final class Transaction {
   func layout(of table: TableDescriptor, index: IndexDescriptor? = nil) throws -> TableLayout {
     if let native = table.native { return TableLayout(table, index: table.primaryKey, in: native) }
     let name = index?.storage ?? table.storage
-    if session.engine.directory.table(named: name) == nil {
+    var found = session.engine.directory.table(named: name)
+    if found == nil {
       // Either this node has not learned of the table yet, or the cached catalog is old and the table is gone.
-      if readsLatest { throw StaleCatalog() }
+      if readsAlone { throw StaleCatalog() }
       try checkPreconditions()
       try session.perform(.refreshDirectory)
+      found = session.engine.directory.table(named: name)
     }
-    guard let stored = session.engine.directory.table(named: name), KeyValueTable.matches(stored.description) else {
+    guard let stored = found, KeyValueTable.matches(stored.description) else {
       throw SQLError(
         .dataCorrupted, "the storage of table \"\(table.name)\" is missing",
         detail: "There is no key-value table \(name).")
@@ -207,7 +246,7 @@ final class Transaction {
   /// Reads rows at the statement's snapshot. A statement that reads only one row needs no snapshot, and checks the catalog in
   /// the same request.
   func get(_ keys: [[UInt8]]) throws -> [[UInt8]?] {
-    guard readsLatest else { return try storage.get(keys) }
+    guard readsAlone else { return try readsLatest ? storage.getLatest(keys) : storage.get(keys) }
     guard let table = try existingCatalogTable() else { return try session.perform(.getLatest(keys)).rows }
     let rows = try session.perform(.getLatest([table.key(.version)] + keys)).rows
     guard rows[0] == stored.version else { throw StaleCatalog() }
@@ -218,7 +257,9 @@ final class Transaction {
 
   func addSavepoint(_ name: String) throws {
     savepoints.append(
-      Savepoint(name: name, settings: session.settings, isReadOnly: isReadOnly, droppedNative: droppedNative))
+      Savepoint(
+        name: name, settings: session.settings, isReadOnly: isReadOnly, droppedNative: droppedNative,
+        foreignKeys: foreignKeys.state))
     try storage.addDeferred(.savepoint(name))
   }
 
@@ -245,21 +286,30 @@ final class Transaction {
       savepoints[position].settings, savepoints[position].isReadOnly, savepoints[position].droppedNative
     )
     session.settingsVersion += 1
-    (lockedTables, pendingLocks, needsReload) = ([], [], changesCatalog)
+    (lockedTables, pendingLocks, needsReload) = ([:], [], changesCatalog)
+    foreignKeys.restore(savepoints[position].foreignKeys)
   }
 
   // MARK: - Ending
 
   /// After an error, the caller must roll back.
-  func commit() throws {
+  func commit() throws { try commit { try $0.commit() } }
+
+  /// `end` commits the node's transaction.
+  func commit(by end: (StorageTransaction) throws -> Void) throws {
+    try foreignKeys.checkPending()
+    try session.advisoryLocks.verify()
     if changesCatalog {
       storage.beginStatement()
       _ = try storage.lock([catalogTable().key(.version)], SessionLock(.update))
       // The timestamp alone could recur in a cluster that was restored from a backup.
       try writeCatalog(.version, Array("\(storage.beginTimestamp ?? .zero)/\(session.host.random())".utf8))
     }
-    try storage.commit()
-    finish(with: session.settings.committed)
+    try end(storage)
+    finish(with: session.settings.committed, hasCommitted: true)
+    if !changedRows.isEmpty, session.engine.staleStatistics.note(changedRows, in: database, stored) {
+      session.host.requestSweep()
+    }
     for name in droppedNative {
       do { try session.perform(.dropTable(name)) } catch {
         throw SQLError(
@@ -271,10 +321,12 @@ final class Transaction {
 
   func rollBack() {
     storage.rollBack()
-    finish(with: initialSettings)
+    finish(with: initialSettings, hasCommitted: false)
   }
 
-  private func finish(with settings: Settings) {
+  private func finish(with settings: Settings, hasCommitted: Bool) {
+    session.cursors.transactionEnded(hasCommitted: hasCommitted)
+    session.advisoryLocks.transactionEnded()
     if changesCatalog { session.host.requestSweep() }
     session.settings = (settings, settings)
     if session.settingsVersion != initialSettingsVersion { session.settingsVersion += 1 }

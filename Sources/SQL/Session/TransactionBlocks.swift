@@ -27,6 +27,9 @@ final class TransactionBlocks {
     guard isAlone else { throw SQLError(.activeTransaction, "\(command) cannot run inside a transaction block") }
   }
 
+  /// Throws 25P01 if the transaction would end with the statement.
+  func requireTransaction(_ command: String) throws { if isAlone { try requireBlock(command) } }
+
   func warnIfNoBlock(_ command: String) {
     if isAlone {
       session.notify("\(command) can only be used in transaction blocks", .noActiveTransaction, severity: .warning)

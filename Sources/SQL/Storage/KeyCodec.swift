@@ -1,4 +1,5 @@
 import FSEncoding
+import FSPrimitives
 
 /// Encodes values so that comparing the bytes gives their order, and equal values have equal bytes. Keys are never decoded.
 ///
@@ -10,6 +11,19 @@ enum KeyCodec {
     let start = out.count
     appendPresent(value, to: &out)
     if isDescending { invert(&out, from: start) }
+  }
+
+  static func encode(_ value: Datum) -> [UInt8] {
+    var out: [UInt8] = []
+    append(value, to: &out)
+    return out
+  }
+
+  /// Returns the eight bytes that stand for an encoding in a hash index or an inverted index.
+  static func hash(_ encoding: [UInt8]) -> [UInt8] {
+    var out: [UInt8] = []
+    out.appendBigEndian(encoding.withBytes { stableHash($0) })
+    return out
   }
 
   private static func invert(_ out: inout [UInt8], from start: Int) {

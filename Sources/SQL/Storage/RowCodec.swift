@@ -8,63 +8,110 @@ import FSSchema
 /// Numbers are varints. Values are tagged with their column, so rows stay readable when columns are added or dropped.
 enum RowCodec {
   private static let format: UInt8 = 1
+  /// Begins a `numeric` whose digits fit in 64 bits. PostgreSQL's binary form never begins with it.
+  private static let smallNumeric: UInt8 = 0xFF
 
-  /// Returns a row of a `KeyValueTable`. Throws 54000 if it is too large, and the error of a value that could not be read back.
-  static func encode(_ values: [Datum], _ columns: [ColumnDescriptor]) throws -> [UInt8] {
-    var (writer, cell) = (ByteWriter(capacity: 128), [UInt8]())
+  /// Appends the values at some ascending positions. Throws 54000 if the row is too large, and the error of a value that could not
+  /// be read back.
+  static func append(
+    _ values: [Datum], at positions: some Sequence<Int>, of table: TableDescriptor, to writer: inout ByteWriter
+  ) throws {
+    var cell: [UInt8] = []
     writer.write(format)
-    writer.writeVarint(UInt64(columns.last?.id ?? 0))
-    for (column, value) in zip(columns, values) where !value.isNull {
+    writer.writeVarint(UInt64(table.lastColumn))
+    for position in positions where !values[position].isNull {
       cell.removeAll(keepingCapacity: true)
-      if case .int(let integer) = value {
-        // Little-endian, without the bytes that only extend the sign.
-        let count = 8 - ((integer < 0 ? ~integer : integer).leadingZeroBitCount - 1) / 8
-        for index in 0..<count { cell.append(UInt8(truncatingIfNeeded: integer >> (8 * index))) }
-      } else {
-        BinaryFormat.append(value, as: column.type, to: &cell)
-      }
-      // Functions can compute values that input would reject, such as JSON that is nested too deeply.
-      if !column.type.isNumber { _ = try cell.withUnsafeBytes { try Self.value($0, column.type) } }
-      writer.writeVarint(UInt64(column.id))
+      try append(values[position], as: table.columns[position].type, to: &cell)
+      writer.writeVarint(UInt64(table.columns[position].id))
       writer.writeSized(cell)
       guard writer.count <= KeyValueTable.valueBytesMax else {
         throw SQLError(.programLimitExceeded, "row is too big: maximum size \(KeyValueTable.valueBytesMax)")
       }
     }
-    return KeyValueTable.row(writer.bytes)
   }
 
-  /// Calls `visit` with the position and the value of each wanted column that is not null. `wanted` is sorted by id.
-  static func decode(_ row: [UInt8], _ wanted: [ColumnDescriptor], visit: (Int, Datum) -> Void) throws {
-    try KeyValueTable.value(in: row).withUnsafeBytes { bytes in
-      var (reader, position) = (ByteReader(bytes), 0)
-      guard try reader.read(UInt8.self) == format else { throw BinaryReader.invalid }
-      _ = try reader.readVarint()
-      while !reader.isAtEnd, position < wanted.count {
-        let (id, cell) = (try reader.readVarint(), try reader.readSized(limit: bytes.count))
-        while position < wanted.count, wanted[position].id < id { position += 1 }
-        if position < wanted.count, wanted[position].id == id {
-          visit(position, try value(cell, wanted[position].type))
-        }
-      }
+  /// Appends a value that is not null.
+  static func append(_ value: Datum, as type: SQLType, to cell: inout [UInt8]) throws {
+    switch value {
+    case .int(let integer): return append(integer, to: &cell)
+    case .numeric(let number):
+      guard let (coefficient, scale) = number.small else { return try BinaryFormat.append(value, as: type, to: &cell) }
+      cell += [smallNumeric, scale]
+      return append(coefficient, to: &cell)
+    case .array(var array) where type.enumeration != nil:
+      array.elementType = .int8
+      return try BinaryFormat.append(.array(array), as: .int8.arrayType(), to: &cell)
+    default: try BinaryFormat.append(value, as: type, to: &cell)
+    }
+    // Functions can compute values that input would reject, such as JSON that is nested too deeply.
+    _ = try cell.withUnsafeBytes { try Self.value($0, type) }
+  }
+
+  /// Little-endian, without the bytes that only extend the sign.
+  private static func append(_ integer: Int64, to cell: inout [UInt8]) {
+    let count = 8 - ((integer < 0 ? ~integer : integer).leadingZeroBitCount - 1) / 8
+    for index in 0..<count { cell.append(UInt8(truncatingIfNeeded: integer >> (8 * index))) }
+  }
+
+  /// What decoding needs to know about a column.
+  struct Column {
+    let id: UInt64
+    let type: SQLType
+    let missingValue: Datum
+
+    init(_ column: ColumnDescriptor) throws {
+      (id, type) = (UInt64(column.id), column.type)
+      missingValue = try column.missingValue?.withUnsafeBytes { try RowCodec.value($0, column.type) } ?? .null
     }
   }
 
-  /// The row API can write any bytes to the underlying table, so nothing is trusted.
-  private static func value(_ cell: UnsafeRawBufferPointer, _ type: SQLType) throws -> Datum {
-    switch type {
-    case .int2, .int4, .int8, .date, .time, .timestamp, .timestamptz, .oid:
-      guard let last = cell.last, cell.count <= 8 else { throw BinaryReader.invalid }
-      let integer = cell.dropLast().reversed().reduce(Int64(Int8(bitPattern: last))) { $0 << 8 | Int64($1) }
-      switch type {
-      case .int2, .int4, .int8: return try .checked(integer, as: type)
-      case .oid: return .integer(OID(truncatingIfNeeded: integer))
-      case .time: return .int(max(0, min(integer, Microseconds.day)))
-      case _ where integer.isInfiniteTime: return .int(integer)
-      default:
-        return .int(type == .date ? try DateTimeValue.date(integer) : try DateTimeValue.timestamp(Int128(integer)))
+  /// Calls `visit` with the position and the value of each wanted column that is not null. `wanted` is sorted by id.
+  static func decode(_ bytes: UnsafeRawBufferPointer, _ wanted: [Column], visit: (Int, Datum) -> Void) throws {
+    var (reader, position) = (ByteReader(bytes), 0)
+    guard try reader.read(UInt8.self) == format else { throw BinaryReader.invalid }
+    let lastColumn = try reader.readVarint()
+    while !reader.isAtEnd, position < wanted.count {
+      let (id, cell) = (try reader.readVarint(), try reader.readSized(limit: bytes.count))
+      while position < wanted.count, wanted[position].id < id { position += 1 }
+      if position < wanted.count, wanted[position].id == id {
+        visit(position, try value(cell, wanted[position].type))
+        position += 1
       }
-    default: return try BinaryFormat.parse(Array(cell), as: type)
+    }
+    for position in position..<wanted.count where wanted[position].id > lastColumn {
+      visit(position, wanted[position].missingValue)
+    }
+  }
+
+  private static func integer(_ cell: UnsafeRawBufferPointer, from start: Int = 0) throws -> Int64 {
+    guard cell.count > start, cell.count <= start + 8 else { throw BinaryReader.invalid }
+    var (integer, index) = (Int64(Int8(bitPattern: cell[cell.count - 1])), cell.count - 1)
+    while index > start {
+      index -= 1
+      integer = integer << 8 | Int64(cell[index])
+    }
+    return integer
+  }
+
+  /// The row API can write any bytes to the underlying table, so nothing is trusted.
+  static func value(_ cell: UnsafeRawBufferPointer, _ type: SQLType) throws -> Datum {
+    switch type {
+    case .int8: return .int(try integer(cell))
+    case .int4, .int2: return try .checked(integer(cell), as: type)
+    case .numeric where cell.first == smallNumeric:
+      return .numeric(Numeric(Int128(try integer(cell, from: 2)), scale: Int(cell[1])))
+    case .date, .timestamp, .timestamptz:
+      let time = try integer(cell)
+      guard !time.isInfiniteTime else { return .int(time) }
+      return .int(type == .date ? try DateTimeValue.date(time) : try DateTimeValue.timestamp(Int128(time)))
+    case .time: return .int(max(0, min(try integer(cell), Microseconds.day)))
+    case .oid: return .integer(OID(truncatingIfNeeded: try integer(cell)))
+    default:
+      guard type.enumeration != nil else { return try BinaryFormat.parse(Array(cell), as: type) }
+      guard let element = type.element else { return .int(try integer(cell)) }
+      var array = try BinaryFormat.parse(Array(cell), as: .int8.arrayType()).array
+      array.elementType = element
+      return .array(array)
     }
   }
 }

@@ -14,7 +14,11 @@ package final class StorageSweeper {
   private var unclaimedSince: [String: Timestamp] = [:]
   private var oldestTransaction: Timestamp?
   private var stillUnclaimed: [String: Timestamp] = [:]
+  /// The last progress of each concurrent index build, and when it was first seen. Never iterated.
+  private var stalledBuilds: [OID: (progress: [UInt8], since: Instant)] = [:]
+  private var stillBuilding: [OID: (progress: [UInt8], since: Instant)] = [:]
 
+  private static let abandonedBuildTime = Nanoseconds.seconds(60)
   /// While this table exists, a restore may have created tables without having loaded their claims.
   private static let restoreMarker = "restore_incomplete"
 
@@ -24,21 +28,21 @@ package final class StorageSweeper {
 
   /// Returns true if there is more to remove later.
   package func sweep() -> Bool {
-    defer { (unclaimedSince, stillUnclaimed) = (stillUnclaimed, [:]) }
+    defer { (unclaimedSince, stillUnclaimed, stalledBuilds, stillBuilding) = (stillUnclaimed, [:], stillBuilding, [:]) }
     do {
       try session.perform(.refreshDirectory)
       let directory = session.engine.directory
       oldestTransaction = session.oldestTransaction
       guard !directory.isStandby, directory.table(named: Self.restoreMarker) == nil else { return false }
       for database in try sweep(.standard) { _ = try sweep(database) }
-      return !stillUnclaimed.isEmpty
+      return !stillUnclaimed.isEmpty || !stillBuilding.isEmpty
     } catch { return true }
   }
 
   /// Returns the databases that this one's catalog lists.
   private func sweep(_ database: DatabaseDescriptor) throws -> [DatabaseDescriptor] {
+    guard let table = CatalogTable(database, in: session.engine.directory) else { return [] }
     let directory = session.engine.directory
-    guard let table = CatalogTable(database, in: directory) else { return [] }
     let (rows, now) = try session.autonomously { storage in
       var rows: [(key: CatalogKey, value: [UInt8])] = []
       try storage.scan(table.wholeRange, .never) { rows += $0.compactMap(table.decode) }
@@ -58,9 +62,38 @@ package final class StorageSweeper {
       }
     }
     for case .counter(let id) in rows.map(\.key) where !keys.contains(.claim(id)) { _ = try remove(id, in: table) }
+    try removeRetired(rows.map(\.key), token: token, in: table)
+    try removeAbandonedIndexes(rows, of: database)
     return try rows.compactMap { row in
       guard case .object = row.key, case .database(let database) = try CatalogEntry(json: row.value) else { return nil }
       return database
+    }
+  }
+
+  /// A change feed needs a retired descriptor for as long as the stored table exists, or has changes to read.
+  private func removeRetired(_ keys: [CatalogKey], token: String, in table: CatalogTable) throws {
+    guard keys.contains(where: { if case .retired = $0 { true } else { false } }) else { return }
+    try session.perform(.refreshDirectory)
+    let names = (session.engine.directory.tables + session.engine.directory.retained).map(\.name)
+    let inUse = Set(names.compactMap(StorageName.parse).filter { $0.token == token }.compactMap(\.id))
+    let unused = keys.filter { if case .retired(let id) = $0 { !inUse.contains(id) } else { false } }.prefix(1_000).map(
+      table.key)
+    try session.autonomously { storage in
+      _ = try storage.lock(unused, SessionLock(.update))
+      try storage.write(unused.map { ($0, nil) })
+    }
+  }
+
+  /// Removes the indexes whose concurrent build has made no progress for a while, because its node has stopped. If the build is
+  /// only slow, it fails.
+  private func removeAbandonedIndexes(_ rows: [(key: CatalogKey, value: [UInt8])], of database: DatabaseDescriptor)
+    throws
+  {
+    for case (.build(let oid), let progress) in rows {
+      let since = stalledBuilds[oid].flatMap { $0.progress == progress ? $0.since : nil } ?? session.host.now
+      stillBuilding[oid] = (progress, since)
+      guard session.host.now - since > Self.abandonedBuildTime else { continue }
+      try ConcurrentIndexBuild(session, database: database).remove(oid, waits: false)
     }
   }
 

@@ -23,39 +23,64 @@ final class StorageTransaction {
   private var preconditions: [SessionCall] = []
   private var needsSnapshot = false
   private var mustCommit = false
+  /// The transaction of the row API of which this one is a part, enclosed in a savepoint.
+  private let outer: TransactionID?
+  /// The timestamp of all reads, if the client has chosen one.
+  var fixedSnapshot: Timestamp?
+  /// Whether each statement takes a new snapshot, although the transaction's level keeps the first.
+  private var readsNewSnapshots = false
+  private(set) var commitTimestamp: Timestamp?
   private var failure: SQLError?
 
   private static let ended = SQLError(.inFailedTransaction, "the transaction has been rolled back")
+  /// No client can use this name.
+  private static let outerSavepoint = String(repeating: "s", count: TableLimits.nameBytesMax + 1)
   private static let deferredBytesMax = 256 << 10
 
-  init(_ slot: SessionRequest.Slot, isolation: Isolation, _ session: SessionState) {
-    (self.slot, self.isolation, self.session) = (slot, isolation, session)
+  init(_ slot: SessionRequest.Slot, isolation: Isolation, within outer: TransactionID? = nil, _ session: SessionState) {
+    (self.slot, self.isolation, self.outer, self.session) = (slot, isolation, outer, session)
   }
 
   var hasPreconditions: Bool { !preconditions.isEmpty }
 
   /// At read committed, makes the next read take a new snapshot. Drops the preconditions of the previous statement.
-  func beginStatement() { (needsSnapshot, preconditions) = (isolation == .readCommitted, []) }
+  func beginStatement() {
+    (needsSnapshot, preconditions) = (isolation == .readCommitted && fixedSnapshot == nil || readsNewSnapshots, [])
+  }
+
+  /// Makes the statements in `body` see everything that has committed, at any isolation level.
+  func withNewSnapshots<Result>(_ body: () throws -> Result) rethrows -> Result {
+    guard isolation != .readCommitted, let beginTimestamp else { return try body() }
+    readsNewSnapshots = true
+    defer {
+      (readsNewSnapshots, needsSnapshot) = (false, false)
+      deferred.append(.useSnapshot(beginTimestamp))
+    }
+    return try body()
+  }
 
   /// Makes the next request throw `StaleCatalog` unless a row of the catalog is unchanged.
-  func expect(_ key: [UInt8], row: [UInt8]?, locks: Bool) {
-    preconditions.append(.expect(key, row: row, locks: locks))
-    mustCommit = mustCommit || locks
+  func expect(_ key: [UInt8], row: [UInt8]?, _ read: SessionRead) {
+    preconditions.append(.expect(key, row: row, read))
+    if case .locked = read { mustCommit = true }
   }
 
   func addDeferred(_ call: SessionCall, bytes: Int = 256) throws {
     deferred.append(call)
     deferredBytes += bytes
-    if deferredBytes > Self.deferredBytesMax { try execute([], takesSnapshot: false) }
+    if deferredBytes > Self.deferredBytesMax { try execute([]) }
   }
 
   /// Executes calls after the deferred ones, and returns their results.
   @discardableResult
-  func execute(_ calls: [SessionCall], takesSnapshot: Bool = true) throws -> [SessionResult] {
+  func execute(_ calls: [SessionCall]) throws -> [SessionResult] {
     if let failure { throw failure }
-    let essential = (beginTimestamp == nil ? [SessionCall.begin(isolation, user: session.user)] : []) + deferred
-    let refreshes = needsSnapshot && takesSnapshot
-    let prefix = essential + (refreshes && beginTimestamp != nil ? [.takeSnapshot] : []) + preconditions
+    let essential = beginTimestamp == nil ? opening + deferred : deferred
+    // A transaction's first snapshot comes with its begin.
+    let isFresh = beginTimestamp == nil && outer == nil
+    let refreshes =
+      needsSnapshot && (calls.contains(where: \.usesSnapshot) || preconditions.contains(where: \.usesSnapshot))
+    let prefix = essential + (refreshes && !isFresh ? [.takeSnapshot] : []) + preconditions
     let reply = session.send(SessionRequest(slot, prefix + calls))
     if case .began(let timestamp)? = reply.results.first { beginTimestamp = timestamp }
     (deferred, deferredBytes) = ([], 0)
@@ -66,7 +91,22 @@ final class StorageTransaction {
     throw error
   }
 
+  private var opening: [SessionCall] {
+    outer.map { [.join($0), .savepoint(Self.outerSavepoint)] }
+      ?? [.begin(isolation, user: session.user)] + (fixedSnapshot.map { [.useSnapshot($0)] } ?? [])
+  }
+
+  func inspect(_ keys: [[UInt8]], _ read: SessionRead) throws -> [RowState] {
+    if case .locked = read { mustCommit = true }
+    return try divided(keys, { .inspect($0, read) }) { result in
+      if case .states(let states) = result { states } else { preconditionFailure("the call returns states") }
+    }
+  }
+
   func get(_ keys: [[UInt8]]) throws -> [[UInt8]?] { try rows(keys) { .get($0) } }
+
+  /// Reads the latest version of each row separately.
+  func getLatest(_ keys: [[UInt8]]) throws -> [[UInt8]?] { try rows(keys) { .inspect($0, .latest) } }
 
   /// Locks rows and returns their latest versions.
   func lock(_ keys: [[UInt8]], _ lock: SessionLock) throws -> [[UInt8]?] {
@@ -74,13 +114,20 @@ final class StorageTransaction {
     return try rows(keys) { .lock($0, lock) }
   }
 
-  /// Divides a call whose rows are too large for one reply.
   private func rows(_ keys: [[UInt8]], _ call: ([[UInt8]]) -> SessionCall) throws -> [[UInt8]?] {
+    try divided(keys, call) { $0.rows }
+  }
+
+  /// Divides a call whose rows are too large for one reply.
+  private func divided<Row>(_ keys: [[UInt8]], _ call: ([[UInt8]]) -> SessionCall, _ rows: (SessionResult) -> [Row])
+    throws -> [Row]
+  {
     guard !keys.isEmpty else { return [] }
-    do { return try execute([call(keys)])[0].rows } catch let error as SQLError
+    do { return rows(try execute([call(keys)])[0]) } catch let error as SQLError
       where error.state == .programLimitExceeded && keys.count > 8
     {
-      return try rows(Array(keys[..<(keys.count / 2)]), call) + rows(Array(keys[(keys.count / 2)...]), call)
+      return try divided(Array(keys[..<(keys.count / 2)]), call, rows)
+        + divided(Array(keys[(keys.count / 2)...]), call, rows)
     }
   }
 
@@ -103,7 +150,7 @@ final class StorageTransaction {
 
   func rollBack(toSavepoint name: String) throws {
     preconditions = []
-    try execute([.rollBackTo(savepoint: name)], takesSnapshot: false)
+    try execute([.rollBackTo(savepoint: name)])
   }
 
   /// Throws 40003 if the outcome is unknown. After any other error, the transaction was rolled back.
@@ -112,18 +159,43 @@ final class StorageTransaction {
     preconditions = []
     // Without locks or writes, there is nothing to validate.
     guard mustCommit else { return rollBack() }
-    try execute([.commit], takesSnapshot: false)
+    if case .committed(let timestamp) = try execute([outer == nil ? .commit : .release(savepoint: Self.outerSavepoint)]
+    )[0] {
+      commitTimestamp = timestamp
+    }
     beginTimestamp = nil
   }
 
+  /// Ends the transaction as `SessionCall.commitOnce` does. `setAnchor` must have been called.
+  func commit(once write: IdempotentWrite, _ result: CommandResult) throws -> CommandResult {
+    preconditions = []
+    guard case .recorded(let recorded) = try execute([.commitOnce(write, result)])[0] else {
+      preconditionFailure("the call returns the recorded result")
+    }
+    if case .batch = result { beginTimestamp = nil } else { rollBack() }
+    return recorded
+  }
+
   func rollBack() {
-    if beginTimestamp.take() != nil { session.host.rollBack(slot) }
+    if beginTimestamp.take() != nil {
+      if outer != nil {
+        let name = Self.outerSavepoint
+        _ = session.send(SessionRequest(slot, [.rollBackTo(savepoint: name), .release(savepoint: name)]))
+      }
+      session.host.rollBack(slot)
+    }
     failure = failure ?? Self.ended
   }
 }
 
 extension SessionResult {
-  var rows: [[UInt8]?] { if case .rows(let rows) = self { rows } else { preconditionFailure("the call returns rows") } }
+  var rows: [[UInt8]?] {
+    switch self {
+    case .rows(let rows): rows
+    case .states(let states): states.map(\.row)
+    default: preconditionFailure("the call returns rows")
+    }
+  }
 
   var page: (rows: [KeyedRow], rest: KeyRange?) {
     if case .page(let rows, let rest) = self { (rows, rest) } else { preconditionFailure("the call returns a page") }
@@ -152,6 +224,7 @@ extension SQLError {
       default: (.internalError, problem.code.title)
       }
     self.init(state, message, detail: problem.detail)
+    cause = problem
     if state == .statementCompletionUnknown {
       hint = "Check whether the changes are present before running the transaction again."
     }

@@ -39,7 +39,51 @@ final class WriteSet {
   }
 }
 
-/// Changes the rows of one table, and keeps its indexes in step.
+/// Computes the entries that rows have in one secondary index.
+struct IndexWriter {
+  struct Entry {
+    let key: [UInt8]
+    let value: [UInt8]
+    /// Set if no other row may have the key: the values of the key columns.
+    let uniqueValues: [Datum]?
+  }
+
+  let layout: TableLayout
+  let rule: IndexRule
+  /// The columns that the rule uses, one for each of the table's.
+  private let columns: [ColumnID]
+  private let evaluator: Evaluator
+
+  init(_ rule: IndexRule, of rules: TableRules, _ evaluator: Evaluator) throws {
+    layout = try evaluator.context.session.transaction.layout(of: rules.table, index: rule.index)
+    (self.rule, columns, self.evaluator) = (rule, rules.columns, evaluator)
+  }
+
+  /// Returns the values of the key columns, or nil if the index is partial and does not have the row.
+  func keyValues(of row: [Datum]) throws -> [Datum]? {
+    guard rule.isComputed else { return layout.keyValues(of: row) }
+    let batch = Batch(columns: columns, rows: [row])
+    return try evaluator.matches(rule.predicate, in: batch).isEmpty ? nil : evaluator.vectors(rule.keys, batch).row(0)
+  }
+
+  /// The keys of the entries are distinct.
+  func entries(of row: [Datum], rowKey: [UInt8]) throws -> [Entry] {
+    guard let values = try keyValues(of: row) else { return [] }
+    let value = try layout.entry(for: row, rowKey: rowKey)
+    guard rule.index.method == .gin else {
+      return [
+        Entry(
+          key: try layout.key(values, rowKey: rowKey), value: value,
+          uniqueValues: layout.isUnique(values) ? values : nil)
+      ]
+    }
+    var seen: Set<[UInt8]> = []
+    return try InvertedTerms.terms(of: values[0]).map { try layout.key(term: $0, rowKey: rowKey) }
+      .filter { seen.insert($0).inserted }.map { Entry(key: $0, value: value, uniqueValues: nil) }
+  }
+}
+
+/// Changes the rows of one table, keeps its indexes in step, and notes the changes that concern foreign keys.
 struct TableWriter {
   /// An insertion, an update or a deletion.
   struct Change {
@@ -49,85 +93,121 @@ struct TableWriter {
   }
 
   let primary: TableLayout
-  let secondary: [TableLayout]
+  let secondary: [IndexWriter]
   private let writes: WriteSet
   private let session: SessionState
+  /// False while a table is rewritten, which changes no reference.
+  var checksForeignKeys = true
 
-  init(_ table: TableDescriptor, writes: WriteSet, _ session: SessionState) throws {
-    primary = try session.transaction.layout(of: table)
-    secondary = try table.indexes.map { try session.transaction.layout(of: table, index: $0) }
-    (self.writes, self.session) = (writes, session)
+  init(_ rules: TableRules, _ context: ExecutionContext) throws {
+    (writes, session) = (context.writes, context.session)
+    primary = try context.session.transaction.layout(of: rules.table)
+    secondary = try rules.indexes.map { try IndexWriter($0, of: rules, Evaluator(context)) }
   }
 
   private struct Step {
-    var removed: [[UInt8]] = []
-    /// A key with a layout must not exist yet.
-    var added: [(key: [UInt8], row: [UInt8], layout: TableLayout?)] = []
+    /// A key with a row's key is removed only if its entry points to that row.
+    var removed: [(key: [UInt8], owner: [UInt8]?)] = []
+    /// A key with an index must not exist yet.
+    var added: [(key: [UInt8], row: [UInt8], unique: (index: IndexDescriptor?, values: [Datum])?)] = []
   }
 
-  /// Applies changes in order, and returns the new key of each row. Like PostgreSQL, it checks uniqueness row by row.
+  /// Applies changes in order, and returns the new key of each row. Like PostgreSQL, it checks uniqueness row by row. `progress` is told the position of the change that an error would concern.
   @discardableResult
-  func apply(_ changes: [Change]) throws -> [[UInt8]?] {
-    let steps = try changes.map(step)
-    try writes.lock(steps.flatMap { $0.removed + $0.added.map(\.key) }, areNew: true)
-    for (change, step) in zip(changes, steps) {
-      for key in step.removed { try writes.write(key, nil) }
-      for (key, row, layout) in step.added {
-        if let layout, let values = change.new, writes[key] != nil { throw try duplicate(values, in: layout) }
+  func apply(_ changes: [Change], progress: (Int?) -> Void = { _ in }) throws -> [[UInt8]?] {
+    let steps = try changes.enumerated().map { position, change in
+      progress(position)
+      return try step(change)
+    }
+    progress(nil)
+    try writes.lock(steps.flatMap { $0.removed.map(\.key) + $0.added.map(\.key) }, areNew: true)
+    for (position, step) in steps.enumerated() {
+      progress(position)
+      for (key, owner) in step.removed where try owner == nil || owner == writes[key].map(primary.rowKey) {
+        try writes.write(key, nil)
+      }
+      for (key, row, unique) in step.added {
+        if let unique, writes[key] != nil {
+          throw try primary.table.duplicate(unique.values, in: unique.index, session)
+        }
         try writes.write(key, row)
       }
     }
+    progress(nil)
+    session.transaction.changedRows[primary.table.oid, default: 0] += changes.count
+    if checksForeignKeys { try session.transaction.foreignKeys.note(changes, of: primary.table) }
     return steps.map { $0.added.first?.key }
   }
 
   private func step(_ change: Change) throws -> Step {
-    var step = Step()
-    var newKey: [UInt8]?
-    if let values = change.new {
+    var (step, newKey) = (Step(), [UInt8]?.none)
+    if let row = change.new {
+      let values = primary.keyValues(of: row)
       let key =
-        primary.index != nil ? try primary.key(of: values) : change.old?.key ?? primary.key(rowID: session.nextRowID())
-      step.added.append((key, try primary.encode(values), key == change.old?.key ? nil : primary))
+        primary.index != nil ? try primary.key(values) : change.old?.key ?? primary.key(rowID: session.nextRowID())
+      step.added.append((key, try primary.encode(row), key == change.old?.key ? nil : (primary.index, values)))
       newKey = key
     }
-    if let old = change.old, old.key != newKey { step.removed.append(old.key) }
-    for index in secondary {
-      let old = try change.old.map { try index.key(of: $0.values, rowKey: $0.key) }
-      let new = try change.new.map { try index.key(of: $0, rowKey: newKey ?? []) }
+    if let old = change.old, old.key != newKey { step.removed.append((old.key, nil)) }
+    for writer in secondary {
+      let old = try change.old.map { try writer.entries(of: $0.values, rowKey: $0.key) } ?? []
+      let new = try change.new.map { try writer.entries(of: $0, rowKey: newKey ?? []) } ?? []
       #if PLANTED_BUGS
-        if PlantedBug.indexEntryKept.isPlanted, old != nil, new != nil, old != new { continue }
+        if PlantedBug.indexEntryKept.isPlanted, !old.isEmpty, !new.isEmpty, old[0].key != new[0].key { continue }
       #endif
-      if let old, old != new { step.removed.append(old) }
-      if let new, let newKey, old != new || change.old?.key != newKey {
-        step.added.append((new, TableLayout.entry(for: newKey), old == new ? nil : index))
-      }
+      add(old, new, of: writer.rule.index, oldKey: change.old?.key, to: &step)
     }
     return step
   }
 
-  private func duplicate(_ values: [Datum], in layout: TableLayout) throws -> SQLError {
-    var error = SQLError(
-      .uniqueViolation, "duplicate key value violates unique constraint \"\(layout.index?.name ?? "")\"",
-      detail: "\(try layout.describeKey(of: values, session)) already exists.")
-    error.constraint = layout.index?.name
-    return error.naming(layout.table, session)
-  }
-}
-
-extension TableLayout {
-  /// Returns `Key (a, b)=(1, 2)`.
-  func describeKey(of row: [Datum], _ session: SessionState) throws -> String {
-    let names = keyPositions.map { Quoting.identifier(table.columns[$0].name) }.joined(separator: ", ")
-    return "Key (\(names))=(\(try table.describe(row, at: keyPositions, session)))"
+  private func add(
+    _ old: [IndexWriter.Entry], _ new: [IndexWriter.Entry], of index: IndexDescriptor, oldKey: [UInt8]?,
+    to step: inout Step
+  ) {
+    var kept: Set<[UInt8]> = []
+    if !old.isEmpty, old.first?.value == new.first?.value {
+      guard old.count > 1 || new.count > 1 || old[0].key != new[0].key else { return }
+      kept = Set(old.map(\.key)).intersection(new.map(\.key))
+    }
+    // While a unique index is built, the row may have no entry yet, and a duplicate may have one with the same key.
+    step.removed += old.filter { !kept.contains($0.key) }.map { ($0.key, index.isValid ? nil : oldKey) }
+    step.added += new.filter { !kept.contains($0.key) }.map { ($0.key, $0.value, $0.uniqueValues.map { (index, $0) }) }
   }
 }
 
 extension TableDescriptor {
+  /// Returns `Key (a, b)=(1, 2)`.
+  func describeKey(_ values: [Datum], columns ids: [UInt16], _ session: SessionState) throws -> String {
+    let names = ids.map { Quoting.identifier(column($0).name) }.joined(separator: ", ")
+    return "Key (\(names))=(\(try Self.describe(values, as: ids.map { column($0).type }, session)))"
+  }
+
+  func describeKey(_ values: [Datum], in index: IndexDescriptor?, _ session: SessionState) throws -> String {
+    guard let index, !index.expressions.isEmpty else {
+      return try describeKey(values, columns: index?.columns.map(\.id) ?? [], session)
+    }
+    let keys = try SystemView(session: session, names: session.cachedNames).keys(of: index, in: self, isPretty: true)
+    return
+      "Key (\(keys.map(\.text).joined(separator: ", ")))=(\(try Self.describe(values, as: keys.map(\.type), session)))"
+  }
+
+  func describe(_ row: [Datum], _ session: SessionState) throws -> String {
+    "Failing row contains (\(try Self.describe(row, as: columns.map(\.type), session)))."
+  }
+
+  fileprivate func duplicate(_ values: [Datum], in index: IndexDescriptor?, _ session: SessionState) throws -> SQLError
+  {
+    var error = SQLError(
+      .uniqueViolation, "duplicate key value violates unique constraint \"\(index?.name ?? "")\"",
+      detail: "\(try describeKey(values, in: index, session)) already exists.")
+    error.constraint = index?.name
+    return error.naming(self, session)
+  }
+
   /// Lists values for an error message, and shortens long ones.
-  func describe(_ row: [Datum], at positions: some Sequence<Int>, _ session: SessionState) throws -> String {
-    try positions.map { position in
-      let text =
-        row[position].isNull
-        ? Array("null".utf8) : try TextFormat.format(row[position], as: columns[position].type, session)
+  private static func describe(_ values: [Datum], as types: [SQLType], _ session: SessionState) throws -> String {
+    try zip(values, types).map { value, type in
+      let text = value.isNull ? Array("null".utf8) : try TextFormat.format(value, as: type, session)
       return String(utf8: text.truncated(toBytes: 64)) + (text.count > 64 ? "..." : "")
     }.joined(separator: ", ")
   }

@@ -9,6 +9,11 @@ extension Parser {
     guard allowsInto || select.into_clause == nil else {
       throw SQLError(.syntaxError, "SELECT ... INTO is not allowed here")
     }
+    if select.limit_option == PG_QUERY__LIMIT_OPTION__LIMIT_OPTION_WITH_TIES,
+      case .null? = try optionalExpression(select.limit_count)?.kind
+    {
+      throw SQLError(.invalidRowCountInLimit, "row count cannot be null in FETCH FIRST ... WITH TIES clause")
+    }
     return Syntax.Query(
       with: try with(select.with_clause), try body(select),
       order: try sortKeys(select.n_sort_clause, select.sort_clause),
@@ -152,9 +157,9 @@ extension Parser {
       conflict.assignments = try assignments(clause.n_target_list, clause.target_list)
     }
     guard let target = clause.infer?.pointee else { return conflict }
-    guard target.where_clause == nil else { throw unsupported("a partial index", target.location) }
+    conflict.predicate = try optionalExpression(target.where_clause)
     (conflict.columns, conflict.constraint) = (
-      try indexColumns(target.n_index_elems, target.index_elems).map(\.name), string(target.conname)
+      try indexColumns(target.n_index_elems, target.index_elems), string(target.conname)
     )
     return conflict
   }

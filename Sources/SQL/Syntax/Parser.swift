@@ -40,8 +40,12 @@ enum Parser {
         .internalError,
         "FileStore was built with libpg_query \(tree.pointee.version), but needs version \(grammarVersion)")
     }
-    return try (0..<tree.pointee.n_stmts).compactMap { tree.pointee.stmts[$0]?.pointee.stmt }.map { node in
-      do { return try statement(node) } catch let error as SQLError where error.state == .featureNotSupported {
+    return try (0..<tree.pointee.n_stmts).compactMap { tree.pointee.stmts[$0]?.pointee }.map { raw in
+      do {
+        guard raw.stmt.pointee.node_case == PG_QUERY__NODE__NODE_VIEW_STMT else { return try statement(raw.stmt) }
+        let source = text.dropFirst(Int(raw.stmt_location)).prefix(raw.stmt_len == 0 ? text.count : Int(raw.stmt_len))
+        return .definition(try createView(raw.stmt.pointee.view_stmt.pointee, source: source))
+      } catch let error as SQLError where error.state == .featureNotSupported {
         return .unsupported(error)
       }
     }
@@ -54,6 +58,16 @@ enum Parser {
       select.targets.count == 1
     else { throw SQLError(.syntaxError, "invalid expression \"\(text)\"") }
     return select.targets[0].expression
+  }
+
+  /// Parses the query of a view.
+  static func query(text: String) throws -> Syntax.Query {
+    let statements = try parse(Array(text.utf8))
+    if case .unsupported(let error)? = statements.first { throw error }
+    guard statements.count == 1, case .query(let query) = statements[0] else {
+      throw SQLError.unsupported("a view that is not a query")
+    }
+    return query
   }
 
   // MARK: - Parts of nodes
@@ -112,6 +126,10 @@ enum Parser {
       location: Int(relation.location))
   }
 
+  static func names(_ count: Int, _ items: NodeList) throws -> [Syntax.Name] {
+    try nodes(count, items).map { try name($0.pointee.range_var) }
+  }
+
   static func alias(_ alias: UnsafeMutablePointer<PgQuery__Alias>?) throws -> Syntax.Alias? {
     try alias.map {
       Syntax.Alias(
@@ -147,12 +165,10 @@ enum Parser {
   static func unsupported(_ node: Node) -> SQLError {
     let field = String(cString: fs_pg_node_name(node))
     let names = [
-      "view_stmt": "CREATE VIEW", "create_trig_stmt": "CREATE TRIGGER", "rule_stmt": "CREATE RULE",
-      "create_enum_stmt": "CREATE TYPE",
-      "composite_type_stmt": "CREATE TYPE", "create_range_stmt": "CREATE TYPE",
+      "create_trig_stmt": "CREATE TRIGGER", "rule_stmt": "CREATE RULE",
+
+      "composite_type_stmt": "a composite type", "create_range_stmt": "a range type",
       "define_stmt": "CREATE TYPE, AGGREGATE, OPERATOR or COLLATION",
-      "rename_stmt": "ALTER … RENAME", "close_portal_stmt": "CLOSE", "lock_stmt": "LOCK TABLE",
-      "constraints_set_stmt": "SET CONSTRAINTS",
       "create_stats_stmt": "CREATE STATISTICS", "grouping_set": "GROUPING SETS, ROLLUP or CUBE",
       "grouping_func": "GROUPING",
       "range_table_sample": "TABLESAMPLE", "range_table_func": "XMLTABLE", "xml_expr": "XML",

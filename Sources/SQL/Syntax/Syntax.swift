@@ -1,3 +1,5 @@
+import FSTables
+
 /// The syntax tree: statements as they were written, before any name is resolved. Locations are byte offsets in the text.
 enum Syntax {
   /// A name with an optional schema.
@@ -200,7 +202,14 @@ enum Syntax {
     /// Nil means all prepared statements.
     case deallocate(String?)
     /// VACUUM or ANALYZE.
-    case maintenance(tag: String, [Name])
+    case maintenance(tag: String, [Name], analyzes: Bool)
+    case cursor(CursorCommand)
+    /// SET CONSTRAINTS. No names mean all constraints.
+    case setConstraints([Name], isDeferred: Bool)
+    /// LOCK TABLE. The mode is nil if it only excludes schema changes, which never disturb a reader.
+    case lock([Name], LockMode?, waits: Bool)
+    /// A statement that has nothing to act on, such as UNLISTEN.
+    case withoutEffect(tag: String)
     /// A statement that parses but is not supported. The error is raised only when it is reached.
     case unsupported(SQLError)
   }
@@ -222,7 +231,8 @@ enum Syntax {
   }
 
   struct OnConflict: Sendable {
-    var columns: [Name] = []
+    var columns: [IndexColumn] = []
+    var predicate: Expression?
     var constraint: String?
     /// Nil for DO NOTHING.
     var assignments: [Assignment]?
@@ -270,56 +280,20 @@ enum Syntax {
     case rollbackTo(String)
   }
 
-  // MARK: - Definitions
-
-  enum ObjectKind: String, Sendable { case table, index, sequence, schema }
-
-  enum Definition: Sendable {
-    case createTable(Name, [Column], [Constraint], ifNotExists: Bool)
-    case createTableAs(Name, columns: [String], Query, hasData: Bool, ifNotExists: Bool)
-    case alterTable(Name, [TableChange], ifExists: Bool)
-    case createIndex(String?, table: Name, [IndexColumn], isUnique: Bool, nullsAreDistinct: Bool, ifNotExists: Bool)
-    case createSequence(Name, [Option], ifNotExists: Bool)
-    case alterSequence(Name, [Option], ifExists: Bool)
-    case createSchema(String, ifNotExists: Bool)
-    case drop(ObjectKind, [Name], ifExists: Bool, cascades: Bool)
-    case truncate([Name], restartsIdentity: Bool)
-    case createDatabase(String)
-    case dropDatabase(String, ifExists: Bool)
-  }
-
-  struct Column: Sendable {
-    var name: Name
-    var type: TypeName
-    /// Nil if neither NULL nor NOT NULL was written.
-    var isNotNull: Bool?
-    var defaultValue: Expression?
-    var identity: (isAlways: Bool, options: [Option])?
-  }
-
-  struct IndexColumn: Sendable {
-    var name: Name
-    var isDescending = false
-    var nullsFirst = false
-  }
-
-  struct Constraint: Sendable {
-    enum Kind: Sendable {
-      case primaryKey([IndexColumn])
-      case unique([IndexColumn], nullsAreDistinct: Bool)
-      case check(Expression)
+  enum CursorCommand: Sendable {
+    /// A count of `Int.max` stands for ALL.
+    enum Movement: Sendable {
+      case forward(Int)
+      case backward(Int)
+      case absolute(Int)
+      case relative(Int)
     }
 
-    var name: String?
-    var kind: Kind
-    var location: Int
-  }
-
-  enum TableChange: Sendable {
-    case addConstraint(Constraint)
-    case dropConstraint(String, ifExists: Bool)
-    case setDefault(column: String, Expression?)
-    case setNotNull(column: String, Bool)
+    case declare(String, Query, scrolls: Bool, isHeld: Bool, isBinary: Bool)
+    /// FETCH, or MOVE if it returns no rows.
+    case fetch(String, Movement, returnsRows: Bool)
+    /// Nil means all cursors.
+    case close(String?)
   }
 }
 
@@ -329,7 +303,11 @@ enum SetOperator: String, Sendable {
   case except = "EXCEPT"
 }
 
-enum JoinKind: Sendable { case inner, left, right, full }
+enum JoinKind: Sendable {
+  case inner, left, right, full
+  /// These return each row of the left input that has a match, or that has none. Only the optimizer creates them.
+  case semi, anti
+}
 
 /// The lock of FOR UPDATE or FOR SHARE.
 struct RowLock: Sendable {

@@ -3,14 +3,20 @@ import FSEncoding
 /// The binary forms of values, which are those of PostgreSQL's send and receive functions. Numbers are big-endian.
 enum BinaryFormat {
   /// The value must not be null.
-  static func append(_ value: Datum, as type: SQLType, to out: inout [UInt8]) {
+  static func append(_ value: Datum, as type: SQLType, to out: inout [UInt8]) throws {
     switch value {
     case .null: preconditionFailure("null has no binary form")
     case .bool(let value): out.append(value ? 1 : 0)
     case .int(let value) where type == .date: out.appendBigEndian(Int32(clamping: value))
     case .int(let value) where type == .int2: out.appendBigEndian(Int16(value))
     case .int(let value) where type == .int4 || type.isOID: out.appendBigEndian(Int32(truncatingIfNeeded: value))
-    case .int(let value): out.appendBigEndian(value)
+    case .int(let value):
+      if let enumeration = type.enumeration {
+        out += try enumeration.label(of: value)
+      } else {
+        out.appendBigEndian(value)
+      }
+    case .bytes where type.isTextSearch: throw SQLError.unsupported("the binary format of type \(type.displayName)")
     case .float(let value) where type == .float4: out.appendBigEndian(Float(value).bitPattern)
     case .float(let value): out.appendBigEndian(value.bitPattern)
     case .bytes(let bytes) where type == .byte: out.append(bytes.first ?? 0)
@@ -29,22 +35,22 @@ enum BinaryFormat {
       ]
       if !array.elements.isEmpty { header += [array.elements.count, array.lowerBound] }
       for field in header { out.appendBigEndian(Int32(field)) }
-      for element in array.elements { appendSized(element, as: array.elementType, to: &out) }
+      for element in array.elements { try appendSized(element, as: array.elementType, to: &out) }
     case .record(let record):
       out.appendBigEndian(Int32(record.values.count))
       for (field, value) in zip(record.fields, record.values) {
         out.appendBigEndian(field.type.oid)
-        appendSized(value, as: field.type, to: &out)
+        try appendSized(value, as: field.type, to: &out)
       }
     }
   }
 
   /// Appends the length in four bytes, which is -1 for null, and then the value.
-  static func appendSized(_ value: Datum, as type: SQLType, to out: inout [UInt8]) {
+  static func appendSized(_ value: Datum, as type: SQLType, to out: inout [UInt8]) throws {
     let start = out.count
     out.appendBigEndian(Int32(-1))
     guard !value.isNull else { return }
-    append(value, as: type, to: &out)
+    try append(value, as: type, to: &out)
     out.patch(Int32(out.count - start - 4).byteSwapped, at: start)
   }
 
@@ -75,6 +81,7 @@ enum BinaryFormat {
       return .bytes(bytes)
     case .jsonb where bytes.first == 1: return .jsonb(try JSONB(text: Array(bytes.dropFirst()).validatedText()))
     default:
+      if type.isEnum, let enumeration = type.enumeration { return try enumeration.value(of: bytes) }
       var reader = BinaryReader(bytes)
       let value = try read(type, from: &reader)
       guard reader.isAtEnd else { throw BinaryReader.invalid }

@@ -52,7 +52,7 @@ enum Cast {
   static func isStable(from source: SQLType, to target: SQLType) -> Bool {
     let (source, target) = (source.element ?? source, target.element ?? target)
     guard source != target else { return false }
-    if source == .timestamptz || target == .timestamptz { return true }
+    if source.isEnum || target.isEnum || source == .timestamptz || target == .timestamptz { return true }
     guard source.category == .string || target.category == .string else { return false }
     return source == .record || source.isFloat || source.isOID || target.isOID || target.category == .dateTime
   }

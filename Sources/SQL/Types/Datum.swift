@@ -62,7 +62,7 @@ package enum Datum: Sendable {
     switch self {
     case .null, .bool, .int, .float: 16
     case .bytes(let bytes), .padded(let bytes): 48 + bytes.count
-    case .numeric(let number): 96 + 4 * number.magnitude.limbs.count
+    case .numeric(let number): 64 + number.magnitude.byteCount
     case .interval: 48
     case .jsonb(let json): 48 + json.byteCount
     case .array(let array): array.elements.reduce(96) { $0 + $1.byteCount }

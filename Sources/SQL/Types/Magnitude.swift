@@ -1,23 +1,36 @@
 /// A non-negative integer of any size, in base 10^9, which makes decimal scaling and printing cheap.
 struct Magnitude: Equatable, Sendable {
-  /// The least significant limb comes first. The last limb is not zero.
-  private(set) var limbs: [UInt32]
+  /// The value if it is below 10^18, which needs no allocation. Otherwise 0.
+  private let word: UInt64
+  /// The limbs of a larger value. Otherwise empty.
+  private let large: [UInt32]
 
   private static let base: UInt64 = 1_000_000_000
+  private static let wordLimit = base * base
   private static let powersOfTen: [UInt32] = [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000]
 
+  /// The least significant limb comes first. The last limb is not zero.
+  var limbs: [UInt32] {
+    word == 0 ? large : word < Self.base ? [UInt32(word)] : [UInt32(word % Self.base), UInt32(word / Self.base)]
+  }
+
   private init(limbs: [UInt32]) {
-    self.limbs = limbs
-    while self.limbs.last == 0 { self.limbs.removeLast() }
+    var limbs = limbs
+    while limbs.last == 0 { limbs.removeLast() }
+    (word, large) = limbs.count > 2 ? (0, limbs) : (limbs.reversed().reduce(0) { $0 * Self.base + UInt64($1) }, [])
   }
 
   init(_ value: UInt128) {
-    limbs = []
-    var rest = value
+    guard value >= Self.wordLimit else {
+      (word, large) = (UInt64(value), [])
+      return
+    }
+    var (limbs, rest) = ([UInt32](), value)
     while rest > 0 {
       limbs.append(UInt32(rest % UInt128(Self.base)))
       rest /= UInt128(Self.base)
     }
+    (word, large) = (0, limbs)
   }
 
   /// Reads ASCII digits.
@@ -28,11 +41,17 @@ struct Magnitude: Equatable, Sendable {
       })
   }
 
-  var isZero: Bool { limbs.isEmpty }
+  var isZero: Bool { word == 0 && large.isEmpty }
+  /// The memory of the limbs, in bytes.
+  var byteCount: Int { 4 * large.count }
   var isOdd: Bool { (limbs.first ?? 0) % 2 == 1 }
 
   /// The number of decimal digits; 0 for zero.
-  var digitCount: Int { limbs.last.map { top in 9 * (limbs.count - 1) + Self.powersOfTen.count { $0 <= top } } ?? 0 }
+  var digitCount: Int {
+    var (count, rest) = (9 * max(large.count - 1, 0), large.last.map(UInt64.init) ?? word)
+    while rest > 0 { (count, rest) = (count + 1, rest / 10) }
+    return count
+  }
 
   /// The ASCII digits; none for zero.
   var digits: [UInt8] {
@@ -48,10 +67,14 @@ struct Magnitude: Equatable, Sendable {
   }
 
   /// Nil if the value has more than 36 digits.
-  var small: UInt128? { limbs.count > 4 ? nil : limbs.reversed().reduce(0) { $0 * UInt128(Self.base) + UInt128($1) } }
+  var small: UInt128? {
+    large.isEmpty
+      ? UInt128(word) : large.count > 4 ? nil : large.reversed().reduce(0) { $0 * UInt128(Self.base) + UInt128($1) }
+  }
 
   func compare(_ other: Magnitude) -> Int {
-    guard limbs.count == other.limbs.count else { return limbs.count - other.limbs.count }
+    guard large.count == other.large.count else { return large.count - other.large.count }
+    guard !large.isEmpty else { return word < other.word ? -1 : word == other.word ? 0 : 1 }
     for index in limbs.indices.reversed() where limbs[index] != other.limbs[index] {
       return limbs[index] < other.limbs[index] ? -1 : 1
     }
@@ -59,6 +82,7 @@ struct Magnitude: Equatable, Sendable {
   }
 
   static func + (a: Magnitude, b: Magnitude) -> Magnitude {
+    if a.large.isEmpty, b.large.isEmpty { return Magnitude(UInt128(a.word + b.word)) }
     var (sum, carry) = (a.limbs.count >= b.limbs.count ? a.limbs : b.limbs, UInt32(0))
     let other = a.limbs.count >= b.limbs.count ? b.limbs : a.limbs
     for index in sum.indices {
@@ -72,6 +96,7 @@ struct Magnitude: Equatable, Sendable {
 
   /// `a` must not be less than `b`.
   static func - (a: Magnitude, b: Magnitude) -> Magnitude {
+    if a.large.isEmpty { return Magnitude(UInt128(a.word - b.word)) }
     var (difference, borrow) = (a.limbs, UInt32(0))
     for index in difference.indices {
       let taken = borrow + (index < b.limbs.count ? b.limbs[index] : 0)
@@ -83,14 +108,16 @@ struct Magnitude: Equatable, Sendable {
   }
 
   static func * (a: Magnitude, b: Magnitude) -> Magnitude {
-    var product = [UInt32](repeating: 0, count: a.limbs.count + b.limbs.count)
-    for (i, x) in a.limbs.enumerated() where x != 0 {
+    if a.large.isEmpty, b.large.isEmpty { return Magnitude(UInt128(a.word) * UInt128(b.word)) }
+    let (first, second) = (a.limbs, b.limbs)
+    var product = [UInt32](repeating: 0, count: first.count + second.count)
+    for (i, x) in first.enumerated() where x != 0 {
       var carry: UInt64 = 0
-      for j in b.limbs.indices {
-        let digit = UInt64(x) * UInt64(b.limbs[j]) + UInt64(product[i + j]) + carry
+      for j in second.indices {
+        let digit = UInt64(x) * UInt64(second[j]) + UInt64(product[i + j]) + carry
         (carry, product[i + j]) = (digit / base, UInt32(digit % base))
       }
-      product[i + b.limbs.count] = UInt32(carry)
+      product[i + second.count] = UInt32(carry)
     }
     return Magnitude(limbs: product)
   }
@@ -102,7 +129,7 @@ struct Magnitude: Equatable, Sendable {
       return Magnitude(limbs: Array(limbs.dropFirst(-places / 9))).divided(bySmall: Self.powersOfTen[-places % 9])
         .quotient
     }
-    let scaled = self * Magnitude(limbs: [Self.powersOfTen[places % 9]])
+    let scaled = self * Magnitude(UInt128(Self.powersOfTen[places % 9]))
     return places < 9 ? scaled : Magnitude(limbs: repeatElement(0, count: places / 9) + scaled.limbs)
   }
 

@@ -96,6 +96,14 @@ package struct Numeric: Sendable {
     return Int64(exactly: isNegative ? -Int128(small) : Int128(small))
   }
 
+  /// The digits as an integer, and the scale. Nil unless both fit.
+  var small: (coefficient: Int64, scale: UInt8)? {
+    guard isFinite, let digits = magnitude.small.flatMap(Int64.init(exactly:)), let scale = UInt8(exactly: scale) else {
+      return nil
+    }
+    return (isNegative ? -digits : digits, scale)
+  }
+
   /// The position and the value of the first nonzero digit in base 10 000, on which PostgreSQL bases result scales.
   var leadingDigit: (weight: Int, value: Int) {
     guard !magnitude.isZero else { return (0, 0) }

@@ -1,3 +1,5 @@
+import FSAPI
+
 /// A five-character error code. The names are those of PostgreSQL's manual, appendix A.
 package struct SQLState: Hashable, Sendable {
   package let code: String
@@ -39,6 +41,7 @@ package struct SQLState: Hashable, Sendable {
   package static let badCopyFileFormat = SQLState("22P04")
   package static let untranslatableCharacter = SQLState("22P05")
   package static let notNullViolation = SQLState("23502")
+  package static let foreignKeyViolation = SQLState("23503")
   package static let uniqueViolation = SQLState("23505")
   package static let checkViolation = SQLState("23514")
   package static let activeTransaction = SQLState("25001")
@@ -68,6 +71,7 @@ package struct SQLState: Hashable, Sendable {
   package static let ambiguousFunction = SQLState("42725")
   package static let groupingError = SQLState("42803")
   package static let datatypeMismatch = SQLState("42804")
+  package static let invalidForeignKey = SQLState("42830")
   package static let wrongObjectType = SQLState("42809")
   package static let cannotCoerce = SQLState("42846")
   package static let undefinedFunction = SQLState("42883")
@@ -84,6 +88,7 @@ package struct SQLState: Hashable, Sendable {
   package static let ambiguousAlias = SQLState("42P09")
   package static let invalidColumnReference = SQLState("42P10")
   package static let invalidTableDefinition = SQLState("42P16")
+  package static let invalidObjectDefinition = SQLState("42P17")
   package static let indeterminateDatatype = SQLState("42P18")
   package static let invalidRecursion = SQLState("42P19")
   package static let windowingError = SQLState("42P20")
@@ -91,6 +96,7 @@ package struct SQLState: Hashable, Sendable {
   package static let diskFull = SQLState("53100")
   package static let outOfMemory = SQLState("53200")
   package static let tooManyConnections = SQLState("53300")
+  package static let configurationLimitExceeded = SQLState("53400")
   package static let programLimitExceeded = SQLState("54000")
   package static let statementTooComplex = SQLState("54001")
   package static let tooManyColumns = SQLState("54011")
@@ -101,6 +107,7 @@ package struct SQLState: Hashable, Sendable {
   package static let queryCanceled = SQLState("57014")
   package static let adminShutdown = SQLState("57P01")
   package static let cannotConnectNow = SQLState("57P03")
+  package static let ioError = SQLState("58030")
   package static let snapshotTooOld = SQLState("72000")
   package static let internalError = SQLState("XX000")
   package static let dataCorrupted = SQLState("XX001")
@@ -134,6 +141,8 @@ package struct SQLError: Error, Equatable, Sendable {
   package var constraint: String?
   /// The name of the corresponding function in PostgreSQL. It is set only where drivers depend on it.
   package var routine: String?
+  /// The node's error, if this is its translation.
+  var cause: Problem?
 
   package init(
     _ state: SQLState, _ message: String, detail: String? = nil, hint: String? = nil, at location: Int? = nil

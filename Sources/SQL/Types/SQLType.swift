@@ -4,30 +4,47 @@ package typealias OID = UInt32
 /// A data type, identified by the OID that it has in PostgreSQL.
 package struct SQLType: Hashable, Sendable, Codable {
   package let oid: OID
+  /// Set for an enum type and for its array type, whose OID is the next one.
+  let enumeration: EnumType?
 
-  private init(_ oid: OID) { self.oid = oid }
-
-  /// Returns nil if the type is not supported.
-  package init?(oid: OID) {
-    guard Self.byOID[oid] != nil else { return nil }
-    self.oid = oid
+  private init(_ oid: OID) { (self.oid, enumeration) = (oid, nil) }
+  init(_ enumeration: EnumType, isArray: Bool = false) {
+    (oid, self.enumeration) = (enumeration.descriptor.oid + (isArray ? 1 : 0), enumeration)
   }
 
-  /// Returns the type with this name in `pg_type`.
+  /// Returns nil unless this is a supported built-in type.
+  package init?(oid: OID) {
+    guard oid < Self.byOID.count, Self.byOID[Int(oid)] != nil else { return nil }
+    self.init(oid)
+  }
+
+  /// Returns the built-in type with this name in `pg_type`.
   init?(name: String) {
     guard let info = Self.all.first(where: { $0.name == name }) else { return nil }
     self = info.type
   }
 
+  /// An enum type is stored as its OID, with `_` before it for an array. It has no labels until the catalog has resolved it.
   package init(from decoder: any Decoder) throws {
     let name = try String(from: decoder)
+    if let oid = OID(name.drop { $0 == "_" }), (16_384..<OID.max).contains(oid) {
+      self.init(
+        EnumType(EnumDescriptor(oid: oid, schema: 0, name: name, owner: ""), schemaName: ""), isArray: name.first == "_"
+      )
+      return
+    }
     guard let type = SQLType(name: name) else {
       throw SQLError(.dataCorrupted, "unknown type \"\(name)\" in the catalog")
     }
     self = type
   }
 
-  package func encode(to encoder: any Encoder) throws { try name.encode(to: encoder) }
+  package func encode(to encoder: any Encoder) throws {
+    try (enumeration.map { (isEnum ? "" : "_") + String($0.descriptor.oid) } ?? name).encode(to: encoder)
+  }
+
+  package static func == (a: SQLType, b: SQLType) -> Bool { a.oid == b.oid }
+  package func hash(into hasher: inout Hasher) { hasher.combine(oid) }
 
   package static let bool = SQLType(16)
   package static let bytea = SQLType(17)
@@ -63,6 +80,9 @@ package struct SQLType: Hashable, Sendable, Codable {
   package static let uuid = SQLType(2950)
   package static let jsonb = SQLType(3802)
   static let regnamespace = SQLType(4089)
+  static let tsvector = SQLType(3614)
+  static let tsquery = SQLType(3615)
+  static let regconfig = SQLType(3734)
   static let textArray = SQLType(1009)
 
   // Pseudo-types, which occur only in the signatures of functions.
@@ -70,6 +90,7 @@ package struct SQLType: Hashable, Sendable, Codable {
   static let anyArray = SQLType(2277)
   static let anyElement = SQLType(2283)
   static let anyNonArray = SQLType(2776)
+  static let anyEnum = SQLType(3500)
   static let anyCompatible = SQLType(5077)
   static let anyCompatibleArray = SQLType(5078)
 
@@ -78,6 +99,7 @@ package struct SQLType: Hashable, Sendable, Codable {
     case array = "A"
     case boolean = "B"
     case dateTime = "D"
+    case enumeration = "E"
     case number = "N"
     case pseudo = "P"
     case string = "S"
@@ -141,6 +163,10 @@ package struct SQLType: Hashable, Sendable, Codable {
     Info(.uuid, "uuid", nil, 16, .user, array: 2951),
     Info(.jsonb, "jsonb", nil, -1, .user, array: 3807),
     Info(.regnamespace, "regnamespace", nil, 4, .number, array: 4090),
+    Info(.tsvector, "tsvector", nil, -1, .user, array: 3643),
+    Info(.tsquery, "tsquery", nil, -1, .user, array: 3645),
+    Info(.regconfig, "regconfig", nil, 4, .user, array: 3735),
+    Info(.anyEnum, "anyenum", nil, 4, .pseudo),
     Info(.any, "any", "\"any\"", 4, .pseudo),
     Info(.anyArray, "anyarray", nil, -1, .pseudo),
     Info(.anyElement, "anyelement", nil, 4, .pseudo),
@@ -154,22 +180,32 @@ package struct SQLType: Hashable, Sendable, Codable {
     + base.compactMap { info in
       info.array.map { Info($0, "_" + info.name, info.displayName + "[]", -1, .array, element: info.type) }
     }
-  private static let byOID = Dictionary(uniqueKeysWithValues: all.map { ($0.type.oid, $0) })
+  private static let byOID: [Info?] = all.reduce(into: Array(repeating: nil, count: 5_079)) {
+    $0[Int($1.type.oid)] = $1
+  }
 
-  var info: Info {
-    guard let info = Self.byOID[oid] else { preconditionFailure("every type is in the table") }
+  private var info: Info {
+    guard let info = Self.byOID[Int(oid)] else { preconditionFailure("every built-in type is in the table") }
     return info
   }
 
+  var isEnum: Bool { enumeration?.descriptor.oid == oid }
   /// The name in `pg_type`, such as `int4`.
-  package var name: String { info.name }
+  package var name: String { enumeration.map { (isEnum ? "" : "_") + $0.descriptor.name } ?? info.name }
   /// The name in SQL, such as `integer`.
-  package var displayName: String { info.displayName }
-  package var length: Int16 { info.length }
-  var category: Category { info.category }
+  package var displayName: String { enumeration.map { $0.displayName + (isEnum ? "" : "[]") } ?? info.displayName }
+  package var length: Int16 { enumeration == nil ? info.length : isEnum ? 4 : -1 }
+  var category: Category { enumeration == nil ? info.category : isEnum ? .enumeration : .array }
+  var isPreferred: Bool { enumeration == nil && info.isPreferred }
   /// Nil unless this is an array type.
-  package var element: SQLType? { info.element }
-  var array: SQLType? { info.array }
+  package var element: SQLType? {
+    guard let enumeration else { return info.element }
+    return isEnum ? nil : SQLType(enumeration)
+  }
+  var array: SQLType? {
+    guard let enumeration else { return info.array }
+    return isEnum ? SQLType(enumeration, isArray: true) : nil
+  }
 
   var rangeName: String {
     self == .timestamp || self == .timestamptz ? "timestamp" : self == .oid ? "OID" : displayName
@@ -177,16 +213,20 @@ package struct SQLType: Hashable, Sendable, Codable {
   var isInteger: Bool { self == .int4 || self == .int8 || self == .int2 }
   var isFloat: Bool { self == .float8 || self == .float4 }
   var isNumber: Bool { isInteger || isFloat || self == .numeric }
-  /// Whether this is `oid` or one of its aliases, which are written as names.
   /// The function that `pg_type.typinput` names. Only `array_in` has PostgreSQL's OID.
   var inputFunction: (oid: OID, name: String) {
-    name.hasPrefix("_") ? (750, "array_in") : (6_000 + oid, name + "in")
+    element?.array == self ? (750, "array_in") : isEnum ? (3506, "enum_in") : (6_000 + oid, name + "in")
   }
 
+  /// Whether this is `oid` or one of its aliases, which are written as names.
   var isOID: Bool { self == .oid || self == .regproc || self == .regclass || self == .regtype || self == .regnamespace }
   var isPolymorphic: Bool { category == .pseudo && self != .record && self != .void }
   /// Whether values can be sorted and compared for equality.
-  var isComparable: Bool { self != .json && self != .void && element != .json }
+  var isComparable: Bool {
+    let base = element ?? self
+    return base != .json && base != .void && !base.isTextSearch
+  }
+  var isTextSearch: Bool { self == .tsvector || self == .tsquery || self == .regconfig }
 
   func arrayType(at location: Int? = nil) throws -> SQLType {
     if let array { return array }

@@ -29,11 +29,13 @@ enum TextFormat {
       if !text.isEmpty, text.allSatisfy(\.isDigit) { return .int(try integer(text, as: .oid)) }
       return text == [UInt8(ascii: "-")] ? .int(0) : .integer(try context.oid(named: String(utf8: text), as: type))
     case .void: return .bytes([])
+    case .regconfig: return try TextSearch.configuration(text)
     case .int2vector, .oidvector:
       let element = type.element ?? .oid
       let values = try text.split(whereSeparator: \.isSpace).map { Datum.int(try integer(Array($0), as: element)) }
       return .array(SQLArray(values, of: element, lowerBound: 0))
     default:
+      if type.isEnum, let enumeration = type.enumeration { return try enumeration.value(of: text) }
       guard let element = type.element else { throw SQLError.unsupported("input of type \(type.displayName)") }
       return .array(try ArrayText.parse(text, of: element) { try parse($0, as: element, modifier: modifier, context) })
     }
@@ -82,7 +84,7 @@ enum TextFormat {
       return out
     case .regproc, .regclass, .regtype, .regnamespace:
       return Array((value == 0 ? "-" : try context.name(of: OID(value), as: type) ?? String(value)).utf8)
-    default: return Array(String(value).utf8)
+    default: return try type.enumeration?.label(of: value) ?? Array(String(value).utf8)
     }
   }
 

@@ -4,6 +4,11 @@ import FSEncoding
 /// (Docs/Decisions/0054).
 package enum KeyValueTable {
   package static let valueBytesMax = TableLimits.rowBytesMax - 6
+  /// The start of the names of SQL's stored tables, and the catalog that exists once SQL has created anything.
+  package static let namePrefix = "sql."
+  package static let catalogName = "sql.catalog"
+  /// The value of `fs-schema` that shows these tables instead of SQL's.
+  package static let storageSchema = "fs_storage"
   /// Ends an encoded key.
   package static let keyTerminator: [UInt8] = [0, 1]
 

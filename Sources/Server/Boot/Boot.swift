@@ -87,6 +87,7 @@ package enum Boot {
     var edge = EdgeLimits()
     budget.apply(to: &edge)
     edge = limits ?? edge
+    edge.spillDirectory = directory.path
     limitConnections(&edge, log)
     var hello = Hello(
       cluster: identity.cluster, node: configuration.node, to: configuration.node, incarnation: found.incarnation,
@@ -168,7 +169,7 @@ package enum Boot {
       clusterName: configuration.cluster, clusterID: identity.clusterID,
       node: configuration.node, addresses: configuration.peers.map { ($0.node, $0.address) }, version: version,
       seed: Entropy.number())
-    settings.scheme = configuration.scheme
+    (settings.scheme, settings.servesSQLTables) = (configuration.scheme, true)
     settings.raft.leases = configuration.leases
     (settings.labels.datacenter, settings.labels.zone) = (configuration.datacenter, configuration.zone)
     (settings.labels.prefersLeading, settings.placement.balances) = (configuration.preferLeading, configuration.balance)

@@ -15,6 +15,7 @@ struct FeedStream {
 
   /// The call for the next page, or nil while one is in progress.
   var next: FeedCall?
+  var scope: TableScope?
   var hasBegun = false
   /// Since when the feed has been waiting for its client to read.
   var fullSince = Instant.never
@@ -24,14 +25,15 @@ struct FeedStream {
 
 extension Clients {
   func openFeed(
-    _ options: FeedOptions, _ head: RequestHead, _ handle: StreamHandle, _ connection: Connection,
+    _ options: FeedOptions, in scope: TableScope?, _ head: RequestHead, _ handle: StreamHandle,
+    _ connection: Connection,
     _ session: ServerSession
   ) {
     guard connections.reduce(0, { $0 + ($1?.feeds.count ?? 0) }) < limits.feedsMax else {
       return respond(.overloaded("too many change feeds are open"), to: handle, session)
     }
     if let problem = overload(.scan, connection) { return respond(problem, to: handle, session) }
-    connection.feeds[handle.rawValue] = FeedStream(next: .open(options))
+    connection.feeds[handle.rawValue] = FeedStream(next: .open(options), scope: scope)
     fetchFeed(handle, connection, within: .milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault))
   }
 
@@ -43,7 +45,8 @@ extension Clients {
       PendingRequest(
         connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: true, stream: handle,
         startedAt: now))
-    passToNode(Request(id: id, deadline: now + time, operation: .feed(call)), .other, slot: connection.slot)
+    let operation = Operation.feed(call).scoped(connection.feeds[handle.rawValue]?.scope)
+    passToNode(Request(id: id, deadline: now + time, operation: operation), .other, slot: connection.slot)
   }
 
   func handleFeedPage(_ reply: Reply, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {

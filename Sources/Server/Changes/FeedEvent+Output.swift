@@ -23,6 +23,9 @@ extension FeedEvent {
       Self.appendRow(change.operation.letter, change, table, time, to: &out)
     case .row(let change, let table, let time): Self.appendRow("r", change, table, time, to: &out)
     case .checkpoint(let mark): Self.appendEnd(#"{"resolved":""#, mark, to: &out)
+    case .sql(let change):
+      change.appendStart(to: &out)
+      Self.appendEnd(#","timestamp":""#, change.mark, to: &out)
     }
   }
 
@@ -85,6 +88,7 @@ extension FeedEvent {
     case .checkpoint(let at):
       message.add(6, ProtoWriter())
       mark = at
+    case .sql(let change): (message, mark) = (change.message(), change.mark)
     }
     message.add(1, unsigned: mark.timestamp.rawValue)
     message.add(2, signed: mark.time.microseconds)

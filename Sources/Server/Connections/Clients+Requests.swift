@@ -134,20 +134,22 @@ extension Clients {
         .pinSnapshot(owner: user, milliseconds: milliseconds), head, view.startedAt, handle, connection, session)
     case .operation(.idempotent(var key, let write)):
       key.user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
-      submit(.idempotent(key, write), head, view.startedAt, handle, connection, session)
+      submit(Operation.idempotent(key, write).scoped(view.scope), head, view.startedAt, handle, connection, session)
     case .operation(.transaction(var call)):
       call.user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
       if case .begin(let isolation, let isReadOnly, _) = call.action {
         call.action = .begin(
           isolation, isReadOnly: isReadOnly, now: DateTime(microseconds: Int64(wallSeconds) * 1_000_000))
       }
-      submit(.transaction(call), head, view.startedAt, handle, connection, session)
+      submit(Operation.transaction(call).scoped(view.scope), head, view.startedAt, handle, connection, session)
     case .operation(.feed(.subscribe(let name, let table, _))):
       let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
       let owner = String(decoding: user.utf8.prefix(TableLimits.pinOwnerBytesMax - 3), as: UTF8.self)
       submit(
-        .feed(.subscribe(name: name, table: table, owner: owner)), head, view.startedAt, handle, connection, session)
-    case .operation(let operation):
+        Operation.feed(.subscribe(name: name, table: table, owner: owner)).scoped(view.scope), head, view.startedAt,
+        handle, connection, session)
+    case .operation(var operation):
+      if let scope = view.scope { operation = operation.scoped(scope) }
       submit(operation, head, view.startedAt, handle, connection, session)
     case .stream where !view.allowsStreaming, .watchShards where !view.allowsStreaming,
       .feed where !view.allowsStreaming, .sql where !view.allowsStreaming:
@@ -159,13 +161,13 @@ extension Clients {
       let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
       connection.streams[handle.rawValue] = RowStream(
         query: query, rowsLeft: rowsMax, timeout: timeout, snapshot: snapshot, transaction: transaction,
-        isDirect: head.route != nil, typed: typed)
+        isDirect: head.route != nil, typed: typed, scope: view.scope)
       fetch(handle, connection, session)
     case .watchShards(let table): watchShards(of: table, head, handle, connection, session)
     case .feed(var options):
       options.user = authenticator.user(
         view.header(.authorization), connection.transport.identity, connection.cachedToken)
-      openFeed(options, head, handle, connection, session)
+      openFeed(options, in: view.scope, head, handle, connection, session)
     case .sql(let request): run(request, head, view, handle, connection, session)
     case .probe(let probe): respond(probe, to: handle, session)
     case .openAPI: describeAPI(to: handle, connection, session)

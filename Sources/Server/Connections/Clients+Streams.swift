@@ -14,7 +14,7 @@ extension Clients {
     stream.isFetching = true
     stream.fullSince = .zero
     connection.streams[handle.rawValue] = stream
-    let read = stream.nextRead
+    let read = stream.nextRead.scoped(stream.scope)
     let kind = RequestKind(read)
     let id = pending.insert(
       PendingRequest(

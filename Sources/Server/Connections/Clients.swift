@@ -41,6 +41,7 @@ package final class Clients {
   var watches = ShardWatches()
   let admission: AdmissionController
   let sql: SQLSessions
+  let sqlTables: SQLTableWorkers
   /// The memory used by all connections, as of the last sweep.
   private(set) var heldBytes = 0
   /// The part of `heldBytes` that belongs neither to peers nor to the reserve.
@@ -89,7 +90,8 @@ package final class Clients {
     self.arrivals = arrivals
     bodies = BodyBudget(limitBytes: limits.bodyBytesMax, reserveBytes: limits.smallBodyReserveBytes)
     reserve = ConnectionReserve(capacity: limits.reserveConnections)
-    sql = SQLSessions(ring: ring, inbox: inbox, memoryBytes: limits.sqlBytesMax)
+    sql = SQLSessions(ring: ring, inbox: inbox, memoryBytes: limits.sqlBytesMax, spillDirectory: limits.spillDirectory)
+    sqlTables = SQLTableWorkers(sessions: sql, inbox: inbox, threadsMax: limits.sqlRequestsMax)
     admission = AdmissionController(limits: limits.admission, connectionsMax: limits.connectionsMax)
   }
 

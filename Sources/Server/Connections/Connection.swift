@@ -98,6 +98,7 @@ struct RowStream {
   var call: Call?
   /// If set, this scan is read instead of `query`, which then only holds the cursor.
   var typed: TypedRead?
+  var scope: TableScope?
 
   /// The operation that reads the next page.
   var nextRead: Operation {
@@ -154,7 +155,7 @@ enum RequestKind: UInt8, CaseIterable {
     case .scan, .lookup, .lookups: self = .scan
     case .read(let read): if case .row = read.target { self = .read } else { self = .scan }
     case .write(let write): self = write.isBatch ? .batch : .write
-    case .snapshot(_, let read), .follower(let read): self = RequestKind(read)
+    case .snapshot(_, let read), .follower(let read), .scoped(_, let read): self = RequestKind(read)
     case .idempotent(_, let write): self = RequestKind(write)
     case .batch: self = .batch
     case .transaction(let call):

@@ -37,6 +37,8 @@ package struct EdgeLimits: Sendable {
   package var sqlBytesMax = 256 << 20
   /// The SQL statements from HTTP and gRPC that may run at once. Each has a thread.
   package var sqlRequestsMax = 256
+  /// Where SQL statements keep the rows that do not fit in memory. If nil, such statements fail.
+  package var spillDirectory: String?
   package var http = HTTPLimits()
 
   package init() { http.streamsMax = 128 }

@@ -70,7 +70,9 @@ extension Clients {
     var typed: TypedRead?
     let route: Route
     if call.method.isAboutRows {
-      var request = RowRequest { [fetched = call.fetched, node] in fetched[Name($0)] ?? node.table(named: $0) }
+      var request = RowRequest { [fetched = call.fetched, node, scope = view.scope] in
+        fetched[Name($0)] ?? (scope == nil ? node.table(named: $0) : nil)
+      }
       let operation: Operation
       do throws(Problem) { operation = try request.operation(call.method, message, &rowEncoder) } catch {
         return try handleFailure(error, of: request, call, view, handle, connection)
@@ -146,7 +148,8 @@ extension Clients {
         connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: handle,
         startedAt: now))
     passToNode(
-      Request(id: id, deadline: deadline, operation: .describeTable(name)), .other, slot: connection.slot)
+      Request(id: id, deadline: deadline, operation: Operation.describeTable(name).scoped(view.scope)), .other,
+      slot: connection.slot)
   }
 
   // MARK: - Replies
@@ -166,7 +169,7 @@ extension Clients {
       if call.awaitsTable {
         // The connection caches only its last token, which may be another user's by now.
         guard authenticate(view, handle, connection, session) else { return true }
-        guard let description = try? TableDescription.parse(reply.body) else {
+        guard let description = try? TableDescription.parse(response: reply.body) else {
           throw Problem(.internalError, "The table's description could not be read.")
         }
         call.fetched[Name(description.name)] = Table(description)

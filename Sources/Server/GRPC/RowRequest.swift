@@ -22,15 +22,9 @@ struct RowSelection {
   func message(_ row: UnsafeRawBufferPointer) throws(Problem) -> ProtoWriter? {
     let values: [Value]?
     do throws(DecodeError) { values = try table.values(result: row, columns: columns) } catch { throw .unreadableRows }
-    guard let values else { return nil }
-    var message = ProtoWriter()
-    for (index, value) in zip(columns, values) {
-      var entry = ProtoWriter()
-      entry.add(1, table.description.columns[index].name)
-      entry.add(2, ProtoValue.message(value))
-      message.add(1, entry)
+    return values.map {
+      ProtoValue.message(row: zip(columns, $0).lazy.map { (table.description.columns[$0].name, $1) })
     }
-    return message
   }
 }
 
@@ -175,6 +169,7 @@ struct RowRequest {
       let key = try message.message(field, known: 1)
       guard key.has(1) else { return nil }
       let values = try Self.keyValues(key, of: table)
+      guard !table.description.isSQL else { return URLText.pathKey(values) }
       return try Self.checked { () throws(Rejection) in try table.encodedBound(values, openEnd: openEnd) }
     }
     var scan = TypedRead.Scan()
@@ -237,7 +232,7 @@ struct RowRequest {
     let values = try Self.values(message.message(3, known: 1), of: table)
     var out = key
     try Self.checked { () throws(Rejection) in
-      if kind == .put {
+      if kind == .put, !table.description.isSQL {
         try encoder.appendRow(table, values: values, key: key.indices, to: &out)
       } else {
         try encoder.appendPatch(table, values: values, key: key.indices, to: &out)

@@ -114,9 +114,10 @@ extension Router {
       case "order": query.order = try decoded(value)
       case "cursor": query.cursor = try decoded(value)
       case "columns": add(value, to: &query.columns)
+      case "index": query.index = String(decoding: try text(value).utf8.prefix(128), as: UTF8.self)
       default:
         throw unknownParameter(
-          name, "start, end, prefix, start_key, end_key, prefix_key, limit, order, columns and cursor")
+          name, "start, end, prefix, start_key, end_key, prefix_key, limit, order, columns, index and cursor")
       }
     }
     guard !(hasJSONBounds && query.hasTextBounds) else {

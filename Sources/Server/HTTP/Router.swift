@@ -125,7 +125,9 @@ package enum Router {
       if let problem = noBody(head) ?? noCondition(head) { return .rejected(problem) }
       do throws(Problem) { try checkConfirmation(target, table: name) } catch { return .rejected(error) }
       return .operation(.dropTable(name))
-    case .patch: return notImplemented("Changing a table")
+    case .patch:
+      if let problem = checkJSONCall(head, target) { return .rejected(problem) }
+      return .operation(.alterTable(name, body: Array(head.body)))
     default: return notAllowed("GET, HEAD, DELETE, PATCH")
     }
   }
@@ -264,10 +266,6 @@ package enum Router {
 
   private static func unknownPath(_ head: RequestHead) -> Route {
     .rejected(Problem(.notFound, "Unknown path `\(head.target.text)`. All paths begin with /v1/."))
-  }
-
-  private static func notImplemented(_ what: String) -> Route {
-    .rejected(Problem(.notSupported, "\(what) is not supported by this version."))
   }
 
   static func notAllowed(_ methods: String) -> Route {

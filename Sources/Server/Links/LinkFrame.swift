@@ -31,7 +31,7 @@ enum LinkFrame {
 /// The first frame on a link. It identifies the sender and the intended receiver.
 ///
 ///     offset  size  field (after the kind)
-///          0     2  version of the peer protocol, 7
+///          0     2  version of the peer protocol
 ///          2    16  cluster id
 ///         18     4  the sender's node
 ///         22     4  the intended receiver's node
@@ -41,7 +41,7 @@ enum LinkFrame {
 ///         50        the sender's advertised address, sized; earlier releases end the frame before it
 ///                   the receiver's address in the sender's node directory, sized; empty in a reply
 package struct Hello: Equatable {
-  static let version: UInt16 = 10
+  static let version: UInt16 = 11
 
   var cluster: [UInt8]
   var node: NodeID

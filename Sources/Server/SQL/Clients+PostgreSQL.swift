@@ -100,7 +100,8 @@ extension Clients {
     }
     let thread: SessionThread
     do {
-      thread = try sql.start(deliver: { [unowned self] in deliver($0, state, connection) }) { thread, engine, key in
+      thread = try sql.start(.connection, deliver: { [unowned self] in deliver($0, state, connection) }) {
+        thread, engine, key in
         Backend(thread).run(engine: engine, host: thread, user: request.user, request: request, key: key)
       }
     } catch { throw SQLError(.tooManyConnections, "could not start a session: \(error)") }
@@ -117,7 +118,7 @@ extension Clients {
       state.unacknowledgedBytes += bytes.count
     case .resumedInput: state.isInputFull = false
     case .finished: close(state, connection)
-    case .event, .sweepRequested, .completed: preconditionFailure("these messages are not for the client")
+    case .event, .sweepRequested, .completed, .replied: preconditionFailure("these messages are not for the client")
     }
     markDirty(connection)
   }

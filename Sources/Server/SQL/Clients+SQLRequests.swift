@@ -27,13 +27,15 @@ extension Clients {
   ) {
     if let problem = endOfService ?? overload(.scan, connection) { return respond(problem, to: handle, session) }
     let tooMany = Problem.overloaded("too many SQL statements are running")
-    guard connections.reduce(0, { $0 + ($1?.statements.count ?? 0) }) < limits.sqlRequestsMax else {
+    guard sql.count(of: .statement) < limits.sqlRequestsMax else {
       return respond(tooMany, to: handle, session)
     }
     let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
     let (timeout, response) = (Router.timeoutMilliseconds(head) ?? Router.timeoutDefault, SQLResponse(request.format))
     do {
-      response.thread = try sql.start(deliver: { [unowned self] in deliver($0, response, handle, connection) }) {
+      response.thread = try sql.start(
+        .statement, deliver: { [unowned self] in deliver($0, response, handle, connection) }
+      ) {
         thread, engine, key in
         SQLResultWriter.run(
           request, user: user, timeoutMilliseconds: timeout, engine: engine, thread: thread, processID: key.processID)
@@ -69,7 +71,7 @@ extension Clients {
         respond(Problem(error), sqlState: error.state.code, to: handle, session)
       }
     case .finished: connection.statements[handle.rawValue] = nil
-    case .event, .sweepRequested, .resumedInput: preconditionFailure("these messages are not for the client")
+    case .event, .sweepRequested, .resumedInput, .replied: preconditionFailure("these messages are not for the client")
     }
     markDirty(connection)
   }

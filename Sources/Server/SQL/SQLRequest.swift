@@ -82,22 +82,3 @@ package struct SQLRequest: Equatable, Sendable {
     "The body must be an object with the string `statement`, and optionally the array `parameters` and the string `database`."
   )
 }
-
-extension Problem {
-  /// The problem that is closest to an SQL error. The response also carries the SQLSTATE.
-  init(_ error: SQLError) {
-    let state = error.state.code
-    let codes: [(prefix: String, code: ErrorCode)] = [
-      ("0A", .notSupported), ("23", .conflict), ("25006", .readOnlyTransaction), ("40001", .serializationFailure),
-      ("40003", .outcomeUnknown), ("40P01", .deadlock), ("42703", .unknownColumn), ("42804", .typeMismatch),
-      ("42P01", .tableNotFound),
-      ("42P07", .tableExists), ("53100", .diskFull), ("53200", .tooLarge), ("53", .overloaded), ("54", .tooLarge),
-      ("55P03", .conflict),
-      ("57014", .deadlineExceeded), ("57P01", .draining), ("72", .snapshotTooOld), ("XX", .internalError),
-    ]
-    let detail = [error.message + ".", error.detail, error.hint].compactMap { $0 }.joined(separator: " ")
-    self.init(
-      codes.first { state.hasPrefix($0.prefix) }?.code ?? .invalidArgument, String(detail.unicodeScalars.prefix(4_096)),
-      retry: state.hasPrefix("23") ? .never : nil)
-  }
-}

@@ -9,7 +9,17 @@ import FSSQL
 ///
 /// Invariant: a thread is listed until it has finished, so its requests are answered even after its connection has closed.
 final class SQLSessions {
+  enum Kind: Int, CaseIterable {
+    /// A client of PostgreSQL's protocol.
+    case connection
+    /// One statement over HTTP or gRPC.
+    case statement
+    /// The node's own work.
+    case service
+  }
+
   private struct Entry {
+    let kind: Kind
     let thread: SessionThread
     let key: CancelKey
     /// Receives the messages that concern the client.
@@ -23,6 +33,7 @@ final class SQLSessions {
   private var queue: MessageQueue<(SessionID, SessionThread.Message)>?
   /// Iterated only where the order does not matter.
   private var entries: [SessionID: Entry] = [:]
+  private var counts = Kind.allCases.map { _ in 0 }
   private var lastID: UInt64 = 0
   private var sweeper: SessionThread?
   private var nextSweep = Instant.zero
@@ -30,17 +41,22 @@ final class SQLSessions {
   /// Storage whose session died before it could ask for a sweep is found within this time.
   private static let sweepInterval = Nanoseconds.seconds(300)
 
-  init(ring: Ring, inbox: Inbox, memoryBytes: Int) {
+  init(ring: Ring, inbox: Inbox, memoryBytes: Int, spillDirectory: String?) {
     (self.ring, self.inbox) = (ring, inbox)
-    engine = SQLEngine(version: Boot.version, memoryBytes: memoryBytes, nonce: .random(in: .min ... .max))
+    engine = SQLEngine(
+      version: Boot.version, memoryBytes: memoryBytes, nonce: .random(in: .min ... .max), spillDirectory: spillDirectory
+    )
   }
 
   /// The number of clients' sessions.
-  var count: Int { entries.count - (sweeper == nil ? 0 : 1) }
+  var count: Int { count(of: .connection) + count(of: .statement) }
+
+  /// The number of threads, including those whose clients have left.
+  func count(of kind: Kind) -> Int { counts[kind.rawValue] }
 
   /// Starts a session that runs `body`. Throws if the process cannot have another thread.
   func start(
-    deliver: @escaping (SessionThread.Message) -> Void,
+    _ kind: Kind, deliver: @escaping (SessionThread.Message) -> Void,
     _ body: @escaping @Sendable (SessionThread, SQLEngine, CancelKey) -> Void
   ) throws(SystemError) -> SessionThread {
     if queue == nil {
@@ -52,7 +68,8 @@ final class SQLSessions {
     let thread = SessionThread(SessionID(lastID), queue: sender)
     let key = CancelKey(processID: Int32(lastID % 0x7FFF_FFFF), secret: .random(in: .min ... .max))
     try thread.start { [engine] in body($0, engine, key) }
-    entries[thread.id] = Entry(thread: thread, key: key, deliver: deliver)
+    entries[thread.id] = Entry(kind: kind, thread: thread, key: key, deliver: deliver)
+    counts[kind.rawValue] += 1
     return thread
   }
 
@@ -63,11 +80,13 @@ final class SQLSessions {
       switch message {
       case .event(let event): inbox.put(.session(id, event))
       case .sweepRequested: sweep()
-      case .output, .resumedInput, .completed: entries[id]?.deliver(message)
+      case .output, .resumedInput, .completed, .replied: entries[id]?.deliver(message)
       case .finished:
         inbox.put(.session(id, .closed))
         if sweeper?.id == id { sweeper = nil }
-        entries.removeValue(forKey: id)?.deliver(message)
+        guard let entry = entries.removeValue(forKey: id) else { continue }
+        counts[entry.kind.rawValue] -= 1
+        entry.deliver(message)
       }
     }
   }
@@ -90,10 +109,10 @@ final class SQLSessions {
   /// Any input makes the sweeper's thread run until nothing is left to remove.
   private func sweep() {
     if sweeper == nil {
-      sweeper = try? start(deliver: { _ in }) { thread, engine, _ in
-        let sweeper = StorageSweeper(engine: engine, host: thread)
+      sweeper = try? start(.service, deliver: { _ in }) { thread, engine, _ in
+        let sweeper = Maintenance(engine: engine, host: thread)
         while thread.read() != nil {
-          repeat { thread.sleep(.seconds(1)) } while thread.interruption == nil && sweeper.sweep()
+          repeat { thread.sleep(.seconds(1)) } while thread.interruption == nil && sweeper.run()
         }
       }
     }

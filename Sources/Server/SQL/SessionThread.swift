@@ -18,6 +18,8 @@ final class SessionThread: @unchecked Sendable {
     case resumedInput
     /// The last output of an `SQLRequest`, or its error.
     case completed(Result<[UInt8], SQLError>)
+    /// The reply to an `SQLTableRequest`.
+    indirect case replied(Reply)
     case sweepRequested
     /// The thread is about to exit.
     case finished
@@ -34,6 +36,7 @@ final class SessionThread: @unchecked Sendable {
   private let condition = FSRing.Condition()
   private var input: [UInt8] = []
   private var reply: SessionReply?
+  private var tableRequest: SQLTableRequest?
   private var unsentBytes = 0
   private var isDisconnected = false
 
@@ -54,7 +57,16 @@ final class SessionThread: @unchecked Sendable {
 
   func complete(_ result: Result<[UInt8], SQLError>) { queue.send((id, .completed(result))) }
 
+  /// Blocks until there is a request. Returns nil if the session has to end.
+  func nextTableRequest() -> SQLTableRequest? {
+    condition.wait(until: { tableRequest != nil || interruption == .terminated }, then: { tableRequest.take() })
+  }
+
+  func reply(_ reply: Reply) { queue.send((id, .replied(reply))) }
+
   // MARK: - Called by the node's thread
+
+  func deliver(_ request: SQLTableRequest) { condition.signal { tableRequest = request } }
 
   /// Returns false if no more input should be read until `resumedInput`.
   func deliver(input bytes: [UInt8]) -> Bool {

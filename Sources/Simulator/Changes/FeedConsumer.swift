@@ -112,6 +112,7 @@ final class FeedConsumer: ScriptedClient {
 
   private func apply(_ event: FeedEvent, through end: Timestamp) {
     switch event {
+    case .sql: preconditionFailure("the simulator reads feeds of stored tables")
     case .created(let table, let mark):
       check(mark.timestamp, through: end)
       if copies.contains(where: { $0.table.name == table.name }) { world.fail("a table is created once", table.name) }

@@ -122,7 +122,7 @@ final class SQLClients: ScriptedClient {
 
   /// Fails the run unless faults or concurrent transactions explain the error.
   private func check(_ error: SQLError) {
-    let expected = ["23505", "40001", "40003", "40P01", "53000", "53100", "55P03", "57P01", "72000"]
+    let expected = ["23503", "23505", "40001", "40003", "40P01", "53000", "53100", "55000", "55P03", "57P01", "72000"]
     guard !isStopped, !expected.contains(error.state.code) else { return }
     world.fail("valid statements are understood", "\(error.state.code) \(error.message): \(error.detail ?? "")")
   }

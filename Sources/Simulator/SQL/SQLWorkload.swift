@@ -7,7 +7,8 @@ import FSSQL
 /// - Transfers move money between `accounts`, and record themselves in `ledger`, which has no primary key and a serial column.
 ///   The balances equal the ledger. It has every acknowledged transfer once, and no transfer that failed for certain.
 /// - Rows of `items` are inserted, changed and deleted while one of its indexes is repeatedly created and dropped. At any
-///   snapshot, each index has exactly the rows of the table.
+///   snapshot, each index has exactly the rows of the table. Its columns change too.
+/// - Each row of `notes` refers to an existing item.
 final class SQLWorkload {
   private unowned let clients: SQLClients
   /// Whether each transfer has committed; nil if that is unknown.
@@ -28,6 +29,7 @@ final class SQLWorkload {
       create table if not exists accounts (id integer primary key, balance integer not null);
       create table if not exists ledger (number serial, transfer integer, source integer, target integer);
       create table if not exists items (id integer primary key, tag integer not null, code integer unique);
+      create table if not exists notes (id integer primary key, item integer references items on update cascade on delete cascade);
       insert into accounts select id, 0 from generate_series(0, \(Self.accounts - 1)) id on conflict do nothing
       """)
   }
@@ -66,7 +68,9 @@ final class SQLWorkload {
 
   private func change() -> String {
     let (id, tag, code) = (below(Self.items), below(Self.tags), below(8) == 0 ? "null" : "\(below(4 * Self.items))")
-    return switch below(8) {
+    return switch below(10) {
+    case 8, 9:
+      "insert into notes select \(below(Self.items)), id from items where id = \(id) on conflict (id) do update set item = excluded.item"
     case 0, 1: "insert into items values (\(id), \(tag), \(code)) on conflict (id) do update set tag = excluded.tag"
     case 2: "insert into items values (\(id), \(tag), \(code)) on conflict do nothing"
     case 3: "update items set tag = \(tag), code = \(code) where id = \(id)"
@@ -87,11 +91,17 @@ final class SQLWorkload {
   }
 
   private func changeSchema(_ connection: SQLConnection) throws(SQLError) {
-    switch below(12) {
-    case 0: try connection.query("truncate items")
+    let index = "if not exists by_tag on items (tag \(clients.pick(["asc", "desc"])))"
+    switch below(20) {
+    case 0: try connection.query("truncate items cascade")
     case 1: try connection.query("begin; create index on items (code, tag); rollback")
     case 2..<5: try connection.query("drop index if exists by_tag")
-    default: try connection.query("create index if not exists by_tag on items (tag \(clients.pick(["asc", "desc"])))")
+    case 5: try connection.query("alter table items add column if not exists extra integer not null default 7")
+    case 6: try connection.query("alter table items drop column if exists extra")
+    case 7: try connection.query("alter table items alter column tag type \(clients.pick(["numeric", "integer"]))")
+    case 8..<11: try connection.query("reindex table concurrently items")
+    case 11..<16: try connection.query("create index concurrently " + index)
+    default: try connection.query("create index " + index)
     }
   }
 
@@ -117,6 +127,8 @@ final class SQLWorkload {
     let coded = rows.filter { $0[2] != "null" }
     try compare("code in (\((0..<4 * Self.items).map(String.init).joined(separator: ", ")))", with: coded)
     require(Set(coded.map { $0[2] }).count == coded.count, "a unique column has no duplicates", "\(coded)")
+    let orphans = try connection.query("select * from notes where item + 0 not in (select id + 0 from items)")
+    require(orphans.isEmpty, "a foreign key holds", "\(orphans)")
     let sum = try connection.query("select sum(balance) from accounts")
     require(sum == [["0"]], "transfers preserve the total", "\(sum)")
     try connection.query("commit")
@@ -138,8 +150,8 @@ final class SQLWorkload {
       "select * from accounts where balance <> (select count(*) filter (where target = id) - count(*) filter (where source = id) from ledger)"
     )
     require(wrong.isEmpty, "the balances equal the ledger", "\(wrong)")
-    // There are the catalog, three tables, the unique index and perhaps `by_tag`.
-    let expected = try 5 + connection.query("select from pg_indexes where indexname = 'by_tag'").count
+    // There are the catalog, four tables, and their secondary indexes.
+    let expected = try 5 + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.tableNames.filter(Self.isStorage)
     require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")
   }

@@ -3,18 +3,18 @@ import FSPrimitives
 import FSSchema
 
 /// One operation of a batch, as written in the request.
-struct BatchRequest {
-  var kind: OperationKind
-  var table: String
+package struct BatchRequest {
+  package var kind: OperationKind
+  package var table: String
   /// The byte range of the key's JSON in the request.
-  var key: Range<Int>
-  var row: Range<Int>?
-  var condition: Condition
+  package var key: Range<Int>
+  package var row: Range<Int>?
+  package var condition: Condition
 }
 
 /// Iterates over the operations in `{"operations":[…]}`. Keys and rows are only delimited here; they are validated when
 /// they are encoded.
-struct BatchReader {
+package struct BatchReader {
   private var first = true
   private var count = 0
 
@@ -40,6 +40,20 @@ struct BatchReader {
       guard let candidate, name.elementsEqual(candidate.rawValue.utf8) else { return nil }
       self = candidate
     }
+  }
+
+  /// Returns all operations of a batch. Throws if it is malformed, empty or too long.
+  package static func operations(in json: UnsafeRawBufferPointer) throws(Rejection) -> [BatchRequest] {
+    var (reader, scanner, operations) = (BatchReader(), JSONScanner(json), [BatchRequest]())
+    try reader.open(&scanner)
+    while let operation = try reader.next(&scanner) {
+      guard operations.count < TableLimits.batchOperationsMax else {
+        throw Rejection(.tooLarge, "A batch has at most \(TableLimits.batchOperationsMax) operations: split it.")
+      }
+      operations.append(operation)
+    }
+    guard !operations.isEmpty else { throw Rejection(.invalidArgument, "A batch needs at least one operation.") }
+    return operations
   }
 
   /// Advances to the first operation.

@@ -24,7 +24,7 @@ package struct KeyRange: Hashable, Sendable {
 
   /// Combines `start`, `end`, `prefix`, `order` and `cursor` into one range. With a cursor, the other parameters are
   /// optional.
-  init(_ table: Table, _ parameters: ScanParameters) throws(Rejection) {
+  package init(_ table: Table, _ parameters: ScanParameters) throws(Rejection) {
     let requested = try KeyRange.isDescending(parameters.order, table)
     func encoded(_ text: UnsafeRawBufferPointer?, openEnd: Bool = false) throws(Rejection) -> [UInt8]? {
       guard let text else { return nil }
@@ -66,17 +66,22 @@ package struct KeyRange: Hashable, Sendable {
       narrow(from: beginning)
       narrow(to: prefixEnd(beginning))
     }
-    if let cursor {
-      guard requested == nil || requested == cursor.range.isDescending else {
-        throw Rejection(.invalidArgument, "The cursor belongs to a scan in the opposite order.", table: table.name)
-      }
-      isDescending = cursor.range.isDescending
-      narrow(from: cursor.range.lower)
-      narrow(to: cursor.range.upper)
-    }
+    try resume(at: cursor, isDescending: requested, table)
   }
 
-  private static func isDescending(_ text: UnsafeRawBufferPointer?, _ table: Table) throws(Rejection) -> Bool? {
+  /// Sets the order, and removes the part that earlier pages have covered. `requested` is nil if the request gives no order.
+  package mutating func resume(at cursor: ScanCursor?, isDescending requested: Bool?, _ table: Table) throws(Rejection)
+  {
+    isDescending = requested ?? cursor?.range.isDescending ?? false
+    guard let cursor else { return }
+    guard isDescending == cursor.range.isDescending else {
+      throw Rejection(.invalidArgument, "The cursor belongs to a scan in the opposite order.", table: table.name)
+    }
+    narrow(from: cursor.range.lower)
+    narrow(to: cursor.range.upper)
+  }
+
+  package static func isDescending(_ text: UnsafeRawBufferPointer?, _ table: Table) throws(Rejection) -> Bool? {
     guard let text else { return nil }
     if text.elementsEqual("asc".utf8) { return false }
     if text.elementsEqual("desc".utf8) { return true }
@@ -99,33 +104,22 @@ package struct KeyRange: Hashable, Sendable {
   private static func bound(
     _ table: Table, _ text: UnsafeRawBufferPointer, isText: Bool, openEnd: Bool
   ) throws(Rejection) -> [UInt8] {
-    let comma = UInt8(ascii: ",")
-    if isText, table.keyColumns.count == 1, text.contains(comma) {
-      let escaped = Array(text.split(separator: comma, omittingEmptySubsequences: false).joined(separator: "%2C".utf8))
-      return try escaped.withBytes { (value) throws(Rejection) in
-        try bound(table, value, isText: false, openEnd: openEnd)
+    if isText {
+      return try table.pathKey(textBound: text, keyCount: table.keyColumns.count).withBytes {
+        (path) throws(Rejection) in
+        try bound(table, path, isText: false, openEnd: openEnd)
       }
-    }
-    // Either guess would silently return the wrong rows to some callers.
-    if isText, table.keyColumns.count > 1,
-      text.indices.contains(where: { Percent.escapedByte(at: $0, in: text) == comma })
-    {
-      throw table.invalidKey(
-        "Table \(table.name) has a composite key (\(table.keyList)), so %2C in start, end or prefix could be "
-          + "a separator or part of a value. Give a JSON array in start_key, end_key or prefix_key: "
-          + #"["x",1] is two values, and ["x,1"] is one."#
-      )
     }
     var key = StateKey.rowPrefix(table.id)
     try table.appendComponents(path: text, openEnd: openEnd, to: &key)
     return key
   }
 
-  private mutating func narrow(from bound: [UInt8]) {
+  package mutating func narrow(from bound: [UInt8]) {
     if lower.lexicographicallyPrecedes(bound) { lower = bound }
   }
 
-  private mutating func narrow(to bound: [UInt8]) {
+  package mutating func narrow(to bound: [UInt8]) {
     if bound.lexicographicallyPrecedes(upper) { upper = bound }
   }
 
@@ -162,16 +156,35 @@ package struct KeyRange: Hashable, Sendable {
   }
 }
 
+extension Table {
+  /// Converts a bound that was given as plain text to a path key, for a key of `keyCount` values. Throws `invalid-key`.
+  package func pathKey(textBound text: UnsafeRawBufferPointer, keyCount: Int) throws(Rejection) -> [UInt8] {
+    let comma = UInt8(ascii: ",")
+    guard keyCount > 1 else {
+      return Array(text.split(separator: comma, omittingEmptySubsequences: false).joined(separator: "%2C".utf8))
+    }
+    // Either guess would silently return the wrong rows to some callers.
+    guard !text.indices.contains(where: { Percent.escapedByte(at: $0, in: text) == comma }) else {
+      throw invalidKey(
+        "Table \(name) has a composite key (\(keyList)), so %2C in start, end or prefix could be "
+          + "a separator or part of a value. Give a JSON array in start_key, end_key or prefix_key: "
+          + #"["x",1] is two values, and ["x,1"] is one."#
+      )
+    }
+    return Array(text)
+  }
+}
+
 /// The position at which a scan resumes. Clients receive it as opaque base64url.
 ///
 ///     format 1 (1) | table 4 | schema 4 | flags 1 (bit 0: descending) | lower 2, n | upper 2, n | CRC-32C 4
-struct ScanCursor {
+package struct ScanCursor {
   private static let formatVersion: UInt8 = 1
   var range: KeyRange
 
-  init(_ range: KeyRange) { self.range = range }
+  package init(_ range: KeyRange) { self.range = range }
 
-  func encoded(_ table: Table) -> [UInt8] {
+  package func encoded(_ table: Table) -> [UInt8] {
     var writer = ByteWriter()
     writer.write(ScanCursor.formatVersion)
     writer.write(table.id.rawValue)
@@ -185,12 +198,12 @@ struct ScanCursor {
     return Base64.url.encode(writer.bytes)
   }
 
-  /// Decodes a cursor returned by a scan of this table.
-  init(_ text: UnsafeRawBufferPointer, _ table: Table) throws(Rejection) {
-    guard let bytes = Base64.lenientURL.decode(text) else { throw ScanCursor.rejection(table) }
+  /// Decodes a cursor returned by a scan of this table. An error uses `name` if clients know the table by another name.
+  package init(_ text: UnsafeRawBufferPointer, _ table: Table, name: String? = nil) throws(Rejection) {
+    guard let bytes = Base64.lenientURL.decode(text) else { throw ScanCursor.rejection(name ?? table.name) }
     do throws(DecodeError) {
       range = try decode(bytes) { (reader) throws(DecodeError) in try ScanCursor.range(&reader, table, bytes) }
-    } catch { throw ScanCursor.rejection(table) }
+    } catch { throw ScanCursor.rejection(name ?? table.name) }
   }
 
   private static func range(
@@ -215,10 +228,10 @@ struct ScanCursor {
     return range
   }
 
-  private static func rejection(_ table: Table) -> Rejection {
+  private static func rejection(_ table: String) -> Rejection {
     Rejection(
       .invalidArgument,
-      "The cursor did not come from a scan of table \(table.name), or the table has changed: restart the scan "
-        + "without it.", table: table.name)
+      "The cursor did not come from a scan of table \(table), or the table has changed: restart the scan "
+        + "without it.", table: table)
   }
 }

@@ -99,7 +99,7 @@ package struct ReadWriter {
     let range = try KeyRange(table, parameters)
     bytes.append(
       (range.isDescending ? ReadFormat.descending : 0) | (parameters.asLines ? ReadFormat.lines : 0))
-    bytes.appendLittleEndian(UInt32(try limit(parameters.limit, table)))
+    bytes.appendLittleEndian(UInt32(try Self.limit(parameters.limit, table)))
     appendSized(range.lower)
     appendSized(range.upper)
   }
@@ -137,7 +137,8 @@ package struct ReadWriter {
     appendColumns(table, typedColumns)
   }
 
-  private func limit(_ text: UnsafeRawBufferPointer?, _ table: Table) throws(Rejection) -> Int {
+  /// Parses the `limit` parameter of a scan.
+  package static func limit(_ text: UnsafeRawBufferPointer?, _ table: Table) throws(Rejection) -> Int {
     guard let text else { return TableLimits.scanRowsDefault }
     do throws(Mismatch) {
       let value = try parseInt64(text)
@@ -192,13 +193,13 @@ package struct ReadWriter {
 }
 
 /// The parsed body of `POST /v1/lookup`. The keys are left unparsed.
-struct LookupRequest {
-  var table = ""
+package struct LookupRequest {
+  package var table = ""
   /// The byte range of the key array in the request.
-  var keys = 0..<0
-  var columns: [String]?
+  package var keys = 0..<0
+  package var columns: [String]?
 
-  init(_ json: UnsafeRawBufferPointer) throws(Rejection) {
+  package init(_ json: UnsafeRawBufferPointer) throws(Rejection) {
     var scanner = JSONScanner(json)
     var seen: [String] = []
     var first = true

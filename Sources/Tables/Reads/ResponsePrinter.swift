@@ -17,6 +17,10 @@ package struct ResponsePrinter {
   let columns: [Int]?
   var format: Format
 
+  package init(table: Table, columns: [Int]?, format: Format) {
+    (self.table, self.columns, self.format) = (table, columns, format)
+  }
+
   /// Appends a row on its own. `key` is its state key.
   @inline(__always) package func append(key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer, to out: inout [UInt8])
   {

@@ -14,7 +14,7 @@ extension ShardMachine {
     switch request.action {
     case .get(let keys, let timestamp):
       guard canRead(at: timestamp) else { return tooOld }
-      return try get(timestamp == nil ? [keys[0]] : keys, at: timestamp, request, store)
+      return try get(keys, at: timestamp, request, store)
     case .scan(let range, let limit, let timestamp):
       return canRead(at: timestamp) ? try scan(range, limit: limit, at: timestamp, request, store) : tooOld
     case .lock(let lock): return canRead(at: lock.since) ? try readLocked(lock, request, store) : tooOld

@@ -163,7 +163,7 @@ extension ShardMachine {
       return .notExecuted(earlier)
     }
     guard let timestamp = decision.timestamp else {
-      if let result = decision.result { try remember(result, version, store) }
+      if let result = decision.result, result.reply.isRowOutcome { try remember(result, version, store) }
       return .done
     }
     #if PLANTED_BUGS

@@ -93,7 +93,7 @@ extension ShardRequest.Action {
     case 9:
       let (anchor, timestamp) = (try reader.readKey(), try reader.readTimestamp())
       let participants = try reader.readKeys(0...TransactionLimits.participantsMax)
-      let result = try reader.readBool() ? try RecordedResult(from: &reader) : nil
+      let result = try reader.readBool() ? try RecordedResult(from: &reader, mayOnlyAsk: timestamp == nil) : nil
       self = .decide(CommitDecision(anchor: anchor, timestamp: timestamp, participants: participants, result: result))
     case 10: self = .abort(try reader.readKey())
     case 11: self = .resolve(try reader.readKey(), committedAt: try reader.readTimestamp())
@@ -166,12 +166,13 @@ extension RecordedResult {
     reply.encode(into: &writer)
   }
 
-  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+  /// With `mayOnlyAsk`, the reply may be `malformed`, which asks for an earlier result and is not recorded.
+  fileprivate init(from reader: inout ByteReader, mayOnlyAsk: Bool) throws(DecodeError) {
     key = Array(try reader.readSized(limit: TableLimits.stateKeyBytesMax))
     (sequence, fingerprint, bytesMax) = (try reader.read(), try reader.read(), try reader.read())
     ttlMilliseconds = try reader.read()
     reply = try CommandResult(from: &reader, isReplayed: true)
-    guard reply.isRowOutcome, key.withBytes(IdempotencyRecord.isKey) else {
+    guard reply.isRowOutcome || mayOnlyAsk && reply == .row(.malformed), key.withBytes(IdempotencyRecord.isKey) else {
       throw .invalid("an invalid idempotency record")
     }
   }

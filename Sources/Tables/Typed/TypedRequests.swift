@@ -28,7 +28,7 @@ package struct TypedRead: Equatable, Sendable {
   }
 
   package struct Scan: Equatable, Sendable {
-    /// The bounds, from `Table.encodedBound`. `end` is exclusive.
+    /// The bounds, from `Table.encodedBound`, or path keys for a table of SQL. `end` is exclusive.
     package var start: [UInt8]?
     package var end: [UInt8]?
     package var prefix: [UInt8]?

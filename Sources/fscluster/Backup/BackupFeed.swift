@@ -14,6 +14,7 @@ final class BackupFeed {
 
   init(_ cluster: Cluster, subscription: String, after: UInt64, follows: Bool) throws {
     var options = ChangeStream.Options()
+    options.showsStorage = true
     (options.subscription, options.after, options.follows) = (subscription, after, follows)
     options.timeoutMilliseconds = Cluster.backupTimeoutMilliseconds
     do throws(FileStoreError) { stream = try ChangeStream(cluster.client.configuration, options) } catch {

@@ -133,9 +133,14 @@ struct Import: ParsableCommand {
       guard problem.code == "table-not-found" else { throw Cluster.error(problem) }
       return nil
     }
-    do throws(Rejection) { return Table(try TableDescription.parse(response.body)) } catch {
+    let description: TableDescription
+    do throws(Rejection) { description = try TableDescription.parse(response: response.body) } catch {
       throw .usage("cannot import into `\(table)`: \(error.detail)")
     }
+    guard !description.primaryKey.isEmpty else {
+      throw .usage("cannot import into `\(table)`: it has no primary key", next: "Add one, or use psql's \\copy.")
+    }
+    return Table(description)
   }
 
   private func createTable(_ cluster: Cluster, from source: ImportSource, options: ConversionOptions)

@@ -109,7 +109,7 @@ struct LinkClusters: ParsableCommand {
       ], by: "failback")
     guard !discard, let kept else { return }
     var feed = ChangeStream.Options()
-    (feed.subscription, feed.after, feed.follows) = ("fs_link", kept, false)
+    (feed.subscription, feed.after, feed.follows, feed.showsStorage) = ("fs_link", kept, false, true)
     let (file, stream) = (try OutputFile(save, flags: O_EXCL), try? ChangeStream(site.configuration, feed))
     var count = 0
     do {

@@ -117,10 +117,17 @@ private struct RowReader {
 }
 
 extension Cluster {
+  /// Decodes the list of tables, in which SQL's tables and indexes appear as they are stored.
+  func storedTables<Listing: Decodable>(_ type: Listing.Type) throws(CommandError) -> Listing {
+    var request = ClientRequest(.get, "/v1/tables")
+    request.headers = [.storageSchema]
+    return try Cluster.decode(type, send(request).body, of: request.path)
+  }
+
   /// Returns the names of the users' tables.
   func tableNames() throws(CommandError) -> [String] {
     struct Table: Decodable { var name: String }
     struct Listing: Decodable { var tables: [Table] }
-    return try decode(Listing.self, "/v1/tables").tables.map(\.name).filter { !$0.hasPrefix("fs_") }
+    return try storedTables(Listing.self).tables.map(\.name).filter { !$0.hasPrefix("fs_") }
   }
 }

@@ -233,6 +233,9 @@ final class Importer {
     case "too-large", "invalid-json", "invalid-key", "invalid-row", "unknown-column", "type-mismatch":
       guard let culprit else { return queue.batchRowsMax = count / 2 }
       chunk.reject(row: queue.rows.remove(at: queue.rows.startIndex + culprit), reason: problem.detail)
+    // The row violates a constraint of SQL.
+    case "conflict" where problem.operation != nil && culprit != nil:
+      chunk.reject(row: queue.rows.remove(at: queue.rows.startIndex + (culprit ?? 0)), reason: problem.detail)
     default: throw .failed("the server rejected a batch: \(problem.detail) (\(problem.code))")
     }
   }

@@ -19,7 +19,7 @@ struct ShardLine: Encodable {
     struct TableList: Decodable { var tables: [TableShape] }
     let query = table.map { "?table=" + URLText.encoded($0) } ?? ""
     let shards = try cluster.decode(ShardList.self, "/v1/shards" + query).shards
-    let shapes = Dictionary(grouping: try cluster.decode(TableList.self, "/v1/tables").tables) { Name($0.name) }
+    let shapes = Dictionary(grouping: try cluster.storedTables(TableList.self).tables) { Name($0.name) }
     let replicas = try cluster.decode(NodeList.self, "/v1/nodes").nodes.flatMap(\.replicas)
     let leaders = Dictionary(grouping: replicas.filter { $0.role == "leader" }, by: \.shard)
     return shards.map { shard in

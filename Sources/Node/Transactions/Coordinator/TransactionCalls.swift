@@ -14,18 +14,20 @@ final class TransactionCalls {
   private let router: RequestRouter
   private let coordinator: TransactionCoordinator
   private let rows: TransactionRows
+  private let sqlTables: SQLTableRequests
   private let statusSearch: StatusSearch
   private let monitor: TransactionMonitor
 
   init(
     lane: Lane, peerSet: PeerSet, router: RequestRouter, coordinator: TransactionCoordinator, rows: TransactionRows,
-    statusSearch: StatusSearch, monitor: TransactionMonitor
+    sqlTables: SQLTableRequests, statusSearch: StatusSearch, monitor: TransactionMonitor
   ) {
     self.lane = lane
     self.peerSet = peerSet
     self.router = router
     self.coordinator = coordinator
     self.rows = rows
+    self.sqlTables = sqlTables
     self.statusSearch = statusSearch
     self.monitor = monitor
   }
@@ -118,11 +120,20 @@ final class TransactionCalls {
     let call = TransactionRows.Call(
       transaction: transaction, operation: operation, lock: lock, handle: handle, deadline: request.deadline,
       responseBytesMax: request.responseBytesMax)
-    rows.run(call) { [self] reply in
+    func finish(_ reply: Reply) {
       (transaction.isBusy, transaction.usedAt) = (false, lane.now)
       if let problem = reply.problem, problem.endsTransaction { coordinator.abort(transaction, because: problem) }
       coordinator.recount(transaction)
       router.finish(handle, transaction.end.map { self.reply(to: .execute(operation, lock: lock), after: $0) } ?? reply)
+    }
+    func runInSQL() {
+      let joined = SQLTableRequest.Transaction(id: transaction.id, isolation: transaction.isolation, lock: lock)
+      sqlTables.run(operation, of: handle, request, in: joined, then: finish)
+    }
+    let scope = request.operation.scope
+    guard !sqlTables.concernsSQL(operation.scoped(scope)) else { return runInSQL() }
+    rows.run(call) { [self] reply in
+      scope == nil && transaction.end == nil && sqlTables.mayConcernSQL(reply) ? runInSQL() : finish(reply)
     }
   }
 

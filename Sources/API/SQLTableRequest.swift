@@ -1,0 +1,63 @@
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// The database and the schema in which a request's table names are resolved.
+package struct TableScope: Equatable, Sendable {
+  /// Nil stands for the default database, or for the schema `public`.
+  package var database: String?
+  package var schema: String?
+
+  package init(database: String? = nil, schema: String? = nil) { (self.database, self.schema) = (database, schema) }
+
+  /// Not a schema of SQL. It has every table as it is stored, so SQL's tables and indexes appear as keys and values.
+  package static let storage = TableScope(schema: KeyValueTable.storageSchema)
+}
+
+/// A call of the row API that concerns tables of SQL. The node passes it to its driver (Docs/Decisions/0055).
+package struct SQLTableRequest: Sendable {
+  /// The transaction of the row API in which the call runs.
+  package struct Transaction: Sendable {
+    package var id: TransactionID
+    package var isolation: Isolation
+    package var lock: LockMode?
+
+    package init(id: TransactionID, isolation: Isolation, lock: LockMode?) {
+      (self.id, self.isolation, self.lock) = (id, isolation, lock)
+    }
+  }
+
+  package var scope: TableScope
+  package var operation: Operation
+  package var transaction: Transaction?
+  package var timeout: Nanoseconds
+  /// See `Request.responseBytesMax`.
+  package var responseBytesMax = Int.max
+
+  package init(_ operation: Operation, in scope: TableScope = TableScope(), timeout: Nanoseconds) {
+    (self.operation, self.scope, self.timeout) = (operation, scope, timeout)
+  }
+}
+
+extension Operation {
+  /// Returns the operation with its scope, unless it names no table.
+  package func scoped(_ scope: TableScope?) -> Operation {
+    guard let scope else { return self }
+    switch self {
+    case .createTable, .alterTable, .describeTable, .dropTable, .listTables, .feed: return .scoped(scope, self)
+    case .transaction(let call): return call.statement == nil ? self : .scoped(scope, self)
+    default: return namesTables ? .scoped(scope, self) : self
+    }
+  }
+
+  package var scansIndex: Bool {
+    switch self {
+    case .scan(let query): query.index != nil
+    case .snapshot(_, let read), .follower(let read): read.scansIndex
+    default: false
+    }
+  }
+
+  package var scope: TableScope? { if case .scoped(let scope, _) = self { scope } else { nil } }
+  package var unscoped: Operation { if case .scoped(_, let operation) = self { operation } else { self } }
+}

@@ -1,0 +1,164 @@
+// The definitions in the catalog: defaults, checks, indexes and views.
+
+/// The bound expressions of a table, which every write must respect.
+struct TableRules {
+  let table: TableDescriptor
+  /// The columns that the expressions use, one for each of the table's.
+  let columns: [ColumnID]
+  /// One for each of the table's checks, and one for each of its secondary indexes.
+  var checks: [Expression]
+  var indexes: [IndexRule]
+}
+
+/// An index with its expressions bound.
+struct IndexRule {
+  let index: IndexDescriptor
+  /// One for each key column.
+  var keys: [Expression]
+  /// The conditions of a partial index.
+  var predicate: [Expression]
+
+  var isComputed: Bool { index.predicate != nil || index.columns.contains { $0.id == 0 } }
+}
+
+extension Binder {
+  /// Binds an expression of the catalog. `ids` has one column for each of the table's.
+  func bind(_ stored: StoredExpression, in table: TableDescriptor? = nil, columns ids: [ColumnID] = []) throws
+    -> Expression
+  {
+    let scope = Scope()
+    scope.add(
+      Scope.Range(
+        alias: "", columns: zip(table?.columns ?? [], ids).map { Output(name: String($0.id), value: reference($1)) }))
+    isBindingStored = true
+    defer { isBindingStored = false }
+    do { return try bind(Parser.expression(text: stored.text), in: scope, clause: .check) } catch var error as SQLError
+    {
+      error.location = nil
+      throw error
+    }
+  }
+
+  /// Returns the form in which an expression over a table's columns is stored.
+  func stored(_ expression: Expression) throws -> StoredExpression {
+    var stored = StoredExpression(text: try Deparser(self, isStored: true).text(expression))
+    stored.columns = expression.freeColumns.compactMap { columns[$0].origin?.column }.sorted()
+    var objects: Set<OID> = []
+    expression.forEach { node in
+      if node.type == .regclass, case .int(let oid)? = node.constant, oid >= 16_384 { objects.insert(OID(oid)) }
+      if let enumeration = node.type.enumeration { objects.insert(enumeration.descriptor.oid) }
+    }
+    stored.objects = objects.sorted()
+    return stored
+  }
+
+  func rule(for index: IndexDescriptor, of table: TableDescriptor, columns ids: [ColumnID]) throws -> IndexRule {
+    IndexRule(
+      index: index,
+      keys: try index.columns.map { key in
+        try key.expression.map { try resolvingUnknown(bind($0, in: table, columns: ids)) }
+          ?? reference(ids[table.position(ofColumn: key.id)])
+      },
+      predicate: try index.predicate.map { try condition($0, in: table, columns: ids).conjuncts } ?? [])
+  }
+
+  func rules(for table: TableDescriptor, columns given: [ColumnID]? = nil) throws -> TableRules {
+    let ids = given ?? newColumns(of: table, alias: table.name, depth: 0)
+    return TableRules(
+      table: table, columns: ids,
+      checks: try table.checks.map { try condition($0.expression, in: table, columns: ids) },
+      indexes: try table.indexes.map { try rule(for: $0, of: table, columns: ids) })
+  }
+
+  private func condition(_ stored: StoredExpression, in table: TableDescriptor, columns ids: [ColumnID]) throws
+    -> Expression
+  {
+    try require(bind(stored, in: table, columns: ids), toBe: .bool, in: "CHECK")
+  }
+
+  func defaultValue(of column: ColumnDescriptor) throws -> Expression {
+    try assign(column.defaultValue.map { try bind($0) } ?? Expression(.null, type: .unknown), to: column)
+  }
+
+  // MARK: - Names
+
+  /// Resolves the name of a relation in FROM. Within a view, also returns the columns that the relation had.
+  func relation(_ name: Syntax.Name, hasAlias: Bool) throws -> (Relation, ViewDescriptor.Reference?) {
+    guard let view else {
+      let relation = try names.relation(name)
+      let columns = relation.columns.map { ViewDescriptor.Reference.Column(id: $0.id, name: $0.name) }
+      references.append(
+        .init(location: name.location, oid: relation.identity.oid, columns: columns, hasAlias: hasAlias))
+      return (relation, nil)
+    }
+    guard let reference = view.references.first(where: { $0.location == name.location }),
+      let relation = names.catalog.relation(reference.oid)
+    else { throw SQLError(.undefinedTable, "relation \"\(name.description)\" of view \"\(view.name)\" does not exist") }
+    return (relation, reference)
+  }
+
+  /// Resolves a type's name. Throws 42704, or 0A000 for a type that only PostgreSQL has.
+  func resolve(_ syntax: Syntax.TypeName) throws -> (type: SQLType, modifier: Int32) {
+    let name = syntax.name
+    do {
+      guard let base = try baseType(name), !base.isPolymorphic else {
+        guard !Unsupported.isType(name.name) else { throw SQLError.unsupported("the type \(name.name)") }
+        throw SQLError(.undefinedObject, "type \"\(name.description)\" does not exist")
+      }
+      return (syntax.isArray ? try base.arrayType() : base, try TypeModifier.encode(syntax.modifiers, for: base))
+    } catch let error as SQLError { throw error.located(at: name.location) }
+  }
+
+  private func baseType(_ name: Syntax.Name) throws -> SQLType? {
+    if name.schema ?? "pg_catalog" == "pg_catalog", let builtIn = SQLType(name: name.name) { return builtIn }
+    if isBindingStored { return OID(name.name).flatMap(names.catalog.type) }
+    if let view { return view.references.first { $0.location == name.location }.flatMap { names.catalog.type($0.oid) } }
+    guard let enumeration = try names.findEnum(name) else { return nil }
+    references.append(.init(location: name.location, oid: enumeration.descriptor.oid))
+    return SQLType(enumeration)
+  }
+
+  // MARK: - Views
+
+  /// Returns the plan of a view's query, and one column for each of the view's.
+  func expand(_ expanded: ViewDescriptor, as alias: String, depth: Int) throws -> (plan: Plan, columns: [ColumnID]) {
+    var query = try query(of: expanded, depth: depth)
+    guard query.outputs.count == expanded.columns.count else { throw SQLError.invalidCatalog }
+    query.outputs = zip(expanded.columns, query.outputs).map { Output(name: $0.name, value: $1.value) }
+    return try materialize(query, as: alias, depth: depth)
+  }
+
+  func query(of expanded: ViewDescriptor, depth: Int) throws -> BoundQuery {
+    let outer = view
+    view = expanded
+    defer { view = outer }
+    do { return try bind(Parser.query(text: expanded.text), in: Scope(level: Scope.Level(depth: depth))) } catch var
+      error as SQLError
+    {
+      error.location = nil
+      throw error
+    }
+  }
+}
+
+extension Plan {
+  /// Visits every node, also those of subqueries and common tables. A node that is shared is visited once.
+  func forEachNested(_ visit: (Plan) -> Void) {
+    var (waiting, seen) = ([self], Set<ObjectIdentifier>())
+    while let plan = waiting.popLast() {
+      plan.forEach { node in
+        visit(node)
+        if case .commonTable(let table, _) = node.operation, seen.insert(ObjectIdentifier(table)).inserted {
+          waiting.append(table.plan)
+        }
+        for expression in node.expressions {
+          expression.forEach {
+            if let subquery = $0.subquery, seen.insert(ObjectIdentifier(subquery)).inserted {
+              waiting.append(subquery.plan)
+            }
+          }
+        }
+      }
+    }
+  }
+}

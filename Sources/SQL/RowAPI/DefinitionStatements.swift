@@ -1,0 +1,194 @@
+import FSEncoding
+import FSSchema
+
+/// Translates the bodies of `POST /v1/tables` and `PATCH /v1/tables/{table}` into SQL (Docs/API.md, section 2).
+struct DefinitionStatements {
+  /// The members of an object. Each must be taken before `finish`.
+  private struct Members {
+    private var members: [JSONValue.Member]
+
+    init(_ json: JSONValue) throws {
+      guard case .object(let members) = json else { throw invalid("A description or a change must be a JSON object.") }
+      self.members = members
+    }
+
+    mutating func take(_ name: String) -> JSONValue? {
+      members.firstIndex { $0.name == name }.map { members.remove(at: $0).value }
+    }
+
+    mutating func text(_ name: String) throws -> String? {
+      guard let value = take(name) else { return nil }
+      guard case .string(let text) = value, !text.utf8.contains(0) else { throw invalid("\(name) must be a string.") }
+      return text
+    }
+
+    mutating func flag(_ name: String) throws -> Bool? {
+      guard let value = take(name) else { return nil }
+      guard case .bool(let flag) = value else { throw invalid("\(name) must be true or false.") }
+      return flag
+    }
+
+    mutating func list(_ name: String) throws -> [JSONValue] {
+      guard case .array(let elements)? = take(name), !elements.isEmpty else {
+        throw invalid("\(name) must be an array that is not empty.")
+      }
+      return elements
+    }
+
+    mutating func name(_ member: String = "name") throws -> String { try Self.name(take(member), in: member) }
+    mutating func identifier(_ member: String = "name") throws -> String { Quoting.identifier(try name(member)) }
+
+    mutating func identifiers(_ member: String) throws -> String {
+      "(" + (try list(member).map { Quoting.identifier(try Self.name($0, in: member)) }.joined(separator: ", ")) + ")"
+    }
+
+    private static func name(_ value: JSONValue?, in member: String) throws -> String {
+      guard case .string(let name)? = value, Name(name).isValid else {
+        throw invalid("\(member) needs a name of 1 to 63 bytes.")
+      }
+      return name
+    }
+
+    func finish() throws {
+      if let unknown = members.first { throw invalid("The member \"\(unknown.name)\" is not known here.") }
+    }
+  }
+
+  private let schema: String
+  private(set) var table: String
+
+  init(schema: String, table: String) { (self.schema, self.table) = (schema, table) }
+
+  var qualifiedName: String { qualified(Quoting.identifier(table)) }
+  private func qualified(_ identifier: String) -> String { Quoting.identifier(schema) + "." + identifier }
+
+  static func asksForSQL(_ json: JSONValue) -> Bool {
+    (try? Members(json)).map {
+      var members = $0; return members.take("sql") != nil
+    } ?? false
+  }
+
+  mutating func create(_ json: JSONValue) throws -> String {
+    var members = try Members(json)
+    guard try members.flag("sql") != false else {
+      throw invalid("sql can only be true. Omit it for a table of the row API.")
+    }
+    table = try members.name()
+    let columns = try members.list("columns").map { element in
+      var members = try Members(element)
+      let text = try column(&members)
+      try members.finish()
+      return text
+    }
+    let key = try members.identifiers("primary_key")
+    try members.finish()
+    return "CREATE TABLE \(qualifiedName) (\(columns.joined(separator: ", ")), PRIMARY KEY \(key))"
+  }
+
+  mutating func alter(_ json: JSONValue) throws -> [String] {
+    var body = try Members(json)
+    let changes = try body.list("changes")
+    try body.finish()
+    return try changes.enumerated().map { position, change in
+      do {
+        var members = try Members(change)
+        let statement = try statement(&members)
+        try members.finish()
+        return statement
+      } catch let error as Rejection { throw error.of(operation: position) }
+    }
+  }
+
+  private mutating func statement(_ change: inout Members) throws -> String {
+    let alter = "ALTER TABLE \(qualifiedName) "
+    switch try change.text("op") {
+    case "add_column": return alter + "ADD COLUMN " + (try column(&change))
+    case "drop_column": return alter + "DROP COLUMN " + (try change.identifier())
+    case "rename_column": return alter + "RENAME COLUMN \(try change.identifier()) TO \(try change.identifier("to"))"
+    case "alter_column": return alter + (try columnChanges(&change))
+    case "add_index":
+      let kind = try change.flag("unique") == true ? "UNIQUE " : ""
+      return "CREATE \(kind)INDEX \(try change.identifier()) ON \(qualifiedName) \(try change.identifiers("columns"))"
+    case "drop_index": return "DROP INDEX " + qualified(try change.identifier())
+    case "add_check":
+      return alter + "ADD CONSTRAINT \(try change.identifier()) CHECK \(try expression(change.text("condition") ?? ""))"
+    case "add_foreign_key":
+      let actions = [ForeignKeyDescriptor.Action.noAction, .restrict, .cascade, .setNull, .setDefault].map(\.sql)
+      let action = try change.text("on_delete")?.uppercased() ?? actions[0]
+      guard actions.contains(action) else {
+        throw invalid("on_delete must be one of: \(actions.joined(separator: ", ").lowercased()).")
+      }
+      return alter + "ADD CONSTRAINT \(try change.identifier()) FOREIGN KEY \(try change.identifiers("columns")) "
+        + "REFERENCES \(qualified(try change.identifier("references"))) ON DELETE \(action)"
+    case "drop_constraint": return alter + "DROP CONSTRAINT " + (try change.identifier())
+    case "rename":
+      table = try change.name("to")
+      return alter + "RENAME TO " + Quoting.identifier(table)
+    default:
+      throw invalid(
+        "op must be add_column, drop_column, rename_column, alter_column, add_index, drop_index, add_check, add_foreign_key, "
+          + "drop_constraint or rename.")
+    }
+  }
+
+  private func column(_ members: inout Members) throws -> String {
+    let name = try members.identifier()
+    guard let type = try type(&members) else { throw invalid("Column \(name) needs a type.") }
+    let defaultValue = try defaultValue(&members, type: type)
+    return "\(name) \(type)" + (try members.flag("nullable") == true ? "" : " NOT NULL")
+      + (defaultValue.map { " DEFAULT " + $0 } ?? "")
+  }
+
+  private func columnChanges(_ members: inout Members) throws -> String {
+    let (name, type) = (try members.identifier(), try type(&members))
+    let changes = [
+      try type.map { "TYPE \($0) USING \(name)::\(try withoutModifier($0))" },
+      try defaultValue(&members, type: type).map { $0 == "NULL" ? "DROP DEFAULT" : "SET DEFAULT " + $0 },
+      try members.flag("nullable").map { $0 ? "DROP NOT NULL" : "SET NOT NULL" },
+    ].compactMap(\.self)
+    guard !changes.isEmpty else { throw invalid("alter_column needs type, nullable or default.") }
+    return changes.map { "ALTER COLUMN \(name) \($0)" }.joined(separator: ", ")
+  }
+
+  /// An explicit cast to a type with a length would cut values silently.
+  private func withoutModifier(_ type: String) throws -> String {
+    guard case .cast(_, let parsed) = try Parser.expression(text: "NULL::" + type).kind else { return type }
+    return [parsed.name.schema, parsed.name.name].compactMap { $0.map(Quoting.identifier) }.joined(separator: ".")
+      + (parsed.isArray ? "[]" : "")
+  }
+
+  private func type(_ members: inout Members) throws -> String? {
+    let name = try members.text("type")
+    if let text = try members.text("sql_type") {
+      guard !text.contains("--"), case .cast(let operand, _) = try Parser.expression(text: "NULL::" + text).kind,
+        case .null = operand.kind
+      else {
+        throw invalid("sql_type must be the name of a type.")
+      }
+      return text
+    }
+    return try name.map { name in
+      guard let type = ColumnType(name: name) else {
+        throw invalid("\(name) is not a type of the row API. Give the types of SQL in sql_type.")
+      }
+      return type == .json ? "jsonb" : SQLType(type).displayName
+    }
+  }
+
+  private func defaultValue(_ members: inout Members, type: String?) throws -> String? {
+    if let text = try members.text("sql_default") { return try expression(text) }
+    return try members.take("default").map { value in
+      guard value != .null else { return "NULL" }
+      guard case .string(let text) = value, type != "jsonb" else { return Quoting.literal(String(utf8: value.bytes)) }
+      guard !text.utf8.contains(0) else { throw invalid("A default cannot contain NUL.") }
+      return type == "bytea" ? "decode(\(Quoting.literal(text)), 'base64')" : Quoting.literal(text)
+    }
+  }
+
+  private func expression(_ text: String) throws -> String {
+    _ = try Parser.expression(text: text)
+    return "(\(text)\n)"
+  }
+}
+
+private func invalid(_ detail: String) -> Rejection { Rejection(.invalidArgument, detail) }

@@ -1,0 +1,256 @@
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// Serves a get, a lookup or a scan.
+struct RowReads {
+  /// The rows of one table that a call asks for.
+  private struct Query {
+    enum Target {
+      case row([Datum])
+      case rows([[Datum]])
+      case page(ScanQuery)
+    }
+
+    let table: RowTable
+    let columns: [Int]
+    let format: ResponsePrinter.Format
+    let target: Target
+
+    var printer: ResponsePrinter { ResponsePrinter(table: table.facade, columns: columns, format: format) }
+  }
+
+  private let call: RowCall
+  private var transaction: Transaction { call.session.transaction }
+  private var bytesMax: Int { call.request.responseBytesMax }
+
+  init(_ call: RowCall) { self.call = call }
+
+  func run() throws -> Reply {
+    var (operation, snapshot, isFollower) = (call.request.operation, Timestamp?.none, false)
+    if case .snapshot(let timestamp, let read) = operation { (operation, snapshot) = (read, timestamp) }
+    if case .follower(let read) = operation { (operation, isFollower) = (read, true) }
+    let reads = if case .lookups(let lookups) = operation { lookups } else { [operation] }
+    let names = try reads.map { read in
+      guard case .lookup(let body) = read else { return read.table ?? "" }
+      return try body.withBytes { try LookupRequest($0).table }
+    }
+    return try call.transaction(.repeatableRead, at: snapshot) { transaction in
+      if !operation.scansIndex { try call.requireSQL(among: names) }
+      let queries = try reads.map(query)
+      var reply =
+        if case .lookups = operation { try combined(queries, of: reads) } else { try read(queries[0], after: 0) }
+      guard reply.problem == nil else { return reply }
+      // The leader's answer is never stale.
+      if isFollower { reply.staleness = Nanoseconds(0) }
+      if call.request.transaction == nil, reply.etag == nil {
+        reply.snapshot = snapshot ?? transaction.storage.beginTimestamp
+      }
+      try transaction.commit()
+      return reply
+    }
+  }
+
+  private func combined(_ queries: [Query], of lookups: [Operation]) throws -> Reply {
+    var bodies: [[UInt8]] = []
+    for query in queries {
+      let reply = try read(query, after: bodies.reduce(0) { $0 + $1.count })
+      guard reply.problem == nil else { return reply }
+      bodies.append(reply.body)
+    }
+    return Reply(outcome: .result, body: lookups.combine(bodies: bodies))
+  }
+
+  // MARK: - Parsing
+
+  private func query(_ read: Operation) throws -> Query {
+    func columns(_ table: RowTable, _ text: [UInt8]?) throws -> [Int] {
+      try text.map { try $0.withBytes(table.facade.projection) } ?? Array(table.descriptor.columns.indices)
+    }
+    switch read {
+    case .get(let path, let names):
+      let table = try call.table(path.table)
+      return Query(
+        table: table, columns: try columns(table, names), format: .json, target: .row(try table.key(path: path.key)))
+    case .scan(let scan):
+      let table = try call.table(scan.table)
+      return Query(
+        table: table, columns: try columns(table, scan.columns), format: scan.lines ? .lines : .json,
+        target: .page(scan))
+    case .lookup(let body): return try query(lookup: body)
+    case .read(let typed): return try query(typed)
+    default: throw Problem(.invalidArgument, "This call cannot be used with a table of SQL.")
+    }
+  }
+
+  private func query(lookup body: [UInt8]) throws -> Query {
+    let request = try body.withBytes { try LookupRequest($0) }
+    let table = try call.table(request.table)
+    var columns = request.columns == nil ? Array(table.descriptor.columns.indices) : []
+    for name in request.columns ?? [] { columns.append(try table.facade.projected(Array(name.utf8), after: columns)) }
+    guard case .array(let elements) = try JSONValue.parse(Array(body[request.keys])) else {
+      throw Rejection(.invalidJSON, "keys must be an array.")
+    }
+    guard elements.count <= TableLimits.lookupKeysMax else {
+      throw Rejection(
+        .tooLarge, "A lookup has at most \(TableLimits.lookupKeysMax) keys: split it.", table: request.table)
+    }
+    let keys = try elements.enumerated().map { position, element in
+      do { return try table.key(json: element.bytes[...]) } catch let error as Rejection {
+        throw error.of(operation: position)
+      }
+    }
+    return Query(table: table, columns: columns, format: .json, target: .rows(keys))
+  }
+
+  private func query(_ read: TypedRead) throws -> Query {
+    let table = try call.table(read.table)
+    let target: Query.Target
+    switch read.target {
+    case .row(let key): target = .row(try table.key(encoded: key))
+    case .rows(let keys): target = .rows(try keys.map(table.key(encoded:)))
+    case .page(let typed):
+      var scan = ScanQuery(table: read.table.name)
+      (scan.start, scan.end, scan.prefix, scan.cursor) = (typed.start, typed.end, typed.prefix, typed.cursor)
+      (scan.limit, scan.order) = (Array(String(typed.limit).utf8), typed.isDescending ? Array("desc".utf8) : nil)
+      target = .page(scan)
+    }
+    let columns = read.columns?.compactMap(table.facade.column(id:)) ?? Array(table.descriptor.columns.indices)
+    return Query(table: table, columns: columns, format: .typed, target: target)
+  }
+
+  // MARK: - Reading
+
+  /// `earlier` is the size of the response so far, in bytes.
+  private func read(_ query: Query, after earlier: Int) throws -> Reply {
+    let layout = try transaction.layout(of: query.table.descriptor)
+    var reply = Reply(outcome: .result)
+    func append(_ row: KeyedRow, to body: inout [UInt8]) throws {
+      try query.table.append(
+        layout.decode(key: row.key, row: row.row), columns: query.columns, as: query.format, to: &body)
+    }
+    switch query.target {
+    case .page(let scan): return try page(scan, of: query, layout, append)
+    case .row(let values):
+      guard let key = layout.uniqueKey(values), case let state = try states([key])[0], let row = state.row else {
+        throw Rejection(.rowNotFound, "There is no row with this key.")
+      }
+      guard row.count <= bytesMax else { return Reply(responseBytesNeeded: row.count) }
+      reply.etag = state.etag
+      try append(KeyedRow(key: key, row: row), to: &reply.body)
+    case .rows(let list):
+      query.printer.openList(&reply.body)
+      for (number, part) in list.map(layout.uniqueKey).chunks(ofCount: Batch.sizeMax).enumerated() {
+        var found = try states(part.compactMap(\.self))[...]
+        for (position, key) in part.enumerated() {
+          if number > 0 || position > 0 { query.printer.separate(&reply.body) }
+          if let key, let row = found.popFirst()?.row {
+            try append(KeyedRow(key: key, row: row), to: &reply.body)
+          } else {
+            query.printer.appendMissing(to: &reply.body)
+          }
+          guard earlier + reply.body.count <= TableLimits.pageBytesMax else {
+            throw Rejection(.tooLarge, "A lookup returns at most \(TableLimits.pageBytesMax) bytes: split it.")
+          }
+          guard earlier + reply.body.count <= bytesMax else { return .lookupTooLarge(for: bytesMax) }
+        }
+      }
+      query.printer.closeList(cursor: nil, &reply.body)
+    }
+    return reply
+  }
+
+  private func states(_ keys: [[UInt8]]) throws -> [RowState] {
+    try transaction.storage.inspect(keys, call.request.transaction?.lock.map(SessionRead.locked) ?? .snapshot)
+  }
+
+  private func page(
+    _ scan: ScanQuery, of query: Query, _ primary: TableLayout, _ append: (KeyedRow, inout [UInt8]) throws -> Void
+  ) throws -> Reply {
+    let table = query.table
+    let index = try scan.index.flatMap { try secondaryIndex($0, of: table.descriptor) }
+    let layout = try transaction.layout(of: table.descriptor, index: index)
+    let types = try index.map {
+      try SystemView(session: call.session, names: call.session.cachedNames).keys(
+        of: $0, in: table.descriptor, isPretty: false
+      ).map(\.type)
+    }
+    let range = try self.range(scan, types: types ?? table.keyTypes, table, layout)
+    let limit = try scan.withParameters { try ReadWriter.limit($0.limit, table.facade) }
+    var (entries, rest) =
+      range.isEmpty ? ([], nil) : try transaction.storage.execute([.scan(range, limit: limit, .ifSerializable)])[0].page
+    let keys = try entries.map { index == nil ? $0.key : try primary.rowKey(in: $0.row) }
+    var (reply, rows, count) = (Reply(outcome: .result), ArraySlice<[UInt8]?>(), 0)
+    if index == nil, call.request.transaction?.lock == nil { rows = entries.map(\.row)[...] }
+    query.printer.openList(&reply.body)
+    for position in keys.indices {
+      guard count == 0 || reply.body.count < min(bytesMax, TableLimits.pageBytesMax / 4) else {
+        rest = range.rest(after: range.through(entries[position - 1].key))
+        break
+      }
+      if rows.isEmpty { rows = try states(Array(keys[position...].prefix(256))).map(\.row)[...] }
+      guard let row = rows.removeFirst() else { continue }
+      if count > 0 { query.printer.separate(&reply.body) }
+      try append(KeyedRow(key: keys[position], row: row), &reply.body)
+      count += 1
+    }
+    let cursor = rest.map { ScanCursor($0).encoded(layout.stored) }
+    query.printer.closeList(cursor: cursor, &reply.body)
+    if query.format != .json { reply.cursor = cursor }
+    return reply
+  }
+
+  /// Returns nil for the primary key.
+  private func secondaryIndex(_ name: String, of table: TableDescriptor) throws -> IndexDescriptor? {
+    let usable = table.allIndexes.filter { $0.method == .btree && $0.isValid }
+    guard let index = usable.first(where: { $0.name == name }) else {
+      throw Rejection(
+        .invalidArgument,
+        "Table \(table.name) has no ordered index \(name). It has: \(usable.map(\.name).joined(separator: ", ")).")
+    }
+    return index.storage == nil ? nil : index
+  }
+
+  private func range(_ scan: ScanQuery, types: [SQLType], _ table: RowTable, _ layout: TableLayout) throws -> KeyRange {
+    if let native = table.descriptor.native { return try scan.withParameters { try KeyRange(native, $0) } }
+    func values(_ bound: [UInt8]) throws -> [Datum] {
+      let path =
+        try scan.hasTextBounds
+        ? bound.withBytes { try table.facade.pathKey(textBound: $0, keyCount: types.count) } : bound
+      return try table.values(path: path, as: types)
+    }
+    func key(_ values: [Datum]) throws -> [UInt8] {
+      guard let key = layout.keyPrefix(values) else {
+        throw Rejection(.tooLarge, "A key has at most \(TableLimits.keyBytesMax) bytes.")
+      }
+      return key
+    }
+    var range = layout.wholeRange
+    if let start = scan.start { range.narrow(from: try key(values(start))) }
+    if let end = scan.end { range.narrow(to: try key(values(end))) }
+    if let prefix = try scan.prefix.map(values), let last = prefix.last {
+      let (exact, leading) = (try key(prefix), try key(prefix.dropLast()))
+      var bounds = (exact, prefixEnd(exact))
+      if [.text, .varchar, .bytea].contains(types[prefix.count - 1]) {
+        let next =
+          last.bytes.allSatisfy { $0 == 0xFF } ? nil : try key(prefix.dropLast() + [.bytes(prefixEnd(last.bytes))])
+        let isReversed = layout.index?.columns[prefix.count - 1].isDescending == true
+        bounds = isReversed ? (next.map(prefixEnd) ?? leading, prefixEnd(exact)) : (exact, next ?? prefixEnd(leading))
+      }
+      range.narrow(from: bounds.0)
+      range.narrow(to: bounds.1)
+    }
+    try scan.withParameters { parameters in
+      let cursor = try parameters.cursor.map { try ScanCursor($0, layout.stored, name: table.descriptor.name) }
+      try range.resume(at: cursor, isDescending: KeyRange.isDescending(parameters.order, table.facade), table.facade)
+    }
+    return range
+  }
+}
+
+extension RowState {
+  /// Nil if there is no row, or if it is not committed yet.
+  var etag: Timestamp? { isOwn || row == nil ? nil : origin ?? version }
+}

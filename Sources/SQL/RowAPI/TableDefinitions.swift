@@ -1,0 +1,132 @@
+import FSAPI
+import FSEncoding
+import FSSchema
+import FSTables
+
+/// Lists, describes, creates, changes and drops tables for the row API.
+struct TableDefinitions {
+  private let call: RowCall
+  private var session: SessionState { call.session }
+  private var view: SystemView { SystemView(session: session, names: session.cachedNames) }
+
+  init(_ call: RowCall) { self.call = call }
+
+  func run() throws -> Reply {
+    try session.perform(.refreshDirectory)
+    return try call.transaction { transaction in
+      let reply = try run(call.request.operation)
+      if transaction.changesCatalog { try transaction.commit() }
+      return reply
+    }
+  }
+
+  private func run(_ operation: Operation) throws -> Reply {
+    switch operation {
+    case .listTables:
+      guard let schema = call.catalog.schema(named: call.schemaName) else {
+        throw Problem(.notFound, "There is no schema \(call.schemaName).")
+      }
+      let tables = call.catalog.tables.filter { $0.schema == schema.oid }.sorted { Name($0.name) < Name($1.name) }
+      return Reply(
+        outcome: .result,
+        body: Array(#"{"tables":["#.utf8) + tables.map { Self.describe($0, view) }.joined(separator: ",".utf8)
+          + "]}".utf8)
+    case .describeTable(let name): return Reply(outcome: .result, body: Self.describe(try table(name), view))
+    case .dropTable(let name):
+      try execute(["DROP TABLE \(qualified(try table(name).name))"])
+      return Reply(outcome: .done)
+    case .createTable(let body): return try create(body)
+    case .alterTable(let name, let body):
+      if call.find(name)?.native != nil {
+        throw Problem(
+          .notSupported, "Only a table of SQL can be changed. Create one with \"sql\": true, and copy the rows to it.")
+      }
+      let table = try table(name)
+      var statements = DefinitionStatements(schema: call.schemaName, table: table.name)
+      try execute(statements.alter(JSONValue.parse(body)), on: table.oid)
+      return Reply(outcome: .result, body: Self.describe(call.catalog.table(table.oid) ?? table, view))
+    default: preconditionFailure("the operation concerns definitions")
+    }
+  }
+
+  private func table(_ name: String) throws -> TableDescriptor {
+    try call.requireSQL(among: [name])
+    return try call.find(name) ?? call.table(name).descriptor
+  }
+
+  private func qualified(_ name: String) -> String {
+    DefinitionStatements(schema: call.schemaName, table: name).qualifiedName
+  }
+
+  private func execute(_ statements: [String], on table: OID? = nil) throws {
+    for text in statements {
+      guard case let parsed = try Parser.parse(Array(text.utf8)), parsed.count == 1,
+        case .definition(let definition) = parsed[0]
+      else {
+        throw Problem(.invalidArgument, "The request does not describe a change of a table.")
+      }
+      if case .drop(.index, let names, _, _) = definition,
+        case .index(_, let owner)? = try session.cachedNames.find(names[0]), owner.oid != table
+      {
+        throw Problem(.invalidArgument, "Index \(names[0].name) belongs to table \(owner.name).")
+      }
+      _ = try SchemaEditor(session).run(definition)
+      try SchemaEditor(session).refresh()
+    }
+  }
+
+  private func create(_ body: [UInt8]) throws -> Reply {
+    let json = try JSONValue.parse(body)
+    guard call.hasNativeTables, !DefinitionStatements.asksForSQL(json) else {
+      var statements = DefinitionStatements(schema: call.schemaName, table: "")
+      try execute([statements.create(json)])
+      var reply = Reply(outcome: .created, body: Self.describe(try table(statements.table), view))
+      reply.resource = .table(statements.table)
+      return reply
+    }
+    let (name, editor) = (try TableDescription.parse(body).name, SchemaEditor(session))
+    // The lock on the name keeps SQL from taking it in the meantime.
+    if CatalogTable(.standard, in: session.engine.directory) != nil, call.find(name)?.native == nil {
+      _ = try editor.claim(Syntax.Name(schema: call.schemaName, name: name))
+    }
+    return try call.passToNode(.createTable(body: body))
+  }
+
+  /// Returns the JSON description of a table. Without a view, the texts of defaults are empty and indexes are left out.
+  static func describe(_ table: TableDescriptor, _ view: SystemView?) -> [UInt8] {
+    func object(_ members: KeyValuePairs<String, JSONValue?>) -> JSONValue {
+      .object(members.compactMap { name, value in value.map { JSONValue.Member(name: name, value: $0) } })
+    }
+    if let native = table.native {
+      var json: [UInt8] = []
+      native.description.appendJSON(to: &json)
+      return json
+    }
+    let key = table.primaryKey?.columns.map(\.id) ?? []
+    let columns = table.columns.map { column in
+      let type = key.contains(column.id) && !column.type.rowType.canBeKey ? .text : column.type.rowType
+      return object([
+        "name": .string(column.name), "type": .string(type.name), "nullable": column.isNotNull ? nil : .bool(true),
+        "sql_type": .string(column.type.displayName(modifier: column.modifier)),
+        "sql_default": column.defaultValue.map { .string((try? view?.display($0, in: nil, isPretty: true)) ?? "") },
+      ])
+    }
+    let indexes = table.indexes.compactMap { index in
+      (try? view?.keys(of: index, in: table, isPretty: true)).map { keys in
+        let columns = zip(index.columns, keys).map { JSONValue.string($0.id == 0 ? $1.text : table.column($0.id).name) }
+        return object([
+          "name": .string(index.name), "columns": .array(columns), "unique": .bool(index.isUnique),
+          "method": .string(index.method.rawValue),
+        ])
+      }
+    }
+    let stored = view?.session.engine.directory.table(named: table.storage)?.description
+    return object([
+      "name": .string(table.name), "columns": .array(columns),
+      "primary_key": .array(key.map { .string(table.column($0).name) }),
+      "partition": .string("range"), "shards": .number(Array("1".utf8)),
+      "replicas": .number(Array(String(stored?.replicas ?? 3).utf8)),
+      "indexes": indexes.isEmpty ? nil : .array(indexes), "storage": .string(table.storage),
+    ]).bytes
+  }
+}

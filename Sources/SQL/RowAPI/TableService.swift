@@ -1,0 +1,153 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// Serves the row API for the tables of SQL, with their indexes, defaults and constraints (Docs/Decisions/0055).
+///
+/// It must be called on one thread with a stack of `SQLLimits.stackBytes`.
+package final class TableService {
+  private let session: SessionState
+  private let tables: RowTables
+
+  package init(engine: SQLEngine, host: any SessionHost) {
+    session = SessionState(engine: engine, host: host, user: DatabaseDescriptor.standard.owner, processID: 0)
+    tables = RowTables(session)
+  }
+
+  /// Returns the final reply. Errors are replies too.
+  package func serve(_ request: SQLTableRequest) -> Reply {
+    session.startStatementTimer(timeout: request.timeout)
+    defer {
+      session.stopStatementTimer()
+      session.notices = []
+    }
+    do {
+      if session.engine.directory.generation == 0 { try session.perform(.refreshDirectory) }
+      let call = try RowCall(request, session, tables)
+      do { return try reply(to: call) } catch is NoSQLTable { return try call.passToNode(request.operation) }
+    } catch { return Reply(Problem(error, of: request.operation)) }
+  }
+
+  private func reply(to call: RowCall) throws -> Reply {
+    switch call.request.operation {
+    case .listTables, .describeTable, .createTable, .alterTable, .dropTable: try TableDefinitions(call).run()
+    case .feed(let feed): try FeedTranslator(call).run(feed)
+    case .idempotent(let key, let write): try RowWrites(call, write).run(once: key)
+    case let operation where operation.isRowWrite: try RowWrites(call, operation).run(once: nil)
+    default: try RowReads(call).run()
+    }
+  }
+}
+
+/// Thrown if a call names no table of SQL after all, so the node can serve it.
+struct NoSQLTable: Error {}
+
+/// One call of the row API, with the database and the schema in which its names are resolved.
+struct RowCall {
+  let request: SQLTableRequest
+  let session: SessionState
+  let tables: RowTables
+  let database: DatabaseDescriptor
+
+  /// Throws `not-found` if the database does not exist.
+  init(_ request: SQLTableRequest, _ session: SessionState, _ tables: RowTables) throws {
+    (self.request, self.session, self.tables) = (request, session, tables)
+    guard let name = request.scope.database, name != DatabaseDescriptor.standard.name else {
+      database = .standard
+      return
+    }
+    func find(in list: [DatabaseDescriptor]) -> DatabaseDescriptor? {
+      list.first { $0.name == name && CatalogTable($0, in: session.engine.directory) != nil }
+    }
+    var found = find(in: session.engine.catalog(of: .standard).databases)
+    if found == nil {
+      try session.perform(.refreshDirectory)
+      found = find(in: try session.databases())
+    }
+    guard let found else { throw Problem(.notFound, "There is no database \(name). Create it with CREATE DATABASE.") }
+    database = found
+  }
+
+  var schemaName: String { request.scope.schema ?? SchemaDescriptor.standard.name }
+  /// Whether the scope has the tables that were created through the row API.
+  var hasNativeTables: Bool { database == .standard && schemaName == SchemaDescriptor.standard.name }
+  var catalog: Catalog { session.transaction.catalog }
+
+  func passToNode(_ operation: Operation) throws -> Reply {
+    guard case .reply(let reply) = try session.perform(.perform(operation)) else {
+      preconditionFailure("the call returns a reply")
+    }
+    return reply
+  }
+
+  /// Runs `body` in a transaction with a current catalog, which `body` commits if it writes. Unless the transaction is part of the
+  /// client's, it is repeated after a conflict.
+  func transaction<Result>(
+    _ isolation: Isolation = .readCommitted, at snapshot: Timestamp? = nil, _ body: (Transaction) throws -> Result
+  )
+    throws -> Result
+  {
+    let (start, outer) = (session.host.now, request.transaction)
+    session.database = database
+    var isDirectoryCurrent = false
+    while true {
+      let transaction = Transaction(
+        session, database: database, isolation: outer?.isolation ?? isolation, within: outer?.id)
+      session.currentTransaction = transaction
+      defer { session.currentTransaction = nil }
+      do {
+        defer { transaction.rollBack() }
+        transaction.storage.fixedSnapshot = snapshot
+        try transaction.beginStatement(isCounted: true)
+        guard snapshot ?? .zero <= transaction.storage.beginTimestamp ?? .zero else {
+          throw Problem(
+            .invalidArgument, "The snapshot is in the future. Use an etag or the fs-snapshot of a response.")
+        }
+        try transaction.confirmCatalog()
+        return try body(transaction)
+      } catch let error as Rejection where error.code == .tableNotFound && !isDirectoryCurrent {
+        // This node may not know a new table yet.
+        try session.perform(.refreshDirectory)
+        isDirectoryCurrent = true
+      } catch let error where outer == nil && (error is StaleCatalog || error.sqlError?.isTransient == true) {
+        guard try session.pauseBeforeRetry(since: start) else { throw error }
+        try session.perform(.refreshDirectory)
+      }
+    }
+  }
+
+  func find(_ name: String) -> TableDescriptor? {
+    guard let schema = catalog.schema(named: schemaName),
+      case .table(let table)? = catalog.relation(named: name, in: schema.oid)
+    else { return nil }
+    return table
+  }
+
+  /// Throws `table-not-found`.
+  func table(_ name: String) throws -> RowTable {
+    guard let table = find(name) else {
+      throw Rejection(
+        .tableNotFound, "There is no table \(name) in schema \(schemaName). GET /v1/tables lists the tables.",
+        table: name)
+    }
+    return try tables.table(for: table, in: catalog)
+  }
+
+  /// Throws `conflict` if the request was encoded for other columns.
+  func table(_ reference: TableReference) throws -> RowTable {
+    let table = try table(reference.name)
+    guard table.facade.layoutHash == reference.layoutHash else {
+      throw Rejection(
+        .conflict, "The columns of table \(reference.name) have changed, and nothing was executed: retry.",
+        table: reference.name)
+    }
+    return table
+  }
+
+  /// Throws `NoSQLTable` if the node can serve a call about these tables.
+  func requireSQL(among names: [String]) throws {
+    guard hasNativeTables, request.transaction == nil, names.allSatisfy({ find($0)?.native != nil }) else { return }
+    throw NoSQLTable()
+  }
+}

@@ -1,0 +1,275 @@
+/// Adds and changes the columns of tables.
+struct ColumnEditor {
+  private let editor: SchemaEditor
+  private var session: SessionState { editor.session }
+
+  private static let serialTypes: [String: SQLType] = [
+    "smallserial": .int2, "serial2": .int2, "serial": .int4, "serial4": .int4, "bigserial": .int8, "serial8": .int8,
+  ]
+
+  init(_ editor: SchemaEditor) { self.editor = editor }
+
+  private static func serialType(_ type: Syntax.TypeName) -> SQLType? {
+    type.isArray || type.name.schema != nil ? nil : serialTypes[type.name.name]
+  }
+
+  /// Returns a column without its default.
+  func descriptor(_ column: Syntax.Column, id: UInt16) throws -> ColumnDescriptor {
+    let (type, modifier) =
+      try Self.serialType(column.type).map { ($0, -1) } ?? Binder(session, names: editor.names).resolve(column.type)
+    return ColumnDescriptor(
+      id: id, name: column.name.name, type: type, modifier: modifier, isNotNull: column.isNotNull == true)
+  }
+
+  /// Checks the columns of a relation, and keeps their types from being dropped.
+  func check(_ columns: [ColumnDescriptor], areStored: Bool = true) throws {
+    guard columns.count <= SQLLimits.columnsMax, columns.last?.id ?? 0 <= SQLLimits.columnsMax else {
+      throw SQLError(.tooManyColumns, "tables can have at most \(SQLLimits.columnsMax) columns")
+    }
+    var seen: Set<String> = []
+    for column in columns {
+      guard seen.insert(column.name).inserted else {
+        throw SQLError(.duplicateColumn, "column \"\(column.name)\" specified more than once")
+      }
+      guard areStored ? column.type.isStorable : column.type.category != .pseudo else {
+        throw SQLError.unsupported("a column of type \(column.type.displayName)")
+      }
+    }
+    try editor.depend(on: columns.compactMap { $0.type.enumeration?.descriptor.oid })
+  }
+
+  func addDefault(of column: Syntax.Column, at position: Int, to table: inout TableDescriptor) throws {
+    guard column.identity != nil || Self.serialType(column.type) != nil else {
+      return try setDefault(column.defaultValue, of: &table.columns[position])
+    }
+    guard column.defaultValue == nil, column.isNotNull != false else {
+      throw SQLError(
+        .syntaxError, "conflicting declarations for column \"\(column.name.name)\" of table \"\(table.name)\"")
+    }
+    try addSequence(to: position, of: &table, identity: column.identity)
+  }
+
+  /// Returns false if the column exists and `ifNotExists` is set. Rows are rewritten only for a default that differs between them.
+  func add(_ syntax: Syntax.Column, to oid: OID, ifNotExists: Bool) throws -> Bool {
+    let old = try editor.lockTable(oid)
+    guard !old.columns.contains(where: { $0.name == syntax.name.name }) else {
+      try editor.skip(
+        SQLError(.duplicateColumn, "column \"\(syntax.name.name)\" of relation \"\(old.name)\" already exists"),
+        if: ifNotExists)
+      return false
+    }
+    var (table, position) = (old, old.columns.count)
+    table.lastColumn += 1
+    table.columns.append(try descriptor(syntax, id: table.lastColumn))
+    try check(table.columns)
+    try addDefault(of: syntax, at: position, to: &table)
+    try editor.refresh()
+    let binder = Binder(session, names: editor.names)
+    let (ids, value) = (binder.scope(for: old).columns, try binder.defaultValue(of: table.columns[position]))
+    if value.isVolatile {
+      try TableEditor(editor).rewrite(old, as: &table, values: (ids, ids.map(binder.reference) + [value]))
+    } else if case let missing = try Evaluator(ExecutionContext(session, parameters: [])).value(of: value),
+      !missing.isNull
+    {
+      var cell: [UInt8] = []
+      try RowCodec.append(missing, as: value.type, to: &cell)
+      table.columns[position].missingValue = cell
+    } else if table.columns[position].isNotNull {
+      try TableRebuilder(session).validate(table, checks: [])
+    }
+    try editor.save(.table(table))
+    return true
+  }
+
+  func alter(_ name: String, of oid: OID, _ change: Syntax.ColumnChange) throws {
+    var table = try editor.lockTable(oid)
+    let position = try table.position(of: Syntax.Name(name: name))
+    let (column, place) = (table.columns[position], "column \"\(name)\" of relation \"\(table.name)\"")
+    switch change {
+    case .setType(let type, let using): return try setTypes([(name, type, using)], of: oid)
+    case .setDefault(let value):
+      guard column.identity == nil else { throw SQLError(.syntaxError, "\(place) is an identity column") }
+      try setDefault(value, of: &table.columns[position])
+    case .setNotNull(let isNotNull):
+      let isKey = table.primaryKey?.columns.contains { $0.id == column.id } ?? false
+      guard isNotNull || !isKey && column.identity == nil else {
+        throw SQLError(
+          isKey ? .invalidTableDefinition : .syntaxError,
+          "column \"\(name)\" is \(isKey ? "in a primary key" : "an identity column")")
+      }
+      table.columns[position].isNotNull = isNotNull
+      if isNotNull, !column.isNotNull { try TableRebuilder(session).validate(table, checks: []) }
+    case .addIdentity(let identity):
+      guard column.isNotNull, column.defaultValue == nil else {
+        throw SQLError(
+          .objectNotInPrerequisiteState, "\(place) must be NOT NULL and have no default before identity can be added")
+      }
+      try addSequence(to: position, of: &table, identity: identity)
+    case .setIdentity(let options):
+      guard let sequence = identitySequence(of: column) else { throw notIdentity(place) }
+      for option in options where option.name == "generated" {
+        table.columns[position].identity = option.values == ["97"] ? .always : .byDefault
+      }
+      try editor.alterSequence(
+        editor.qualifiedName(sequence), options.filter { $0.name != "generated" }, ifExists: false)
+    case .dropIdentity(let ifExists):
+      guard let sequence = identitySequence(of: column) else {
+        return try editor.skip(notIdentity(place), if: ifExists)
+      }
+      (table.columns[position].identity, table.columns[position].defaultValue) = (nil, nil)
+      try editor.save(.table(table))
+      return try ObjectDropper(editor, cascades: false).remove([sequence.identity.oid])
+    }
+    try editor.save(.table(table))
+  }
+
+  private func identitySequence(of column: ColumnDescriptor) -> Relation? {
+    column.identity == nil ? nil : column.defaultValue?.objects.first.flatMap(editor.names.catalog.relation)
+  }
+
+  private func notIdentity(_ place: String) -> SQLError {
+    SQLError(.objectNotInPrerequisiteState, "\(place) is not an identity column")
+  }
+
+  // MARK: - Types
+
+  /// Applies the type changes of one statement together, so each USING clause sees the original row.
+  func setTypes(_ changes: [(column: String, type: Syntax.TypeName, using: Syntax.Expression?)], of oid: OID) throws {
+    let old = try editor.lockTable(oid)
+    // The pending checks hold values of the old types.
+    try editor.transaction.foreignKeys.checkPending()
+    var (table, binder) = (old, Binder(session, names: editor.names))
+    let (scope, ids) = binder.scope(for: old)
+    var (values, changed) = (ids.map(binder.reference), [Int]())
+    for change in changes {
+      let position = try old.position(of: Syntax.Name(name: change.column))
+      guard !changed.contains(position) else {
+        throw SQLError(.featureNotSupported, "cannot alter type of column \"\(change.column)\" twice")
+      }
+      (table.columns[position].type, table.columns[position].modifier) = try binder.resolve(change.type)
+      let source = try change.using.map { try binder.bind($0, in: scope, clause: .transform) } ?? values[position]
+      values[position] = try conversion(of: source, to: table.columns[position], of: oid, binder)
+      changed.append(position)
+    }
+    try rebindExpressions(of: &table, changed: changed.map { table.columns[$0] })
+    let keepsRows = changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
+    if !keepsRows { try TableEditor(editor).rewrite(old, as: &table, values: (ids, values)) }
+    try editor.save(.table(table))
+    for column in changed.map({ table.columns[$0] }) {
+      if let sequence = identitySequence(of: column) {
+        try editor.alterSequence(
+          editor.qualifiedName(sequence), [Syntax.Option(name: "as", values: [column.type.name], location: -1)],
+          ifExists: false)
+      }
+      // A computed key can change although the column's values do not.
+      for index in table.indexes
+      where keepsRows && index.expressions.contains(where: { $0.columns.contains(column.id) }) {
+        try IndexEditor(editor).rebuild(index.oid, of: oid)
+      }
+      try ConstraintEditor(editor).recheckForeignKeys(on: column.id, of: oid, validates: !keepsRows)
+    }
+  }
+
+  /// Returns the expression for a column's new values. Throws if the column cannot get its new type.
+  private func conversion(of source: Expression, to column: ColumnDescriptor, of table: OID, _ binder: Binder) throws
+    -> Expression
+  {
+    try check([column])
+    if let view = editor.names.catalog.views.first(where: { $0.uses(column: column.id, of: table) }) {
+      throw SQLError(
+        .featureNotSupported, "cannot alter type of a column used by a view or rule",
+        detail: "View \(view.name) depends on column \"\(column.name)\".")
+    }
+    guard let value = try binder.coerce(source, to: column.type, modifier: column.modifier, in: .assignment) else {
+      throw SQLError(
+        .datatypeMismatch, "column \"\(column.name)\" cannot be cast automatically to type \(column.type.displayName)",
+        hint: "You might need to specify \"USING \(Quoting.identifier(column.name))::\(column.type.displayName)\".")
+    }
+    return value
+  }
+
+  /// Whether an expression returns a column's values unchanged, in the same stored form.
+  private static func keepsValues(_ value: Expression, of column: ColumnID) -> Bool {
+    guard case .cast = value.operation else { return value.column == column }
+    let source = value.arguments[0]
+    guard Cast.preservesValues(from: source.type, to: value.type), !source.type.isFloat || source.type == value.type,
+      keepsValues(source, of: column)
+    else { return false }
+    guard value.modifier >= 0 else { return true }
+    guard source.modifier >= 0, source.type == value.type else { return false }
+    guard value.type == .numeric else {
+      return value.type == .varchar ? source.modifier <= value.modifier : source.modifier == value.modifier
+    }
+    let (old, new) = (TypeModifier.numeric(source.modifier), TypeModifier.numeric(value.modifier))
+    return old.scale == new.scale && old.precision <= new.precision
+  }
+
+  /// Checks that the table's expressions and indexes are valid for the columns' new types, and stores them with their new casts.
+  private func rebindExpressions(of table: inout TableDescriptor, changed: [ColumnDescriptor]) throws {
+    let binder = Binder(session, names: editor.names)
+    for column in changed {
+      do { _ = try binder.defaultValue(of: column) } catch let error as SQLError where error.state == .datatypeMismatch
+      {
+        throw SQLError(
+          .datatypeMismatch,
+          "default for column \"\(column.name)\" cannot be cast automatically to type \(column.type.displayName)")
+      }
+    }
+    let rules = try binder.rules(for: table)
+    for position in table.checks.indices {
+      table.checks[position].expression = try binder.stored(rules.checks[position])
+    }
+    for index in table.allIndexes {
+      let rule = try binder.rule(for: index, of: table, columns: rules.columns)
+      try IndexEditor.check(rule)
+      try table.updateIndex(index.oid) { index in
+        for position in index.columns.indices where index.columns[position].id == 0 {
+          index.columns[position].expression = try binder.stored(rule.keys[position])
+        }
+        if index.predicate != nil { index.predicate = try binder.stored(.all(rule.predicate)) }
+      }
+    }
+  }
+
+  // MARK: - Defaults
+
+  private func setDefault(_ syntax: Syntax.Expression?, of column: inout ColumnDescriptor) throws {
+    column.defaultValue = nil
+    guard let syntax else { return }
+    let binder = Binder(session, names: editor.names)
+    var value = try binder.bind(syntax, in: Scope(), clause: .defaultValue)
+    _ = try binder.assign(value, to: column)
+    if value.type == .unknown {
+      value =
+        try binder.coerce(value, to: column.type, modifier: column.type == .interval ? column.modifier : -1) ?? value
+    }
+    guard value.constant?.isNull != true else { return }
+    column.defaultValue = try binder.stored(value)
+    try editor.depend(on: column.defaultValue?.objects ?? [])
+  }
+
+  private func addSequence(to position: Int, of table: inout TableDescriptor, identity: Syntax.Identity?) throws {
+    let (column, options) = (table.columns[position], identity?.options ?? [])
+    guard column.type.isInteger else {
+      throw SQLError.invalidParameter("identity column type must be smallint, integer, or bigint")
+    }
+    let name = try editor.claimName(
+      options.first { $0.name == "sequence_name" }?.values.last, of: table, [column.name], "seq")
+    var sequence = try editor.makeSequence(
+      name, in: table.schema,
+      [Syntax.Option(name: "as", values: [column.type.name], location: -1)]
+        + options.filter { $0.name != "sequence_name" })
+    sequence.column = SequenceDescriptor.Owner(table: table.oid, column: column.id)
+    try editor.save(.sequence(sequence))
+    table.columns[position].defaultValue = StoredExpression(
+      text: "nextval('\(sequence.oid)'::regclass)", objects: [sequence.oid])
+    table.columns[position].isNotNull = true
+    table.columns[position].identity = identity.map { $0.isAlways ? .always : .byDefault }
+  }
+}
+
+extension ViewDescriptor {
+  func uses(column: UInt16, of table: OID) -> Bool {
+    references.contains { $0.oid == table && $0.usedColumns.contains(column) }
+  }
+}

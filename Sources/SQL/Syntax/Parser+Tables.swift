@@ -1,0 +1,224 @@
+import FSCPgQuery
+
+// CREATE TABLE, ALTER TABLE and CREATE INDEX.
+
+extension Parser {
+  /// Accepts the parameters that only tune PostgreSQL's storage, which have no effect here.
+  private static func checkStorageParameters(_ count: Int, _ items: NodeList, tablespace: UnsafeMutablePointer<CChar>?)
+    throws
+  {
+    guard string(tablespace) ?? "pg_default" == "pg_default" else { throw unsupported("a tablespace") }
+    for option in try options(count, items) where option.name != "fillfactor" && !option.name.hasPrefix("autovacuum_") {
+      throw SQLError.unsupported("the storage parameter \"\(option.name)\"", at: option.location)
+    }
+  }
+
+  static func createTable(_ into: PgQuery__IntoClause, as query: Syntax.Query, ifNotExists: Bool) throws
+    -> Syntax.Definition
+  {
+    try checkStorageParameters(into.n_options, into.options, tablespace: into.table_space_name)
+    guard string(into.access_method) ?? "heap" == "heap" else { throw unsupported("a table access method") }
+    return .createTableAs(
+      try name(into.rel), columns: try words(into.n_col_names, into.col_names), query, hasData: into.skip_data == 0,
+      ifNotExists: ifNotExists)
+  }
+
+  static func createTable(_ create: PgQuery__CreateStmt) throws -> Syntax.Definition {
+    guard create.n_inh_relations == 0, create.partspec == nil, create.of_typename == nil else {
+      throw unsupported("table inheritance or partitioning")
+    }
+    guard string(create.access_method) ?? "heap" == "heap" else { throw unsupported("a table access method") }
+    guard create.oncommit == PG_QUERY__ON_COMMIT_ACTION__ONCOMMIT_NOOP else { throw unsupported("ON COMMIT") }
+    try checkStorageParameters(create.n_options, create.options, tablespace: create.tablespacename)
+    var (columns, constraints) = ([Syntax.Column](), [Syntax.Constraint]())
+    for element in nodes(create.n_table_elts, create.table_elts) {
+      switch element.pointee.node_case {
+      case PG_QUERY__NODE__NODE_COLUMN_DEF:
+        columns.append(try column(element.pointee.column_def.pointee, adding: &constraints))
+      case PG_QUERY__NODE__NODE_CONSTRAINT:
+        constraints.append(try constraint(element.pointee.constraint.pointee, on: nil))
+      default: throw unsupported(element)
+      }
+    }
+    return .createTable(try name(create.relation), columns, constraints, ifNotExists: create.if_not_exists != 0)
+  }
+
+  private static func column(_ definition: PgQuery__ColumnDef, adding constraints: inout [Syntax.Constraint]) throws
+    -> Syntax.Column
+  {
+    let name = Syntax.Name(name: string(definition.colname) ?? "", location: Int(definition.location))
+    var column = Syntax.Column(name: name, type: try typeName(definition.type_name))
+    try checkCollation(definition)
+    guard string(definition.compression) == nil else { throw unsupported("COMPRESSION", definition.location) }
+    for item in nodes(definition.n_constraints, definition.constraints).map(\.pointee.constraint.pointee) {
+      func conflict(_ message: String) -> SQLError {
+        SQLError(.syntaxError, "\(message) for column \"\(name.name)\"", at: Int(item.location))
+      }
+      switch item.contype {
+      case PG_QUERY__CONSTR_TYPE__CONSTR_NULL, PG_QUERY__CONSTR_TYPE__CONSTR_NOTNULL:
+        let isNotNull = item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_NOTNULL
+        guard column.isNotNull ?? isNotNull == isNotNull else {
+          throw conflict("conflicting NULL/NOT NULL declarations")
+        }
+        column.isNotNull = isNotNull
+      case PG_QUERY__CONSTR_TYPE__CONSTR_DEFAULT, PG_QUERY__CONSTR_TYPE__CONSTR_IDENTITY:
+        guard column.defaultValue == nil, column.identity == nil else {
+          throw conflict("multiple default values specified")
+        }
+        column.defaultValue = try optionalExpression(item.raw_expr)
+        if column.defaultValue == nil { column.identity = try identity(item) }
+      case PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRABLE, PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRED:
+        try addAttribute(item, to: &constraints)
+      case PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_NOT_DEFERRABLE, PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_IMMEDIATE: break
+      default: constraints.append(try constraint(item, on: name))
+      }
+    }
+    return column
+  }
+
+  private static func constraint(_ item: PgQuery__Constraint, on column: Syntax.Name?) throws -> Syntax.Constraint {
+    guard item.deferrable == 0 || item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN else {
+      throw unsupported("a deferrable constraint other than a foreign key", item.location)
+    }
+    guard string(item.indexname) == nil else { throw unsupported("USING INDEX", item.location) }
+    try checkStorageParameters(item.n_options, item.options, tablespace: item.indexspace)
+    func names(_ count: Int, _ items: NodeList) throws -> [Syntax.Name] {
+      try words(count, items).map { Syntax.Name(name: $0, location: Int(item.location)) }
+    }
+    let columns = try (column.map { [$0] } ?? names(item.n_keys, item.keys)).map {
+      Syntax.IndexColumn(value: Syntax.Expression(.column([$0.name]), at: $0.location))
+    }
+    let index = Syntax.Index(
+      name: string(item.conname), columns: columns, isUnique: true, nullsAreDistinct: item.nulls_not_distinct == 0,
+      included: try names(item.n_including, item.including))
+    let kind: Syntax.Constraint.Kind =
+      switch item.contype {
+      case PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY: .primaryKey(index)
+      case PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE: .unique(index)
+      case PG_QUERY__CONSTR_TYPE__CONSTR_CHECK: .check(try expression(item.raw_expr))
+      case PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN:
+        .foreignKey(
+          Syntax.ForeignKey(
+            columns: try column.map { [$0] } ?? names(item.n_fk_attrs, item.fk_attrs), parent: try name(item.pktable),
+            parentColumns: try names(item.n_pk_attrs, item.pk_attrs), options: try foreignKeyOptions(item)))
+      case PG_QUERY__CONSTR_TYPE__CONSTR_GENERATED: throw unsupported("a generated column", item.location)
+      default: throw unsupported("an exclusion constraint", item.location)
+      }
+    return Syntax.Constraint(
+      name: string(item.conname), kind: kind, checksExistingRows: item.skip_validation == 0,
+      location: Int(item.location))
+  }
+
+  private static func foreignKeyOptions(_ item: PgQuery__Constraint) throws -> ForeignKeyDescriptor.Options {
+    guard item.n_fk_del_set_cols == 0 else { throw unsupported("a column list in ON DELETE", item.location) }
+    func action(_ code: UnsafeMutablePointer<CChar>?) -> ForeignKeyDescriptor.Action {
+      string(code).flatMap(ForeignKeyDescriptor.Action.init) ?? .noAction
+    }
+    return ForeignKeyDescriptor.Options(
+      onUpdate: action(item.fk_upd_action), onDelete: action(item.fk_del_action),
+      matchesFull: string(item.fk_matchtype) == "f",
+      isDeferrable: item.deferrable != 0, isInitiallyDeferred: item.initdeferred != 0)
+  }
+
+  /// In a column's definition, DEFERRABLE and INITIALLY DEFERRED are separate items after their constraint.
+  private static func addAttribute(_ item: PgQuery__Constraint, to constraints: inout [Syntax.Constraint]) throws {
+    guard case .foreignKey(var key)? = constraints.last?.kind else {
+      throw unsupported("a deferrable constraint other than a foreign key", item.location)
+    }
+    key.options.isDeferrable = true
+    if item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRED { key.options.isInitiallyDeferred = true }
+    constraints[constraints.count - 1].kind = .foreignKey(key)
+  }
+
+  private static func identity(_ item: PgQuery__Constraint) throws -> Syntax.Identity {
+    Syntax.Identity(isAlways: string(item.generated_when) == "a", options: try options(item.n_options, item.options))
+  }
+
+  static func tableChange(_ change: PgQuery__AlterTableCmd) throws -> Syntax.TableChange {
+    let (name, isOptional) = (string(change.name) ?? "", change.missing_ok != 0)
+    let cascades = change.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE
+    switch change.subtype {
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_AddColumn:
+      var constraints: [Syntax.Constraint] = []
+      let column = try column(change.def.pointee.column_def.pointee, adding: &constraints)
+      return .addColumn(column, constraints, ifNotExists: isOptional)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_DropColumn: return .dropColumn(name, ifExists: isOptional, cascades: cascades)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_AddConstraint:
+      return .addConstraint(try constraint(change.def.pointee.constraint.pointee, on: nil))
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_DropConstraint:
+      return .dropConstraint(name, ifExists: isOptional, cascades: cascades)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_ValidateConstraint: return .validateConstraint(name)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_AlterConstraint:
+      let item = change.def.pointee.constraint.pointee
+      return .alterConstraint(
+        string(item.conname) ?? "", isDeferrable: item.deferrable != 0, isInitiallyDeferred: item.initdeferred != 0)
+    default: return .alterColumn(name, try columnChange(change))
+    }
+  }
+
+  private static func columnChange(_ change: PgQuery__AlterTableCmd) throws -> Syntax.ColumnChange {
+    switch change.subtype {
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_AlterColumnType:
+      let definition = change.def.pointee.column_def.pointee
+      try checkCollation(definition)
+      return .setType(try typeName(definition.type_name), using: try optionalExpression(definition.raw_default))
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_ColumnDefault: return .setDefault(try optionalExpression(change.def))
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_SetNotNull: return .setNotNull(true)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_DropNotNull: return .setNotNull(false)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_AddIdentity:
+      return .addIdentity(try identity(change.def.pointee.constraint.pointee))
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_SetIdentity:
+      let list = change.def.pointee.list.pointee
+      return .setIdentity(try options(list.n_items, list.items))
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_DropIdentity: return .dropIdentity(ifExists: change.missing_ok != 0)
+    default: throw unsupported("ALTER TABLE … " + keywords(fs_pg_alter_table_type_name(change.subtype)))
+    }
+  }
+
+  private static func checkCollation(_ definition: PgQuery__ColumnDef) throws {
+    if let clause = definition.coll_clause?.pointee {
+      try Collation.check(name(words(clause.n_collname, clause.collname)))
+    }
+  }
+
+  static func indexColumns(_ count: Int, _ items: NodeList) throws -> [Syntax.IndexColumn] {
+    try nodes(count, items).map(\.pointee.index_elem.pointee).map { element in
+      guard element.n_opclassopts == 0 else { throw unsupported("an operator class with parameters") }
+      if element.n_collation > 0 { try Collation.check(name(words(element.n_collation, element.collation))) }
+      let order = try sortOrder(element.ordering, element.nulls_ordering)
+      return Syntax.IndexColumn(
+        value: try string(element.name).map { Syntax.Expression(.column([$0])) } ?? expression(element.expr),
+        isDescending: order.isDescending, nullsFirst: order.nullsFirst,
+        operatorClass: try words(element.n_opclass, element.opclass).last)
+    }
+  }
+
+  static func createIndex(_ create: PgQuery__IndexStmt) throws -> Syntax.Definition {
+    guard let method = IndexDescriptor.Method(rawValue: string(create.access_method) ?? "btree") else {
+      throw unsupported("the index method \(string(create.access_method) ?? "")")
+    }
+    try checkStorageParameters(create.n_options, create.options, tablespace: create.table_space)
+    let included = try indexColumns(create.n_index_including_params, create.index_including_params).map { column in
+      guard case .column(let parts) = column.value.kind else { throw unsupported("an expression in INCLUDE") }
+      return try name(parts)
+    }
+    let index = Syntax.Index(
+      name: string(create.idxname), columns: try indexColumns(create.n_index_params, create.index_params),
+      method: method,
+      isUnique: create.unique != 0, nullsAreDistinct: create.nulls_not_distinct == 0, included: included,
+      predicate: try optionalExpression(create.where_clause))
+    return .createIndex(
+      index, table: try name(create.relation), isConcurrent: create.concurrent != 0,
+      ifNotExists: create.if_not_exists != 0)
+  }
+}
+
+enum Collation {
+  /// Throws 0A000 unless the collation sorts by code point.
+  static func check(_ name: Syntax.Name) throws {
+    guard ["default", "C", "POSIX", "C.utf8", "C.UTF-8", "ucs_basic"].contains(name.name) else {
+      throw SQLError.unsupported(
+        "the collation \"\(name.name)\"", hint: "Text is always sorted by code point.", at: name.location)
+    }
+  }
+}

@@ -1,0 +1,216 @@
+/// A session's view of the catalog, with the definitions of objects as text.
+struct SystemView {
+  let session: SessionState
+  let names: NameResolver
+
+  var catalog: Catalog { names.catalog }
+
+  /// There are no stored roles yet, so each user's OID is derived from the name.
+  static func roleOID(_ name: String) -> Datum {
+    .integer(
+      name == DatabaseDescriptor.standard.owner
+        ? 10 : 0x6000_0000 + name.utf8.reduce(OID(0)) { ($0 &* 31 &+ OID($1)) & 0xFFF_FFFF })
+  }
+
+  var roles: [String] {
+    let owners =
+      catalog.relations.map(\.owner) + catalog.stored.enums.map(\.descriptor.owner)
+      + catalog.stored.databases.map(\.owner)
+    return Set(owners + [session.user]).sorted()
+  }
+
+  func schemaName(_ oid: OID) -> Datum { catalog.schema(oid).map { .text($0.name) } ?? .null }
+
+  /// Every comment, with the OID of the system table that lists its object.
+  var comments: [(object: OID, list: OID, column: UInt16, text: String)] {
+    var comments: [(OID, OID, UInt16, String)] = []
+    func add(_ text: String?, _ object: OID, _ list: OID, column: UInt16 = 0) {
+      if let text { comments.append((object, list, column, text)) }
+    }
+    for schema in catalog.stored.schemas { add(schema.comment, schema.oid, SystemOID.namespace) }
+    for type in catalog.stored.enums { add(type.descriptor.comment, type.descriptor.oid, SystemOID.type) }
+    for relation in catalog.stored.relations {
+      add(relation.comment, relation.identity.oid, SystemOID.relation)
+      for column in relation.columns {
+        add(column.comment, relation.identity.oid, SystemOID.relation, column: column.id)
+      }
+      if case .index(let index, _) = relation {
+        add(index.constraintComment, index.constraint ?? 0, SystemOID.constraint)
+      }
+      guard case .table(let table) = relation else { continue }
+      for check in table.checks { add(check.comment, check.oid, SystemOID.constraint) }
+      for key in table.foreignKeys { add(key.comment, key.oid, SystemOID.constraint) }
+    }
+    return comments
+  }
+
+  // MARK: - Expressions
+
+  private func bind(_ stored: StoredExpression, in table: TableDescriptor?, isPretty: Bool) throws -> (
+    Expression, Deparser
+  ) {
+    let binder = Binder(session, names: names)
+    let expression = try binder.bind(stored, in: table, columns: table.map { binder.scope(for: $0).columns } ?? [])
+    return (expression, Deparser(binder, isPretty: isPretty))
+  }
+
+  /// Returns a stored expression as this session would write it. A row constructor stands for a list of expressions.
+  func display(_ stored: StoredExpression, in table: TableDescriptor?, isPretty: Bool = false) throws -> String {
+    let (expression, deparser) = try bind(stored, in: table, isPretty: isPretty)
+    return try deparser.list(expression.operation == .row ? expression.arguments : [expression])
+  }
+
+  // MARK: - Indexes and constraints
+
+  /// The key columns and expressions of an index.
+  func keys(of index: IndexDescriptor, in table: TableDescriptor, isPretty: Bool) throws -> [(
+    text: String, type: SQLType
+  )] {
+    try index.columns.map { key in
+      guard let stored = key.expression else {
+        return (Quoting.identifier(table.column(key.id).name), table.column(key.id).type)
+      }
+      let (expression, deparser) = try bind(stored, in: table, isPretty: isPretty)
+      let isCall =
+        switch expression.operation {
+        case .call(let function): !function.isOperator
+        case .coalesce, .nullIf, .extremum: true
+        default: false
+        }
+      return (try isCall ? deparser.text(expression) : "(\(deparser.text(expression)))", expression.type)
+    }
+  }
+
+  private func list(_ ids: [UInt16], of table: TableDescriptor) -> String {
+    "(" + ids.map { Quoting.identifier(table.column($0).name) }.joined(separator: ", ") + ")"
+  }
+
+  private func includeClause(_ index: IndexDescriptor, of table: TableDescriptor) -> String {
+    index.included.isEmpty ? "" : " INCLUDE " + list(index.included, of: table)
+  }
+
+  func definition(_ index: IndexDescriptor, of table: TableDescriptor, isPretty: Bool = false) throws -> String {
+    let columns = try zip(keys(of: index, in: table, isPretty: isPretty), index.columns).map { key, column in
+      let nulls = column.nullsFirst == column.isDescending ? "" : column.nullsFirst ? " NULLS FIRST" : " NULLS LAST"
+      return key.text + (column.operatorClass.map { " " + $0 } ?? "") + (column.isDescending ? " DESC" : "") + nulls
+    }
+    let predicate = try index.predicate.map { " WHERE " + (try display($0, in: table, isPretty: isPretty)) }
+    return [
+      "CREATE \(index.isUnique ? "UNIQUE " : "")INDEX \(Quoting.identifier(index.name))",
+      " ON \(names.displayName(.table(table), isQualified: !isPretty))",
+      " USING \(index.method.rawValue) (\(columns.joined(separator: ", ")))",
+      includeClause(index, of: table), index.nullsAreDistinct ? "" : " NULLS NOT DISTINCT", predicate ?? "",
+    ].joined()
+  }
+
+  func constraintDefinition(_ oid: OID, isPretty: Bool) throws -> String? {
+    for table in catalog.tables {
+      if let check = table.checks.first(where: { $0.oid == oid }) {
+        return "CHECK (\(try display(check.expression, in: table, isPretty: isPretty)))"
+          + (check.isValidated ? "" : " NOT VALID")
+      }
+      if let key = table.foreignKeys.first(where: { $0.oid == oid }) { return definition(key, of: table) }
+      guard let index = table.allIndexes.first(where: { $0.constraint == oid }) else { continue }
+      let kind = index.storage == nil ? "PRIMARY KEY" : index.nullsAreDistinct ? "UNIQUE" : "UNIQUE NULLS NOT DISTINCT"
+      return "\(kind) \(list(index.columns.map(\.id), of: table))" + includeClause(index, of: table)
+    }
+    return nil
+  }
+
+  private func definition(_ key: ForeignKeyDescriptor, of table: TableDescriptor) -> String? {
+    guard let parent = catalog.table(key.parent) else { return nil }
+    func clause(_ event: String, _ action: ForeignKeyDescriptor.Action) -> String {
+      action == .noAction ? "" : " ON \(event) \(action.sql)"
+    }
+    let options = key.options
+    return [
+      "FOREIGN KEY \(list(key.columns, of: table))",
+      " REFERENCES \(names.displayName(.table(parent)))\(list(key.parentColumns, of: parent))",
+      options.matchesFull ? " MATCH FULL" : "", clause("UPDATE", options.onUpdate), clause("DELETE", options.onDelete),
+      options.isDeferrable ? " DEFERRABLE" : "", options.isInitiallyDeferred ? " INITIALLY DEFERRED" : "",
+      key.isValidated ? "" : " NOT VALID",
+    ].joined()
+  }
+
+  // MARK: - Views
+
+  /// Returns the view's query as it was written, except where its names would now mean something else.
+  func definition(_ view: ViewDescriptor) throws -> String {
+    var text = Array(view.text.utf8)
+    let tokens = Tokens(text)
+    for reference in view.references.sorted(by: { $0.location > $1.location }) {
+      guard let range = tokens.rangeOfName(at: reference.location) else { continue }
+      if reference.columns == nil, let relation = catalog.relation(reference.oid) {
+        text.replaceSubrange(range, with: Quoting.standardLiteral(names.displayName(relation)).utf8)
+        continue
+      }
+      let name = try Syntax.Name(text: String(utf8: text[range])).name
+      if let replacement = currentText(of: reference, named: name, in: view) {
+        text.replaceSubrange(range, with: replacement.utf8)
+      }
+    }
+    let (query, columns) = (String(utf8: text), view.columns.map(\.name))
+    guard try Binder(session, names: names).query(of: view, depth: 0).outputs.map(\.name) != columns else {
+      return " \(query);"
+    }
+    return
+      " SELECT * FROM (\(query)) \(Quoting.identifier(view.name))(\(columns.map(Quoting.identifier).joined(separator: ", ")));"
+  }
+
+  private func currentText(of reference: ViewDescriptor.Reference, named name: String, in view: ViewDescriptor)
+    -> String?
+  {
+    guard let old = reference.columns else {
+      return catalog.type(reference.oid).map { names.displayName($0, modifier: -1) }
+    }
+    guard let relation = catalog.relation(reference.oid) else { return nil }
+    let (current, alias) = (relation.columns, reference.hasAlias ? "" : " " + Quoting.identifier(name))
+    let changed = current.filter { column in !old.contains { $0.id == column.id && $0.name == column.name } }
+    // A new or renamed column matters only if the query could refer to it.
+    let words = view.text.asciiLowercased
+    let matters = changed.contains { column in
+      reference.usedColumns.contains(column.id)
+        || ["*", "natural", column.name.asciiLowercased].contains { words.contains($0) }
+    }
+    guard matters else { return names.displayName(relation) + (relation.identity.name == name ? "" : alias) }
+    let columns = old.compactMap { column in
+      current.first { $0.id == column.id }.map {
+        "\(Quoting.identifier($0.name)) AS \(Quoting.identifier(column.name))"
+      }
+    }
+    return "(SELECT \(columns.joined(separator: ", ")) FROM \(names.displayName(relation)))" + alias
+  }
+}
+
+extension Relation {
+  var owner: String {
+    switch self {
+    case .table(let table), .index(_, let table): table.owner
+    case .sequence(let sequence): sequence.owner
+    case .view(let view): view.owner
+    case .system: DatabaseDescriptor.standard.owner
+    }
+  }
+
+  fileprivate var comment: String? {
+    switch self {
+    case .table(let table): table.comment
+    case .index(let index, _): index.comment
+    case .sequence(let sequence): sequence.comment
+    case .view(let view): view.comment
+    case .system: nil
+    }
+  }
+}
+
+extension ForeignKeyDescriptor.Action {
+  var sql: String {
+    switch self {
+    case .noAction: "NO ACTION"
+    case .restrict: "RESTRICT"
+    case .cascade: "CASCADE"
+    case .setNull: "SET NULL"
+    case .setDefault: "SET DEFAULT"
+    }
+  }
+}

@@ -1,0 +1,55 @@
+/// The definition of an enum type. A value is stored as the rank of its label, so values sort as integers do.
+struct EnumDescriptor: Codable, Sendable {
+  struct Label: Codable, Sendable {
+    var name: String
+    var rank: Int64
+  }
+
+  var oid: OID
+  var schema: OID
+  var name: String
+  var owner: String
+  /// Sorted by rank. Ranks start far apart, which leaves space for labels in between.
+  var labels: [Label] = []
+  var comment: String?
+
+  static let rankDistance: Int64 = 1 << 40
+  static let labelsMax = 10_000
+}
+
+/// An enum type in one version of the catalog.
+final class EnumType: Sendable {
+  let descriptor: EnumDescriptor
+  let schemaName: String
+  // These are never iterated.
+  private let ranks: [[UInt8]: Int64]
+  private let labels: [Int64: [UInt8]]
+
+  init(_ descriptor: EnumDescriptor, schemaName: String) {
+    (self.descriptor, self.schemaName) = (descriptor, schemaName)
+    ranks = Dictionary(descriptor.labels.map { (Array($0.name.utf8), $0.rank) }) { first, _ in first }
+    labels = Dictionary(descriptor.labels.map { ($0.rank, Array($0.name.utf8)) }) { first, _ in first }
+  }
+
+  var qualifiedName: String { Quoting.identifier(schemaName) + "." + Quoting.identifier(descriptor.name) }
+  var displayName: String {
+    descriptor.schema == SchemaDescriptor.standard.oid ? Quoting.identifier(descriptor.name) : qualifiedName
+  }
+
+  /// Throws 22P02 if there is no such label.
+  func value(of label: [UInt8]) throws -> Datum {
+    guard let rank = ranks[label] else {
+      throw SQLError(
+        .invalidTextRepresentation, "invalid input value for enum \(displayName): \"\(String(utf8: label))\"")
+    }
+    return .int(rank)
+  }
+
+  /// Throws 40001 for a value that was added after this version of the catalog.
+  func label(of rank: Int64) throws -> [UInt8] {
+    guard let label = labels[rank] else {
+      throw SQLError(.serializationFailure, "enum \(displayName) was changed concurrently")
+    }
+    return label
+  }
+}

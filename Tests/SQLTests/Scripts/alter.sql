@@ -1,0 +1,263 @@
+-- Adding and dropping columns
+create table t (id integer primary key, name text, size integer check (size > 0))
+> CREATE TABLE
+insert into t values (1, 'a', 10), (2, null, 20), (3, 'a', 40000)
+> INSERT 0 3
+alter table t add column note text
+> ALTER TABLE
+alter table t add column flag boolean not null default true, add column price numeric(5,2) default 1.5
+> ALTER TABLE
+alter table t add column note text
+> ERROR 42701
+alter table t add column if not exists note text
+> ALTER TABLE
+alter table t add column required integer not null
+> ERROR 23502
+alter table t add column bad integer default -1 check (bad > 0)
+> ERROR 23514
+alter table t add column same integer default 1 unique
+> ERROR 23505
+alter table t alter column flag set default false
+> ALTER TABLE
+insert into t (id) values (4)
+> INSERT 0 1
+select * from t order by id
+> 1|a|10|NULL|t|1.50
+> 2|NULL|20|NULL|t|1.50
+> 3|a|40000|NULL|t|1.50
+> 4|NULL|NULL|NULL|f|1.50
+alter table t add column number serial
+> ALTER TABLE
+select id, number from t order by id
+> 1|1
+> 2|2
+> 3|3
+> 4|4
+alter table t add column ident bigint generated always as identity (start 100)
+> ALTER TABLE
+select id, ident from t order by id
+> 1|100
+> 2|101
+> 3|102
+> 4|103
+alter table t drop column note, drop column number, drop column ident
+> ALTER TABLE
+alter table t drop column note
+> ERROR 42703
+alter table t drop column if exists note
+> ALTER TABLE
+alter table t add column note integer
+> ALTER TABLE
+select * from t order by id
+> 1|a|10|t|1.50|NULL
+> 2|NULL|20|t|1.50|NULL
+> 3|a|40000|t|1.50|NULL
+> 4|NULL|NULL|f|1.50|NULL
+update t set note = id where id > 2 returning *
+> 3|a|40000|t|1.50|3
+> 4|NULL|NULL|f|1.50|4
+> UPDATE 2
+create index on t (note, name)
+> CREATE INDEX
+alter table t drop column note
+> ALTER TABLE
+select indexname from pg_indexes where tablename = 't' and schemaname = 'script'
+> t_pkey
+select attnum, attname, attisdropped from pg_attribute where attrelid = 't'::regclass and attnum > 0 order by 1
+> 1|id|f
+> 2|name|f
+> 3|size|f
+> 4|........pg.dropped.4........|t
+> 5|flag|f
+> 6|price|f
+> 7|........pg.dropped.7........|t
+> 8|........pg.dropped.8........|t
+> 9|........pg.dropped.9........|t
+-- Renaming
+alter table t rename column size to amount
+> ALTER TABLE
+alter table t rename column amount to name
+> ERROR 42701
+alter table t rename column size to other
+> ERROR 42703
+insert into t (id, amount) values (5, 0)
+> ERROR 23514
+select pg_get_constraintdef(oid) from pg_constraint where conrelid = 't'::regclass order by conname
+> PRIMARY KEY (id)
+> CHECK ((amount > 0))
+alter table t rename constraint t_size_check to positive
+> ALTER TABLE
+alter index t_pkey rename to main_key
+> ALTER INDEX
+select conname from pg_constraint where conrelid = 't'::regclass order by 1
+> main_key
+> positive
+alter table t rename to u
+> ALTER TABLE
+select count(*) from t
+> ERROR 42P01
+create table t (x integer)
+> CREATE TABLE
+alter table u rename to t
+> ERROR 42P07
+drop table t
+> DROP TABLE
+alter table u rename to t
+> ALTER TABLE
+-- Changing types
+alter table t alter column amount type smallint
+> ERROR 22003
+alter table t alter column amount type bigint
+> ALTER TABLE
+alter table t alter column name type integer
+> ERROR 42804
+alter table t alter column name type integer using name::integer
+> ERROR 22P02
+alter table t alter column name type varchar(1)
+> ALTER TABLE
+alter table t alter column name type varchar(5)
+> ALTER TABLE
+alter table t alter column price type text using price || ' EUR', alter column price drop default
+> ALTER TABLE
+alter table t alter column id type numeric using id * 1.5
+> ALTER TABLE
+alter table t alter column id type integer using 1
+> ERROR 23505
+select *, pg_typeof(id), pg_typeof(amount) from t order by id
+> 1.5|a|10|t|1.50 EUR|numeric|bigint
+> 3.0|NULL|20|t|1.50 EUR|numeric|bigint
+> 4.5|a|40000|t|1.50 EUR|numeric|bigint
+> 6.0|NULL|NULL|f|1.50 EUR|numeric|bigint
+select name from t where id = 4.5
+> a
+-- Constraints
+alter table t alter column name set not null
+> ERROR 23502
+alter table t add constraint one_name unique (name)
+> ERROR 23505
+alter table t add constraint small check (amount < 100)
+> ERROR 23514
+alter table t add constraint small check (amount < 100) not valid
+> ALTER TABLE
+insert into t (id, amount) values (9, 100)
+> ERROR 23514
+alter table t validate constraint small
+> ERROR 23514
+select pg_get_constraintdef(oid), convalidated from pg_constraint where conrelid = 't'::regclass and conname = 'small'
+> CHECK ((amount < 100)) NOT VALID|f
+delete from t where amount > 100
+> DELETE 1
+alter table t validate constraint small
+> ALTER TABLE
+alter table t drop constraint main_key
+> ALTER TABLE
+insert into t (id) values (3)
+> INSERT 0 1
+alter table t add primary key (id)
+> ERROR 23505
+delete from t where amount is null
+> DELETE 2
+alter table t add primary key (amount, id)
+> ALTER TABLE
+select id, amount from t order by amount
+> 1.5|10
+> 3.0|20
+-- Identity columns
+create table i (id integer not null, v text)
+> CREATE TABLE
+alter table i alter column id add generated by default as identity (start 5)
+> ALTER TABLE
+insert into i (v) values ('a') returning id
+> 5
+> INSERT 0 1
+alter table i alter column id set generated always set increment by 10 restart with 50
+> ALTER TABLE
+insert into i values (1, 'b')
+> ERROR 428C9
+insert into i (v) values ('b'), ('c') returning id
+> 50
+> 60
+> INSERT 0 2
+alter table i alter column id drop identity
+> ALTER TABLE
+insert into i (v) values ('d')
+> ERROR 23502
+-- Transactions
+begin
+> BEGIN
+alter table t add column temporary_column integer default 7
+> ALTER TABLE
+alter table t rename to renamed
+> ALTER TABLE
+update renamed set temporary_column = temporary_column + 1 returning temporary_column
+> 8
+> 8
+> UPDATE 2
+savepoint s
+> SAVEPOINT
+alter table renamed alter column temporary_column type text, drop column name
+> ALTER TABLE
+rollback to s
+> ROLLBACK
+select name, temporary_column + 1 from renamed order by amount
+> a|9
+> NULL|9
+rollback
+> ROLLBACK
+select * from t order by amount
+> 1.5|a|10|t|1.50 EUR
+> 3.0|NULL|20|t|1.50 EUR
+prepare everything as select * from t order by amount
+> PREPARE
+prepare names as select name from t order by amount
+> PREPARE
+alter table t add column late integer
+> ALTER TABLE
+execute everything
+> ERROR 0A000
+execute names
+> a
+> NULL
+-- Comments and schemas
+comment on table t is 'A table'
+> COMMENT
+comment on column t.name is 'A name'
+> COMMENT
+comment on constraint small on t is 'Small'
+> COMMENT
+select obj_description('t'::regclass, 'pg_class'), col_description('t'::regclass, 2), col_description('t'::regclass, 1)
+> A table|A name|NULL
+select obj_description(oid, 'pg_constraint') from pg_constraint where conrelid = 't'::regclass and conname = 'small'
+> Small
+comment on table t is null
+> COMMENT
+select description from pg_description where objoid = 't'::regclass
+> A name
+comment on column t.nothing is 'x'
+> ERROR 42703
+create schema script_other
+> CREATE SCHEMA
+alter table t set schema script_other
+> ALTER TABLE
+select count(*) from script_other.t
+> 2
+alter schema script_other rename to script_renamed
+> ALTER SCHEMA
+select column_name, ordinal_position, data_type, is_nullable, column_default, numeric_precision, character_maximum_length from information_schema.columns where table_schema = 'script_renamed' order by 2
+> id|1|numeric|NO|NULL|NULL|NULL
+> name|2|character varying|YES|NULL|NULL|5
+> amount|3|bigint|NO|NULL|64|NULL
+> flag|5|boolean|NO|false|NULL|NULL
+> price|6|text|YES|NULL|NULL|NULL
+> late|10|integer|YES|NULL|32|NULL
+drop schema script_renamed cascade
+> DROP SCHEMA
+-- Several types at once
+create table s (a integer, b integer, check (a <> b))
+> CREATE TABLE
+insert into s values (10, 20)
+> INSERT 0 1
+alter table s alter a type text using b, alter b type text using a
+> ALTER TABLE
+select * from s
+> 20|10
