@@ -1,4 +1,4 @@
-"""The virtualenv with the pinned PyPI packages of requirements.txt, shared by all tests that need one of them."""
+"""The virtualenv with the pinned PyPI packages of a test suite's requirements.txt, shared by all tests of that suite."""
 
 import fcntl
 import functools
@@ -6,20 +6,20 @@ import pathlib
 import subprocess
 import sys
 
-HERE = pathlib.Path(__file__).resolve().parent
-VIRTUALENV = HERE.parents[1] / ".build/api-venv"
+TESTS = pathlib.Path(__file__).resolve().parents[1]
 
 
 @functools.cache
-def programs():
+def programs(suite="api"):
     """Returns the virtualenv's bin directory, after installing the packages if they are missing or the pins have changed."""
-    wanted = HERE / "requirements.txt"
-    installed = VIRTUALENV / wanted.name
-    VIRTUALENV.parent.mkdir(exist_ok=True)
-    with open(VIRTUALENV.with_suffix(".lock"), "w") as lock:
+    virtualenv = TESTS.parent / f".build/{suite}-venv"
+    wanted = TESTS / suite / "requirements.txt"
+    installed = virtualenv / wanted.name
+    virtualenv.parent.mkdir(exist_ok=True)
+    with open(virtualenv.with_suffix(".lock"), "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not installed.exists() or installed.read_text() != wanted.read_text():
-            subprocess.run([sys.executable, "-m", "venv", "--clear", VIRTUALENV], check=True)
-            subprocess.run([VIRTUALENV / "bin/pip", "install", "--quiet", "--no-deps", "--no-compile", "-r", wanted], check=True)
+            subprocess.run([sys.executable, "-m", "venv", "--clear", virtualenv], check=True)
+            subprocess.run([virtualenv / "bin/pip", "install", "--quiet", "--no-deps", "--no-compile", "-r", wanted], check=True)
             installed.write_text(wanted.read_text())
-    return VIRTUALENV / "bin"
+    return virtualenv / "bin"

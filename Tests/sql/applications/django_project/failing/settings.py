@@ -1,0 +1,5 @@
+"""The project's settings, plus an app whose migration fails."""
+
+from settings import *
+
+INSTALLED_APPS = [*INSTALLED_APPS, "failing"]
