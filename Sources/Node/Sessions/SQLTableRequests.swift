@@ -65,7 +65,7 @@ final class SQLTableRequests {
     in transaction: SQLTableRequest.Transaction?, then done: @escaping (Reply) -> Void
   ) {
     router.setStage(.coordinating(mayTakeEffect: operation.isWrite), of: handle)
-    // The driver gives up slightly earlier, so that its definite reply replaces an unknown outcome.
+    // The driver's timeout is slightly shorter, so that its definite reply replaces an unknown outcome.
     let left = (request.deadline - lane.now).rawValue
     var passed = SQLTableRequest(
       operation, in: request.operation.scope ?? TableScope(), timeout: Nanoseconds(left - min(left / 8, 100_000_000)))

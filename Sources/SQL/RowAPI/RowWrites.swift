@@ -178,7 +178,8 @@ struct RowWrites {
     return .batch(outcomes)
   }
 
-  /// Returns the outcomes up to the first failure, in which case nothing is written. `progress` is told which step an error concerns.
+  /// Returns the outcomes up to the first failure, in which case nothing is written.
+  /// Calls `progress` with the step that it is about to process, or with nil for work that concerns them all.
   private func apply(_ steps: [Step], progress: (Step?) -> Void) throws -> [RowOutcome] {
     let (table, context) = (steps[0].table.descriptor, ExecutionContext(session, parameters: []))
     let (binder, evaluator) = (Binder(session, names: session.cachedNames), Evaluator(context))

@@ -112,7 +112,8 @@ struct TableWriter {
     var added: [(key: [UInt8], row: [UInt8], unique: (index: IndexDescriptor?, values: [Datum])?)] = []
   }
 
-  /// Applies changes in order, and returns the new key of each row. Like PostgreSQL, it checks uniqueness row by row. `progress` is told the position of the change that an error would concern.
+  /// Applies changes in order, and returns the new key of each row. Like PostgreSQL, it checks uniqueness row by row.
+  /// Calls `progress` with the position of the change that it is about to process, or with nil for work that concerns them all.
   @discardableResult
   func apply(_ changes: [Change], progress: (Int?) -> Void = { _ in }) throws -> [[UInt8]?] {
     let steps = try changes.enumerated().map { position, change in
