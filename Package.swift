@@ -80,6 +80,7 @@ let package = Package(
     systemLibrary("FSCURing", pkgConfig: "liburing", debian: "liburing-dev"),
     .systemLibrary(name: "FSCNuma", path: folder("FSCNuma")),
     systemLibrary("FSCOpenSSL", pkgConfig: "openssl", debian: "libssl-dev"),
+    .target(name: "FSCOpenSSLSetup", dependencies: ["FSCOpenSSL"], path: folder("FSCOpenSSLSetup")),
     systemLibrary("FSCNghttp2", pkgConfig: "libnghttp2", debian: "libnghttp2-dev"),
     systemLibrary("FSCZlib", pkgConfig: "zlib", debian: "zlib1g-dev"),
     systemLibrary("FSCZstd", pkgConfig: "libzstd", debian: "libzstd-dev"),
@@ -116,7 +117,7 @@ let package = Package(
 
     // I/O and cryptography
     target("FSRing", ["FSPrimitives", "FSCLinux", "FSCURing", "FSCNuma"]),
-    target("FSTransport", ["FSPrimitives", "FSEncoding", "FSCLinux", "FSCOpenSSL", "FSCNghttp2"]),
+    target("FSTransport", ["FSPrimitives", "FSEncoding", "FSCLinux", "FSCOpenSSL", "FSCOpenSSLSetup", "FSCNghttp2"]),
     target("FSSealing", ["FSPrimitives", "FSEncoding", "FSCOpenSSL"]),
 
     // Server, client and simulator

@@ -8,7 +8,6 @@ import Logging
 package func runNode(config: String?, flags: [(Setting, String)], checkOnly: Bool) -> Int32 {
   Signals.prepareIfFirstProcess()
   Allocator.configure()
-  disableOpenSSLCleanupAtExit()
   let configuration: Configuration
   do throws(ConfigurationError) { configuration = try readConfiguration(config, flags) } catch {
     printErrors(error.lines)

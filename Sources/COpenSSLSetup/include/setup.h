@@ -1,0 +1,1 @@
+// This module has no interface. Linking it has the effect that setup.c describes.
