@@ -6,6 +6,19 @@ import Testing
 @testable import FSAPI
 @testable import FSNode
 
+extension ShardTests.World {
+  func beginTransaction(_ level: Isolation = .serializable, at node: Int = 0) throws -> TransactionID {
+    let call = TransactionCall(user: "ada", .begin(level, isReadOnly: false, now: DateTime(microseconds: 0)))
+    return try #require(try execute(.transaction(call), at: node).transaction)
+  }
+
+  @discardableResult func execute(_ step: TransactionCall.Step, in id: TransactionID, at node: Int = 0) throws
+    -> NodeReply
+  {
+    try execute(.transaction(TransactionCall(user: "ada", .on(id, step))), at: node)
+  }
+}
+
 /// Transactions on three nodes. Rows 1 and 20 exist, and are in different shards.
 @Suite struct TransactionTests {
   private let world: ShardTests.World
@@ -18,8 +31,7 @@ import Testing
   }
 
   private func begin(_ level: Isolation = .serializable, at node: Int = 0) throws -> TransactionID {
-    let call = TransactionCall(user: "ada", .begin(level, isReadOnly: false, now: DateTime(microseconds: 0)))
-    return try #require(try world.execute(.transaction(call), at: node).transaction)
+    try world.beginTransaction(level, at: node)
   }
 
   private func call(_ id: TransactionID, _ step: TransactionCall.Step) -> Operation {
@@ -38,6 +50,14 @@ import Testing
 
   private func versions() throws -> [Timestamp?] {
     try [1, 20].map { try world.execute(.get(path($0), columns: nil)).etag }
+  }
+
+  @Test func aCommitIsDividedIfItsWorstCaseExceedsTheFreeSpace() throws {
+    let small = try ShardTests.World(retention: .seconds(10)) { $0.pagesMax = { _ in 1024 } }
+    let id = try small.beginTransaction()
+    #expect(try small.execute(.execute(ShardTests.World.batch(0..<300), lock: nil), in: id).status == 200)
+    #expect(try small.execute(.commit, in: id).status == 200)
+    #expect(try small.execute(.get(path(299), columns: nil)).status == 200)
   }
 
   @Test func aCommitAcrossShardsHasOneTimestampAndLeavesOlderSnapshotsUnchanged() throws {

@@ -173,6 +173,15 @@ final class SpaceBudget {
     return max(1, left / (CommandWriter.resolvedIntentPages + captured))
   }
 
+  /// Returns the number of rows of a transaction that one command can store in the space that is left; at least one.
+  func storableRows(of request: ShardRequest, at replica: Replica) -> Int {
+    let pages = store.freeSpace
+    let left =
+      pages.total - pagesUnapplied - pages.lowest - CommandWriter.internalCommandPagesMax - request.byteCount / 4_096
+    let captured = replica.machine.totals.changes.isCapturing ? 2 * CommandWriter.capturedRowPages : 0
+    return max(1, left / (CommandWriter.resolvedIntentPages + captured) - 1)
+  }
+
   /// Returns whether a snapshot of this size would fill the page file without finishing, blocking writes to all tables.
   /// A small snapshot passes, because space may become free.
   func lacksSpace(for bytes: UInt64) -> Bool {

@@ -308,14 +308,17 @@ final class TransactionParticipant {
     var locked: [[UInt8]] = []
     switch request.action {
     case .write(var write):
-      write.rows = Array(write.rows.prefix { replica.machine.owns($0.key) })
+      let fitting = write.rows.prefix(spaceBudget.storableRows(of: request, at: replica))
+      write.rows = Array(fitting.prefix { replica.machine.owns($0.key) })
       (request.action, locked) = (.write(write), write.isReplicated ? [] : write.rows.map(\.key))
       let locks = locks(of: replica)
       if lane.now < locks.drainUntil, !write.rows.isEmpty, locks.holders[id]?.hasProposed != true {
         return wait(replica, handle, id, write.key, .drain)
       }
     case .commit(let writes, let checks):
-      guard (writes.map(\.key) + checks.map(\.key)).allSatisfy(replica.machine.owns) else {
+      guard (writes.map(\.key) + checks.map(\.key)).allSatisfy(replica.machine.owns),
+        writes.count == 1 || writes.count <= 2 * spaceBudget.storableRows(of: request, at: replica)
+      else {
         return router.finish(handle, Reply(.spansShards))
       }
       locked = writes.map(\.key) + checks.filter(\.isLocked).map(\.key)
