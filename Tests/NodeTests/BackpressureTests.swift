@@ -88,6 +88,18 @@ import Testing
     #expect(try #require(harness.reply(small)?.etag) < versions[4])
   }
 
+  @Test func writesThatWaitForATransactionDoNotBlockItsCommit() throws {
+    let leader = try harness.leader()
+    let node = try #require(harness.machines.firstIndex { $0 !== leader })
+    let id = try world.beginTransaction(at: node)
+    for key in 0..<8 { try world.execute(.execute(put(key, bytes: 10_000), lock: nil), in: id, at: node) }
+    let (_, waiting) = try flood()
+    harness.settle()
+    #expect(try world.execute(.commit, in: id, at: node).status == 200)
+    harness.pass(.seconds(1))
+    #expect(waiting.allSatisfy { harness.reply($0)?.etag != nil })
+  }
+
   @Test func writesThatWereHeldBackFollowANewLeader() throws {
     let old = try harness.leader()
     let (_, large) = try flood()

@@ -202,7 +202,7 @@ final class RequestRouter {
     let bytes = request.operation.byteCount
     if bytes > lane.settings.limits.smallForwardBytes, !request.origin.isInternal,
       !routing.window(to: leader, bytesMax: lane.settings.limits.forwardWindowBytes).acquire(
-        handle, bytes: bytes, requests)
+        handle, bytes: bytes, requests, now: lane.now)
     {
       return requests.setStage(.waitingToForward, of: handle)
     }
@@ -217,7 +217,7 @@ final class RequestRouter {
   /// Routes the large requests for which a forward window has credit again. Called at the end of a turn.
   func resumeForwards() {
     for window in routing.forwardWindows {
-      while let handle = window.next(requests) { route(handle) }
+      while let handle = window.next(requests, now: lane.now) { route(handle) }
     }
   }
 
