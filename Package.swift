@@ -177,6 +177,7 @@ let package = Package(
 
     // Tests
     target("TestScale", [], path: "Tests/TestScale"),
+    target("TestSQL", ["FSSQL", "FSPGWire", "FSAPI", "FSSchema", "FSTables", "FSPrimitives"], path: "Tests/TestSQL"),
     target(
       "TestNodes",
       [
@@ -202,7 +203,7 @@ let package = Package(
       ]),
     .testTarget(
       name: "SQLTests",
-      dependencies: ["FSSQL", "FSPGWire", "FSAPI", "FSSchema", "FSTables", "FSEncoding", "FSPrimitives"],
+      dependencies: ["FSSQL", "FSPGWire", "FSAPI", "FSSchema", "FSTables", "FSEncoding", "FSPrimitives", "TestSQL"],
       exclude: ["Scripts"], swiftSettings: strict),
     tests("RingTests", ["FSRing", "FSPrimitives"]),
     tests("TransportTests", ["FSTransport", "FSEncoding", "FSPrimitives"]),
@@ -236,7 +237,7 @@ if hasThreadsOnly {
   let others = [
     "FSCheckers", "FSSimulator", "fsbench", "simulate", "ChaosTests", "BudgetMeter", "budgets", "PrimitivesTests",
     "RaftTests", "JournalTests", "StoreTests", "TablesTests", "CheckersTests", "NodeTests", "SealingTests",
-    "fsbenchTests", "SimulatorTests", "PlacementTests", "SQLTests", "bank",
+    "fsbenchTests", "SimulatorTests", "PlacementTests", "SQLTests", "TestSQL", "bank",
   ]
   package.targets.removeAll { others.contains($0.name) }
 }
@@ -257,7 +258,7 @@ if isFuzzing {
       name: "Fuzz",
       dependencies: [
         "CFuzzer", "fscluster", "FSServer", "FSNode", "FSAPI", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema",
-        "FSEncoding", "FSTransport", "FSPrimitives",
+        "FSEncoding", "FSTransport", "FSPrimitives", "FSSQL", "FSPGWire", "TestSQL",
       ],
       path: "Tests/Fuzz", exclude: ["CFuzzer", "Regressions", "Seeds", "run"], swiftSettings: strict,
       linkerSettings: [.unsafeFlags(["-sanitize=address"])]),

@@ -19,7 +19,7 @@ package enum SessionCall: Sendable {
   case begin(Isolation, user: String)
   /// Continues a transaction of the row API that this node coordinates. The session cannot end it. The result is `began`.
   case join(TransactionID)
-  /// Makes later reads see everything that has committed by now.
+  /// Makes later reads see everything that has committed by now. The result is `snapshot`.
   case takeSnapshot
   /// Makes later reads use this timestamp.
   case useSnapshot(Timestamp)
@@ -35,6 +35,12 @@ package enum SessionCall: Sendable {
   case lock([[UInt8]], SessionLock)
   /// Reads the start of a range at the snapshot. The result is `page`.
   case scan(KeyRange, limit: Int, ReadValidation)
+  /// Runs a program on the start of each range, in parallel and at the snapshot. It does not see the transaction's own writes.
+  /// The result is `evaluated`.
+  case evaluate([KeyRange], ScanProgram, limit: Int)
+  /// Asks whether ascending ranges have the same committed rows at this timestamp and at the snapshot. The result is `unchanged`,
+  /// which is false if that is not certain.
+  case checkUnchanged([KeyRange], since: Timestamp)
   /// Makes the shard of this key decide the commit. It must precede all writes and `commitOnce`.
   case setAnchor([UInt8])
   /// Writes rows that are locked for update. A nil row is a deletion.
@@ -62,7 +68,7 @@ extension SessionCall {
   /// Whether the call only reads, and does so at the transaction's snapshot.
   package var usesSnapshot: Bool {
     switch self {
-    case .get, .scan, .expect(_, _, .snapshot), .inspect(_, .snapshot): true
+    case .get, .scan, .evaluate, .checkUnchanged, .expect(_, _, .snapshot), .inspect(_, .snapshot): true
     default: false
     }
   }
@@ -131,6 +137,7 @@ package struct SessionRequest: Sendable {
 package enum SessionResult: Sendable {
   case done
   case began(Timestamp)
+  case snapshot(Timestamp)
   case committed(Timestamp)
   /// The result of this write, or of an earlier one with its idempotency key.
   case recorded(CommandResult)
@@ -140,6 +147,21 @@ package enum SessionResult: Sendable {
   case rows([[UInt8]?])
   /// The rest is nil if the range is exhausted.
   case page([KeyedRow], rest: KeyRange?)
+  /// One element for each range.
+  case evaluated([EvaluatedRange])
+  case unchanged(Bool)
+}
+
+package struct EvaluatedRange: Sendable {
+  package var result: ScanResult
+  /// The part of the range that was examined.
+  package var covered: KeyRange
+  /// The remainder in scan order, divided at some of the boundaries of its shards.
+  package var rest: [KeyRange]
+
+  package init(_ result: ScanResult, covered: KeyRange, rest: [KeyRange]) {
+    (self.result, self.covered, self.rest) = (result, covered, rest)
+  }
 }
 
 package enum SessionFailure: Error, Equatable, Sendable {

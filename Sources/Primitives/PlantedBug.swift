@@ -109,6 +109,10 @@
     case backfillWithoutLocks = "backfill-without-locks"
     /// A foreign key is checked without locking the referenced key.
     case referenceNotLocked = "reference-not-locked"
+    /// A deletion does not invalidate the cached results of its table.
+    case deletionKeepsCache = "deletion-keeps-cache"
+    /// A cached result is used although a prepared transaction has changed its table.
+    case cacheIgnoresPrepared = "cache-ignores-prepared"
 
     /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?

@@ -13,6 +13,8 @@
 // - Schema/: CREATE, ALTER, DROP and TRUNCATE.
 // - Constraints/: NOT NULL, CHECK and foreign keys.
 // - Statistics/: ANALYZE, and what the planner learns from it.
+// - Pushdown/: the filters and partial aggregates that shards compute.
+// - ResultCache/: the results of recent queries, and their validation.
 // - Spill/: temporary files for rows that do not fit in memory.
 // - RowAPI/: the row API and change feeds for these tables. `TableService` is its entry point.
 // - Copy/: the formats of COPY.

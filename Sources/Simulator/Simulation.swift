@@ -204,7 +204,7 @@ final class Simulation {
     if traits.hasFeed { consumer = FeedConsumer(self) }
     consumer?.start()
     defer { consumer?.stop() }
-    if options.sql { sql = SQLClients(self) }
+    if options.sql { sql = SQLClients(self, log: TransferLog()) }
     sql?.start()
     defer { sql?.stop() }
     let end = max(.zero + options.duration, plan.faults.last?.time ?? .zero)

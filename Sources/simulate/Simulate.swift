@@ -77,7 +77,6 @@ struct Simulate: ParsableCommand {
     options.faults = try faults.map(numbers)
     (options.placement, options.transactions, options.colocation) = (placement, transactions, colocation)
     (options.changes, options.standby, options.sql) = (changes, standby, sql)
-    guard !sql || !standby else { throw usageError("--sql cannot be combined with --standby") }
     options.scenario = Scenario.all.first { $0.name == scenario }
     if let scenario, options.scenario == nil {
       throw usageError("unknown scenario \(scenario); see --list-scenarios")

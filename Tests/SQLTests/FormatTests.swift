@@ -3,6 +3,8 @@ import FSSchema
 import FSTables
 import Testing
 
+@testable import TestSQL
+
 /// The stored forms of Docs/Formats-sql.md.
 @Suite struct FormatTests {
   private let node = MemoryNode()

@@ -3,6 +3,8 @@ import FSSchema
 import Foundation
 import Testing
 
+@testable import TestSQL
+
 @Suite struct PlanTests {
   private let node = MemoryNode(memoryBytes: 8 << 20)
 

@@ -3,6 +3,8 @@ import FSPrimitives
 import FSSQL
 import Testing
 
+@testable import TestSQL
+
 @Suite struct ProtocolTests {
   private let node = MemoryNode()
 

@@ -4,6 +4,8 @@
 import Foundation
 import Testing
 
+@testable import TestSQL
+
 @Suite struct ScriptTests {
   private static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Scripts")
 

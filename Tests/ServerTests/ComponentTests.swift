@@ -19,7 +19,7 @@ import Testing
 
   @Test func aHelloHasItsGoldenBytes() {
     let expected: [UInt8] =
-      [1, 11, 0] + Array(0..<16) + [1, 0, 0, 0, 2, 0, 0, 0]
+      [1, 12, 0] + Array(0..<16) + [1, 0, 0, 0, 2, 0, 0, 0]
       + [3, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0]
     let addresses: [UInt8] = [3, 0x61, 0x3A, 0x31, 4, 0x62, 0x3A, 0x32, 0x32]
     #expect(hello.encoded(to: NodeID(2)) == expected + addresses)

@@ -54,6 +54,18 @@ import Testing
     #expect(result.violation == nil && result.counters.acknowledgedWrites > 0)
   }
 
+  @Test func sqlRunsDeterministicallyBesideAStandby() {
+    var options = SimulationOptions(seed: 5)
+    (options.duration, options.sql, options.standby) = (.seconds(20), true, true)
+    let (first, second) = (Simulation.run(options), Simulation.run(options))
+    #expect(first.violation == nil)
+    #expect(first.traceHash == second.traceHash)
+    let missing = first.counters.missing(in: nil, hasStandby: true, hasSQL: true)
+    for state in [InterestingState.sqlCommitted, .cacheChecked, .sqlStandbyChecked] {
+      #expect(!missing.contains(state.name))
+    }
+  }
+
   @Test func everyFailureModeOfReplicationHasAScenario() {
     let modes = Array(1...25) + Array(35...39)
     #expect(Set(Scenario.all.map(\.mode)) == Set(modes))

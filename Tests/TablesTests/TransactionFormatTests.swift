@@ -69,6 +69,16 @@ import Testing
     try expect(.abort(a), "0a", Golden.a)
     try expect(.resolve(a, committedAt: seven), "0b", Golden.a, Golden.seven)
     try expect(.forget(a), "0c", Golden.a)
+    var program = ScanProgram(readsIndex: true, columns: [.init(id: 3, missing: .init(.decimal, cell: nil))])
+    (program.constants, program.instructions) = ([.init(.integer, cell: [5])], [.init(.less, 0, 1)])
+    program.grouping = ScanProgram.Grouping(keys: [0], aggregates: [.init(.max, of: 2)])
+    try expect(
+      .evaluate(descending, program, limit: 5, at: seven), "0d", Golden.a, Golden.b, "01", "01", "0103000200",
+      "0101010105", "01020001",
+      "01", "0100", "010302", "05", Golden.seven)
+    try expect(
+      .checkTable(KeyRange(lower: a, upper: b), since: Timestamp(100), through: seven), "0e", Golden.a, Golden.b, "00",
+      "6400000000000000", Golden.seven)
   }
 
   @Test func shardResponsesHaveTheirGoldenBytes() throws {
@@ -97,6 +107,11 @@ import Testing
     try expect(.shardLost, "0b")
     try expect(.wrongShard, "0c")
     try expect(.blocked(by: id, key: a), "0d", Golden.a, Golden.id)
+    var result = ScanResult()
+    (result.rows, result.rowCount, result.groups, result.groupCount) = ([2, 7], 1, [9], 1)
+    try expect(
+      .evaluated(result, covered: KeyRange(lower: a, upper: b)), "0f", "01020207", "010109", "00", Golden.a, Golden.b,
+      "00")
   }
 
   @Test func transactionCommandsAndRepliesHaveTheirGoldenBytes() throws {

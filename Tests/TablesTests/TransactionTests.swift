@@ -112,6 +112,32 @@ import Testing
     #expect(try check() == .conflict(deleted))
   }
 
+  @Test func aTableCheckFailsAfterEveryKindOfWrite() throws {
+    let range = KeyRange(lower: a, upper: shard.key("z"))
+    func isUnchanged(since: Timestamp) throws -> Bool {
+      try shard.send(shard.begin(), .checkTable(range, since: since, through: shard.now)) == .page([], covered: range)
+    }
+    #expect(try !isUnchanged(since: shard.now))
+    shard.machine.trackChanges(after: shard.now)
+    let (committed, prepared) = (shard.begin(), shard.begin())
+    let writes: [() throws -> Void] = [
+      { try shard.put("b") }, { try shard.put("b") }, { try shard.delete("b") },
+      { try shard.send(committed, .commit([shard.write("c")], [])) },
+    ]
+    for write in writes {
+      let before = shard.now
+      #expect(try isUnchanged(since: before))
+      try write()
+      #expect(try !isUnchanged(since: before))
+    }
+    let before = shard.now
+    let timestamp = try shard.prepare(prepared, [shard.write("a")], anchor: a)
+    #expect(try !isUnchanged(since: before))
+    _ = try shard.decide(prepared, anchor: a, at: timestamp)
+    #expect(try !isUnchanged(since: before))
+    #expect(try isUnchanged(since: shard.now))
+  }
+
   // MARK: Aborts and records
 
   @Test func anAbortFencesAllLaterWrites() throws {

@@ -429,7 +429,7 @@ extension Operation {
     switch self {
     case .scan: true
     case .read(let read): if case .page = read.target { true } else { false }
-    case .shard(let request): if case .scan = request.action { true } else { false }
+    case .shard(let request): request.scannedRange != nil
     case .snapshot(_, let read), .follower(let read): read.isScan
     default: false
     }

@@ -34,6 +34,8 @@ final class SessionCalls {
 
   /// The time for a call without a timeout. It covers a failover. A lock wait is renewed after it.
   private static let callTime = Nanoseconds.seconds(30)
+  /// The time to validate a cached result. It is short, because the query itself may not need a shard that is unavailable.
+  private static let checkTime = Nanoseconds.milliseconds(250)
 
   init(
     lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner,
@@ -125,7 +127,7 @@ final class SessionCalls {
     case .takeSnapshot:
       client.takeTimestamp(until: readDeadline) { result in
         if case .success(let timestamp) = result, limits.isWanted() { slot.snapshot = timestamp }
-        done(result.map { _ in .done }.mapError(SessionFailure.problem))
+        done(result.map { .snapshot($0) }.mapError(SessionFailure.problem))
       }
     case .useSnapshot(let timestamp):
       slot.snapshot = timestamp
@@ -149,6 +151,17 @@ final class SessionCalls {
         range, limit: limit, at: slot.snapshot, isTracked: isTracked, in: transaction, until: readDeadline
       ) {
         deliver($0.map { .page($0.rows, rest: $0.rest) }.mapError(SessionFailure.problem))
+      }
+    case .evaluate(let ranges, let program, let limit):
+      evaluate(program, on: ranges, limit: limit, at: slot.snapshot, in: transaction, until: readDeadline, then: done)
+    case .checkUnchanged(let ranges, let since):
+      let (period, deadline) = (
+        min(since, slot.snapshot)...max(since, slot.snapshot), min(readDeadline, lane.now + Self.checkTime)
+      )
+      client.forEach(ranges.flatMap { lane.catalog.divide($0, countMax: ShardClient.fanOut) }) {
+        self.checkUnchanged($0, during: period, in: transaction, until: deadline, then: $1)
+      } then: {
+        done(.success(.unchanged($0 == nil)))
       }
     case .setAnchor(let key):
       transaction.anchor = transaction.anchor ?? key
@@ -232,6 +245,41 @@ final class SessionCalls {
       }
     } then: {
       done($0.map { .failure(.problem($0)) } ?? .success(.rows(rows)))
+    }
+  }
+
+  // MARK: - Ranges
+
+  private func evaluate(
+    _ program: ScanProgram, on ranges: [KeyRange], limit: Int, at timestamp: Timestamp, in transaction: Transaction,
+    until deadline: Instant, then done: @escaping Completion
+  ) {
+    var parts = ranges.map { EvaluatedRange(ScanResult(), covered: $0, rest: []) }
+    client.forEach(Array(ranges.indices)) { [self] position, next in
+      let request = transaction.request(.evaluate(ranges[position], program, limit: limit, at: timestamp))
+      client.send(request, until: deadline) { [self] response in
+        guard case .success(.evaluated(let result, let covered)) = response else {
+          return next(client.problem(response, for: request))
+        }
+        if transaction.tracksReads { transaction.reads.add(covered, countMax: lane.settings.transactions.readSetMax) }
+        let rest = ranges[position].rest(after: covered).map { lane.catalog.divide($0, countMax: ShardClient.fanOut) }
+        parts[position] = EvaluatedRange(result, covered: covered, rest: rest ?? [])
+        next(nil)
+      }
+    } then: {
+      done($0.map { .failure(.problem($0)) } ?? .success(.evaluated(parts)))
+    }
+  }
+
+  private func checkUnchanged(
+    _ range: KeyRange, during period: ClosedRange<Timestamp>, in transaction: Transaction, until deadline: Instant,
+    then done: @escaping ShardClient.Completion
+  ) {
+    let request = transaction.request(.checkTable(range, since: period.lowerBound, through: period.upperBound))
+    client.send(request, until: deadline) { [self] response in
+      guard case .success(.page(_, let covered)) = response else { return done(client.problem(response, for: request)) }
+      guard let rest = range.rest(after: covered) else { return done(nil) }
+      checkUnchanged(rest, during: period, in: transaction, until: deadline, then: done)
     }
   }
 

@@ -139,6 +139,7 @@ final class SessionService {
     switch (call, result) {
     case (.get(let keys), _), (.inspect(let keys, _), _), (.lock(let keys, _), _): keys
     case (.scan(let range, _, _), .page(let rows, _)): [range.lower] + rows.map(\.key)
+    case (_, .evaluated(let ranges)): ranges.map(\.covered.lower)
     default: []
     }
   }
@@ -148,7 +149,9 @@ extension SessionCall {
   /// Whether the call can be abandoned without leaving its effect in doubt.
   fileprivate var isInterruptible: Bool {
     switch self {
-    case .expect, .get, .inspect, .getLatest, .lock, .scan, .takeSnapshot, .refreshDirectory: true
+    case .expect, .get, .inspect, .getLatest, .lock, .scan, .evaluate, .checkUnchanged, .takeSnapshot,
+      .refreshDirectory:
+      true
     case .perform(let operation): !operation.isWrite
     default: false
     }

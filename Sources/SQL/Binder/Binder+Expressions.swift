@@ -184,9 +184,14 @@ extension Binder {
     guard comparison != .notEqual else { return .any(try pairs.map { try operation(symbol, $0) }) }
     // (a, b) < (x, y) becomes a <= x AND (a < x OR b < y), whose first condition can use an index.
     let strict = String(symbol.prefix(1))
-    return try pairs.dropLast().reversed().reduce(call(symbol, pairs[pairs.count - 1])) { rest, pair in
-      .all([try call(strict + "=", pair), .any([try call(strict, pair), rest])])
+    let last = try call(symbol, pairs[pairs.count - 1])
+    var fields = last.arguments
+    let test = try pairs.dropLast().reversed().reduce(last) { rest, pair in
+      let decisive = try call(strict, pair)
+      fields = decisive.arguments + fields
+      return .all([try call(strict + "=", pair), .any([decisive, rest])])
     }
+    return Expression(.rowComparison, [test] + fields, type: .bool)
   }
 
   private func fieldPairs(_ operands: [Expression]) throws -> [[Expression]]? {

@@ -41,7 +41,12 @@ extension Binder {
       typed = Expression(.parameter(number), type: type)
     } else if let literal = value.constant {
       let base = type.element ?? type
-      if base.category == .dateTime { hasSessionValues = true }
+      if base.category == .dateTime, !literal.isNull {
+        // In an array, a backslash can precede any letter.
+        let text = String(utf8: literal.bytes.filter { !$0.is("\\") }).asciiLowercased
+        hasClockValues = hasClockValues || ["now", "today", "tomorrow", "yesterday"].contains { text.contains($0) }
+        hasSessionValues = hasSessionValues || hasClockValues || base == .timestamptz
+      }
       if isBindingStored, base.isEnum, !literal.isNull { return try enumConstant(literal.bytes, as: type) }
       if type == .regclass, let known = view?.references.first(where: { $0.location == value.location }) {
         return Expression(.integer(known.oid), type: type)

@@ -28,6 +28,7 @@ final class Binder {
   private(set) var usesCatalog = false
   var readsSystemTables = false
   var hasSessionValues = false
+  var hasClockValues = false
   /// Whether the expression that is being bound comes from the catalog, and so has numbers in place of names.
   var isBindingStored = false
   /// The view whose query is being bound. Its names refer to what they did when it was created.
@@ -75,6 +76,7 @@ final class Binder {
       sideEffects: sideEffects,
       columns: columns, lockedTables: lockedTables, holdsWrites: !sideEffects.isEmpty || rereads && readsWhileWriting,
       usesCatalog: usesCatalog, readsSystemTables: readsSystemTables, hasSessionValues: hasSessionValues,
+      hasClockValues: hasClockValues,
       namedObjects: references.map(\.oid))
   }
 

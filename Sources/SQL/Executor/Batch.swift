@@ -1,6 +1,6 @@
 /// Some rows, stored as one vector for each column. Operators pass batches to each other, and expressions are evaluated a
 /// vector at a time.
-struct Batch {
+struct Batch: Sendable {
   private(set) var columns: [ColumnID]
   private(set) var vectors: [[Datum]]
   private(set) var count: Int

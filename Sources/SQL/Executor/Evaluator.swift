@@ -66,7 +66,7 @@ struct Evaluator {
     case .column(let column):
       guard let vector = rows.batch[column] else { return Array(repeating: outerValue(column), count: rows.count) }
       return rows.selection?.map { vector[$0] } ?? vector
-    case .keyword: return try operand(0)
+    case .keyword, .rowComparison: return try operand(0)
     case .call(let function): return try call(function, expression, rows)
     case .cast(let isExplicit): return try cast(operand(0), expression, isExplicit: isExplicit)
     case .and, .or: return try logic(expression, rows)

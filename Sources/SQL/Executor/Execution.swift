@@ -7,6 +7,8 @@ final class Execution {
   private(set) var isFinished = false
   /// The rows that the statement has produced or changed so far.
   private(set) var count = 0
+  /// Receives the rows of the result.
+  var cachedQuery: CachedQuery?
 
   /// A modification runs to completion here. `input` replaces its input, for COPY.
   init(
@@ -27,10 +29,15 @@ final class Execution {
 
   /// Returns up to `wanted` rows, with one vector for each column of the result.
   func next(_ wanted: Int) throws -> Batch? {
-    guard let batch = try root.next(wanted) else { return nil }
-    guard !isFinished else { return batch }
-    count += batch.count
-    return Evaluator(context).rename(statement.outputs, of: batch, to: statement.outputs)
+    guard !isFinished else { return try root.next(wanted) }
+    // After an error, the rows so far are not the result.
+    let query = cachedQuery.take()
+    let batch = try root.next(wanted).map {
+      Evaluator(context).rename(statement.outputs, of: $0, to: statement.outputs)
+    }
+    query?.collect(batch)
+    (count, cachedQuery) = (count + (batch?.count ?? 0), query)
+    return batch
   }
 
   /// Computes the remaining rows now, so that they do not depend on what the transaction does next.

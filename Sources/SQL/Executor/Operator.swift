@@ -93,8 +93,7 @@ extension ExecutionContext {
       let join = JoinOperator(
         join, plan, left: try open(plan.inputs[0]), right: { [self] in try open(plan.inputs[1]) }, self)
       return Operator(session, produce: join.produce)
-    case .aggregate(let keys, let calls):
-      return Operator(session, produce: Aggregation(keys: keys, calls, try open(plan.inputs[0]), evaluator).produce)
+    case .aggregate(let keys, let calls): return try aggregate(plan.inputs[0], keys: keys, calls)
     case .window(let window, let calls):
       let input = try open(plan.inputs[0])
       return Operator(session, all: { try WindowEvaluation(window, input.collect($0), evaluator, $0).run(calls) })
@@ -113,6 +112,25 @@ extension ExecutionContext {
     case .lock(let tables, let recheck):
       return try open(plan.inputs[0]).map(RowLocker(tables, recheck: recheck, evaluator).lock)
     case .modify(let modification): return try modify(modification, open(plan.inputs[0]))
+    }
+  }
+
+  private func aggregate(_ input: Plan, keys: [ColumnID], _ calls: [AggregateCall]) throws -> Operator {
+    let evaluator = Evaluator(self)
+    guard let scan = input.tableScan?.scan, let partial = scan.pushdown?.aggregation else {
+      return Operator(session, produce: Aggregation(keys: keys, calls, try open(input), evaluator).produce)
+    }
+    var aggregation: Aggregation?
+    return Operator(session) { [self] wanted in
+      if aggregation == nil, let shards = try TableScanner(scan, self).shardScan(grouping: partial.grouping) {
+        let rows = Operator(session) { _ in
+          try shards.next(limit: Batch.sizeMax).map { try partial.partialRows(in: $0, of: shards, evaluator) }
+        }
+        let measured = profile?.measuring(rows, as: input.id, counting: partial.rowCount) ?? rows
+        aggregation = Aggregation(keys: keys, partial.combiningCalls, measured, evaluator)
+      }
+      aggregation = try aggregation ?? Aggregation(keys: keys, calls, open(input), evaluator)
+      return try aggregation?.produce(wanted: wanted)
     }
   }
 

@@ -37,12 +37,12 @@ final class Profile {
     return try body()
   }
 
-  func measuring(_ source: Operator, as id: Int) -> Operator {
+  func measuring(_ source: Operator, as id: Int, counting rows: @escaping (Batch) -> Int = { $0.count }) -> Operator {
     var isStarted = false
     return Operator(session) { [self] wanted in
       var measurement = measurements[id] ?? Measurement()
       let batch = try measure(&measurement) { try source.next(wanted) }
-      measurement.rows += batch?.count ?? 0
+      measurement.rows += batch.map(rows) ?? 0
       if !exchange(&isStarted, with: true) { measurement.loops += 1 }
       measurements[id] = measurement
       return batch

@@ -14,6 +14,8 @@ final class TableScanner {
   private var points: ArraySlice<[UInt8]> = []
   private var ranges: ArraySlice<KeyRange> = []
   private var pointMemory: MemoryReservation?
+  /// Set instead of `ranges` if the shards filter the rows.
+  private var shards: ShardScan?
   /// Pages start small, in case the consumer stops early, and then grow.
   private var pageRows = 0
 
@@ -33,23 +35,37 @@ final class TableScanner {
     if isFirst {
       isPrepared = true
       if let rows = context.smallTables[scan.keyColumn] { return rows }
-      try prepare()
+      // A small table that is kept for later scans must have all its rows.
+      if mayRepeat, isSmall { try prepare() } else { shards = try shardScan(grouping: nil) }
     }
-    guard !points.isEmpty || !ranges.isEmpty else { return nil }
-    pageRows = min(
-      max(4 * pageRows, wanted, scan.access.isWhole && !context.outerValues.isEmpty ? Batch.sizeMax : 16), Batch.sizeMax
-    )
+    guard !points.isEmpty || !ranges.isEmpty || shards != nil else { return nil }
+    pageRows = min(max(4 * pageRows, wanted, mayRepeat ? Batch.sizeMax : 16), Batch.sizeMax)
+    if let shards { return try shards.next(limit: pageRows).map(shards.rows) }
     var rows = points.isEmpty ? try readRanges() : try readPoints()
     if layout.index?.storage != nil, !scan.isIndexOnly { rows = try lookUp(rows) }
     var vectors = try (scan.isIndexOnly ? layout : primary).decode(rows, positions: scan.positions)
     if scan.returnsStoredRow { vectors += [rows.map { .bytes($0.key) }, rows.map { .bytes($0.row) }] }
     let batch = Batch(columns: scan.outputColumns, vectors: vectors, count: rows.count)
-    // A scan that has outer values is likely to be repeated.
-    if isFirst, ranges.isEmpty, scan.access.isWhole, !context.outerValues.isEmpty {
+    if isFirst, ranges.isEmpty, mayRepeat {
       try context.memory.add(batch.byteCount)
       context.smallTables[scan.keyColumn] = batch
     }
     return batch
+  }
+
+  /// A scan of a whole table that has outer values is likely to be repeated.
+  private var mayRepeat: Bool { scan.access.isWhole && !context.outerValues.isEmpty }
+  private var isSmall: Bool { scan.statistics?.rows ?? 0 < Double(Batch.sizeMax) }
+
+  /// Starts the scan, and returns the part that the shards compute. Returns nil if they cannot do so in this execution.
+  func shardScan(grouping: ScanProgram.Grouping?) throws -> ShardScan? {
+    guard grouping == nil || !mayRepeat || !isSmall else { return nil }
+    try prepare()
+    guard ranges.count == 1, !context.session.transaction.storage.hasWritten(to: layout.stored.id),
+      var program = try scan.pushdown?.program(Evaluator(context))
+    else { return nil }
+    program.grouping = grouping
+    return ShardScan(program, on: ranges.removeFirst(), of: scan, layout, context.session)
   }
 
   private func prepare() throws {

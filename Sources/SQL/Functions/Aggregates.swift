@@ -38,6 +38,18 @@ private struct ExactSums: Sendable {
     if withSquare { squares = squares + number * number }
   }
 
+  /// Adds the sum of several numbers.
+  mutating func add(sum: Datum, count: Int64) throws {
+    try add(sum)
+    self.count += count - 1
+  }
+
+  func total(_ call: Call) throws -> Datum {
+    count == 0 ? .null : try Cast.convert(.numeric(sum), from: .numeric, to: call.resultType, call.session)
+  }
+
+  func average() throws -> Datum { count == 0 ? .null : .numeric(try sum.divided(by: Numeric(count))) }
+
   func variance(isSample: Bool, root: Bool) throws -> Datum {
     guard count > (isSample ? 1 : 0) else { return .null }
     guard sum.isFinite else { return .numeric(.nan) }
@@ -129,11 +141,9 @@ extension FunctionTable {
   private mutating func addSums() {
     for type in [SQLType.int2, .int4, .int8, .numeric] {
       let result: SQLType = type == .int2 || type == .int4 ? .int8 : .numeric
-      addAggregate("sum", [type], result, initial: ExactSums(), step: { try $0.add($1[0]) }) { sums, call in
-        sums.count == 0 ? .null : try Cast.convert(.numeric(sums.sum), from: .numeric, to: result, call.session)
-      }
+      addAggregate("sum", [type], result, initial: ExactSums(), step: { try $0.add($1[0]) }) { try $0.total($1) }
       addAggregate("avg", [type], .numeric, initial: ExactSums(), step: { try $0.add($1[0]) }) { sums, _ in
-        sums.count == 0 ? .null : .numeric(try sums.sum.divided(by: Numeric(sums.count)))
+        try sums.average()
       }
     }
     for type in [SQLType.float4, .float8] {
@@ -152,6 +162,18 @@ extension FunctionTable {
       state.count == 0 ? .null : .interval(try state.sum.scaled { $0 / state.count })
     }
   }
+
+  /// The aggregates that combine partial results. Their arguments are a count and a sum.
+  fileprivate static let combining: FunctionTable = {
+    var (table, parameters) = (FunctionTable(), [SQLType.int8, .numeric])
+    table.addAggregate("count", parameters, .int8, initial: Int64(0), step: { $0 += $1[0].int }) { count, _ in
+      .int(count)
+    }
+    let step: @Sendable (inout ExactSums, Call) throws -> Void = { try $0.add(sum: $1[1], count: $1[0].int) }
+    table.addAggregate("sum", parameters, .numeric, initial: ExactSums(), step: step) { try $0.total($1) }
+    table.addAggregate("avg", parameters, .numeric, initial: ExactSums(), step: step) { sums, _ in try sums.average() }
+    return table
+  }()
 
   private mutating func addStatistics() {
     let kinds = [
@@ -236,6 +258,11 @@ extension FunctionTable {
       return best.value
     }
   }
+}
+
+extension Function {
+  /// Returns the aggregate that combines the partial results of this one, or nil if it can do so itself.
+  static func combining(_ aggregate: Function) -> Function? { FunctionTable.combining.functions[aggregate.name]?.first }
 }
 
 /// The functions that can be used only with OVER. `WindowOperator` computes them.

@@ -13,6 +13,9 @@ struct ConstantFolder {
     case .and, .or: return try foldLogic(expression)
     case .conditional: return try foldConditional(expression)
     case .coalesce: return try foldCoalesce(expression)
+    case .rowComparison:
+      for field in expression.arguments.dropFirst() { _ = try fold(field) }
+      return try fold(expression.arguments[0])
     default: break
     }
     let folded = expression.with(try expression.arguments.map(fold))

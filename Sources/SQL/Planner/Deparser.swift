@@ -46,6 +46,7 @@ struct Deparser {
     case .constant(let constant): return try literal(constant.value, expression)
     case .column(let id): return name(of: id)
     case .parameter(let number): return "$\(number + 1)"
+    case .rowComparison: return try text(expression.arguments[0])
     case .keyword(let keyword):
       return keyword.uppercased() + (expression.modifier >= 0 ? "(\(expression.modifier))" : "")
     case .call(let function) where !function.isOperator:

@@ -39,6 +39,8 @@ struct Expression: Equatable {
     case subquery(Subquery)
     /// The argument, which is written as this keyword.
     case keyword(String)
+    /// The first argument, which compares two rows. The others are the fields, kept so that constant folding raises their errors.
+    case rowComparison
   }
 
   let operation: Operation
@@ -126,13 +128,12 @@ struct Expression: Equatable {
     contains { $0.function?.traits.contains(.volatile) == true || $0.subquery?.isVolatile == true }
   }
   /// Whether the result depends only on the values of the columns.
-  var isImmutable: Bool {
-    !contains { node in
-      guard case .cast = node.operation else {
-        return node.subquery != nil || node.function?.traits.isDisjoint(with: [.stable, .volatile]) == false
-      }
-      return Cast.isStable(from: node.arguments[0].type, to: node.type)
-    }
+  var isImmutable: Bool { !contains { $0.subquery != nil || $0.dependsOnSession } }
+
+  /// Whether this node itself is a stable or volatile operation.
+  var dependsOnSession: Bool {
+    guard case .cast = operation else { return function?.traits.isDisjoint(with: [.stable, .volatile]) == false }
+    return Cast.isStable(from: arguments[0].type, to: type)
   }
 
   /// The expression without the casts that keep its values.

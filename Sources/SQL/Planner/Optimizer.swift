@@ -21,15 +21,37 @@ final class Optimizer {
     }
     result.plan = optimizer.prune(result.plan)
     for table in statement.sideEffects { optimizer.note(table) }
-    result.plan = optimizer.numbered(try optimizer.optimize(result.plan))
+    result.plan = try optimizer.finish(result.plan)
     for subquery in optimizer.subqueries {
-      subquery.plan = optimizer.numbered(try optimizer.optimize(subquery.plan, isLimited: subquery.kind == .exists))
+      subquery.plan = try optimizer.finish(subquery.plan, isLimited: subquery.kind == .exists)
     }
-    for table in optimizer.commonTables { table.plan = optimizer.numbered(try optimizer.optimize(table.plan)) }
+    for table in optimizer.commonTables { table.plan = try optimizer.finish(table.plan) }
     result.columns = optimizer.columns
     result.needsSnapshot =
       !optimizer.subqueries.isEmpty || !statement.sideEffects.isEmpty || !accessesOneRow(&result.plan)
+    result.isCacheable =
+      result.needsSnapshot && result.usesCatalog && !result.hasClockValues && result.lockedTables.isEmpty
+      && ([result.plan] + optimizer.subqueries.map(\.plan) + optimizer.commonTables.map(\.plan)).allSatisfy(isImmutable)
     return result
+  }
+
+  private func finish(_ plan: Plan, isLimited: Bool = false) throws -> Plan {
+    let optimized = numbered(try optimize(plan, isLimited: isLimited))
+    let planner = PushdownPlanner(estimator: estimator, reference: reference) { [self] in
+      newColumn(like: Expression(.null, type: $0))
+    }
+    return planner.annotated(optimized)
+  }
+
+  /// Whether a plan reads only tables and calls only immutable functions, apart from its subqueries and common tables.
+  private static func isImmutable(_ plan: Plan) -> Bool {
+    switch plan.operation {
+    case .catalogScan: return false
+    case .aggregate(_, let calls), .window(_, let calls):
+      guard calls.allSatisfy({ $0.function.traits.isDisjoint(with: [.stable, .volatile]) }) else { return false }
+    default: break
+    }
+    return !plan.expressions.contains { $0.contains(where: \.dependsOnSession) } && plan.inputs.allSatisfy(isImmutable)
   }
 
   private init(columns: [ColumnInfo], _ session: SessionState) {
@@ -288,15 +310,6 @@ final class Optimizer {
     init(_ plan: Plan) { (self.plan, columns, freeColumns) = (plan, Set(plan.outputColumns), plan.freeColumns) }
 
     var rows: Double { plan.estimatedRows ?? 1 }
-
-    /// The table that the input reads, and its conditions. Nil if the input does more than that.
-    var table: (scan: Scan, conditions: [Expression], projections: [[Projection]])? {
-      var (base, conditions, projections) = (plan, [Expression](), [[Projection]]())
-      while case .project(let own) = base.operation { (base, projections) = (base.inputs[0], [own] + projections) }
-      if case .filter(let own) = base.operation { (base, conditions) = (base.inputs[0], own) }
-      guard case .scan(let scan) = base.operation else { return nil }
-      return (scan, conditions, projections)
-    }
   }
 
   /// Joins the inputs of adjacent inner joins one at a time.
@@ -352,7 +365,7 @@ final class Optimizer {
 
   /// The cost of running an input once.
   private func cost(of input: JoinInput) -> Double {
-    input.table.map {
+    input.plan.tableScan.map {
       AccessChooser($0.scan, conditions: $0.conditions, estimator).choose(order: [], isLimited: false).cost
     } ?? input.rows
   }
@@ -396,7 +409,8 @@ final class Optimizer {
   private func lookup(in input: JoinInput, by key: Expression, count: Double) -> (
     plan: Plan, column: ColumnID, cost: Double
   )? {
-    guard let (scan, conditions, projections) = input.table, !scan.access.isPoint, let arrayType = key.type.array,
+    guard let (scan, conditions, projections) = input.plan.tableScan, !scan.access.isPoint,
+      let arrayType = key.type.array,
       let equals = Function.named("=").first
     else { return nil }
     let value = projections.reversed().reduce(key) { key, list in

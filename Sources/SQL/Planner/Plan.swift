@@ -131,6 +131,15 @@ struct Plan {
     return found
   }
 
+  /// The table that the plan reads, its conditions, and its projections from the bottom up. Nil if the plan does more than that.
+  var tableScan: (scan: Scan, conditions: [Expression], projections: [[Projection]])? {
+    var (base, conditions, projections) = (self, [Expression](), [[Projection]]())
+    while case .project(let own) = base.operation { (base, projections) = (base.inputs[0], [own] + projections) }
+    if case .filter(let own) = base.operation { (base, conditions) = (base.inputs[0], own) }
+    guard case .scan(let scan) = base.operation else { return nil }
+    return (scan, conditions, projections)
+  }
+
   /// Visits this node and its inputs, but not subqueries or common tables.
   func forEach(_ visit: (Plan) -> Void) {
     visit(self)
@@ -205,6 +214,8 @@ struct Scan {
   var isIndexOnly = false
   /// Whether the one row that is read is certain to be changed, so that it can be locked instead of read.
   var locksRow = false
+  /// Set by the optimizer if the shards can do more than return stored rows.
+  var pushdown: Pushdown?
 
   var outputColumns: [ColumnID] { positions.map { columns[$0] } + (returnsStoredRow ? [keyColumn, rowColumn] : []) }
 }
@@ -369,10 +380,14 @@ struct StatementPlan {
   var readsSystemTables: Bool
   /// Whether the plan contains a value that depends on the time or on settings, such as `'today'::date`.
   var hasSessionValues: Bool
+  /// Whether one of those depends on the time.
+  var hasClockValues: Bool
   /// The OIDs of the relations and types that the statement names.
   var namedObjects: [OID]
   /// False if the statement reads at most one row, by its primary key.
   var needsSnapshot = true
+  /// Whether the statement is a query whose result is determined by its parameters, the settings and the rows of its tables.
+  var isCacheable = false
 }
 
 struct ColumnInfo {

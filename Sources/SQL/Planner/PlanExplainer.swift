@@ -79,10 +79,20 @@ struct PlanExplainer {
     var filters = merged.reversed().flatMap { node -> [Expression] in
       if case .filter(let conditions) = node.operation { conditions } else { [] }
     }
+    var pushdown: Pushdown?
     if case .scan(let scan) = plan.operation {
       filters.removeAll { scan.access.conditions.contains($0) && $0.function?.name != "~~" }
+      pushdown = scan.pushdown
     }
-    if !filters.isEmpty { details.append("Filter: " + (try deparser.text(.all(filters)))) }
+    for (label, isPushed) in [("Shard Filter: ", true), ("Filter: ", false)] {
+      let list = filters.filter { (pushdown?.conditions.contains($0) ?? false) == isPushed }
+      if !list.isEmpty { details.append(label + (try deparser.text(.all(list)))) }
+    }
+    if let partials = pushdown?.aggregation?.partials {
+      details.append(
+        "Shard Aggregate: "
+          + (partials.isEmpty ? "keys" : try partials.map { try text(of: $0.call) }.joined(separator: ", ")))
+    }
     title += numbers(of: top)
     title = indent == 0 ? title : String(repeating: " ", count: indent) + "->  " + title
     lines.insert(contentsOf: [title] + details.map { String(repeating: " ", count: inner) + $0 }, at: start)
@@ -106,13 +116,14 @@ struct PlanExplainer {
         deparser.definitions[projection.column] = String(try deparser.text(projection.value).prefix(1_000))
       }
     case .aggregate(_, let calls), .window(_, let calls):
-      for call in calls {
-        let arguments =
-          call.arguments.isEmpty && call.function.name == "count" ? "*" : try deparser.list(call.arguments)
-        deparser.definitions[call.column] = "\(call.function.name)(\(call.isDistinct ? "DISTINCT " : "")\(arguments))"
-      }
+      for call in calls { deparser.definitions[call.column] = try text(of: call) }
     default: break
     }
+  }
+
+  private func text(of call: AggregateCall) throws -> String {
+    let arguments = call.arguments.isEmpty && call.function.name == "count" ? "*" : try deparser.list(call.arguments)
+    return "\(call.function.name)(\(call.isDistinct ? "DISTINCT " : "")\(arguments))"
   }
 
   private func describe(_ plan: Plan) throws -> (title: String, details: [String]) {

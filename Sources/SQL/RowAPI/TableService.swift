@@ -15,6 +15,9 @@ package final class TableService {
     tables = RowTables(session)
   }
 
+  /// The plans of these statements refer back to the session.
+  deinit { session.internalStatements = [:] }
+
   /// Returns the final reply. Errors are replies too.
   package func serve(_ request: SQLTableRequest) -> Reply {
     session.startStatementTimer(timeout: request.timeout)

@@ -1,6 +1,8 @@
 /// A parsed statement, with its most recent plan.
 final class PreparedStatement {
   let text: [UInt8]
+  /// The number of statements that precede this one in the text.
+  let position: Int
   /// Nil if the text has no statement.
   let syntax: Syntax.Statement?
   /// Nil if the statement cannot have parameters.
@@ -14,12 +16,14 @@ final class PreparedStatement {
   private static let retainedBytesPerByte = 24
   private static let parsingBytesPerByte = 48
 
-  private init(_ syntax: Syntax.Statement?, text: [UInt8], _ memory: MemoryReservation) {
-    (self.syntax, self.text, self.memory) = (syntax, text, memory)
+  private init(_ syntax: Syntax.Statement?, text: [UInt8], position: Int, _ memory: MemoryReservation) {
+    (self.syntax, self.text, self.position, self.memory) = (syntax, text, position, memory)
   }
 
   /// Returns a statement that is part of this one, as in PREPARE.
-  func inner(_ syntax: Syntax.Statement) -> PreparedStatement { PreparedStatement(syntax, text: text, memory) }
+  func inner(_ syntax: Syntax.Statement) -> PreparedStatement {
+    PreparedStatement(syntax, text: text, position: position, memory)
+  }
 
   /// Returns one element for each statement in the text, or one without syntax if there is none.
   static func parse(_ text: [UInt8], _ session: SessionState) throws -> [PreparedStatement] {
@@ -30,7 +34,9 @@ final class PreparedStatement {
     defer { parsing.releaseAll() }
     do {
       let statements: [Syntax.Statement?] = try Parser.parse(text.validatedText())
-      return (statements.isEmpty ? [nil] : statements).map { PreparedStatement($0, text: text, retained) }
+      return (statements.isEmpty ? [nil] : statements).enumerated().map {
+        PreparedStatement($1, text: text, position: $0, retained)
+      }
     } catch let error as SQLError { throw error.positioned(in: text) }
   }
 
@@ -110,7 +116,7 @@ struct StatementResult {
   /// The rows that have been fetched but not sent.
   var pending: Batch?
   var execution: Execution?
-  /// The rows of FETCH.
+  /// The rows of FETCH, or of a cached result.
   var fetch: ((_ wanted: Int) throws -> Batch?)?
   var tag: String
   /// Whether the tag ends with the number of rows that were sent.

@@ -16,6 +16,7 @@ package final class SQLEngine: Sendable {
   /// Where statements keep the rows that do not fit in memory, and how much of them. If nil, such statements fail.
   let spillDirectory: String?
   let spillSpace: MemoryPool
+  let resultCache: ResultCache
   let staleStatistics = StaleStatistics()
   /// Distinguishes the row ids of different nodes.
   private let nonce: Int64
@@ -24,15 +25,16 @@ package final class SQLEngine: Sendable {
   static let postgresVersion = (text: "15.0", number: 150_000)
 
   /// `memoryBytes` limits what all statements hold together, and they can spill 64 times as much. The nonce must be random.
-  package init(version: String, memoryBytes: Int, nonce: UInt32, spillDirectory: String? = nil) {
+  package init(version: String, memoryBytes: Int, resultCacheBytes: Int, nonce: UInt32, spillDirectory: String? = nil) {
     (self.spillDirectory, spillSpace) = (spillDirectory, MemoryPool(limit: 64 * memoryBytes))
-    (serverVersion, memory, self.nonce) = (
-      "\(Self.postgresVersion.text) (FileStore \(version))", MemoryPool(limit: memoryBytes), Int64(nonce)
-    )
+    (serverVersion, self.nonce) = ("\(Self.postgresVersion.text) (FileStore \(version))", Int64(nonce))
+    (memory, resultCache) = (MemoryPool(limit: memoryBytes), ResultCache(capacity: resultCacheBytes))
   }
 
   /// The memory that statements hold now, in bytes.
   package var reservedBytes: Int { memory.reservedBytes }
+
+  package var resultCacheStatistics: ResultCacheStatistics { resultCache.statistics }
 
   var directory: TableDirectory { state.withLock { $0.directory } }
 

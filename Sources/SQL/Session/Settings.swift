@@ -33,6 +33,7 @@ struct Settings {
   private(set) var lockTimeout: Nanoseconds?
   private(set) var isolation = Isolation.readCommitted
   private(set) var isReadOnly = false
+  private(set) var usesResultCache = true
   /// In bytes.
   private(set) var workMemory = 64 << 20
 
@@ -61,6 +62,7 @@ struct Settings {
     Definition("default_transaction_isolation", "read committed") { Isolation(sql: $0)?.sql },
     Definition("default_transaction_read_only", "off", boolean),
     Definition("default_transaction_deferrable", "off", boolean),
+    Definition("enable_result_cache", "on", boolean),
     Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
     Definition("lock_timeout", "0", duration),
     Definition("statement_timeout", "0", duration),
@@ -188,6 +190,7 @@ struct Settings {
     switch key {
     case "timezone": timeZone = SQLTimeZone(name: canonical) ?? .utc
     case "extra_float_digits": extraFloatDigits = Int(canonical) ?? 1
+    case "enable_result_cache": usesResultCache = canonical == "on"
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
     case "statement_timeout": statementTimeout = timeout
     case "lock_timeout": lockTimeout = timeout

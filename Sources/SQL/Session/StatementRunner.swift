@@ -198,7 +198,14 @@ final class StatementRunner {
     var result: StatementResult
     do {
       try statement.check(plan.result)
+      let query = CachedQuery(statement, plan, parameters: parameters, session)
+      if let rows = try query?.find() {
+        result = StatementResult(tag: plan.verb)
+        (result.columns, result.fetch, result.countsRows) = (plan.result, rows.next, true)
+        return result
+      }
       let execution = try Execution(plan, parameters: parameters, session)
+      execution.cachedQuery = query
       result = StatementResult(
         tag: plan.verb + (plan.verb == "INSERT" ? " 0" : "") + (plan.result == nil ? " \(execution.count)" : ""))
       (result.columns, result.execution, result.countsRows) = (plan.result, execution, plan.result != nil)

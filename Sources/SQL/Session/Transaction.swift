@@ -235,6 +235,10 @@ final class Transaction {
       try session.perform(.refreshDirectory)
       found = session.engine.directory.table(named: name)
     }
+    // A standby creates and drops tables shortly after it has applied the rows of the catalog.
+    guard found != nil || !session.isStandby else {
+      throw SQLError(.serializationFailure, "table \"\(table.name)\" is being replicated to this standby")
+    }
     guard let stored = found, KeyValueTable.matches(stored.description) else {
       throw SQLError(
         .dataCorrupted, "the storage of table \"\(table.name)\" is missing",

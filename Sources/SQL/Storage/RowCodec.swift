@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSchema
+import FSTables
 
 /// Encodes the rows of tables that were created through SQL. Docs/Formats-sql.md has the layout.
 ///
@@ -7,17 +8,13 @@ import FSSchema
 ///
 /// Numbers are varints. Values are tagged with their column, so rows stay readable when columns are added or dropped.
 enum RowCodec {
-  private static let format: UInt8 = 1
-  /// Begins a `numeric` whose digits fit in 64 bits. PostgreSQL's binary form never begins with it.
-  private static let smallNumeric: UInt8 = 0xFF
-
   /// Appends the values at some ascending positions. Throws 54000 if the row is too large, and the error of a value that could not
   /// be read back.
   static func append(
     _ values: [Datum], at positions: some Sequence<Int>, of table: TableDescriptor, to writer: inout ByteWriter
   ) throws {
     var cell: [UInt8] = []
-    writer.write(format)
+    writer.write(StoredCell.rowFormat)
     writer.writeVarint(UInt64(table.lastColumn))
     for position in positions where !values[position].isNull {
       cell.removeAll(keepingCapacity: true)
@@ -36,7 +33,7 @@ enum RowCodec {
     case .int(let integer): return append(integer, to: &cell)
     case .numeric(let number):
       guard let (coefficient, scale) = number.small else { return try BinaryFormat.append(value, as: type, to: &cell) }
-      cell += [smallNumeric, scale]
+      cell += [StoredCell.smallDecimalTag, scale]
       return append(coefficient, to: &cell)
     case .array(var array) where type.enumeration != nil:
       array.elementType = .int8
@@ -68,7 +65,7 @@ enum RowCodec {
   /// Calls `visit` with the position and the value of each wanted column that is not null. `wanted` is sorted by id.
   static func decode(_ bytes: UnsafeRawBufferPointer, _ wanted: [Column], visit: (Int, Datum) -> Void) throws {
     var (reader, position) = (ByteReader(bytes), 0)
-    guard try reader.read(UInt8.self) == format else { throw BinaryReader.invalid }
+    guard try reader.read(UInt8.self) == StoredCell.rowFormat else { throw BinaryReader.invalid }
     let lastColumn = try reader.readVarint()
     while !reader.isAtEnd, position < wanted.count {
       let (id, cell) = (try reader.readVarint(), try reader.readSized(limit: bytes.count))
@@ -83,13 +80,8 @@ enum RowCodec {
     }
   }
 
-  private static func integer(_ cell: UnsafeRawBufferPointer, from start: Int = 0) throws -> Int64 {
-    guard cell.count > start, cell.count <= start + 8 else { throw BinaryReader.invalid }
-    var (integer, index) = (Int64(Int8(bitPattern: cell[cell.count - 1])), cell.count - 1)
-    while index > start {
-      index -= 1
-      integer = integer << 8 | Int64(cell[index])
-    }
+  private static func integer(_ cell: UnsafeRawBufferPointer) throws -> Int64 {
+    guard let integer = StoredCell.integer(cell) else { throw BinaryReader.invalid }
     return integer
   }
 
@@ -98,8 +90,9 @@ enum RowCodec {
     switch type {
     case .int8: return .int(try integer(cell))
     case .int4, .int2: return try .checked(integer(cell), as: type)
-    case .numeric where cell.first == smallNumeric:
-      return .numeric(Numeric(Int128(try integer(cell, from: 2)), scale: Int(cell[1])))
+    case .numeric where cell.first == StoredCell.smallDecimalTag:
+      guard let (coefficient, scale) = StoredCell.smallDecimal(cell) else { throw BinaryReader.invalid }
+      return .numeric(Numeric(coefficient, scale: Int(scale)))
     case .date, .timestamp, .timestamptz:
       let time = try integer(cell)
       guard !time.isInfiniteTime else { return .int(time) }

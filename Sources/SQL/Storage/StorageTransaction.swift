@@ -31,6 +31,12 @@ final class StorageTransaction {
   private var readsNewSnapshots = false
   private(set) var commitTimestamp: Timestamp?
   private var failure: SQLError?
+  /// The timestamp of the last read, as of the last reply.
+  private var snapshot: Timestamp?
+  /// Includes writes that were rolled back to a savepoint. Never iterated.
+  private var writtenTables: Set<TableID> = []
+  /// Notes the reads of the current statement.
+  var footprint: ReadFootprint?
 
   private static let ended = SQLError(.inFailedTransaction, "the transaction has been rolled back")
   /// No client can use this name.
@@ -43,9 +49,14 @@ final class StorageTransaction {
 
   var hasPreconditions: Bool { !preconditions.isEmpty }
 
+  /// Whether the transaction may have writes, to any table or to this one.
+  var hasWritten: Bool { outer != nil || !writtenTables.isEmpty }
+  func hasWritten(to table: TableID) -> Bool { outer != nil || writtenTables.contains(table) }
+
   /// At read committed, makes the next read take a new snapshot. Drops the preconditions of the previous statement.
   func beginStatement() {
     (needsSnapshot, preconditions) = (isolation == .readCommitted && fixedSnapshot == nil || readsNewSnapshots, [])
+    footprint = nil
   }
 
   /// Makes the statements in `body` see everything that has committed, at any isolation level.
@@ -82,7 +93,14 @@ final class StorageTransaction {
       needsSnapshot && (calls.contains(where: \.usesSnapshot) || preconditions.contains(where: \.usesSnapshot))
     let prefix = essential + (refreshes && !isFresh ? [.takeSnapshot] : []) + preconditions
     let reply = session.send(SessionRequest(slot, prefix + calls))
-    if case .began(let timestamp)? = reply.results.first { beginTimestamp = timestamp }
+    for (call, result) in zip(prefix, reply.results) {
+      switch (call, result) {
+      case (_, .began(let timestamp)): (beginTimestamp, snapshot) = (timestamp, timestamp)
+      case (_, .snapshot(let timestamp)), (.useSnapshot(let timestamp), _): snapshot = timestamp
+      default: break
+      }
+    }
+    footprint?.add(calls, at: snapshot)
     (deferred, deferredBytes) = ([], 0)
     if reply.results.count >= prefix.count { (needsSnapshot, preconditions) = (needsSnapshot && !refreshes, []) }
     guard let cause = reply.failure else { return Array(reply.results.dropFirst(prefix.count)) }
@@ -145,6 +163,7 @@ final class StorageTransaction {
   /// Writes rows that are locked for update.
   func write(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws {
     guard !changes.isEmpty else { return }
+    for change in changes { writtenTables.insert(StateKey.table(of: change.key)) }
     try addDeferred(.write(changes), bytes: changes.reduce(0) { $0 + $1.key.count + ($1.row?.count ?? 0) + 64 })
   }
 

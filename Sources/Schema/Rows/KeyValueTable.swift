@@ -42,7 +42,11 @@ package enum KeyValueTable {
   }
 
   /// Returns the value in a valid row.
-  package static func value(in row: [UInt8]) -> ArraySlice<UInt8> {
-    row[(row[0] & RowFormat.wideOffsets == 0 ? 4 : 6)...]
+  package static func value(in row: [UInt8]) -> ArraySlice<UInt8> { row[valueOffset(flags: row[0])...] }
+
+  package static func value(in row: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+    row.rest(valueOffset(flags: row[0]))
   }
+
+  private static func valueOffset(flags: UInt8) -> Int { flags & RowFormat.wideOffsets == 0 ? 4 : 6 }
 }

@@ -41,7 +41,7 @@ enum LinkFrame {
 ///         50        the sender's advertised address, sized; earlier releases end the frame before it
 ///                   the receiver's address in the sender's node directory, sized; empty in a reply
 package struct Hello: Equatable {
-  static let version: UInt16 = 11
+  static let version: UInt16 = 12
 
   var cluster: [UInt8]
   var node: NodeID

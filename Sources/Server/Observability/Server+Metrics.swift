@@ -66,6 +66,10 @@ extension Server {
     let (statistics, gauges) = (node.statistics, node.transactionGauges)
     page.gauge("sql_sessions", "SQL sessions, including statements over HTTP and gRPC.", UInt64(clients.sql.count))
     page.gauge("sql_memory_bytes", "Memory that SQL statements hold.", UInt64(clients.sql.engine.reservedBytes))
+    let cache = clients.sql.engine.resultCacheStatistics
+    page.counter("sql_result_cache_hits_total", "Queries that the result cache answered.", UInt64(cache.hits))
+    page.counter("sql_result_cache_misses_total", "Cacheable queries that had to be executed.", UInt64(cache.misses))
+    page.gauge("sql_result_cache_bytes", "Memory that cached results hold.", UInt64(cache.bytes))
     page.gauge("transactions_active", "Open transactions that this node coordinates.", UInt64(gauges.active))
     page.gauge(
       "transaction_oldest_age_seconds", "Age of the oldest of them, whose snapshot holds back garbage collection.",

@@ -43,8 +43,10 @@ final class SQLSessions {
 
   init(ring: Ring, inbox: Inbox, memoryBytes: Int, spillDirectory: String?) {
     (self.ring, self.inbox) = (ring, inbox)
+    let cacheBytes = memoryBytes / 16
     engine = SQLEngine(
-      version: Boot.version, memoryBytes: memoryBytes, nonce: .random(in: .min ... .max), spillDirectory: spillDirectory
+      version: Boot.version, memoryBytes: memoryBytes - cacheBytes, resultCacheBytes: cacheBytes,
+      nonce: .random(in: .min ... .max), spillDirectory: spillDirectory
     )
   }
 

@@ -37,7 +37,7 @@ enum InterestingState: Int, CaseIterable {
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
   case feedResumed, cursorTooOld, dropInFeed
-  case sqlCommitted, indexChecked
+  case sqlCommitted, indexChecked, cacheChecked, sqlTableSplit, sqlStandbyChecked
   case linkedBatch, standbyRead, standbyCopiedAgain, switchedOver, promotionChecked, failedBack
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
   case statusFound, statusForgotten, readSkew, writeSkew
@@ -49,7 +49,7 @@ enum InterestingState: Int, CaseIterable {
   static let ofChanges: [InterestingState] = [.feedResumed, .cursorTooOld, .dropInFeed]
 
   /// States that only runs with SQL reach.
-  static let ofSQL: [InterestingState] = [.sqlCommitted, .indexChecked]
+  static let ofSQL: [InterestingState] = [.sqlCommitted, .indexChecked, .cacheChecked, .sqlTableSplit]
 
   /// States that runs with a standby must reach, and that no others do.
   static let ofStandby: [InterestingState] = [
@@ -70,6 +70,9 @@ enum InterestingState: Int, CaseIterable {
   var name: String {
     switch self {
     case .transactionCommitted: "transaction committed"
+    case .cacheChecked: "cached result compared with a new one"
+    case .sqlTableSplit: "split SQL table checked"
+    case .sqlStandbyChecked: "SQL tables checked on a standby"
     case .sqlCommitted: "SQL transfer committed"
     case .indexChecked: "new index compared with its table"
     case .twoPhaseCommit: "two-phase commit"
@@ -203,13 +206,16 @@ extension SimulationCounters {
     in scenario: Scenario?, hasPlacement: Bool = true, hasTransactions: Bool = true, hasFeed: Bool = true,
     hasStandby: Bool = false, hasSQL: Bool = false
   ) -> [String] {
-    if let required = hasStandby ? InterestingState.ofStandby : scenario?.shows {
+    let linked = InterestingState.ofStandby + (hasSQL ? InterestingState.ofSQL + [.sqlStandbyChecked] : [])
+    if let required = hasStandby ? linked : scenario?.shows {
       return required.filter { states[$0.rawValue] == 0 }.map(\.name)
     }
     let excluded =
       (hasPlacement ? [] : InterestingState.ofPlacement) + (hasTransactions ? [] : InterestingState.ofTransactions)
       + (hasFeed ? [] : InterestingState.ofChanges) + (hasSQL ? [] : InterestingState.ofSQL)
-    let excused = (InterestingState.ofScenarios + InterestingState.ofStandby + excluded).map { "state: \($0.name)" }
+    let excused = (InterestingState.ofScenarios + InterestingState.ofStandby + [.sqlStandbyChecked] + excluded).map {
+      "state: \($0.name)"
+    }
     return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)
   }
 }

@@ -33,6 +33,7 @@ extension Simulation {
   }
 
   func settle() {
+    sql?.waitForRemovedNodes()
     let end = now + settleTime
     queue.add(.clientActs(-1), at: end)
     probe(until: end)
@@ -147,6 +148,9 @@ extension Simulation {
   func handleProbeReply(_ number: UInt64, _ reply: NodeReply) {
     handleTableProbeReply(number, reply)
     guard let probe = probeNumbers.first(where: { $0.number == number }) else { return }
+    if let problem = reply.problem {
+      trace.log(now, "the probe of \(machines[probe.node].id) fails: \(problem.detail)")
+    }
     probes[probe.node] = passesProbe(reply)
   }
 

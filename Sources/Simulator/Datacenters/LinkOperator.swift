@@ -13,6 +13,7 @@ final class LinkOperator {
   /// The term of the last change of roles that was seen to be complete, or of a promotion that is in progress.
   private var term: UInt64 = 0
   private var isIdle = false
+  private(set) var hasPromoted = false
 
   init(_ first: Site) { (self.first, workload) = (first, LinkedWorkload(first)) }
 
@@ -78,6 +79,7 @@ final class LinkOperator {
       return actLater()
     }
     workload.advanceEra()
+    hasPromoted = true
     standby.insist(.link(.promote(force: false))) { _ in self.actLater() }
   }
 

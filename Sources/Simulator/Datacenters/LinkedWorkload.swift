@@ -22,13 +22,15 @@ final class LinkedWorkload {
   private(set) var audited: (site: String, session: UInt64, primary: Timestamp, hasSameTables: Bool)?
   var isWriting = true
 
-  static let tables = [Workload.table, "items"] + (0..<4).map { "t\($0)" }
+  static let tables = [Workload.table, "parts"] + (0..<4).map { "t\($0)" }
   private static let writers = 4
   private static let itemsPerWriter: UInt64 = 5
 
   init(_ first: Site) { self.first = first }
 
   private var world: Simulation { first.world }
+  /// SQL sessions provide most of the load if there are any.
+  private var slowdown: UInt64 { world.options.sql ? 8 : 1 }
 
   func start() {
     first.insist(creation(of: Self.tables[1], group: world.mainGroup)) { [self] _ in
@@ -55,7 +57,7 @@ final class LinkedWorkload {
   }
 
   private func later(within milliseconds: UInt64, _ action: @escaping () -> Void) {
-    first.after(.milliseconds(first.random.below(milliseconds))) { if self.isWriting { action() } }
+    first.after(.milliseconds(first.random.below(slowdown * milliseconds))) { if self.isWriting { action() } }
   }
 
   // MARK: - Writing
@@ -94,8 +96,8 @@ final class LinkedWorkload {
     let condition = etag.map { #""if_match":"\#($0)""# } ?? #""if_none_match":true"#
     let operations = [
       #"{"op":"put","table":"\#(Workload.table)","key":"w\#(writer)","row":{"v":\#(value)},\#(condition)}"#,
-      #"{"op":"put","table":"items","key":"\#(Self.item(of: writer, value: value))","row":{"v":\#(value)}}"#,
-      #"{"op":"delete","table":"items","key":"\#(Self.item(of: writer, value: value + 2))"}"#,
+      #"{"op":"put","table":"parts","key":"\#(Self.item(of: writer, value: value))","row":{"v":\#(value)}}"#,
+      #"{"op":"delete","table":"parts","key":"\#(Self.item(of: writer, value: value + 2))"}"#,
     ].prefix(value > 3 ? 3 : 2)
     return .batch(body: Array(#"{"operations":[\#(operations.joined(separator: ","))]}"#.utf8))
   }
@@ -119,7 +121,7 @@ final class LinkedWorkload {
 
   private func audit() {
     let standby = first.record.phase.isStandby ? first : first.other
-    let again = { [self] in first.after(.milliseconds(first.random.below(400)), audit) }
+    let again = { [self] in first.after(.milliseconds(first.random.below(isWriting ? slowdown * 400 : 400)), audit) }
     standby.takeSnapshot { [self] snapshot in
       guard let (local, primary, session) = snapshot else { return again() }
       if let audited, audited.site == standby.world.clusterID, audited.session == session, audited.primary > primary {
@@ -171,7 +173,7 @@ final class LinkedWorkload {
   }
 
   private func checkBatches(_ tables: Site.Tables) {
-    guard let counters = tables[Workload.table], let items = tables["items"] else { return }
+    guard let counters = tables[Workload.table], let items = tables["parts"] else { return }
     func values(_ rows: [[UInt8]], withKeyEnd end: String) -> [UInt64] {
       rows.filter { Workload.firstRange(of: Array("\(end)\"".utf8), in: $0[...]) != nil }
         .compactMap { Workload.value(in: $0[...]) }.sorted()

@@ -20,13 +20,25 @@ extension Simulation {
     }
     let linkOperator = LinkOperator(here)
     linkOperator.start()
+    let transfers = TransferLog()
+    for world in worlds where options.sql {
+      world.sql = SQLClients(world, log: transfers)
+      world.sql?.start()
+    }
     runWhile { self.now < end }
     for world in worlds { world.heal() }
     if violation == nil { linkOperator.finish() }
     for world in worlds where violation == nil { world.settle() }
+    // The primary's clients must have finished before the standby's tables are compared with its own.
+    let (primary, standby) = here.record.phase.isStandby ? (second, self) : (self, second)
+    transfers.mayHaveLosses = linkOperator.hasPromoted
+    if violation == nil { standby.sql?.waitForClients() }
+    if violation == nil { primary.sql?.finish() }
+    if violation == nil { standby.sql?.compareWithPrimary() }
     for world in worlds where violation == nil { world.checkAtTheEnd() }
     counters.add(second.counters)
     trace.feed(second.trace.hash)
+    for world in worlds { world.sql?.stop() }
     for world in worlds { world.site?.stop() }
   }
 

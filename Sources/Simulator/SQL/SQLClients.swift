@@ -1,6 +1,9 @@
 import FSAPI
+import FSEncoding
+import FSNode
 import FSPrimitives
 import FSSQL
+import FSTables
 
 /// The clients that run SQL, and the storage sweeper. This file schedules them; `SQLWorkload` has the statements and the checks.
 final class SQLClients: ScriptedClient {
@@ -9,32 +12,87 @@ final class SQLClients: ScriptedClient {
   /// The engine of each machine's current process. Never iterated.
   private var engines: [Int: (generation: UInt64, engine: SQLEngine)] = [:]
   private var lastSession: UInt64 = 0
-  private lazy var workload = SQLWorkload(self)
+  private lazy var workload = SQLWorkload(self, log: log)
+  private let log: TransferLog
   private(set) var isStopped = false
 
   private static let clients = 4
 
   private var isActive: Bool { !world.isHealing && !isStopped }
 
+  /// The cluster's role, as far as its clients know.
+  var phase: LinkRecord.Phase { world.site?.record.phase ?? .primary }
+
+  init(_ world: Simulation, log: TransferLog) {
+    self.log = log
+    super.init(world)
+  }
+
   func start() {
     watchConnections()
+    if world.traits.hasPlacement { splitTables() }
     spawn(after: .milliseconds(900)) { [self] coroutine in
-      while !isStopped, !connected(coroutine, workload.createSchema) { sleep(.milliseconds(200), coroutine) }
+      // The second cluster must stay empty until it is linked.
+      while isActive, world.clusterID != "00", world.site?.record.peer == nil { sleep(.milliseconds(500), coroutine) }
+      while isActive, phase == .primary, !connected(coroutine, workload.createSchema) {
+        sleep(.milliseconds(200), coroutine)
+      }
       for _ in 0..<Self.clients { spawn(after: .zero, runClient) }
       while isActive { _ = sweep(coroutine, while: { isActive }) }
     }
   }
 
+  /// A commit on a removed node cannot be interrupted, and its intents can delay a split until its request has timed out.
+  func waitForRemovedNodes() {
+    wait(for: "the SQL sessions of removed nodes have ended", within: .seconds(40)) {
+      connections.allSatisfy { connection in world.members.contains { $0 === connection.machine } }
+    }
+  }
+
+  func waitForClients() {
+    wait(for: "all SQL sessions have ended", within: .seconds(90)) { coroutines.allSatisfy(\.isFinished) }
+  }
+
   /// Waits for the clients, and makes the final checks.
   func finish() {
-    wait(for: "all SQL sessions have ended", within: .seconds(90)) { coroutines.allSatisfy(\.isFinished) }
+    waitForClients()
     spawn(after: .zero) { [self] coroutine in
+      while !isStopped, !connected(coroutine, workload.createSchema) { sleep(.milliseconds(200), coroutine) }
       while !isStopped, !sweep(coroutine, while: { false }) {}
       while !isStopped, !connected(coroutine, workload.checkAtTheEnd) { sleep(.milliseconds(200), coroutine) }
     }
     wait(for: "unused storage is removed and the SQL tables are read", within: .seconds(90)) {
       coroutines.allSatisfy(\.isFinished)
     }
+  }
+
+  /// Waits until this standby has the rows that the primary had in its final check.
+  func compareWithPrimary() {
+    spawn(after: .zero) { [self] coroutine in
+      var isEqual = false
+      while !isStopped, !isEqual {
+        sleep(.milliseconds(200), coroutine)
+        _ = connected(coroutine) { (connection) throws(SQLError) in isEqual = try workload.matchesPrimary(connection) }
+      }
+    }
+    wait(for: "the standby has the SQL tables of the primary", within: .seconds(60)) {
+      coroutines.allSatisfy(\.isFinished)
+    }
+  }
+
+  /// Moves a stored table or index to a shard of its own, or splits it at a small integer key.
+  private func splitTables() {
+    guard isActive else { return }
+    after(.milliseconds(random.below(3_000)), splitTables)
+    guard let machine = world.leader(of: Node.systemShard), let catalog = machine.node?.catalog,
+      case let tables = catalog.userTables.filter({ SQLWorkload.isStorage($0.name) }), !tables.isEmpty
+    else { return }
+    let (table, key) = (pick(tables), [0x81, UInt8(1 + random.below(1 << random.below(5)))])
+    let shard = catalog.shard(of: table.id, .at(table.key([.bytes(key)])))
+    let request: JobRequest =
+      catalog.isShared(shard)
+      ? .detach(shard, table: table.name) : .split(shard, at: String(decoding: Base64.url.encode(key), as: UTF8.self))
+    world.sendAsOperator(.job(request), of: machine, after: .microseconds(100))
   }
 
   /// Ends all threads. From now on, nothing blocks.
@@ -79,7 +137,8 @@ final class SQLClients: ScriptedClient {
       _ = connected(coroutine) { (connection) throws(SQLError) in
         while isActive, connection.isUsable, !random.chance(1, outOf: 30) {
           do throws(SQLError) { try workload.act(connection) } catch { check(error) }
-          sleep(.milliseconds(random.below(random.chance(1, outOf: 2) ? 5 : 600)), coroutine)
+          sleep(
+            .milliseconds(random.below(phase != .primary ? 3_000 : random.chance(1, outOf: 2) ? 5 : 600)), coroutine)
         }
       }
     }
@@ -102,7 +161,9 @@ final class SQLClients: ScriptedClient {
   private func connected(_ coroutine: Coroutine, _ body: (SQLConnection) throws(SQLError) -> Void) -> Bool {
     let machine = world.machines[anyNode()]
     if engines[machine.index]?.generation != machine.generation {
-      let engine = SQLEngine(version: "0", memoryBytes: 64 << 20, nonce: UInt32(truncatingIfNeeded: random.next()))
+      let engine = SQLEngine(
+        version: "0", memoryBytes: 64 << 20, resultCacheBytes: 1 << 20, nonce: UInt32(truncatingIfNeeded: random.next())
+      )
       engines[machine.index] = (machine.generation, engine)
     }
     guard let engine = engines[machine.index]?.engine else { preconditionFailure("the engine exists") }
@@ -123,7 +184,9 @@ final class SQLClients: ScriptedClient {
   /// Fails the run unless faults or concurrent transactions explain the error.
   private func check(_ error: SQLError) {
     let expected = ["23503", "23505", "40001", "40003", "40P01", "53000", "53100", "55000", "55P03", "57P01", "72000"]
-    guard !isStopped, !expected.contains(error.state.code) else { return }
+    // A standby rejects writes, and has no tables at first.
+    let linked = world.site == nil ? [] : ["25006", "42P01"]
+    guard !isStopped, !(expected + linked).contains(error.state.code) else { return }
     world.fail("valid statements are understood", "\(error.state.code) \(error.message): \(error.detail ?? "")")
   }
 }

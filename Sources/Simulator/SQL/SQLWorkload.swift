@@ -2,6 +2,16 @@ import FSNode
 import FSPrimitives
 import FSSQL
 
+/// What the SQL clients of one cluster, or of two linked ones, know together.
+final class TransferLog {
+  /// Whether each transfer has committed; nil if that is unknown.
+  fileprivate var outcomes: [Bool?] = []
+  /// The rows of all tables in the final check.
+  fileprivate var finalRows: [[[String]]] = []
+  /// Whether a promotion may have lost committed transfers.
+  var mayHaveLosses = false
+}
+
 /// The statements of the SQL clients, and their checks.
 ///
 /// - Transfers move money between `accounts`, and record themselves in `ledger`, which has no primary key and a serial column.
@@ -9,16 +19,16 @@ import FSSQL
 /// - Rows of `items` are inserted, changed and deleted while one of its indexes is repeatedly created and dropped. At any
 ///   snapshot, each index has exactly the rows of the table. Its columns change too.
 /// - Each row of `notes` refers to an existing item.
+/// - A query has the same result with the result cache as without it, and with partial aggregates as from single rows.
 final class SQLWorkload {
   private unowned let clients: SQLClients
-  /// Whether each transfer has committed; nil if that is unknown.
-  private var transfers: [Bool?] = []
+  private let log: TransferLog
 
   private static let accounts: UInt64 = 5
   private static let items: UInt64 = 24
   private static let tags: UInt64 = 3
 
-  init(_ clients: SQLClients) { self.clients = clients }
+  init(_ clients: SQLClients, log: TransferLog) { (self.clients, self.log) = (clients, log) }
 
   private var world: Simulation { clients.world }
   private func below(_ limit: UInt64) -> UInt64 { clients.random.below(limit) }
@@ -35,11 +45,13 @@ final class SQLWorkload {
   }
 
   func act(_ connection: SQLConnection) throws(SQLError) {
+    guard clients.phase == .primary || below(4) == 0 else { return try check(connection) }
     switch below(20) {
     case 0..<5: try transfer(connection)
     case 5..<9: try connection.query(change())
     case 9..<14: try changeInBlock(connection)
     case 14, 15: try changeSchema(connection)
+    case 16, 17: try checkCache(connection)
     default: try check(connection)
     }
   }
@@ -50,19 +62,19 @@ final class SQLWorkload {
   }
 
   private func transfer(_ connection: SQLConnection) throws(SQLError) {
-    let (number, source, target) = (transfers.count, below(Self.accounts), below(Self.accounts))
-    transfers.append(false)
+    let (number, source, target) = (log.outcomes.count, below(Self.accounts), below(Self.accounts))
+    log.outcomes.append(false)
     try begin(connection)
     try connection.query("update accounts set balance = balance - 1 where id = \(source)")
     try connection.query("update accounts set balance = balance + 1 where id = \(target)")
     try connection.query("insert into ledger (transfer, source, target) values (\(number), \(source), \(target))")
-    transfers[number] = nil
+    log.outcomes[number] = nil
     if below(40) == 0 { world.crashSoonIfEnabled(world.machines[clients.anyNode()], within: 2) }
     do { try connection.query("commit") } catch {
-      if error.state != .statementCompletionUnknown { transfers[number] = false }
+      if error.state != .statementCompletionUnknown { log.outcomes[number] = false }
       throw error
     }
-    transfers[number] = true
+    log.outcomes[number] = true
     world.counters.count(.sqlCommitted)
   }
 
@@ -131,7 +143,51 @@ final class SQLWorkload {
     require(orphans.isEmpty, "a foreign key holds", "\(orphans)")
     let sum = try connection.query("select sum(balance) from accounts")
     require(sum == [["0"]], "transfers preserve the total", "\(sum)")
+    let groups = try connection.query(
+      "select tag, count(*), coalesce(sum(code), 0) from items where id >= 3 group by tag order by tag")
+    let expected = (0..<Self.tags).compactMap { tag -> [String]? in
+      let codes = rows.filter { $0[1] == "\(tag)" && Int($0[0]) ?? 0 >= 3 }.map { Int($0[2]) ?? 0 }
+      return codes.isEmpty ? nil : ["\(tag)", "\(codes.count)", "\(codes.reduce(0, +))"]
+    }
+    require(groups == expected, "partial aggregates add up", "\(groups), but the table has \(rows)")
     try connection.query("commit")
+    if clients.phase.isStandby { world.counters.count(.sqlStandbyChecked) }
+    if let catalog = connection.machine.node?.catalog,
+      catalog.userTables.contains(where: { Self.isStorage($0.name) && catalog.isSplit($0.id) })
+    {
+      world.counters.count(.sqlTableSplit)
+    }
+  }
+
+  /// Repeats a query, so that entries are used soon after the writes that invalidate them.
+  private func checkCache(_ connection: SQLConnection) throws(SQLError) {
+    let query = clients.pick([
+      "select * from accounts", "select id, code from items where id < 12", "select count(*), sum(item) from notes",
+      "select n.id, code from notes n join items i on i.id = item order by 1",
+    ])
+    for _ in 0..<4 {
+      let hits = connection.engine.resultCacheStatistics.hits
+      let cached = try connection.query("begin isolation level repeatable read; " + query)
+      let isHit = connection.engine.resultCacheStatistics.hits > hits
+      let fresh = try connection.query(isHit ? "set local enable_result_cache = off; \(query); commit" : "commit")
+      require(
+        !isHit || cached == fresh, "a cached result is exact", "\(query): \(cached), but without the cache \(fresh)")
+      if isHit { world.counters.count(.cacheChecked) }
+      connection.sleep(.milliseconds(below(60)))
+    }
+  }
+
+  private func allRows(_ connection: SQLConnection) throws(SQLError) -> [[[String]]] {
+    var rows: [[[String]]] = []
+    for table in ["accounts", "ledger", "items", "notes"] {
+      rows.append(try connection.query("select * from \(table) order by 1"))
+    }
+    return rows
+  }
+
+  func matchesPrimary(_ connection: SQLConnection) throws(SQLError) -> Bool {
+    try check(connection)
+    return try allRows(connection) == log.finalRows
   }
 
   /// Requires that the clients have ended and the sweeper has finished.
@@ -141,7 +197,7 @@ final class SQLWorkload {
     let found = Set(ledger.compactMap { Int($0[0]) })
     require(found.count == ledger.count, "a transaction takes effect once", "\(ledger)")
     require(Set(ledger.map { $0[1] }).count == ledger.count, "a sequence never repeats a value", "\(ledger)")
-    for case (let number, let isCommitted?) in transfers.enumerated() {
+    for case (let number, let isCommitted?) in log.outcomes.enumerated() where !isCommitted || !log.mayHaveLosses {
       require(
         found.contains(number) == isCommitted, "a transaction's outcome is final",
         "transfer \(number): committed is \(isCommitted)")
@@ -150,6 +206,7 @@ final class SQLWorkload {
       "select * from accounts where balance <> (select count(*) filter (where target = id) - count(*) filter (where source = id) from ledger)"
     )
     require(wrong.isEmpty, "the balances equal the ledger", "\(wrong)")
+    log.finalRows = try allRows(connection)
     // There are the catalog, four tables, and their secondary indexes.
     let expected = try 5 + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.tableNames.filter(Self.isStorage)

@@ -7,13 +7,13 @@ import FSPrimitives
 
 extension Simulation {
   /// Creates the table that all clients use, through the first node.
-  func createTable() {
+  func createTable(at node: Int = 0) {
     let description = Workload.description(
       of: Workload.table, replicas: traits.hasPlacement ? 3 : 5, autoSplits: traits.hasPlacement && traits.autoSplits,
       group: mainGroup)
     requestNumber += 1
     let request = ClientRequest(
-      number: requestNumber, client: Client.creatorIndex, node: 0,
+      number: requestNumber, client: Client.creatorIndex, node: node,
       operation: .createTable(body: Array(description.utf8)),
       timeout: .seconds(10))
     queue.add(.requestArrives(request), at: now + .milliseconds(900))
@@ -96,7 +96,7 @@ extension Simulation {
   private func tableCreated(_ reply: NodeReply) {
     guard reply.outcome != .created, reply.problem?.code != .tableExists else { return }
     trace.log(now, "the table was not created yet: \(reply.problem?.detail ?? "")")
-    createTable()
+    createTable(at: members.first?.index ?? 0)
   }
 
   /// Handles the crash of the node that held a request.

@@ -56,7 +56,8 @@ extension ShardMachine {
   /// ignored.
   package func adopt(key: [UInt8], value: [UInt8]?, store: Store) throws(PrepareFailure) {
     guard !key.isEmpty else { return }
-    try staged(store) { () throws(PrepareFailure) in
+    changeTimes = nil
+    return try staged(store) { () throws(PrepareFailure) in
       let old = try entry(key, store)
       guard old?.value != value, let bytes = value ?? old?.value else { return }
       if key[0] == StateKey.rowKind { return try adoptRow(key, value, old: old?.hash, store) }

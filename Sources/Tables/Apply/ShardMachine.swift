@@ -28,6 +28,7 @@ package final class ShardMachine {
   var isReplaying: Bool { replay != nil }
   let buffers: StagingBuffers
   @exclusivity(unchecked) var cached: CachedTable?
+  @exclusivity(unchecked) var changeTimes: ChangeTimes?
 
   /// Creates the system shard's machine. `totals` are those saved with the applied index. Call `restore` before any
   /// other method.
@@ -71,6 +72,7 @@ package final class ShardMachine {
 
   /// Loads the catalog from the tree of `source`, which is about to replace this shard's tree.
   package func restore(_ store: Store, from source: ShardID) throws(PageMissing) {
+    changeTimes = nil
     if catalog.isSystemCatalog {
       catalog = try loadCatalog(source, store)
     } else if totals.tables.entries > 0, !isClosed {
@@ -90,7 +92,11 @@ package final class ShardMachine {
     if isShared || !span.isPristine, belongsToAnotherShard(command) { return .wrongShard }
     if isFenced, writesRows(command) { return .fenced }
     if !isReplaying, let reply = try putInPlace(command, version, store, ahead) { return reply }
-    return try staged(store) { () throws(PrepareFailure) in try decide(command, version, store) }
+    return try staged(store) { () throws(PrepareFailure) in
+      let result = try decide(command, version, store)
+      if let changeTimes { noteStagedChanges(in: changeTimes, at: version) }
+      return result
+    }
   }
 
   /// Whether the command's first row lies outside this shard. The first row decides, because the idempotency record is
@@ -106,7 +112,7 @@ package final class ShardMachine {
 
   /// Updates the state after a split or a detach has moved rows out of the tree.
   func shrink(to rest: ShardSpan, _ totals: ShardTotals, without table: TableID?) {
-    (span, self.totals) = (rest, totals)
+    (span, self.totals, changeTimes) = (rest, totals, nil)
     changes += 1
     #if PLANTED_BUGS
       if PlantedBug.detachedTableServed.isPlanted { return }
@@ -196,7 +202,7 @@ package final class ShardMachine {
     if buffers.staging.isStoreTouched { store.endWrite() }
     for change in buffers.staging.catalogChanges {
       switch change {
-      case .spanSet(let next): span = next
+      case .spanSet(let next): (span, changeTimes) = (next, nil)
       case .tableTotalsSet(let next): totals.tables = next
       case .changeTotalsSet(let next): totals.changes = next
       default: catalog.take(change)

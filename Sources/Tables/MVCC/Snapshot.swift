@@ -86,13 +86,14 @@ final class SnapshotCursor: RowCursor {
   private let lower: [UInt8]
   private let upper: [UInt8]
   private var keysLeft: Int
-  private(set) var lastSkipped: [UInt8] = []
+  @exclusivity(unchecked) private(set) var lastSkipped: [UInt8] = []
   private(set) var isExhausted = false
   private let rows: Cursor
   private let deletions: Cursor
-  private var rowsAreLeft = false
-  private var deletionsAreLeft = false
-  private var isForward = true
+  @exclusivity(unchecked) private var rowsAreLeft = false
+  /// The row's key in the tombstone at `deletions`. Nil if no tombstone is left.
+  @exclusivity(unchecked) private var deleted: [UInt8]?
+  @exclusivity(unchecked) private var isForward = true
   private let keyCopy = CopiedBytes()
   private let valueCopy = CopiedBytes()
 
@@ -109,19 +110,17 @@ final class SnapshotCursor: RowCursor {
   func seek(atOrAfter key: UnsafeRawBufferPointer) throws(PageMissing) -> Bool {
     isForward = true
     rowsAreLeft = try rows.seek(atOrAfter: key)
-    deletionsAreLeft = try seekDeletions(Array(key.rest(1)))
+    try seekDeletions(Array(key.rest(1)))
     // Tombstone keys extend the row's key, so the seek can land on a tombstone of an earlier row whose key is a prefix
     // of `key`.
-    if let first = try deletedKey(), first.lexicographicallyPrecedes(key) {
-      deletionsAreLeft = try seekDeletions(seekKeyPast(first))
-    }
+    if let deleted, deleted.lexicographicallyPrecedes(key) { try seekDeletions(seekKeyPast(deleted)) }
     return try settle()
   }
 
   func seek(before key: UnsafeRawBufferPointer) throws(PageMissing) -> Bool {
     isForward = false
     rowsAreLeft = try rows.seek(before: key)
-    deletionsAreLeft = try seekDeletions(Array(key.rest(1)))
+    try seekDeletions(Array(key.rest(1)))
     return try settle()
   }
 
@@ -135,18 +134,33 @@ final class SnapshotCursor: RowCursor {
     return try settle()
   }
 
-  private func seekDeletions(_ rest: [UInt8]) throws(PageMissing) -> Bool {
-    try ([HistoryKey.deletedKind] + rest).withBytes { (key) throws(PageMissing) in
+  private func seekDeletions(_ rest: [UInt8]) throws(PageMissing) {
+    let isOn = try ([HistoryKey.deletedKind] + rest).withBytes { (key) throws(PageMissing) in
       isForward ? try deletions.seek(atOrAfter: key) : try deletions.seek(before: key)
     }
+    deleted = isOn ? HistoryKey.deleted(try deletions.key())?.stateKey : nil
+  }
+
+  /// Handles the common case without allocating: the next key is a row whose latest version is in the snapshot.
+  private func takeUnchangedRow() throws(PageMissing) -> Bool {
+    guard rowsAreLeft, keysLeft > 0, case let key = try rows.key(), key.first == StateKey.rowKind else { return false }
+    func order(_ bound: [UInt8]) -> Int { bound.withBytes { key.order($0) } }
+    guard
+      isForward ? order(upper) < 0 && deleted.map(order) ?? -1 < 0 : order(lower) >= 0 && deleted.map(order) ?? 1 > 0
+    else { return false }
+    keyCopy.set(key)
+    let value = try rows.value()
+    guard StoredValue.version(value) <= snapshot.version else { return false }
+    valueCopy.set(value)
+    rowsAreLeft = isForward ? try rows.next() : try rows.previous()
+    return true
   }
 
   /// Moves to the next key that has a visible row, leaving both underlying cursors past it.
   private func settle() throws(PageMissing) -> Bool {
-    lastSkipped = []
-    while true {
+    if !lastSkipped.isEmpty { lastSkipped = [] }
+    while try !takeUnchangedRow() {
       let row = try rowKey()
-      let deleted = try deletedKey()
       guard let key = nearer(row, deleted), isInRange(key) else { return false }
       guard keysLeft > 0 else {
         isExhausted = true
@@ -158,14 +172,15 @@ final class SnapshotCursor: RowCursor {
       if let value { valueCopy.set(value) }
       let isThere = value != nil
       if key == row { rowsAreLeft = isForward ? try rows.next() : try rows.previous() }
-      if key == deleted { deletionsAreLeft = try seekDeletions(seekKeyPast(key)) }
+      if key == deleted { try seekDeletions(seekKeyPast(key)) }
       guard isThere else {
         (lastSkipped, keysLeft) = (key, keysLeft - 1)
         continue
       }
       key.withBytes { keyCopy.set($0) }
-      return true
+      break
     }
+    return true
   }
 
   private func isInRange(_ key: [UInt8]) -> Bool {
@@ -176,11 +191,6 @@ final class SnapshotCursor: RowCursor {
     guard rowsAreLeft else { return nil }
     let key = try rows.key()
     return key.count > 0 && key[0] == StateKey.rowKind ? Array(key) : nil
-  }
-
-  private func deletedKey() throws(PageMissing) -> [UInt8]? {
-    guard deletionsAreLeft else { return nil }
-    return HistoryKey.deleted(try deletions.key())?.stateKey
   }
 
   private func nearer(_ a: [UInt8]?, _ b: [UInt8]?) -> [UInt8]? {
@@ -197,8 +207,8 @@ final class SnapshotCursor: RowCursor {
 
 /// An owned buffer whose address is stable until the next `set`.
 private final class CopiedBytes {
-  private var buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 256, alignment: 8)
-  private var count = 0
+  @exclusivity(unchecked) private var buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 256, alignment: 8)
+  @exclusivity(unchecked) private var count = 0
 
   deinit { buffer.deallocate() }
 

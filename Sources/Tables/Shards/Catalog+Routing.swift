@@ -54,6 +54,20 @@ extension KeyRange {
   }
 }
 
+extension Catalog {
+  /// Divides a range at the boundaries of its table's shards, in scan order. The last of at most `countMax` parts has the rest.
+  package func divide(_ range: KeyRange, countMax: Int) -> [KeyRange] {
+    var (parts, rest, table) = ([KeyRange](), range, StateKey.table(of: range.lower))
+    while parts.count + 1 < countMax, isSplit(table), let span = shard(shard(of: table, rest.beginning))?.span,
+      case (let here, let beyond?) = rest.divided(by: span)
+    {
+      parts.append(here)
+      rest = beyond
+    }
+    return parts + [rest]
+  }
+}
+
 /// A lookup divided into one request per shard.
 package struct ScatteredLookup {
   /// The request text before the first key. `bodies` holds each shard's keys.

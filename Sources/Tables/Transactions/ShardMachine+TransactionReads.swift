@@ -17,11 +17,16 @@ extension ShardMachine {
       return try get(keys, at: timestamp, request, store)
     case .scan(let range, let limit, let timestamp):
       return canRead(at: timestamp) ? try scan(range, limit: limit, at: timestamp, request, store) : tooOld
+    case .evaluate(let range, let program, let limit, let timestamp):
+      guard canRead(at: timestamp) else { return tooOld }
+      return try evaluate(program, on: range, limit: limit, at: timestamp, request, store)
     case .lock(let lock): return canRead(at: lock.since) ? try readLocked(lock, request, store) : tooOld
     case .check(let checks, let since, let through):
       return canRead(at: since) ? try check(checks, since: since, through: through, id, store) : tooOld
     case .checkRange(let range, let since, let through):
       return canRead(at: since) ? try check(range, since: since, through: through, id, store) : tooOld
+    case .checkTable(let range, let since, let through):
+      return try checkTable(range, since: since, through: through, store)
     case .checkActive(let key):
       return try recordedStatus(of: id, store) == nil ? .done : .conflict(Conflict(.aborted, key: key))
     default: preconditionFailure("writes are applied, not read")
@@ -167,7 +172,7 @@ extension ShardMachine {
   /// that it has covered.
   func visitCommittedRows(
     in range: KeyRange, limit: Int, bytesMax: Int, at timestamp: Timestamp, _ store: Store,
-    _ visit: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
+    until isFull: () -> Bool = { false }, _ visit: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
   ) throws(PageMissing) -> KeyRange {
     let cursor = try SnapshotCursor(
       Snapshot(shard: shard, store: store, version: timestamp), from: range.lower, to: range.upper,
@@ -180,9 +185,10 @@ extension ShardMachine {
       }
       while isOn {
         // Stop only when another row exists, so that a complete scan has no cursor.
-        if count > 0, count == limit || bytes >= bytesMax { return range.through(last) }
+        if count > 0, count == limit || bytes >= bytesMax || isFull() { return range.through(last) }
         visit(cursor.key(), cursor.value())
-        last.replaceSubrange(last.indices, with: cursor.key())
+        last.removeAll(keepingCapacity: true)
+        last.append(contentsOf: cursor.key())
         (count, bytes) = (count + 1, bytes + last.count + cursor.value().count)
         isOn = range.isDescending ? try cursor.previous() : try cursor.next()
       }
@@ -222,6 +228,20 @@ extension ShardMachine {
     }
     if case .rows(let rows, _) = response { return .checked(rows.count) }
     return response
+  }
+
+  private func checkTable(_ whole: KeyRange, since: Timestamp, through: Timestamp, _ store: Store) throws(PageMissing)
+    -> ShardResponse
+  {
+    let (here, lastChange) = (whole.divided(by: span).here, changeTimes?[StateKey.table(of: whole.lower)])
+    guard let lastChange, lastChange <= since else { return .conflict(Conflict(.changed, key: whole.lower)) }
+    #if PLANTED_BUGS
+      if PlantedBug.cacheIgnoresPrepared.isPlanted { return .page([], covered: here) }
+    #endif
+    return try blocker(in: here, at: through, store).map {
+      .conflict(Conflict(.beingChanged, key: whole.lower, other: $0.id))
+    }
+      ?? .page([], covered: here)
   }
 
   /// Looks for newer rows, newer tombstones and prepared intents. Changes after the commit timestamp count too, which

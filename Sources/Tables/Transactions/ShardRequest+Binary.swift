@@ -27,11 +27,7 @@ extension ShardRequest {
       writer.writeList(checks) { $1.encode(into: &$0) }
       writer.writeTimestamp(since)
       writer.writeTimestamp(through)
-    case .checkRange(let range, let since, let through):
-      writer.write(5 as UInt8)
-      range.encode(into: &writer)
-      writer.writeTimestamp(since)
-      writer.writeTimestamp(through)
+    case .checkRange(let range, let since, let through): writer.write(5, range, since: since, through: through)
     case .checkActive(let key): writer.write(6, key: key)
     case .write(let write):
       writer.write(7, key: write.key)
@@ -53,6 +49,13 @@ extension ShardRequest {
       writer.write(11, key: key)
       writer.writeTimestamp(timestamp)
     case .forget(let key): writer.write(12, key: key)
+    case .evaluate(let range, let program, let limit, let timestamp):
+      writer.write(13 as UInt8)
+      range.encode(into: &writer)
+      program.encode(into: &writer)
+      writer.writeVarint(UInt64(limit))
+      writer.writeTimestamp(timestamp)
+    case .checkTable(let range, let since, let through): writer.write(14, range, since: since, through: through)
     }
   }
 
@@ -75,11 +78,13 @@ extension ShardRequest.Action {
     case 4:
       let checks = try reader.readList(1...TransactionLimits.keysMax, RowCheck.init(from:))
       self = .check(checks, since: try reader.readTimestamp(), through: try reader.readTimestamp())
-    case 5:
+    case let tag where tag == 5 || tag == 14:
       let range = try KeyRange(from: &reader)
       guard !range.isDescending else { throw .invalid("a range check in descending order") }
-      self = .checkRange(
-        range, since: try reader.readTimestamp() ?? .zero, through: try reader.readTimestamp() ?? .zero)
+      let (since, through) = (try reader.readTimestamp() ?? .zero, try reader.readTimestamp() ?? .zero)
+      self =
+        tag == 5
+        ? .checkRange(range, since: since, through: through) : .checkTable(range, since: since, through: through)
     case 6: self = .checkActive(try reader.readKey())
     case 7:
       let (key, rows) = (try reader.readKey(), try reader.readWrites(atLeast: 0))
@@ -98,6 +103,10 @@ extension ShardRequest.Action {
     case 10: self = .abort(try reader.readKey())
     case 11: self = .resolve(try reader.readKey(), committedAt: try reader.readTimestamp())
     case 12: self = .forget(try reader.readKey())
+    case 13:
+      let (range, program) = (try KeyRange(from: &reader), try ScanProgram(from: &reader))
+      self = .evaluate(
+        range, program, limit: try reader.readCount(1...ScanResult.countMax), at: try reader.readTimestamp() ?? .zero)
     default: throw .invalid("an unknown shard request")
     }
   }
@@ -214,6 +223,10 @@ extension ShardResponse {
         writer.writeSized(row.row)
       }
       covered.encode(into: &writer)
+    case .evaluated(let result, let covered):
+      writer.write(15 as UInt8)
+      result.encode(into: &writer)
+      covered.encode(into: &writer)
     case .checked(let count):
       writer.write(3 as UInt8)
       writer.writeVarint(UInt64(count))
@@ -279,6 +292,7 @@ extension ShardResponse {
     case 11: self = .shardLost
     case 12: self = .wrongShard
     case 14: self = .fenced
+    case 15: self = .evaluated(try ScanResult(from: &reader), covered: try KeyRange(from: &reader))
     case 13:
       let key = try reader.readKey()
       self = .blocked(by: try TransactionID(from: &reader), key: key)
@@ -317,6 +331,13 @@ extension ByteWriter {
     writeSized(key)
   }
 
+  fileprivate mutating func write(_ tag: UInt8, _ range: KeyRange, since: Timestamp, through: Timestamp) {
+    write(tag)
+    range.encode(into: &self)
+    writeTimestamp(since)
+    writeTimestamp(through)
+  }
+
   mutating func writeBool(_ flag: Bool) { write(UInt8(flag ? 1 : 0)) }
 
   /// Writes nil as zero, which is no command's timestamp.
@@ -345,7 +366,7 @@ extension ByteWriter {
 extension ByteReader {
   mutating func readBool() throws(DecodeError) -> Bool { try readCount(0...1) == 1 }
 
-  fileprivate mutating func readCount(_ allowed: ClosedRange<Int>) throws(DecodeError) -> Int {
+  mutating func readCount(_ allowed: ClosedRange<Int>) throws(DecodeError) -> Int {
     guard let count = Int(exactly: try readVarint()), allowed.contains(count) else {
       throw .invalid("a count that is out of range")
     }

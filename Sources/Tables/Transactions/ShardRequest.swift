@@ -11,12 +11,16 @@ package struct ShardRequest: Equatable, Sendable {
     case get([[UInt8]], at: Timestamp?)
     /// Reads at most `limit` rows from the start of a range.
     case scan(KeyRange, limit: Int, at: Timestamp)
+    /// Runs a program on the committed rows at the start of a range, until it has returned `limit` rows.
+    indirect case evaluate(KeyRange, ScanProgram, limit: Int, at: Timestamp)
     /// Locks rows, waiting if necessary, and reads their latest versions.
     case lock(LockRequest)
     /// Confirms that rows read at `since` are unchanged through the commit timestamp, and that their locks are held.
     case check([RowCheck], since: Timestamp?, through: Timestamp?)
     /// Confirms that nothing in a range changed between two timestamps.
     case checkRange(KeyRange, since: Timestamp, through: Timestamp)
+    /// Like `checkRange`, but it reads no rows and never waits. It also fails if other rows of the table may have changed.
+    case checkTable(KeyRange, since: Timestamp, through: Timestamp)
     /// Confirms that the shard has not recorded the transaction as aborted.
     case checkActive([UInt8])
 
@@ -49,7 +53,8 @@ package struct ShardRequest: Equatable, Sendable {
   package var key: [UInt8] {
     switch action {
     case .get(let keys, _): keys[0]
-    case .scan(let range, _, _), .checkRange(let range, _, _): range.lower
+    case .scan(let range, _, _), .evaluate(let range, _, _, _): range.lower
+    case .checkRange(let range, _, _), .checkTable(let range, _, _): range.lower
     case .lock(let lock): lock.rows[0].key
     case .check(let checks, _, _): checks[0].key
     case .write(let write): write.key
@@ -62,15 +67,20 @@ package struct ShardRequest: Equatable, Sendable {
   package var table: TableID { StateKey.table(of: key) }
 
   /// The position in the table at which the request starts.
-  package var place: KeyPlace {
-    if case .scan(let range, _, _) = action { return range.beginning }
-    return .at(Array(key.dropFirst(StateKey.rowPrefixBytes)))
+  package var place: KeyPlace { scannedRange?.beginning ?? .at(Array(key.dropFirst(StateKey.rowPrefixBytes))) }
+
+  /// The range whose rows the request reads.
+  package var scannedRange: KeyRange? {
+    switch action {
+    case .scan(let range, _, _), .evaluate(let range, _, _, _): range
+    default: nil
+    }
   }
 
   /// Whether the request is a command for the shard's log.
   package var isWrite: Bool {
     switch action {
-    case .get, .scan, .lock, .check, .checkRange, .checkActive: false
+    case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive: false
     case .write, .commit, .decide, .abort, .resolve, .forget: true
     }
   }
@@ -81,7 +91,8 @@ package struct ShardRequest: Equatable, Sendable {
   package var readTimestamp: Timestamp? {
     switch action {
     case .get(_, let timestamp), .check(_, _, let timestamp): timestamp
-    case .scan(_, _, let timestamp), .checkRange(_, _, let timestamp): timestamp
+    case .scan(_, _, let timestamp), .evaluate(_, _, _, let timestamp): timestamp
+    case .checkRange(_, _, let timestamp), .checkTable(_, _, let timestamp): timestamp
     default: nil
     }
   }
@@ -90,6 +101,7 @@ package struct ShardRequest: Equatable, Sendable {
   package var byteCount: Int {
     switch action {
     case .get(let keys, _): keys.reduce(64) { $0 + $1.count }
+    case .evaluate(_, let program, _, _): 64 + 32 * program.registerCount
     case .lock(let lock): lock.rows.reduce(64) { $0 + $1.key.count }
     case .check(let checks, _, _): checks.reduce(64) { $0 + $1.key.count }
     case .write(let write): write.rows.reduce(64) { $0 + $1.byteCount }

@@ -4,8 +4,10 @@ import FSPrimitives
 package enum ShardResponse: Hashable, Sendable {
   /// For `get` and `lock`: the first rows of the request, at least one.
   case rows([RowState], ShardID)
-  /// For `scan` and `checkRange`: the part of the range that was examined, and for a scan the rows in it.
+  /// For `scan`, `checkRange` and `checkTable`: the part of the range that was examined, and for a scan the rows in it.
   case page([KeyedRow], covered: KeyRange)
+  /// For `evaluate`.
+  indirect case evaluated(ScanResult, covered: KeyRange)
   /// For `check`: the number of rows that were confirmed, at least one.
   case checked(Int)
   /// For `write`: the number of rows that were stored, and the command's timestamp.

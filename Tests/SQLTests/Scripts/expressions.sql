@@ -752,3 +752,5 @@ select v, to_json(v) from unnest(array['{}', '{a}', '{a,b}', '{a,0}', '{"a b",NU
 > {a,b}|["a","b"]
 > {"a b",NULL,"","NULL"}|["a b",null,"","NULL"]
 > {abc,"x\"y"}|["abc","x\"y"]
+select (2, 1 / 0) >= (1, 0)
+> ERROR 22012

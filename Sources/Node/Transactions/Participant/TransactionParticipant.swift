@@ -275,6 +275,10 @@ final class TransactionParticipant {
       if let conflict = lostLock(among: owned.filter(\.isLocked).map(\.key), of: id, replica) { return conflict }
     default: break
     }
+    // After a quorum recovery, results that were read before it may be newer than the last command.
+    if let timestamp = request.readTimestamp {
+      replica.machine.trackChanges(after: max(replica.latestVersion, timestamp))
+    }
     return try replica.machine.read(request, store: lane.store)
   }
 

@@ -77,26 +77,40 @@ private final class RecordedStream: WireStream, @unchecked Sendable {
   }
 }
 
+/// Runs `body` with the stack that sessions need, and waits until its thread has exited.
+func onSessionThread<Value>(_ body: @escaping () -> Value) -> Value {
+  var (value, thread, attributes) = (Value?.none, pthread_t(), pthread_attr_t())
+  var run = { value = body() }
+  pthread_attr_init(&attributes)
+  defer { pthread_attr_destroy(&attributes) }
+  pthread_attr_setstacksize(&attributes, SQLLimits.stackBytes)
+  withUnsafeMutablePointer(to: &run) { run in
+    let start: @convention(c) (UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? = {
+      $0?.assumingMemoryBound(to: (() -> Void).self).pointee()
+      return nil
+    }
+    precondition(pthread_create(&thread, &attributes, start, run) == 0, "the process can have another thread")
+    pthread_join(thread, nil)
+  }
+  guard let value else { preconditionFailure("the body has returned") }
+  return value
+}
+
 extension MemoryNode {
   /// Runs a session that receives `input`, and returns its responses: one list for each ReadyForQuery after the first.
   func exchange(bytes input: [UInt8]) -> [[Message]] {
-    let (stream, done) = (RecordedStream(), DispatchSemaphore(value: 0))
+    let stream = RecordedStream()
     stream.input = input + Message("X").bytes
-    nonisolated(unsafe) let node = self
-    let thread = Thread {
+    onSessionThread { [self] in
       var handshake = Handshake()
       handshake.receive(.int32(16) + .int32(3 << 16) + .string("user") + .string("u") + [0])
       guard case .started(let request)? = try? handshake.nextEvent() else {
         preconditionFailure("the message is valid")
       }
       Backend(stream).run(
-        engine: node.engine, host: MemoryHost(node), user: "u", request: request,
+        engine: engine, host: MemoryHost(self), user: "u", request: request,
         key: CancelKey(processID: 1, secret: 1))
-      done.signal()
     }
-    thread.stackSize = SQLLimits.stackBytes
-    thread.start()
-    done.wait()
     var (rest, responses) = (stream.output[...], [[Message]()])
     while let type = rest.first {
       let length = rest.dropFirst().int32

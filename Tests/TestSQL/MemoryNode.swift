@@ -7,13 +7,18 @@ import FSTables
 /// The tables of a node, in memory. Sessions take turns: there are no snapshots and no locks.
 final class MemoryNode {
   let engine: SQLEngine
+  /// How often a session may check for an interruption before it is terminated.
+  var checksMax = Int.max
   fileprivate var rows = SortedRows()
   fileprivate(set) var directory = TableDirectory(generation: 1, tables: [], isStandby: false)
   fileprivate var lastID: UInt32 = 100
+  /// The timestamp of the last commit to each table.
+  fileprivate var changedAt: [TableID: Timestamp] = [:]
   fileprivate var random = SeededRandom(seed: 1)
 
   init(memoryBytes: Int = 256 << 20, spillDirectory: String? = nil) {
-    engine = SQLEngine(version: "test", memoryBytes: memoryBytes, nonce: 1, spillDirectory: spillDirectory)
+    engine = SQLEngine(
+      version: "test", memoryBytes: memoryBytes, resultCacheBytes: 1 << 20, nonce: 1, spillDirectory: spillDirectory)
   }
 
   func create(_ wanted: TableDescription) {
@@ -26,6 +31,27 @@ final class MemoryNode {
 
   func rows(of table: Table) -> [KeyedRow] {
     rows.rows(in: KeyRange(lower: StateKey.rowPrefix(table.id), upper: prefixEnd(StateKey.rowPrefix(table.id))))
+  }
+
+  fileprivate func takeTimestamp() -> Timestamp {
+    lastID += 1
+    return Timestamp(UInt64(lastID))
+  }
+
+  /// Behaves as if each shard had 40 rows.
+  fileprivate func evaluate(_ program: ScanProgram, on range: KeyRange, limit: Int) -> EvaluatedRange {
+    let (interpreter, stored) = (ScanInterpreter(program, limit: limit, seed: 0), rows.rows(in: range))
+    var (rest, covered) = ((range.isDescending ? stored.reversed() : stored)[...], range)
+    for row in rest.prefix(40) where !interpreter.isFull {
+      row.row.withUnsafeBytes(interpreter.add)
+      rest.removeFirst()
+      covered = rest.isEmpty ? range : range.through(row.key)
+    }
+    var parts = range.rest(after: covered).map { [$0] } ?? []
+    if let boundary = rest.dropFirst(100).first, case let first = parts[0].through(boundary.key) {
+      parts = [first] + (parts[0].rest(after: first).map { [$0] } ?? [])
+    }
+    return EvaluatedRange(interpreter.result, covered: covered, rest: parts)
   }
 
   fileprivate func setTables(_ tables: [Table]) {
@@ -66,9 +92,14 @@ final class MemoryHost: SessionHost {
   private(set) var now = Instant.zero
   /// 2026-01-15 12:00:00 UTC.
   var wallTime: Int64 = 1_768_478_400_000_000
-  var interruption: Interruption?
+  private var checksLeft: Int
 
-  init(_ node: MemoryNode) { self.node = node }
+  init(_ node: MemoryNode) { (self.node, checksLeft) = (node, node.checksMax) }
+
+  var interruption: Interruption? {
+    checksLeft -= 1
+    return checksLeft < 0 ? .terminated : nil
+  }
 
   func execute(_ request: SessionRequest) -> SessionReply {
     var (results, failure) = ([SessionResult](), SessionFailure?.none)
@@ -85,9 +116,8 @@ final class MemoryHost: SessionHost {
   private func execute(_ call: SessionCall, _ transaction: inout Transaction) -> SessionResult? {
     func read(_ keys: [[UInt8]]) -> [[UInt8]?] { keys.map { transaction.writes[$0] ?? node.rows[$0] } }
     switch call {
-    case .begin:
-      node.lastID += 1
-      return .began(Timestamp(UInt64(node.lastID)))
+    case .begin: return .began(node.takeTimestamp())
+    case .takeSnapshot: return .snapshot(node.takeTimestamp())
     case .expect(let key, let row, _): guard read([key])[0] == row else { return nil }
     case .get(let keys): return .rows(read(keys))
     case .inspect(let keys, _):
@@ -104,6 +134,10 @@ final class MemoryHost: SessionHost {
       return .page(
         Array(rows.prefix(limit)),
         rest: rows.count > limit ? range.rest(after: range.through(rows[limit - 1].key)) : nil)
+    case .evaluate(let ranges, let program, let limit):
+      return .evaluated(ranges.map { node.evaluate(program, on: $0, limit: limit) })
+    case .checkUnchanged(let ranges, let since):
+      return .unchanged(ranges.allSatisfy { node.changedAt[StateKey.table(of: $0.lower)] ?? .zero <= since })
     case .write(let changes):
       precondition(changes.allSatisfy { transaction.locks.contains($0.key) }, "a row is locked before it is written")
       for (key, row) in changes { transaction.writes[key] = .some(row) }
@@ -113,11 +147,15 @@ final class MemoryHost: SessionHost {
       transaction.writes = transaction.savepoints.last?.writes ?? [:]
     case .release(let name): while transaction.savepoints.removeLast().name != name {}
     case .commit:
-      for (key, row) in transaction.writes { node.rows[key] = row }
+      let timestamp = node.takeTimestamp()
+      for (key, row) in transaction.writes {
+        (node.rows[key], node.changedAt[StateKey.table(of: key)]) = (row, timestamp)
+      }
       transaction = Transaction()
+      return .committed(timestamp)
     case .createTable(let description): node.create(description)
     case .dropTable(let name): node.setTables(node.directory.tables.filter { $0.name != name })
-    case .takeSnapshot, .useSnapshot, .refreshDirectory: break
+    case .useSnapshot, .refreshDirectory: break
     case .join, .setAnchor, .commitOnce, .perform: preconditionFailure("only the row API makes these calls")
     }
     return .done
@@ -127,5 +165,5 @@ final class MemoryHost: SessionHost {
   func sleep(_ duration: Nanoseconds) { now = now + duration }
   func random() -> UInt64 { node.random.next() }
   func requestSweep() {}
-  func clearCancellation() { if interruption == .cancelled { interruption = nil } }
+  func clearCancellation() {}
 }

@@ -1,0 +1,49 @@
+import FSPrimitives
+import FSSchema
+
+/// An upper bound on the timestamp of the last change to each table of a shard. It validates cached results
+/// (Docs/Decisions/0058).
+///
+/// It is only in memory. A shard starts to keep it with the first read that has a timestamp, and discards it whenever rows change
+/// in bulk.
+final class ChangeTimes {
+  /// The bound for tables without an entry.
+  private let start: Timestamp
+  /// The most recent change. It overrides the table's entry in `others`.
+  @exclusivity(unchecked) private var latest: (table: TableID, timestamp: Timestamp)?
+  /// Never iterated.
+  private var others: [TableID: Timestamp] = [:]
+
+  init(since start: Timestamp) { self.start = start }
+
+  /// Whether dropped tables have left so many entries that it is time to start again.
+  var isOverfull: Bool { others.count > 2 * TableLimits.tablesMax }
+
+  subscript(table: TableID) -> Timestamp {
+    max(start, latest.flatMap { $0.table == table ? $0.timestamp : nil } ?? others[table] ?? start)
+  }
+
+  /// The timestamps of successive calls must not decrease.
+  func note(_ table: TableID, changedAt timestamp: Timestamp) {
+    if let latest, latest.table != table { others[latest.table] = latest.timestamp }
+    latest = (table, timestamp)
+  }
+}
+
+extension ShardMachine {
+  /// Starts to keep `changeTimes`, unless it already does. No row may be newer than `timestamp`.
+  package func trackChanges(after timestamp: Timestamp) {
+    if changeTimes?.isOverfull ?? true { changeTimes = ChangeTimes(since: timestamp) }
+  }
+
+  /// Notes the changes that are staged.
+  @inline(never) func noteStagedChanges(in times: ChangeTimes, at version: Timestamp) {
+    if buffers.staging.ranges.contains(where: \.isRows) { changeTimes = nil }
+    for step in buffers.staging.steps where step.isRow {
+      #if PLANTED_BUGS
+        if PlantedBug.deletionKeepsCache.isPlanted, step.value == nil { continue }
+      #endif
+      times.note(TableID(buffers.staging.bytes.withBytes { $0.bigEndian(step.key.lowerBound + 1) }), changedAt: version)
+    }
+  }
+}

@@ -1,0 +1,143 @@
+import FSPrimitives
+
+/// What a shard computes from the rows of an SQL table or index: a filter, a choice of columns, and optionally partial
+/// aggregates (Docs/Decisions/0057).
+///
+/// A program has no loops and raises no errors. If it cannot compute the exact answer for a row, for example because a number
+/// overflows, the shard returns that row and the session evaluates it.
+///
+/// Each column, each constant and each instruction defines a *register*. Registers are numbered from 0 in that order.
+package struct ScanProgram: Equatable, Sendable {
+  /// How a stored value, or *cell*, is interpreted (Docs/Formats-sql.md).
+  package enum Encoding: UInt8, Sendable {
+    /// Only whether the value is null is known.
+    case opaque
+    /// Also booleans, dates and times.
+    case integer
+    case decimal
+    case float
+    case bytes
+    /// Bytes whose trailing spaces are ignored.
+    case padded
+  }
+
+  package struct Value: Equatable, Sendable {
+    package var encoding: Encoding
+    /// Nil for null.
+    package var cell: [UInt8]?
+
+    package init(_ encoding: Encoding, cell: [UInt8]?) { (self.encoding, self.cell) = (encoding, cell) }
+  }
+
+  package struct Column: Equatable, Sendable {
+    package var id: UInt16
+    /// The value in rows that are older than the column.
+    package var missing: Value
+
+    package init(id: UInt16, missing: Value) { (self.id, self.missing) = (id, missing) }
+  }
+
+  /// Unless noted, the result is null if an operand is null. Operations with one operand ignore the right one.
+  package enum Opcode: UInt8, Sendable {
+    case equal, notEqual, less, lessOrEqual
+    /// These follow SQL's three-valued logic.
+    case isNull, not, and, or
+    case add, subtract, multiply
+    /// For integers only.
+    case divide, remainder
+    /// Return an integer that fits in this many bits.
+    case checkInt16, checkInt32
+    /// Skips the row unless the operand is true.
+    case require
+  }
+
+  package struct Instruction: Equatable, Sendable {
+    package var opcode: Opcode
+    /// Earlier registers.
+    package var left: Int
+    package var right: Int
+
+    package init(_ opcode: Opcode, _ left: Int, _ right: Int) {
+      (self.opcode, self.left, self.right) = (opcode, left, right)
+    }
+  }
+
+  package struct Aggregate: Equatable, Sendable {
+    package enum Kind: UInt8, Sendable { case count, sum, min, max }
+
+    package var kind: Kind
+    package var register: Int
+
+    package init(_ kind: Kind, of register: Int) { (self.kind, self.register) = (kind, register) }
+  }
+
+  package struct Grouping: Equatable, Sendable {
+    /// Positions in `columns`.
+    package var keys: [Int]
+    package var aggregates: [Aggregate]
+
+    package init(keys: [Int], aggregates: [Aggregate]) { (self.keys, self.aggregates) = (keys, aggregates) }
+  }
+
+  /// Whether the rows are entries of a secondary index, which begin with their row's key.
+  package var readsIndex: Bool
+  /// Sorted by id.
+  package var columns: [Column]
+  package var constants: [Value] = []
+  package var instructions: [Instruction] = []
+  package var grouping: Grouping?
+
+  /// The limit on each of the lists, and on the size of a constant or a missing value in bytes.
+  package static let listMax = 128
+  package static let cellBytesMax = 256
+
+  package init(readsIndex: Bool, columns: [Column]) { (self.readsIndex, self.columns) = (readsIndex, columns) }
+
+  package var registerCount: Int { columns.count + constants.count + instructions.count }
+
+  /// The rows and the stored bytes that one request may examine, chosen so that it takes about a millisecond.
+  var rowsPerRequest: Int { 100_000 / (8 + registerCount + 2 * (grouping?.aggregates.count ?? 0)) }
+  var bytesPerRequest: Int { (16 << 20) / (8 + instructions.count) }
+}
+
+/// What a `ScanProgram` has computed from a part of a range.
+///
+///     cell    0 for null, or its length + 1 (varint) | bytes
+///     row     a cell for each column
+///     group   a cell for each key | a scale (1) for each aggregate | rows (varint) | a coefficient (16) for each aggregate
+///
+/// A key can have several groups. In each, an aggregate's arguments all have the same scale or are all null.
+package struct ScanResult: Hashable, Sendable {
+  /// The rows that may pass the filter and are in no group, in scan order.
+  package var rows: [UInt8] = []
+  package var rowCount = 0
+  package var groups: [UInt8] = []
+  package var groupCount = 0
+  /// Whether a stored row was not in SQL's format.
+  package var hasInvalidRow = false
+
+  /// The scale that stands for null arguments.
+  package static let nullScale = UInt8.max
+  /// The maximum number of rows, and of groups, in one result.
+  package static let countMax = 1_000
+
+  package init() {}
+
+  package var byteCount: Int { rows.count + groups.count }
+  package var isEmpty: Bool { rowCount == 0 && groupCount == 0 && !hasInvalidRow }
+}
+
+extension ByteReader {
+  /// Reads a cell of a `ScanResult`. Returns nil for null.
+  @inlinable package mutating func readCell() throws(DecodeError) -> UnsafeRawBufferPointer? {
+    let length = try readVarint()
+    return length == 0 ? nil : try readBytes(Int(clamping: length - 1))
+  }
+}
+
+extension ByteWriter {
+  @inline(__always) mutating func writeCell(_ cell: UnsafeRawBufferPointer?) {
+    writeVarint(cell.map { UInt64($0.count) + 1 } ?? 0)
+    if let cell { writeBytes(cell) }
+  }
+}

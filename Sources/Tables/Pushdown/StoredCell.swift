@@ -1,0 +1,25 @@
+import FSPrimitives
+
+/// The parts of SQL's row format that shards understand. Docs/Formats-sql.md has the layout.
+package enum StoredCell {
+  /// The first byte of a row.
+  package static let rowFormat: UInt8 = 1
+  /// Begins a `numeric` whose digits fit in 64 bits. PostgreSQL's binary form never begins with it.
+  package static let smallDecimalTag: UInt8 = 0xFF
+
+  /// Decodes one to eight little-endian bytes with a sign. Returns nil for any other length.
+  @inlinable @inline(__always) package static func integer(_ cell: UnsafeRawBufferPointer) -> Int64? {
+    guard cell.count > 0, cell.count <= 8 else { return nil }
+    var (integer, index) = (Int64(Int8(bitPattern: cell[cell.count - 1])), cell.count - 1)
+    while index > 0 {
+      index -= 1
+      integer = integer << 8 | Int64(cell[index])
+    }
+    return integer
+  }
+
+  /// Returns nil for a `numeric` in any other form.
+  package static func smallDecimal(_ cell: UnsafeRawBufferPointer) -> (coefficient: Int64, scale: UInt8)? {
+    cell.count > 2 && cell[0] == smallDecimalTag ? integer(cell.rest(2)).map { ($0, cell[1]) } : nil
+  }
+}
