@@ -23,7 +23,8 @@ struct FuzzTarget: Sendable {
 let fuzzTargets: [FuzzTarget] = [
   .row, .batch, .tableDescription, .key, .read, .command, .peerMessage, .linkMessage, .record, .node, .journal, .store,
   .connection,
-  .http1, .http2Client, .peerFrames, .token, .certificate, .router, .grpc, .configuration, .importedFile,
+  .http1, .http2Client, .peerFrames, .token, .certificate, .router, .grpc, .configuration, .importedFile, .sqlText,
+  .postgresProtocol, .postgresHandshake, .scanProgram,
 ]
 
 /// The maximum memory that one run may hold.

@@ -22,6 +22,8 @@ extension FuzzTarget {
         let parsed = try ProtoMessage(message, known: method.knownFields)
         if method.isAboutRows {
           try checkRowCall(method, parsed)
+        } else if method == .execute {
+          _ = try SQLRequest(parsed).route(RequestHead())
         } else {
           checkTranslated(try JSONRequest(method, parsed))
         }

@@ -101,6 +101,7 @@ private struct HostileClient {
       case .opened: break
       case .http(let event): take(event)
       case .frames: while connection.nextFrame() != nil {}
+      case .bytes: _ = connection.takeBytes()
       case .failed, .ended:
         // Announced streams are reported as closed after the end of the connection.
         hasEnded = connection.session == nil

@@ -1,0 +1,89 @@
+import FSPGWire
+import FSPrimitives
+import FSSQL
+import FSSchema
+
+@testable import FSTables
+@testable import TestSQL
+
+extension FuzzTarget {
+  /// A statement's memory is bounded by the node's budget, and single values by their own limits.
+  private static let sessionMemory = MemoryBound(base: 1 << 30, perInputByte: 0)
+
+  /// The text of a simple query.
+  static let sqlText = FuzzTarget("sql-text", inputBytesMax: 1024, memory: sessionMemory) { input in
+    runSession(Message("Q", input.bytes + [0]).bytes)
+  }
+
+  /// The bytes that a client sends after it has logged in.
+  static let postgresProtocol = FuzzTarget("postgres-protocol", inputBytesMax: 1024, memory: sessionMemory) {
+    let sessions: [[Message]] = [
+      [
+        .parse("select $1::int4[], $2::numeric"), .bind([utf8("{1}"), utf8("1.5")]), Message("D", utf8("P"), [0]),
+        .execute(), .sync,
+      ],
+      [
+        .parse("select a from t where a > $1", name: "s"), .bind([.int32(0)], statement: "s", isBinary: true),
+        .execute(rows: 1), .sync,
+      ],
+      [
+        .query("copy t (a, b) from stdin (format csv)"), .copyData("7,\"x\"\n"), .copyDone,
+        Message("C", utf8("S"), [0]), Message("H"),
+      ],
+    ]
+    return sessions.map { $0.flatMap(\.bytes) }
+  } run: {
+    runSession($0.bytes)
+  }
+
+  private static func runSession(_ bytes: [UInt8]) {
+    let node = MemoryNode(memoryBytes: 8 << 20)
+    node.checksMax = 2_000
+    let schema =
+      "create table t (a integer primary key, b text, c numeric, d jsonb); insert into t values (1, 'x', 1.5, '[1]'), (2, null, 2, '{}')"
+    for response in node.exchange(bytes: Message.query(schema).bytes + bytes).joined() {
+      require(response.type != "E" || !response.text.hasPrefix("ERROR XX"), "no input causes an internal error")
+    }
+    require(node.engine.reservedBytes == 0, "a session returns its memory")
+  }
+
+  /// The bytes that a client sends first.
+  static let postgresHandshake = FuzzTarget("postgres-handshake", memory: MemoryBound(base: 64 << 10, perInputByte: 64))
+  {
+    [
+      .int32(8) + .int32(80_877_103),
+      .int32(16) + .int32(3 << 16) + .string("user") + .string("u") + [0] + Message("p", .string("x")).bytes,
+    ]
+  } run: { input in
+    var handshake = Handshake()
+    handshake.receive(input.bytes)
+    for _ in 0...input.bytes.count { guard (try? handshake.nextEvent()) != nil else { return } }
+    require(false, "each event consumes input")
+  }
+
+  /// A scan program, and then the values of stored rows, each with its length.
+  static let scanProgram = FuzzTarget("scan-program", memory: MemoryBound(base: 1 << 20, perInputByte: 1 << 10)) {
+    let columns = [ScanProgram.Encoding.integer, .decimal, .padded].enumerated().map {
+      ScanProgram.Column(id: UInt16($0 + 1), missing: ScanProgram.Value($1, cell: nil))
+    }
+    var (program, writer) = (ScanProgram(readsIndex: false, columns: columns), ByteWriter())
+    program.instructions = [.init(.multiply, 0, 1), .init(.less, 0, 3), .init(.require, 4, 4)]
+    program.grouping = ScanProgram.Grouping(keys: [2], aggregates: [.init(.sum, of: 3), .init(.min, of: 0)])
+    program.encode(into: &writer)
+    writer.writeSized([1, 3, 1, 1, 5, 2, 3, 0xFF, 1, 25, 3, 1, 0x61])
+    return [writer.bytes]
+  } run: { input in
+    input.bytes.withBytes { bytes in
+      var reader = ByteReader(bytes)
+      guard let program = try? ScanProgram(from: &reader) else { return }
+      let interpreter = ScanInterpreter(program, limit: 10, seed: 0)
+      while !interpreter.isFull, let value = try? reader.readSized(limit: bytes.count) {
+        KeyValueTable.row(Array(value)).withBytes { interpreter.add($0) }
+      }
+      var writer = ByteWriter()
+      interpreter.result.encode(into: &writer)
+      let decoded = try? decode(writer.bytes) { (reader) throws(DecodeError) in try ScanResult(from: &reader) }
+      require(decoded == interpreter.result, "a result survives a round trip")
+    }
+  }
+}
