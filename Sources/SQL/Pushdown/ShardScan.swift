@@ -50,9 +50,9 @@ final class ShardScan {
     memory.releaseAll()
     try memory.add(waiting)
     let free = session.engine.memory.limit - session.engine.reservedBytes
-    let room = (min(free / 8, Self.waitingBytesMax) - waiting) / TransactionLimits.responseBytes
+    let partsMax = (min(free / 8, Self.waitingBytesMax) - waiting) / TransactionLimits.responseBytes
     let active = parts.indices.compactMap { index in parts[index].rest.map { (index: index, range: $0) } }
-      .prefix(max(1, min(width, room)))
+      .prefix(max(1, min(width, partsMax)))
     width = min(2 * width, Self.widthMax)
     let call = SessionCall.evaluate(active.map(\.range), program, limit: limit)
     guard case .evaluated(let ranges) = try session.transaction.storage.execute([call])[0] else {

@@ -95,7 +95,7 @@ package struct ScanProgram: Equatable, Sendable {
 
   package var registerCount: Int { columns.count + constants.count + instructions.count }
 
-  /// The rows and the stored bytes that one request may examine, chosen so that it takes about a millisecond.
+  /// The rows and the stored bytes that one request may examine. Longer programs get fewer.
   var rowsPerRequest: Int { 100_000 / (8 + registerCount + 2 * (grouping?.aggregates.count ?? 0)) }
   var bytesPerRequest: Int { (16 << 20) / (8 + instructions.count) }
 }

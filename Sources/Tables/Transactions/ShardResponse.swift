@@ -21,7 +21,7 @@ package enum ShardResponse: Hashable, Sendable {
 
   /// The transaction cannot continue.
   case conflict(Conflict)
-  /// For `commit`: some rows are in another shard. Nothing was changed.
+  /// For `commit`: some rows are in another shard, or one command lacks the space for all. Nothing was changed.
   case spansShards
   case tableDropped
   /// The cluster accepts no writes of this kind: a client's on a standby, or a replicated one on a primary.
