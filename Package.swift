@@ -171,7 +171,7 @@ let package = Package(
       "budgets",
       [
         "FSServer", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSRing",
-        "FSTransport", "FSPrimitives", "FSCLinux",
+        "FSTransport", "FSPrimitives", "FSCLinux", "FSSQL",
         "BudgetMeter", argumentParser, logging,
       ], path: "Tests/Budgets/Program"),
 

@@ -138,6 +138,7 @@ extension Operation {
       writer.write(UInt8(40))
       writer.writeOptional(scope.database)
       writer.writeOptional(scope.schema)
+      writer.writeOptional(scope.user)
       operation.encode(into: &writer)
     case .follower, .feed, .link, .alterTable, .clusterStatus, .nodesStatus, .recover:
       preconditionFailure("local operations are never forwarded")
@@ -221,7 +222,8 @@ extension Operation {
       let term = try reader.readTerm()
       self = .linkCommand(try LinkCommand(from: &reader), term == .zero ? nil : term)
     case 40 where !isInner:
-      let scope = TableScope(database: try reader.readOptionalText(), schema: try reader.readOptionalText())
+      var scope = TableScope(database: try reader.readOptionalText(), schema: try reader.readOptionalText())
+      scope.user = try reader.readOptionalText()
       guard try reader.read(UInt8.self) == 30 else { throw .invalid("a scope is forwarded only with a transaction") }
       self = .scoped(scope, .transaction(try TransactionCall(from: &reader)))
     default: throw .invalid("unknown operation")

@@ -7,6 +7,8 @@ package struct TableScope: Equatable, Sendable {
   /// Nil stands for the default database, or for the schema `public`.
   package var database: String?
   package var schema: String?
+  /// The user whose privileges have yet to be checked. Nil if the server has authorized the request.
+  package var user: String?
 
   package init(database: String? = nil, schema: String? = nil) { (self.database, self.schema) = (database, schema) }
 

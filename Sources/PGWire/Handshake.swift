@@ -20,9 +20,11 @@ package struct CancelKey: Hashable, Sendable {
 /// Reads a connection's messages up to the password.
 package struct Handshake {
   package enum Event {
-    /// The caller accepts the client, or calls `requestPassword`.
+    /// The caller accepts the client, or calls `requestPassword` or `requestScram`.
     case started(StartupRequest)
     case password([UInt8], StartupRequest)
+    /// The client's first or final message of SCRAM. The caller answers with `continueScram` or `finishScram`.
+    case scram([UInt8], StartupRequest)
     case cancel(CancelKey)
   }
 
@@ -31,6 +33,9 @@ package struct Handshake {
   /// The messages to send.
   package var output = MessageWriter()
   private var request: StartupRequest?
+  private var expected = Expected.password
+
+  private enum Expected { case password, scramFirst, scramFinal }
 
   private static let messageBytesMax = 10_000
   private static let cancelCode: UInt32 = 80_877_102
@@ -52,7 +57,14 @@ package struct Handshake {
     guard input.count >= start + length else { return nil }
     var reader = MessageReader(input[(start + 4)..<(start + length)])
     input.removeFirst(start + length)
-    if let request { return .password(try reader.terminated(), request) }
+    if let request {
+      guard expected != .password else { return .password(try reader.terminated(), request) }
+      guard expected == .scramFirst else { return .scram(Array(try reader.bytes(length - 4)), request) }
+      guard try reader.string() == ScramExchange.mechanism else {
+        throw SQLError(.protocolViolation, "client selected an invalid SASL authentication mechanism")
+      }
+      return .scram(Array(try reader.bytes(Int(reader.number(Int32.self)))), request)
+    }
     let code = try reader.number(UInt32.self)
     if code == Self.cancelCode {
       return .cancel(CancelKey(processID: try reader.number(), secret: try reader.number()))
@@ -122,4 +134,23 @@ package struct Handshake {
 
   /// Asks for the password in clear text, which TLS protects.
   package mutating func requestPassword() { output.message("R") { $0.appendBigEndian(Int32(3)) } }
+
+  package mutating func requestScram() {
+    expected = .scramFirst
+    send(10, Array(ScramExchange.mechanism.utf8) + [0, 0])
+  }
+
+  package mutating func continueScram(_ challenge: [UInt8]) {
+    expected = .scramFinal
+    send(11, challenge)
+  }
+
+  package mutating func finishScram(_ signature: [UInt8]) { send(12, signature) }
+
+  private mutating func send(_ code: Int32, _ data: [UInt8]) {
+    output.message("R") { out in
+      out.appendBigEndian(code)
+      out += data
+    }
+  }
 }

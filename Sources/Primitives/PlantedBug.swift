@@ -113,6 +113,10 @@
     case deletionKeepsCache = "deletion-keeps-cache"
     /// A cached result is used although a prepared transaction has changed its table.
     case cacheIgnoresPrepared = "cache-ignores-prepared"
+    /// A revocation is acknowledged while other nodes may still use the earlier policy.
+    case revocationNotAwaited = "revocation-not-awaited"
+    /// An audit record is committed independently of its change.
+    case auditOutsideTransaction = "audit-outside-transaction"
 
     /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?

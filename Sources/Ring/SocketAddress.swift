@@ -114,6 +114,7 @@ package struct SocketAddress: Equatable, Sendable, CustomStringConvertible {
   /// Whether this is `0.0.0.0` or `::`, which stand for all local addresses.
   package var isWildcard: Bool { ["0.0.0.0", "::"].contains(numeric.host) }
 
+  package var host: String { numeric.host }
   package var port: UInt16 { UInt16(numeric.port) ?? 0 }
 
   package var description: String {

@@ -11,6 +11,8 @@
 // - Catalog/: the definitions of objects, name resolution and sequences.
 // - SystemCatalog/: the tables of `pg_catalog` and `information_schema`.
 // - Schema/: CREATE, ALTER, DROP and TRUNCATE.
+// - Access/: roles, privileges, passwords and tokens.
+// - Audit/: the audit log.
 // - Constraints/: NOT NULL, CHECK and foreign keys.
 // - Statistics/: ANALYZE, and what the planner learns from it.
 // - Pushdown/: the filters and partial aggregates that shards compute.

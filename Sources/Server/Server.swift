@@ -20,6 +20,8 @@
 // - Memory/: the division of the memory budget, and the measurement that enforces it.
 // - Files/: the log segments and the page file.
 // - Connections/: accepted connections, authentication, requests and row streams.
+// - Access/: the rule of each route, the lease on the access policy, passwords and their throttling.
+// - Audit/: the node's queue of audit records.
 // - Admission/: admission control, which shares memory and turns fairly between connections.
 // - HTTP/: routing of requests to operations, and rendering of replies and problems as responses.
 // - GRPC/: translation of gRPC calls to and from the JSON API.
@@ -230,6 +232,7 @@ package final class Server {
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     certificates.check()
     clients.sqlTables.releaseIdleThreads()
+    if phase == .serving { clients.access.auditor.tick(at: now, isWritable: node.isReady && !node.catalog.isFenced) }
     if phase == .serving, node.leader == configuration.node, node.catalog.table(named: StorageName.catalog) != nil {
       clients.sql.sweepIfDue(at: now)
     }

@@ -40,11 +40,14 @@ import Testing
       {"table":{"checks":[{"expression":{"columns":[1],"objects":[],"text":"(\"1\" > 0)"},\#
       "isValidated":true,"name":"t_k_check","oid":16388}],\#
       "columns":[{"id":1,"isNotNull":true,"modifier":-1,"name":"k","type":"int4"}],\#
-      "foreignKeys":[],"indexes":[],"lastColumn":1,"name":"t","oid":16384,"owner":"u",\#
+      "foreignKeys":[],"indexes":[],"lastColumn":1,"name":"t","oid":16384,"owner":"admin",\#
       "primaryKey":{"columns":[{"id":1,"isDescending":false,"nullsFirst":false}],"constraint":16387,"included":[],\#
       "isUnique":true,"isValid":true,"method":"btree","name":"t_pkey","nullsAreDistinct":true,"oid":16386},\#
-      "referencedBy":[],"revision":0,"schema":2200,"storage":"sql.x7dw9t.16385.t"}}
+      "referencedBy":[],"revision":0,"schema":2200,"storage":"sql.x7dw9t.16385.NONCE.t"}}
       """#
-    #expect(rows.map { String(decoding: $0.value, as: UTF8.self) } == [expected])
+    #expect(
+      rows.map { String(decoding: $0.value, as: UTF8.self).replacing(/16385\.\w{6}\./, with: "16385.NONCE.") } == [
+        expected
+      ])
   }
 }

@@ -9,7 +9,9 @@ import Testing
 @Suite struct ScriptTests {
   private static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Scripts")
 
-  @Test(arguments: ["alter", "expressions", "indexes", "objects", "queries", "references", "schema", "writes"])
+  @Test(arguments: [
+    "alter", "expressions", "indexes", "objects", "privileges", "queries", "references", "schema", "writes",
+  ])
   func resultsMatchPostgreSQL(name: String) throws {
     var records: [(statement: String, expected: [String])] = []
     for line in try String(contentsOf: Self.folder.appending(path: name + ".sql"), encoding: .utf8).split(

@@ -91,7 +91,7 @@ private let table =
     let (cluster, client) = try startedNode()
     defer { cluster.destroy() }
     let files = (cluster.directory + "/alice.pem", cluster.directory + "/alice.key")
-    try cluster.clientAuthority.issueClient(user: "alice").write(certificateFile: files.0, keyFile: files.1)
+    try cluster.clientAuthority.issueClient(user: "admin").write(certificateFile: files.0, keyFile: files.1)
     let alice = try cluster.client(.certificate(file: files.0, key: files.1))
     #expect(try alice.send(.get, "/v1/tables").status == 200)
     let serial = try serial(of: files.0)
@@ -113,7 +113,7 @@ private let table =
   @Test func aRevokedTokenIsRejectedOnConnectionsThatAreOpen() throws {
     let (cluster, client) = try startedNode()
     defer { cluster.destroy() }
-    let token = try cluster.token(user: "mallory")
+    let token = try cluster.token()
     let mallory = try cluster.client(.token(token))
     #expect(try mallory.send(.get, "/v1/tables").status == 200)
     let serial = try TokenClaims(unverified: token).serial

@@ -111,7 +111,7 @@ package final class TestCluster {
 
   // MARK: - Clients
 
-  package func token(user: String = "tester", seconds: Int = 3600, cluster: String? = nil) throws -> String {
+  package func token(user: String = "admin", seconds: Int = 3600, cluster: String? = nil) throws -> String {
     let expires = UInt64(Int(Date().timeIntervalSince1970) + seconds)
     return try TokenAuthority(key: .text(clientAuthority.credentials.key)).issue(
       TokenClaims(user: user, cluster: cluster ?? id, expires: expires))

@@ -9,6 +9,9 @@ final class MemoryNode {
   let engine: SQLEngine
   /// How often a session may check for an interruption before it is terminated.
   var checksMax = Int.max
+  /// The user of new sessions.
+  var user = Role.administratorName
+  fileprivate var now = Instant.zero
   fileprivate var rows = SortedRows()
   fileprivate(set) var directory = TableDirectory(generation: 1, tables: [], isStandby: false)
   fileprivate var lastID: UInt32 = 100
@@ -89,7 +92,7 @@ final class MemoryHost: SessionHost {
 
   private let node: MemoryNode
   private var transactions: [SessionRequest.Slot: Transaction] = [:]
-  private(set) var now = Instant.zero
+  var now: Instant { node.now }
   /// 2026-01-15 12:00:00 UTC.
   var wallTime: Int64 = 1_768_478_400_000_000
   private var checksLeft: Int
@@ -162,7 +165,7 @@ final class MemoryHost: SessionHost {
   }
 
   func rollBack(_ slot: SessionRequest.Slot) { transactions[slot] = nil }
-  func sleep(_ duration: Nanoseconds) { now = now + duration }
+  func sleep(_ duration: Nanoseconds) { node.now = now + duration }
   func random() -> UInt64 { node.random.next() }
   func requestSweep() {}
   func clearCancellation() {}

@@ -108,7 +108,7 @@ extension MemoryNode {
         preconditionFailure("the message is valid")
       }
       Backend(stream).run(
-        engine: engine, host: MemoryHost(self), user: "u", request: request,
+        engine: engine, host: MemoryHost(self), user: user, request: request,
         key: CancelKey(processID: 1, secret: 1))
     }
     var (rest, responses) = (stream.output[...], [[Message]()])

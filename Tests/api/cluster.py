@@ -67,7 +67,7 @@ class Cluster:
         # Per-node settings, as environment variables.
         self.settings = {}
         self.id = self._cluster_id()
-        self.token = self.make_token("tester")
+        self.token = self.make_token("admin")
 
     def _cluster_id(self):
         text = subprocess.run(
@@ -190,6 +190,12 @@ class Cluster:
             ["openssl", "dgst", "-sha256", "-sign", key], input=signed.encode(), check=True, capture_output=True).stdout
         return f"{signed}.{encode(signature)}"
 
+    def make_user(self, name):
+        """Creates another superuser unless it exists, and returns a token for it."""
+        response = self.call("POST", "/v1/sql", {"statement": f"create role {name} superuser login"}, {"fs-timeout-ms": "30000"}, note=False)
+        assert response.status == 200 or response.json.get("sqlstate") == "42710", response.body
+        return self.make_token(name)
+
     def make_key(self, name):
         path = os.path.join(self.directory, name)
         subprocess.run(
@@ -206,7 +212,7 @@ class Cluster:
             check=True, stderr=subprocess.DEVNULL)
         return certificate, key
 
-    def make_certificate(self, name, authority=None, expired=False, extensions="extendedKeyUsage=clientAuth"):
+    def make_certificate(self, name, authority=None, expired=False, extensions="extendedKeyUsage=clientAuth", user="admin"):
         """Creates a certificate signed by `authority` (certificate, key), by default the client CA. Returns the
         certificate file, the key file and the serial.
         """
@@ -214,7 +220,7 @@ class Cluster:
         key = self.make_key(f"{name}.key")
         certificate = os.path.join(self.directory, f"{name}.pem")
         request = subprocess.run(
-            ["openssl", "req", "-new", "-key", key, "-subj", f"/CN={name}"], check=True, capture_output=True).stdout
+            ["openssl", "req", "-new", "-key", key, "-subj", f"/CN={user}"], check=True, capture_output=True).stdout
         # The serial contains letters and has an odd number of digits, so that tools print a leading zero.
         serial = "a" + os.urandom(7).hex()
         folder = os.path.join(self.directory, f"ca-{name}")

@@ -35,7 +35,7 @@ class NamedCluster(Cluster):
         nodes = [word for node in self.ips for word in ("--node", f"n{node}.test:{self.port}")]
         subprocess.run([FSCLUSTER, "init", "--name", "names", *nodes, self.path], check=True, stdout=subprocess.DEVNULL)
         self.id = self._cluster_id()
-        self.token = self.make_token("tester")
+        self.token = self.make_token("admin")
 
     def _write(self, name, text):
         """Writes in place, because a bind mount would not follow a rename."""

@@ -163,7 +163,7 @@ class A1_Tables(Case):
         self.expect(404, "row-not-found", "GET", path, headers=direct, node=leader)
 
     def test_a_watch_sends_a_line_per_change_while_its_token_is_valid(self):
-        token = cluster.make_token("watcher", serial="77a7")
+        token = cluster.make_token("admin", serial="77a7")
         command = ["curl", "-sSN", "--http2", "-m", "30", "--cacert", f"{cluster.path}/ca/nodes.pem", "-H", f"authorization: Bearer {token}",
                    "-H", "fs-timeout-ms: 400", cluster.url(2, "/v1/shards?watch=true&table=watched")]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as watch:
@@ -186,7 +186,7 @@ class A1_Tables(Case):
         for key in "abc":
             self.call("PUT", f"/v1/tables/kept/rows/{key}", {})
         made = self.call("POST", "/v1/snapshots", {"keep": "90s"}, node=2)
-        self.assertEqual((made.status, made.json["owner"]), (201, "tester"))
+        self.assertEqual((made.status, made.json["owner"]), (201, "admin"))
         number = made.json["snapshot"]
         self.assertEqual(made.headers["location"], f"/v1/snapshots/{number}")
         for key in "ac":
@@ -270,7 +270,7 @@ class A2_Rows(Case):
         path, keyed = "/v1/tables/t/rows/once", {"idempotency-key": "first", "if-none-match": "*"}
         first = self.call("PUT", path, {"r": 1}, keyed)
         self.assertEqual((first.status, first.headers.get("fs-replayed")), (201, None))
-        other = cluster.make_token("other")
+        other = cluster.make_user("other")
         self.expect(412, "condition-failed", "PUT", path, {"r": 1}, keyed, token=other)
         self.assertEqual(self.call("DELETE", path).status, 204)
         for node in (1, 2, 3):
@@ -618,12 +618,12 @@ class A5_Identity(Case):
         self.rejected(None)
         self.rejected("send_garbage")
         self.rejected("fst1.e30.e30")
-        self.rejected(cluster.make_token("me", seconds=-5))
-        self.rejected(cluster.make_token("me", cluster="00" * 16))
-        self.rejected(cluster.make_token("me", key=cluster.make_key("stranger.key")))
-        self.rejected(cluster.make_token("me", claims="{}"))
+        self.rejected(cluster.make_token("admin", seconds=-5))
+        self.rejected(cluster.make_token("admin", cluster="00" * 16))
+        self.rejected(cluster.make_token("admin", key=cluster.make_key("stranger.key")))
+        self.rejected(cluster.make_token("admin", claims="{}"))
         self.rejected("x" * 5000)
-        good = cluster.make_token("me")
+        good = cluster.make_token("admin")
         payload = good.split(".")
         self.rejected(".".join([payload[0], payload[1][:-2] + "AA", payload[2]]))
         for node in (1, 2, 3):
@@ -635,7 +635,7 @@ class A5_Identity(Case):
         self.expect(401, "unauthenticated", "GET", "/v1/nothing", token=None)
 
     def test_a_token_expires_while_its_connection_is_open(self):
-        token = cluster.make_token("me", seconds=2)
+        token = cluster.make_token("admin", seconds=2)
         connection = frames.Connection(cluster.ports[0], f"{cluster.path}/ca/nodes.pem", token)
         seen = []
         for stream in (1, 3):
@@ -649,7 +649,7 @@ class A5_Identity(Case):
 
     def test_a_revoked_token_is_rejected_everywhere_and_permanently(self):
         serial = os.urandom(16).hex()
-        token = cluster.make_token("me", serial=serial)
+        token = cluster.make_token("admin", serial=serial)
         self.assertEqual(self.call("GET", "/v1/tables", token=token).status, 200)
         self.assertEqual(self.call("POST", "/v1/revocations", {"kind": "token", "serial": serial}).status, 204)
         for node in (1, 2, 3):
@@ -657,8 +657,8 @@ class A5_Identity(Case):
 
     def test_serials_are_revoked_in_upper_case_too(self):
         serial = os.urandom(15).hex() + "af"
-        token = cluster.make_token("me", serial=serial)
-        shouting = cluster.make_token("me", serial="AF" + serial.upper())
+        token = cluster.make_token("admin", serial=serial)
+        shouting = cluster.make_token("admin", serial="AF" + serial.upper())
         self.assertEqual(self.call("GET", "/v1/tables", token=shouting).status, 200)
         certificate, key, number = cluster.make_certificate("carol")
         printed = subprocess.run(

@@ -156,7 +156,7 @@ class Init(CommandTest):
         self.init("127.0.0.1:1")
         local = {"FS_DIRECTORY": str(self.place / "other")}
         remote = {"FS_ENDPOINTS": f"https://127.0.0.1:{port}", "FS_CA": "other/ca/nodes.pem",
-                  "FS_TOKEN": self.fscluster("token", "--user", "a", env=local).stdout.strip()}
+                  "FS_TOKEN": self.fscluster("token", "--user", "admin", env=local).stdout.strip()}
         for variables in (local, remote, {**local, **remote}, {**local, "FS_ENDPOINTS": ""}):
             self.assertIn(f":{port}", self.fscluster("status", env=variables).stdout)
         # ./filestore is not the cluster that FS_ENDPOINTS names.

@@ -426,7 +426,7 @@ class G1_Transactions(Case):
         for text in ("", "x", f"{transaction.id}/rollback?"):
             for method in (self.transactions.Commit, self.transactions.Status):
                 self.fails("NOT_FOUND", "transaction-not-found", method, fs.TransactionID(id=text))
-        self.fails("PERMISSION_DENIED", "forbidden", Client(2, cluster.make_token("stranger")).transactions.Rollback, transaction)
+        self.fails("PERMISSION_DENIED", "forbidden", Client(2, cluster.make_user("stranger")).transactions.Rollback, transaction)
         self.assertEqual(self.transactions.Commit(transaction).state, "committed")
 
 

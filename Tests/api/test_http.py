@@ -282,7 +282,7 @@ class H3_FailedStreams(Case):
 
     def test_a_watch_is_aborted_when_its_token_is_revoked(self):
         serial = os.urandom(16).hex()
-        headers = {"authorization": f"Bearer {cluster.make_token('watcher', serial=serial)}", "fs-timeout-ms": "400"}
+        headers = {"authorization": f"Bearer {cluster.make_token('admin', serial=serial)}", "fs-timeout-ms": "400"}
         watches = [self.request(connection, "GET", "/v1/shards?watch=true", headers=headers) for connection in (self.client(), self.nginx())]
         self.assertEqual(cluster.call("POST", "/v1/revocations", {"kind": "token", "serial": serial}).status, 204)
         for watch in watches:
@@ -328,7 +328,7 @@ class H4_SharedConnections(Case):
         signature, began = cluster.token.rpartition(".")[2], time.monotonic()
         for batch in range(10):
             forged = [f"fst1.{encode(os.urandom(30))}.{signature}" for _ in range(100)]
-            self.assertEqual(self.get(forged + [cluster.make_token(f"user{batch}")]), ["unauthenticated"] * 100 + ["row-not-found"])
+            self.assertEqual(self.get(forged + [cluster.make_token("admin")]), ["unauthenticated"] * 100 + ["row-not-found"])
         self.get([cluster.token])
         self.assertGreater(time.monotonic() - began, 0.99, "500 checks are the burst, and 500 more take a second")
 

@@ -436,7 +436,7 @@ class I3_InterruptedExports(ImportCase):
 
     def test_the_output_of_a_failed_export_does_not_import_cleanly(self):
         copy = self.create({"id": "int64", "v": "text"})
-        token = self.cluster.make_token("exporter", serial="ab" * 16)
+        token = self.cluster.make_token("admin", serial="ab" * 16)
         process = self.blocked_export("--format", "csv", "--token", token)
         self.call("POST", "/v1/revocations", {"kind": "token", "serial": "ab" * 16}, 204)
         for node in (1, 2, 3):

@@ -87,7 +87,7 @@ class Clients(SQLCase):
         script = (f"set search_path = {self.schema};\ncreate table t (id serial primary key, name text);\n"
                   "\\copy t (name) from stdin csv\n\"a,b\"\n\n\\.\n\\dt\n\\d t\n\\l\n\\copy t to stdout\n")
         output = postgres.run(cluster, "psql", "-XAtq", "-v", "ON_ERROR_STOP=1", node=3, data=script)
-        for part in (f"{self.schema}|t|table|tester", "id|integer||not null|nextval('t_id_seq'::regclass)", "filestore|", "1\ta,b\n2\t\\N\n"):
+        for part in (f"{self.schema}|t|table|admin", "id|integer||not null|nextval('t_id_seq'::regclass)", "filestore|", "1\ta,b\n2\t\\N\n"):
             self.assertIn(part, output)
 
     def test_psycopg(self):
@@ -111,7 +111,7 @@ class Clients(SQLCase):
 
         async def run():
             connection = await asyncpg.connect(
-                host="127.0.0.1", port=cluster.ports[2], user="tester", password=cluster.token, database="filestore",
+                host="127.0.0.1", port=cluster.ports[2], user="admin", password=cluster.token, database="filestore",
                 ssl=ssl.create_default_context(cafile=f"{cluster.path}/ca/nodes.pem"), server_settings={"search_path": self.schema})
             await connection.execute(f"create table t ({COLUMNS})")
             insert = await connection.prepare(f"insert into t values ({', '.join(f'${n + 1}' for n in range(len(values)))})")
@@ -139,7 +139,8 @@ class Clients(SQLCase):
                               ({"user": "other"}, "authentication failed"), ({"dbname": "nothing"}, "does not exist")):
             with self.assertRaisesRegex(psycopg.OperationalError, text):
                 postgres.connect(cluster, **changes)
-        certificate, key, _ = cluster.make_certificate("carol")
+        self.a.execute("create role carol login")
+        certificate, key, _ = cluster.make_certificate("carol", user="carol")
         with postgres.connect(cluster, user="carol", password="", sslcert=certificate, sslkey=key) as connection:
             self.assertEqual(self.rows(connection, "select current_user"), [("carol",)])
 

@@ -165,7 +165,7 @@ class Standby(Case):
         self.passes(self.east, *self.link_options(self.west))
 
         # A revocation on the standby reaches the primary.
-        token = self.east.cluster.make_token("app", serial="00000000000000a1")
+        token = self.east.cluster.make_token("admin", serial="00000000000000a1")
         guest = self.copy.using({"authorization": f"Bearer {token}"})
         self.assertEqual(guest.get(A), 4)
         self.table.call("POST", "/v1/revocations", {"kind": "token", "serial": "00000000000000a1"})
@@ -222,7 +222,7 @@ class Standby(Case):
 
         # The primary's token works on the standby, until the primary revokes it.
         token = subprocess.run(
-            [FSCLUSTER, "token", "--user", "app", "--directory", self.east.cluster.path], capture_output=True, text=True).stdout.strip()
+            [FSCLUSTER, "token", "--user", "admin", "--directory", self.east.cluster.path], capture_output=True, text=True).stdout.strip()
         guest = self.copy.using({"authorization": f"Bearer {token}"})
         self.assertEqual(guest.get(A), 1)
         subprocess.run([FSCLUSTER, "token", "--revoke", token, "--directory", self.east.cluster.path], check=True, capture_output=True)

@@ -275,7 +275,7 @@ class T3_Statements(Case):
         listing = self.client.via(2).call("GET", "/v1/transactions").json
         self.assertEqual(
             (listing["node"], [(one["id"], one["user"], one["isolation"], one["state"]) for one in listing["transactions"]]),
-            ("n2", [(began["id"], "tester", SERIALIZABLE, "idle")]))
+            ("n2", [(began["id"], "admin", SERIALIZABLE, "idle")]))
 
     def test_every_call_works_through_any_node(self):
         for coordinator in NODES:
@@ -710,7 +710,7 @@ class T7_BadInput(Case):
     def test_another_users_transaction(self):
         transaction = self.client.begin()
         transaction.put(A, 11)
-        stranger = transaction.using({"authorization": f"Bearer {database.cluster.make_token('stranger')}"})
+        stranger = transaction.using({"authorization": f"Bearer {database.cluster.make_user('stranger')}"})
         for other in (stranger, stranger.via(2)):
             self.all_fail(403, "forbidden", [*self.statements(other), other.status, other.commit, other.rollback])
         transaction.commit()

@@ -27,7 +27,7 @@ class Programs(unittest.TestCase):
 
     def test_sysbench(self):
         command = ["sysbench", "oltp_read_write", "--db-driver=pgsql", "--pgsql-host=127.0.0.1", f"--pgsql-port={self.cluster.ports[1]}",
-                   "--pgsql-user=tester", f"--pgsql-password={self.cluster.token}", "--pgsql-db=filestore", "--threads=4", "--time=5"]
+                   "--pgsql-user=admin", f"--pgsql-password={self.cluster.token}", "--pgsql-db=filestore", "--threads=4", "--time=5"]
         for step in ("prepare", "run", "cleanup"):
             self.run_program(*command, step)
 

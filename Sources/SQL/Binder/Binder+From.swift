@@ -78,6 +78,7 @@ extension Binder {
       return try read(query, alias, at: name.location, in: scope)
     }
     let (relation, reference) = try relation(name, hasAlias: alias != nil)
+    need(.select, on: relation)
     var source = try read(relation, as: alias?.name ?? name.name, at: name.location, in: scope)
     var outputs = source.visible
     if let frozen = reference?.columns {

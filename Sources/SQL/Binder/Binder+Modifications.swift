@@ -11,11 +11,14 @@ extension Binder {
     guard let scan = target.ranges[0].scan else { preconditionFailure("the target is a table") }
     var change = Modification(rules: try rules(for: table, columns: scan.columns))
     let input: Plan
+    var (privileges, used) = (Privileges.insert, [Expression]())
     if case .insert(let names, let source, let overriding, let onConflict) = syntax.action {
       (input, change.values) = try insertion(into: table, names, source, overriding, in: outer)
       scope.add(target.ranges, visible: target.visible)
       change.onConflict = try onConflict.map { try bind($0, scan, target.ranges[0], in: outer) }
       change.mayRepeatRows = change.onConflict?.values != nil
+      if change.mayRepeatRows { privileges.insert(.update) }
+      if let onConflict, onConflict.constraint != nil || !onConflict.columns.isEmpty { privileges.insert(.select) }
     } else {
       let source = try bind(syntax.from, after: target, in: scope) ?? target
       scope.add(source.ranges, visible: source.visible)
@@ -23,8 +26,13 @@ extension Binder {
       if case .update(let assignments) = syntax.action { change.values = try bind(assignments, to: scan, in: scope) }
       (change.source, change.recheck, change.mayRepeatRows) = (scan, conditions, !syntax.from.isEmpty)
       input = source.plan.filtered(by: conditions)
+      privileges = if case .update = syntax.action { .update } else { .delete }
+      // A column that keeps its value is not read.
+      used = conditions + zip(change.values ?? [], scan.columns).filter { $0.column != $1 }.map(\.0)
     }
     let outputs = try bind(syntax.returning, in: scope, clause: .returning)
+    let reads = (used + outputs.map(\.value)).contains { !$0.freeColumns.isDisjoint(with: scan.columns) }
+    need(reads ? [privileges, .select] : privileges, on: .table(table))
     change.buffersInput = referencedTables.count { $0 == table.oid } > 1
     return (BoundQuery(plan: plan(change, input), outputs: outputs), change.verb)
   }
@@ -57,6 +65,7 @@ extension Binder {
         ?? defaultValue(of: column)
     }
     let change = Modification(rules: try rules(for: table), values: values)
+    need(.insert, on: .table(table))
     return try finish(BoundQuery(plan: plan(change, Plan(.values(ids, rows: []))), outputs: []), verb: "COPY")
   }
 

@@ -25,6 +25,7 @@ final class Binder {
   var lockedTables: [(table: TableDescriptor, command: String)] = []
   /// One element for each reference to a table.
   var referencedTables: [OID] = []
+  private(set) var requirements: [Requirement] = []
   private(set) var usesCatalog = false
   var readsSystemTables = false
   var hasSessionValues = false
@@ -77,7 +78,7 @@ final class Binder {
       columns: columns, lockedTables: lockedTables, holdsWrites: !sideEffects.isEmpty || rereads && readsWhileWriting,
       usesCatalog: usesCatalog, readsSystemTables: readsSystemTables, hasSessionValues: hasSessionValues,
       hasClockValues: hasClockValues,
-      namedObjects: references.map(\.oid))
+      namedObjects: references.map(\.oid), requirements: requirements)
   }
 
   func bind(_ statement: Syntax.Statement, in scope: Scope, isTopLevel: Bool) throws -> (
@@ -98,6 +99,13 @@ final class Binder {
     if let number = parameterTypes?.firstIndex(of: .unknown) {
       throw SQLError(.indeterminateDatatype, "could not determine data type of parameter $\(number + 1)")
     }
+  }
+
+  /// Notes privileges that the statement needs. Within a view, the view's owner needs them.
+  func need(_ privileges: Privileges, on relation: Relation) {
+    if case .system = relation { return }
+    if view == nil { requirements += resolver.usage(ofSchemaOf: relation, session) }
+    requirements.append(Requirement(object: session.securable(relation), privileges: privileges, role: view?.owner))
   }
 
   // MARK: - Limits

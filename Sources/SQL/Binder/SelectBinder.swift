@@ -281,6 +281,7 @@ struct SelectBinder {
       guard !range.isNullable else {
         throw SQLError(.featureNotSupported, "\(clause) cannot be applied to the nullable side of an outer join")
       }
+      binder.need(.update, on: .table(scan.table))
       binder.lockedTables.append((scan.table, "SELECT " + clause))
       return (scan, lock)
     }

@@ -5,12 +5,11 @@ import FSSchema
 struct DatabaseDescriptor: Codable, Hashable, Sendable {
   var oid: OID
   var name: String
-  var owner: String
   /// Part of the names of the database's stored tables. Nil for the default database, whose catalog records it.
   var token: String?
 
   /// The default database, which always exists. Its catalog also lists the other databases.
-  static let standard = DatabaseDescriptor(oid: 5, name: "filestore", owner: "admin")
+  static let standard = DatabaseDescriptor(oid: 5, name: "filestore")
 
   var catalogName: String { StorageName.prefix + (token.map { $0 + "." } ?? "") + "catalog" }
   var colocationGroup: String { StorageName.prefix + (token ?? name) }
@@ -22,10 +21,12 @@ struct SchemaDescriptor: Codable, Sendable {
   /// `public` exists without being stored, so its removal is stored instead.
   var isDropped = false
   var comment: String?
+  var owner = Role.administratorName
 
   static let system = SchemaDescriptor(oid: 11, name: "pg_catalog")
   static let information = SchemaDescriptor(oid: 13_000, name: "information_schema")
-  static let standard = SchemaDescriptor(oid: 2_200, name: "public", comment: "standard public schema")
+  static let standard = SchemaDescriptor(
+    oid: 2_200, name: "public", comment: "standard public schema", owner: PredefinedRole.databaseOwner.rawValue)
 
   var isBuiltIn: Bool { oid == Self.system.oid || oid == Self.information.oid }
 }
@@ -291,7 +292,7 @@ extension TableDescriptor {
       columns: description.primaryKey.map { .init(id: $0) }, isUnique: true,
       constraint: oid + 2)
     self.init(
-      oid: oid, schema: SchemaDescriptor.standard.oid, name: table.name, owner: DatabaseDescriptor.standard.owner,
+      oid: oid, schema: SchemaDescriptor.standard.oid, name: table.name, owner: Role.administratorName,
       columns: columns, lastColumn: columns.last?.id ?? 0,
       storage: table.name, primaryKey: key, native: table)
   }
@@ -391,14 +392,17 @@ struct Allocator: Codable {
   var next: OID = 16_384
 }
 
-/// The names of the tables in which SQL stores its data: `sql.TOKEN.ID.NAME`. The last part is only for people.
+/// The names of the tables in which SQL stores its data: `sql.TOKEN.ID.NONCE.NAME`. The last part is only for people.
+///
+/// A promoted standby allocates the same ids as its former primary did in the writes that were lost. The nonce keeps the two
+/// clusters' tables apart when that primary follows it again.
 package enum StorageName {
   package static let prefix = KeyValueTable.namePrefix
   /// The catalog of the default database, which exists once anything has been created through SQL.
   package static let catalog = DatabaseDescriptor.standard.catalogName
 
-  static func make(token: String, id: OID, name: String) -> String {
-    "\(prefix)\(token).\(id).\(name)".truncated(toBytes: 63)
+  static func make(token: String, id: OID, nonce: String, name: String) -> String {
+    "\(prefix)\(token).\(id).\(nonce).\(name)".truncated(toBytes: 63)
   }
 
   static func isStored(_ name: String) -> Bool { name.utf8.starts(with: prefix.utf8) }

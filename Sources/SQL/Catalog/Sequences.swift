@@ -33,6 +33,7 @@ final class Sequences {
     try session.checkWritable("nextval()")
     let sequence = try descriptor(oid, session)
     if cached[sequence.counter, default: []].isEmpty {
+      try authorizeNext(sequence, session)
       let count = max(min(sequence.cache, Self.cachedMax), Int64(expected) + 1)
       var values: [Int64] = []
       try update(sequence, session) { counter in
@@ -51,6 +52,16 @@ final class Sequences {
     }
     (latest[oid], lastValue) = (value, value)
     return value
+  }
+
+  /// An identity column's sequence needs no privilege of its own.
+  private func authorizeNext(_ sequence: SequenceDescriptor, _ session: SessionState) throws {
+    if let column = sequence.column, let table = session.transaction.catalog.table(column.table),
+      table.columns.contains(where: { $0.id == column.column && $0.identity != nil })
+    {
+      return try session.access.require(anyOf: [.insert, .update], on: session.securable(.table(table)))
+    }
+    try session.access.require(anyOf: [.usage, .update], on: session.securable(.sequence(sequence)))
   }
 
   func current(_ oid: OID, _ session: SessionState) throws -> Int64 {
@@ -72,6 +83,7 @@ final class Sequences {
   func set(_ oid: OID, to value: Int64, isUsed: Bool, _ session: SessionState) throws {
     try session.checkWritable("setval()")
     let sequence = try descriptor(oid, session)
+    try session.access.require(anyOf: .update, on: session.securable(.sequence(sequence)))
     guard value >= sequence.minimum, value <= sequence.maximum else {
       throw SQLError(
         .numericValueOutOfRange,

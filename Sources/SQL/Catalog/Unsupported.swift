@@ -20,9 +20,9 @@ enum Unsupported {
     convert corr cosd cotd covar_pop covar_samp current_query cursor_to_xml cursor_to_xmlschema database_to_xml
     database_to_xml_and_xmlschema database_to_xmlschema daterange_canonical daterange_subdiff diagonal diameter
     enum_send family fmgr_c_validator fmgr_internal_validator fmgr_sql_validator gcd
-    get_bit get_current_ts_config has_any_column_privilege has_column_privilege has_database_privilege
+    get_bit get_current_ts_config has_any_column_privilege has_column_privilege
     has_foreign_data_wrapper_privilege has_function_privilege has_language_privilege has_parameter_privilege
-    has_schema_privilege has_sequence_privilege has_server_privilege has_table_privilege has_tablespace_privilege
+    has_server_privilege has_tablespace_privilege
     has_type_privilege height host hostmask inet_client_addr inet_client_port inet_server_addr inet_server_port
     intervaltypmodin is_normalized isclosed isempty ishorizontal isopen isparallel isperp isvertical json_object
     json_populate_record json_populate_recordset json_strip_nulls json_to_record json_to_recordset json_to_tsvector
@@ -66,8 +66,8 @@ enum Unsupported {
     lc_numeric lc_time local_preload_libraries logical_decoding_work_mem maintenance_io_concurrency maintenance_work_mem
     max_connections max_function_args max_parallel_maintenance_workers max_parallel_workers
     max_parallel_workers_per_gather min_parallel_index_scan_size min_parallel_table_scan_size
-    parallel_leader_participation parallel_setup_cost parallel_tuple_cost password_encryption plan_cache_mode
-    quote_all_identifiers random_page_cost recursive_worktable_factor restrict_nonsystem_relation_kind role seed
+    parallel_leader_participation parallel_setup_cost parallel_tuple_cost plan_cache_mode
+    quote_all_identifiers random_page_cost recursive_worktable_factor restrict_nonsystem_relation_kind seed
     segment_size seq_page_cost session_replication_role shared_buffers shared_memory_size
     shared_memory_size_in_huge_pages ssl_library stats_fetch_consistency tcp_keepalives_count
     tcp_keepalives_idle tcp_keepalives_interval tcp_user_timeout temp_buffers temp_tablespaces timezone_abbreviations

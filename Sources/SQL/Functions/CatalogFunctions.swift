@@ -33,8 +33,7 @@ extension FunctionTable {
     }
     add("pg_collation_is_visible", [.oid], .bool, .stable) { [100, 950, 951].contains($0.oid) ? .bool(true) : .null }
     add("pg_get_userbyid", [.oid], .name, .stable) { call in
-      if call[0] == SystemView.roleOID(call.session.user) { return .text(call.session.user) }
-      return .text(try call.view().roles.first { SystemView.roleOID($0) == call[0] } ?? "unknown (OID=\(call.oid))")
+      .text(try call.view().roleName(call[0]) ?? "unknown (OID=\(call.oid))")
     }
     add("pg_encoding_to_char", [.int4], .name, .stable) { .text($0[0].int == 6 ? "UTF8" : "") }
     addDefinitions()
@@ -51,9 +50,10 @@ extension FunctionTable {
     }
     add("acldefault", [.byte, .oid], .textArray, .stable) { call in
       let privileges =
-        ["r": "arwdDxt", "s": "rwU", "n": "UC", "d": "CTc", "t": "C", "f": "X", "L": "rw"][call[0].string] ?? "U"
-      let owner = try call.view().roles.first { SystemView.roleOID($0) == call[1] } ?? String(call[1].int)
-      return .list([.text("\(owner)=\(privileges)/\(owner)")], of: .text)
+        ["r": "arwdDxt", "s": "rwU", "n": "UC", "d": "CTc", "t": "C", "L": "rw"][call[0].string] ?? "U"
+      let owner = try call.view().roleName(call[1]) ?? String(call[1].int)
+      let held = Privileges(Privileges.all.filter { privileges.contains($0.letter) }.map(\.privilege))
+      return .list([.text(AccessList.Item(grantee: owner, grantor: owner, privileges: held).text)], of: .text)
     }
     addRows(
       "pg_options_to_table", [.textArray], .record, fields: [Field("option_name", .text), Field("option_value", .text)]

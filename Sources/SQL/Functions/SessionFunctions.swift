@@ -6,7 +6,8 @@ extension FunctionTable {
   mutating func addSessionFunctions() {
     add("version", [], .text, .stable) { .text("PostgreSQL \($0.session.engine.serverVersion) on Linux") }
     add("current_database", [], .name, .stable) { .text($0.session.databaseName) }
-    add("current_user session_user getpgusername", [], .name, .stable) { .text($0.session.user) }
+    add("current_user getpgusername", [], .name, .stable) { .text($0.session.user) }
+    add("session_user", [], .name, .stable) { .text($0.session.loginUser) }
     add("current_schema", [], .name, .stable) {
       try $0.session.names().existingSchemas.first.map { .text($0.name) } ?? .null
     }

@@ -384,6 +384,7 @@ struct StatementPlan {
   var hasClockValues: Bool
   /// The OIDs of the relations and types that the statement names.
   var namedObjects: [OID]
+  var requirements: [Requirement]
   /// False if the statement reads at most one row, by its primary key.
   var needsSnapshot = true
   /// Whether the statement is a query whose result is determined by its parameters, the settings and the rows of its tables.

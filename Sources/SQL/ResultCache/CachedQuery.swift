@@ -34,9 +34,10 @@ final class CachedQuery {
       text: statement.text, position: statement.position, parameterTypes: statement.parameterTypes,
       parameters: values, database: transaction.database, catalogVersion: catalog.stored.version,
       directoryGeneration: catalog.directory?.generation ?? 0,
-      settings: ([session.user, settings.timeZone.name, String(settings.extraFloatDigits)] + settings.searchPath).map {
-        Name($0)
-      })
+      settings: ([session.user, session.loginUser, settings.timeZone.name, String(settings.extraFloatDigits)]
+        + settings.searchPath).map {
+          Name($0)
+        })
     (self.session, cache, storage, byteCount) = (session, session.engine.resultCache, transaction.storage, size)
   }
 

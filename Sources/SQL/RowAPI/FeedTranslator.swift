@@ -9,6 +9,8 @@ final class FeedTranslator {
   private struct Source {
     let table: RowTable
     let scope: TableScope
+    /// What a consumer of its rows needs.
+    let requirements: [Requirement]
   }
 
   private let call: RowCall
@@ -23,15 +25,23 @@ final class FeedTranslator {
     var (feed, name, id) = (feed, String?.none, TableID?.none)
     switch feed {
     case .subscribe(let name, let table, let owner):
-      return try call.passToNode(
-        .feed(.subscribe(name: name, table: table.map { try storage(of: $0, after: nil) }, owner: owner)))
+      let stored = try table.map { try storage(of: $0, after: nil) }
+      try authorize(stored, isAudited: false)
+      return try call.passToNode(.feed(.subscribe(name: name, table: stored, owner: owner)))
     case .open(var options):
       options.table = try options.table.map { try storage(of: $0, after: options.after) }
       (feed, name) = (.open(options), options.table)
+      if name != nil || options.subscription == nil { try authorize(name, isAudited: false) }
     case .next(let cursor): id = cursor.table
     }
     var reply = try call.passToNode(.feed(feed))
     guard let page = reply.page else { return reply }
+    // The page may have changes that are later than a revocation, so it is checked once it has been read.
+    let tables = page.events.compactMap(\.tableWithRow)
+    if !session.access.isAdministrator, let cursor = page.next {
+      try authorize(cursor.table.flatMap(storage), isAudited: false)
+    }
+    for table in Set(tables.map { Name($0.name) }).sorted() { try authorize(table.text, isAudited: true) }
     var (events, next) = (try page.events.flatMap(translate), page.next)
     if case .checkpoint(let mark)? = events.last, let name = try name ?? (id ?? next?.table).flatMap(storage),
       let (drop, end) = try end(of: name, by: mark)
@@ -40,6 +50,20 @@ final class FeedTranslator {
     }
     reply.page = FeedPage(events, next: next)
     return reply
+  }
+
+  /// Checks that the user may follow a stored table, or all tables.
+  private func authorize(_ storage: String?, isAudited: Bool) throws {
+    try session.access.require(.changes, to: "read changes")
+    guard let storage else { return try session.access.require(.readAllData, to: "read the changes of all tables") }
+    let native = [
+      Requirement(object: Securable(SchemaDescriptor.standard, in: .standard), privileges: .usage),
+      Requirement(object: Securable(nativeTable: storage), privileges: .select),
+    ]
+    guard let requirements = try StorageName.isStored(storage) ? source(storage)?.requirements : native else {
+      return try session.access.require(.readAllData, to: "read the changes of a stored table")
+    }
+    if try isAudited || session.access.unmet(requirements) != nil { try session.access.authorize(requirements) }
   }
 
   /// Returns the name of the stored table in which a feed of this table starts.
@@ -202,7 +226,8 @@ final class FeedTranslator {
       if let table = catalog.tables.first(where: { $0.storage == storage }) {
         guard !table.columns.isEmpty else { return nil }
         return Source(
-          table: try RowTable(table, session), scope: scope(database, catalog.schema(table.schema)?.name ?? ""))
+          table: try RowTable(table, session), scope: scope(database, catalog.schema(table.schema)?.name ?? ""),
+          requirements: call.requirements(.select, on: table))
       }
       guard let row = try transaction.storage.get([transaction.catalogTable().key(.retired(id))])[0] else { return nil }
       let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
@@ -210,9 +235,21 @@ final class FeedTranslator {
       let table = retired.table.resolvingTypes { oid in
         retired.enums.first { $0.oid == oid }.map { EnumType($0, schemaName: "") }
       }
-      return Source(table: try RowTable(table, session), scope: scope(database, retired.schemaName))
+      return Source(
+        table: try RowTable(table, session), scope: scope(database, retired.schemaName),
+        requirements: call.requirements(.select, on: table))
     }
     sources[storage] = .some(source)
     return source
+  }
+}
+
+extension FeedEvent {
+  /// The stored table, if the event has one of its rows.
+  fileprivate var tableWithRow: Table? {
+    switch self {
+    case .change(_, let table, _), .row(_, let table, _): table
+    default: nil
+    }
   }
 }

@@ -24,7 +24,8 @@ extension Problem {
     let common: [(prefix: String, code: ErrorCode)] = [
       ("0A", .notSupported), ("25006", .readOnlyTransaction), ("40001", .serializationFailure),
       ("40003", .outcomeUnknown),
-      ("40P01", .deadlock), ("42703", .unknownColumn), ("42804", .typeMismatch), ("42P01", .tableNotFound),
+      ("40P01", .deadlock), ("42501", .forbidden), ("42703", .unknownColumn), ("42804", .typeMismatch),
+      ("42P01", .tableNotFound),
       ("42P07", .tableExists),
       ("53100", .diskFull), ("53200", .tooLarge), ("53", .overloaded), ("54", .tooLarge), ("55P03", .conflict),
       ("57014", .deadlineExceeded), ("57P01", .draining), ("72", .snapshotTooOld), ("XX", .internalError),

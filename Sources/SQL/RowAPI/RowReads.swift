@@ -38,6 +38,7 @@ struct RowReads {
       return try body.withBytes { try LookupRequest($0).table }
     }
     return try call.transaction(.repeatableRead, at: snapshot) { transaction in
+      try call.authorizeRows()
       if !operation.scansIndex { try call.requireSQL(among: names) }
       let queries = try reads.map(query)
       var reply =

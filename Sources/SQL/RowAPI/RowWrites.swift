@@ -108,6 +108,8 @@ struct RowWrites {
   /// Locks the definitions of the tables, and parses the operations with them. `anchor` gets the key of the first row.
   private func lockTables(_ transaction: Transaction, anchor: ([UInt8]) -> Void) throws -> [Step] {
     let names = Set(items.map(\.table)).sorted()
+    let authorized = call.catalog.stored
+    try call.authorizeRows()
     try call.requireSQL(among: names)
     try session.checkWritable("a write")
     var locked: [OID] = []
@@ -115,6 +117,7 @@ struct RowWrites {
       try transaction.lockDescriptors(oids)
       locked = oids
     }
+    if call.catalog.stored !== authorized { try call.authorizeRows() }
     return try items.enumerated().map { position, item in
       try attributing(to: position) {
         let step = try step(item, at: position)

@@ -13,11 +13,40 @@ struct TableDefinitions {
 
   func run() throws -> Reply {
     try session.perform(.refreshDirectory)
-    return try call.transaction { transaction in
-      let reply = try run(call.request.operation)
-      if transaction.changesCatalog { try transaction.commit() }
-      return reply
+    if let name = try newNativeTable() { try committing { try prepareNativeTable(name) } }
+    return try committing { try run(call.request.operation) }
+  }
+
+  private func committing<Result>(_ body: () throws -> Result) throws -> Result {
+    try call.transaction { transaction in
+      let result = try body()
+      try transaction.commit()
+      return result
     }
+  }
+
+  private func recording<Result>(_ action: String, _ table: String, _ change: () throws -> Result) throws -> Result {
+    try AuditLog(session).recording(.schemaChange, action, object: table, change)
+  }
+
+  /// Returns the name of the table that the call creates, unless that is a table of SQL.
+  private func newNativeTable() throws -> String? {
+    guard case .createTable(let body) = call.request.operation, call.hasNativeTables,
+      !DefinitionStatements.asksForSQL(try JSONValue.parse(body))
+    else { return nil }
+    return try TableDescription.parse(body).name
+  }
+
+  /// The creation itself is not transactional, so this precedes it: the audit record, and the removal of any access list that
+  /// an earlier table of this name has left.
+  private func prepareNativeTable(_ name: String) throws {
+    let schema = try session.cachedNames.creationSchema(for: Syntax.Name(schema: call.schemaName, name: name))
+    try session.access.require(anyOf: .create, on: session.securable(schema))
+    try session.access.require("must be superuser to create a table whose name FileStore uses") {
+      $0.isSuperuser || !StorageName.isStored(name) && name != StorageSweeper.restoreMarker
+    }
+    guard call.find(name) == nil else { return }
+    try recording("CREATE TABLE", name) { try ObjectAccess(session).dropped(Securable(nativeTable: name)) }
   }
 
   private func run(_ operation: Operation) throws -> Reply {
@@ -33,7 +62,10 @@ struct TableDefinitions {
           + "]}".utf8)
     case .describeTable(let name): return Reply(outcome: .result, body: Self.describe(try table(name), view))
     case .dropTable(let name):
-      try execute(["DROP TABLE \(qualified(try table(name).name))"])
+      // The node can drop a table of the row API by itself, unless there are privileges to check and to remove.
+      let isUnrestricted = try session.access.isAdministrator && session.access.currentPolicy().version == nil
+      let table = try isUnrestricted ? table(name) : call.find(name) ?? table(name)
+      try recording("DROP TABLE", name) { try execute(["DROP TABLE \(qualified(table.name))"]) }
       return Reply(outcome: .done)
     case .createTable(let body): return try create(body)
     case .alterTable(let name, let body):
@@ -43,7 +75,7 @@ struct TableDefinitions {
       }
       let table = try table(name)
       var statements = DefinitionStatements(schema: call.schemaName, table: table.name)
-      try execute(statements.alter(JSONValue.parse(body)), on: table.oid)
+      try recording("ALTER TABLE", name) { try execute(statements.alter(JSONValue.parse(body)), on: table.oid) }
       return Reply(outcome: .result, body: Self.describe(call.catalog.table(table.oid) ?? table, view))
     default: preconditionFailure("the operation concerns definitions")
     }
@@ -76,20 +108,24 @@ struct TableDefinitions {
   }
 
   private func create(_ body: [UInt8]) throws -> Reply {
-    let json = try JSONValue.parse(body)
-    guard call.hasNativeTables, !DefinitionStatements.asksForSQL(json) else {
+    guard let name = try newNativeTable() else {
       var statements = DefinitionStatements(schema: call.schemaName, table: "")
-      try execute([statements.create(json)])
+      let text = try statements.create(JSONValue.parse(body))
+      try recording("CREATE TABLE", statements.table) { try execute([text]) }
       var reply = Reply(outcome: .created, body: Self.describe(try table(statements.table), view))
       reply.resource = .table(statements.table)
       return reply
     }
-    let (name, editor) = (try TableDescription.parse(body).name, SchemaEditor(session))
     // The lock on the name keeps SQL from taking it in the meantime.
     if CatalogTable(.standard, in: session.engine.directory) != nil, call.find(name)?.native == nil {
-      _ = try editor.claim(Syntax.Name(schema: call.schemaName, name: name))
+      _ = try SchemaEditor(session).claim(Syntax.Name(schema: call.schemaName, name: name))
     }
-    return try call.passToNode(.createTable(body: body))
+    let reply = try call.passToNode(.createTable(body: body))
+    if reply.outcome == .created {
+      try ObjectAccess(session).created(
+        Securable(nativeTable: name), schema: SchemaDescriptor.standard.oid, owner: session.user)
+    }
+    return reply
   }
 
   /// Returns the JSON description of a table. Without a view, the texts of defaults are empty and indexes are left out.

@@ -11,7 +11,7 @@ package final class TableService {
   private let tables: RowTables
 
   package init(engine: SQLEngine, host: any SessionHost) {
-    session = SessionState(engine: engine, host: host, user: DatabaseDescriptor.standard.owner, processID: 0)
+    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
     tables = RowTables(session)
   }
 
@@ -20,6 +20,11 @@ package final class TableService {
 
   /// Returns the final reply. Errors are replies too.
   package func serve(_ request: SQLTableRequest) -> Reply {
+    var request = request
+    // A column's default may have changed the settings during another user's call.
+    (session.loginUser, session.settings) = (
+      request.scope.user.take() ?? Role.administratorName, (Settings(), Settings())
+    )
     session.startStatementTimer(timeout: request.timeout)
     defer {
       session.stopStatementTimer()
@@ -28,8 +33,13 @@ package final class TableService {
     do {
       if session.engine.directory.generation == 0 { try session.perform(.refreshDirectory) }
       let call = try RowCall(request, session, tables)
+      session.database = call.database
+      try session.access.authorize([Requirement(object: Securable(call.database), privileges: .connect)])
       do { return try reply(to: call) } catch is NoSQLTable { return try call.passToNode(request.operation) }
-    } catch { return Reply(Problem(error, of: request.operation)) }
+    } catch {
+      error.sqlError.map(session.access.audit)
+      return Reply(Problem(error, of: request.operation))
+    }
   }
 
   private func reply(to call: RowCall) throws -> Reply {
@@ -92,7 +102,6 @@ struct RowCall {
     throws -> Result
   {
     let (start, outer) = (session.host.now, request.transaction)
-    session.database = database
     var isDirectoryCurrent = false
     while true {
       let transaction = Transaction(

@@ -259,8 +259,8 @@ struct ColumnEditor {
       name, in: table.schema,
       [Syntax.Option(name: "as", values: [column.type.name], location: -1)]
         + options.filter { $0.name != "sequence_name" })
-    sequence.column = SequenceDescriptor.Owner(table: table.oid, column: column.id)
-    try editor.save(.sequence(sequence))
+    (sequence.column, sequence.owner) = (SequenceDescriptor.Owner(table: table.oid, column: column.id), table.owner)
+    try editor.add(.sequence(sequence), as: .sequence(sequence))
     table.columns[position].defaultValue = StoredExpression(
       text: "nextval('\(sequence.oid)'::regclass)", objects: [sequence.oid])
     table.columns[position].isNotNull = true

@@ -29,12 +29,17 @@ struct ConcurrentIndexBuild {
 
   init(_ session: SessionState, database: DatabaseDescriptor) { (self.session, self.database) = (session, database) }
 
-  /// The session must have no transaction.
-  func run(_ definition: Syntax.Definition) throws {
+  /// The session must have no transaction. The first one records the statement's `text` in the audit log.
+  func run(_ definition: Syntax.Definition, text: String) throws {
+    func start<Result>(_ body: (SchemaEditor) throws -> Result) throws -> Result {
+      try change { editor in
+        try editor.begin(definition.tag)
+        return try AuditLog(session).recording(.schemaChange, definition.tag, statement: text) { try body(editor) }
+      }
+    }
     switch definition {
     case .createIndex(let syntax, let name, _, let ifNotExists):
-      let created = try change { editor in
-        try editor.begin(definition.tag)
+      let created = try start { editor in
         let created = try IndexEditor(editor).create(syntax, on: name, ifNotExists: ifNotExists, fills: false)
         if let created {
           try report(
@@ -44,10 +49,7 @@ struct ConcurrentIndexBuild {
       }
       if let created { try complete(created.index, of: created.table, replacing: nil) }
     case .reindex(let object, _):
-      let (table, indexes) = try change { editor in
-        try editor.begin(definition.tag)
-        return try IndexEditor(editor).lockIndexes(of: object)
-      }
+      let (table, indexes) = try start { try IndexEditor($0).lockIndexes(of: object) }
       for index in indexes { try complete(addCopy(of: index.oid, in: table), of: table, replacing: index.oid) }
     default: preconditionFailure("only indexes are built concurrently")
     }

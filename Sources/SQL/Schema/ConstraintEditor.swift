@@ -89,7 +89,9 @@ struct ConstraintEditor {
   private func addForeignKey(_ given: String?, _ syntax: Syntax.ForeignKey, to oid: OID, isValidated: Bool) throws
     -> ForeignKeyDescriptor
   {
-    guard let parent = try editor.lockTable(syntax.parent) else { preconditionFailure("a missing table is an error") }
+    guard let parent = try editor.lockTable(syntax.parent, for: .privilege(.references)) else {
+      preconditionFailure("a missing table is an error")
+    }
     let child = try editor.lockTable(oid)
     let columns = try syntax.columns.map { child.columns[try child.position(of: $0)].id }
     guard !syntax.parentColumns.isEmpty || parent.primaryKey != nil else {

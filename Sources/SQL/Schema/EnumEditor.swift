@@ -25,6 +25,7 @@ struct EnumEditor {
   func lock(_ name: Syntax.Name, ifExists: Bool = false) throws -> EnumDescriptor? {
     var locked: OID?
     while let type = try editor.names.findEnum(name)?.descriptor {
+      try editor.session.access.require("must be owner of type \(type.name)") { $0.inherits(type.owner) }
       guard type.oid != locked else { return type }
       try editor.lock([.object(type.oid)])
       locked = type.oid

@@ -15,7 +15,7 @@ struct ObjectDropper {
         try editor.lockSchema(name.name, ifExists: ifExists).map(dropSchema)
       } else if kind == .type {
         if let type = try EnumEditor(editor).lock(name, ifExists: ifExists) { oids.append(type.oid) }
-      } else if let relation = try editor.lockRelation(name) {
+      } else if let relation = try editor.lockRelation(name, for: .drop) {
         guard relation.kind == kind else { throw SQLError.wrongKind(name, kind) }
         if case .index(let index, let table) = relation {
           try dropIndex(index, of: table)
@@ -63,6 +63,7 @@ struct ObjectDropper {
     }
     for oid in oids { try removeUses(of: oid, outside: oids) }
     for oid in oids {
+      try catalog.relation(oid).map { try ObjectAccess(editor.session).dropped(editor.session.securable($0)) }
       switch catalog.relation(oid) {
       case .table(let table)? where table.native != nil:
         editor.transaction.droppedNative.append(table.name)
@@ -133,6 +134,7 @@ struct ObjectDropper {
         from: "schema \(dropped.name)")
     }
     try remove(contents)
+    try ObjectAccess(editor.session).dropped(editor.session.securable(dropped), schema: dropped.oid)
     var schema = dropped
     schema.isDropped = true
     try editor.write(

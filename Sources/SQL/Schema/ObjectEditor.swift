@@ -27,9 +27,31 @@ struct ObjectEditor {
     try update(object) { label, _ in label.comment = text }
   }
 
-  /// Schemas and indexes have no owner of their own.
+  /// An index has the owner of its table, and a table takes its sequences along.
   func setOwner(of object: Syntax.Object, to owner: String) throws {
+    let (session, access) = (editor.session, ObjectAccess(editor.session))
+    try session.access.requireMembership(in: owner)
+    if object.kind == .schema, let schema = try editor.lockSchema(object.name.name, ifExists: false) {
+      try access.transfer(session.securable(schema), to: owner)
+    } else if object.kind != .type, let relation = try editor.lockRelation(object.name), relation.kind != .index {
+      try requireCreation(in: relation.identity.schema, by: owner)
+      try access.transfer(session.securable(relation), to: owner)
+      if case .table(let table) = relation, table.native != nil { return }
+      for var sequence in editor.names.catalog.sequences where sequence.column?.table == relation.identity.oid {
+        try access.transfer(session.securable(.sequence(sequence)), to: owner)
+        sequence.owner = owner
+        try editor.save(.sequence(sequence))
+      }
+    }
     try update(object) { label, _ in label.owner = owner }
+  }
+
+  /// Only a superuser can give an object to a role that could not have created it.
+  private func requireCreation(in oid: OID, by owner: String) throws {
+    guard let schema = editor.names.catalog.schema(oid).map(editor.session.securable) else { return }
+    try editor.session.access.require("permission denied for \(schema.description)") {
+      $0.isSuperuser || Principal(owner, in: $0.policy).privileges(on: schema).contains(.create)
+    }
   }
 
   /// A table takes its indexes and its sequences along.
@@ -65,7 +87,8 @@ struct ObjectEditor {
     }
     if object.kind == .schema {
       guard var schema = try editor.lockSchema(object.name.name, ifExists: false) else { return }
-      (schema.name, _, _, schema.comment) = try changed(schema.name, 0, "", schema.comment, .schema)
+      (schema.name, _, schema.owner, schema.comment) = try changed(
+        schema.name, 0, schema.owner, schema.comment, .schema)
       guard schema.oid != SchemaDescriptor.standard.oid || schema.name == SchemaDescriptor.standard.name else {
         throw SQLError.unsupported("renaming the schema public")
       }

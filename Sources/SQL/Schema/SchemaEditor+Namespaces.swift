@@ -10,25 +10,34 @@ extension SchemaEditor {
         .reservedName, "unacceptable schema name \"\(name)\"",
         detail: "The prefix \"pg_\" and the name \(KeyValueTable.storageSchema) are reserved.")
     }
+    try session.access.require(anyOf: .create, on: Securable(transaction.database))
     try lock([.name(schema: 0, name)])
     guard names.catalog.schema(named: name) != nil else { return true }
     try skip(SQLError(.duplicateSchema, "schema \"\(name)\" already exists"), if: ifNotExists)
     return false
   }
 
-  func createSchema(_ name: String, ifNotExists: Bool) throws {
+  func createSchema(_ name: String, owner: String, ifNotExists: Bool) throws {
+    try session.access.requireMembership(in: owner)
     guard try claimSchema(name, ifNotExists: ifNotExists) else { return }
     let isStandard = name == SchemaDescriptor.standard.name
-    try save(.schema(SchemaDescriptor(oid: isStandard ? SchemaDescriptor.standard.oid : allocateOID(), name: name)))
+    let schema = SchemaDescriptor(
+      oid: try isStandard ? SchemaDescriptor.standard.oid : allocateOID(), name: name, owner: owner)
+    try save(.schema(schema))
+    try ObjectAccess(session).created(session.securable(schema), owner: owner)
   }
 
   /// Returns nil if there is no such schema and `ifExists` is set.
   func lockSchema(_ name: String, ifExists: Bool) throws -> SchemaDescriptor? {
-    if let oid = names.catalog.schema(named: name)?.oid { try lock([.name(schema: 0, name), .object(oid)]) }
+    if let schema = names.catalog.schema(named: name) {
+      try session.access.requireOwnership(of: session.securable(schema))
+      try lock([.name(schema: 0, name), .object(schema.oid)])
+    }
     guard let schema = names.catalog.schema(named: name) else {
       try skip(SQLError(.invalidSchemaName, "schema \"\(name)\" does not exist"), if: ifExists)
       return nil
     }
+    try session.access.requireOwnership(of: session.securable(schema))
     guard !schema.isBuiltIn else {
       throw SQLError(
         .dependentObjectsStillExist, "cannot change schema \(name) because it is required by the database system")
@@ -42,22 +51,29 @@ extension SchemaEditor {
     return names.catalog.stored.databases.first { $0.name == name }
   }
 
-  func createDatabase(_ name: String) throws {
+  func createDatabase(_ name: String, owner: String) throws {
+    try session.access.require("permission denied to create database") {
+      $0.isSuperuser || $0.role?.createsDatabases == true
+    }
+    try session.access.requireMembership(in: owner)
     guard try lockDatabase(name) == nil else {
       throw SQLError(.duplicateDatabase, "database \"\(name)\" already exists")
     }
-    let database = DatabaseDescriptor(oid: try allocateOID(), name: name, owner: session.user, token: randomToken())
+    let database = DatabaseDescriptor(oid: try allocateOID(), name: name, token: randomToken())
     try session.createCatalog(of: database)
     try save(.database(database))
+    try ObjectAccess(session).created(Securable(database), owner: owner)
   }
 
   func dropDatabase(_ name: String, ifExists: Bool) throws {
     guard let database = try lockDatabase(name) else {
       return try skip(SQLError(.invalidCatalogName, "database \"\(name)\" does not exist"), if: ifExists)
     }
+    try session.access.requireOwnership(of: Securable(database))
     guard let token = database.token, database != session.database else {
       throw SQLError(.objectInUse, "cannot drop the default or the currently open database")
     }
+    try ObjectAccess(session).dropped(Securable(database))
     try write(.object(database.oid), nil)
     try write(.droppedDatabase(token), [])
   }

@@ -3,7 +3,8 @@
 extension SchemaEditor {
   func createSequence(_ name: Syntax.Name, _ options: [Syntax.Option], ifNotExists: Bool) throws {
     guard let schema = try claim(name, ifNotExists: ifNotExists) else { return }
-    try save(.sequence(makeSequence(name.name, in: schema.oid, options)))
+    let sequence = try makeSequence(name.name, in: schema.oid, options)
+    try add(.sequence(sequence), as: .sequence(sequence))
   }
 
   func makeSequence(_ name: String, in schema: OID, _ options: [Syntax.Option]) throws -> SequenceDescriptor {

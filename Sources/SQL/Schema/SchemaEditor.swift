@@ -47,14 +47,15 @@ struct SchemaEditor {
       try ViewEditor(self).create(name, columns: columns, text: text, replaces: replaces)
     case .createEnum(let name, let labels): try EnumEditor(self).create(name, labels: labels)
     case .alterEnum(let name, let change): try EnumEditor(self).alter(name, change)
-    case .createSchema(let name, let ifNotExists): try createSchema(name, ifNotExists: ifNotExists)
+    case .createSchema(let name, let owner, let ifNotExists):
+      try createSchema(name ?? owner.name(in: session), owner: owner.name(in: session), ifNotExists: ifNotExists)
     case .rename(let object, let name): try ObjectEditor(self).rename(object, to: name)
     case .setSchema(let object, let schema): try ObjectEditor(self).move(object, to: schema)
-    case .setOwner(let object, let owner): try ObjectEditor(self).setOwner(of: object, to: owner ?? session.user)
+    case .setOwner(let object, let owner): try ObjectEditor(self).setOwner(of: object, to: owner.name(in: session))
     case .comment(let object, let text): try ObjectEditor(self).comment(on: object, text)
     case .drop(let kind, let names, let ifExists, let cascades):
       try ObjectDropper(self, cascades: cascades).drop(kind, names, ifExists: ifExists)
-    case .createDatabase(let name): try createDatabase(name)
+    case .createDatabase(let name, let owner): try createDatabase(name, owner: owner.name(in: session))
     case .dropDatabase(let name, let ifExists): try dropDatabase(name, ifExists: ifExists)
     }
     return definition.tag
@@ -74,14 +75,35 @@ struct SchemaEditor {
     try transaction.confirmCatalog()
   }
 
+  /// The right to a relation that a schema change requires.
+  enum Right {
+    case ownership
+    /// Ownership of the relation or of its schema.
+    case drop
+    case privilege(Privileges)
+  }
+
+  func require(_ right: Right, to relation: Relation) throws {
+    try session.access.authorize(names.usage(ofSchemaOf: relation, session))
+    let (object, schema) = (
+      session.securable(relation), names.catalog.schema(relation.identity.schema).map(session.securable)
+    )
+    switch right {
+    case .privilege(let privileges): try session.access.authorize([Requirement(object: object, privileges: privileges)])
+    case .drop where try session.access.allows({ schema.map($0.owns) ?? false }): break
+    case .ownership, .drop: try session.access.requireOwnership(of: object)
+    }
+  }
+
   /// Locks the relation that a name refers to, or for an index its table. Returns nil if there is none.
-  func lockRelation(_ name: Syntax.Name) throws -> Relation? {
+  func lockRelation(_ name: Syntax.Name, for right: Right = .ownership) throws -> Relation? {
     var locked: OID?
     while let relation = try names.find(name) {
       let oid = if case .index(_, let table) = relation { table.oid } else { relation.identity.oid }
       if case .system = relation {
         throw SQLError(.insufficientPrivilege, "permission denied: \"\(name.name)\" is a system catalog")
       }
+      try require(right, to: relation)
       guard oid != locked else { return relation }
       try lock([.object(oid)])
       locked = oid
@@ -90,8 +112,9 @@ struct SchemaEditor {
   }
 
   /// Locks a table that was created through SQL. Returns nil if there is none and `ifExists` is set.
-  func lockTable(_ name: Syntax.Name, ifExists: Bool = false) throws -> TableDescriptor? {
-    guard let relation = try lockRelation(name) else {
+  func lockTable(_ name: Syntax.Name, ifExists: Bool = false, for right: Right = .ownership) throws -> TableDescriptor?
+  {
+    guard let relation = try lockRelation(name, for: right) else {
       try skip(SQLError(.undefinedTable, "relation \"\(name.description)\" does not exist"), if: ifExists)
       return nil
     }
@@ -134,9 +157,17 @@ struct SchemaEditor {
 
   func save(_ entry: CatalogEntry) throws { try write(entry.key, entry.json) }
 
+  /// Saves a new table, view or sequence, and applies its owner's default privileges.
+  func add(_ entry: CatalogEntry, as relation: Relation) throws {
+    try save(entry)
+    try ObjectAccess(session).created(
+      session.securable(relation), schema: relation.identity.schema, owner: relation.owner)
+  }
+
   /// Reserves a name for a new relation. Returns nil if it exists and `ifNotExists` is set.
   func claim(_ name: Syntax.Name, ifNotExists: Bool = false) throws -> SchemaDescriptor? {
     let schema = try names.creationSchema(for: name)
+    try session.access.require(anyOf: .create, on: session.securable(schema))
     _ = try transaction.storage.lock([transaction.catalogTable().key(.object(schema.oid))], SessionLock(.share))
     try lock([.name(schema: schema.oid, name.name)])
     guard names.catalog.schema(schema.oid) != nil else {
@@ -220,7 +251,7 @@ struct SchemaEditor {
   /// Creates an empty stored table, and returns its name.
   func createStorage(for name: String) throws -> String {
     let id = try allocateStorageID()
-    let storage = StorageName.make(token: transaction.reserved.token, id: id, name: name)
+    let storage = StorageName.make(token: transaction.reserved.token, id: id, nonce: randomToken(), name: name)
     try session.perform(
       .createTable(KeyValueTable.description(name: storage, group: transaction.database.colocationGroup)))
     return storage

@@ -29,7 +29,7 @@ struct TableEditor {
     let table = TableDescriptor(
       oid: try editor.allocateOID(), schema: schema.oid, name: name.name, owner: editor.session.user, columns: columns,
       lastColumn: columns.last?.id ?? 0, storage: try editor.createStorage(for: name.name))
-    try editor.save(.table(table))
+    try editor.add(.table(table), as: .table(table))
     return table.oid
   }
 
@@ -52,6 +52,8 @@ struct TableEditor {
       throw SQLError.unsupported(
         "a new table that hides one in its own query", hint: "Qualify the name in the query with its schema.")
     }
+    // The caller has checked the right to the table that is changed, whose requirement is the last.
+    try editor.session.access.authorize(plan.requirements.dropLast())
     try editor.transaction.prepare(for: plan)
     return try Execution(plan, parameters: [], editor.session).count
   }
@@ -86,7 +88,7 @@ struct TableEditor {
   func truncate(_ names: [Syntax.Name], restartsIdentity: Bool, cascades: Bool) throws {
     var oids: [OID] = []
     for name in names {
-      _ = try editor.lockRelation(name)
+      _ = try editor.lockRelation(name, for: .privilege(.truncate))
       let table = try editor.names.table(name)
       if table.native == nil {
         oids.append(table.oid)
@@ -104,6 +106,7 @@ struct TableEditor {
             detail: "Table \"\(child.name)\" references \"\(table.name)\".",
             hint: "Truncate table \"\(child.name)\" at the same time, or use TRUNCATE ... CASCADE.")
         }
+        try editor.require(.privilege(.truncate), to: .table(child))
         editor.session.notify("truncate cascades to table \"\(child.name)\"")
         oids.append(child.oid)
       }

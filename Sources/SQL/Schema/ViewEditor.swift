@@ -27,7 +27,7 @@ struct ViewEditor {
     }
     guard let schema = try editor.claim(name) else { return }
     (view.oid, view.schema, view.name) = (try editor.allocateOID(), schema.oid, name.name)
-    try editor.save(.view(view))
+    try editor.add(.view(view), as: .view(view))
   }
 
   /// Returns a view without its identity.
@@ -38,6 +38,7 @@ struct ViewEditor {
       error.location = nil
       throw error
     }
+    try editor.session.access.authorize(statement.requirements.filter { $0.object.kind == .schema })
     guard statement.sideEffects.isEmpty else {
       throw SQLError.unsupported("a view with a data-modifying statement in WITH")
     }

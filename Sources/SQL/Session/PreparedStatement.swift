@@ -9,7 +9,7 @@ final class PreparedStatement {
   var parameterTypes: [SQLType]?
   /// The result's columns as they were described to the client. They must not change.
   var description: [ResultColumn]??
-  private var cached: (plan: StatementPlan, catalog: Catalog, searchPath: [String])?
+  private var cached: (plan: StatementPlan, catalog: Catalog, searchPath: [OID])?
   private let memory: MemoryReservation
 
   /// Estimates of the memory of a syntax tree and a plan, and of the parser's intermediate results, per byte of text.
@@ -43,7 +43,8 @@ final class PreparedStatement {
   /// Returns the plan of a query or a modification, which is `syntax` or the statement within it. The catalog is not yet checked.
   func plan(_ syntax: Syntax.Statement, _ session: SessionState, isOptimized: Bool = true) throws -> StatementPlan {
     let names = session.cachedNames
-    if let cached, cached.catalog.isSame(as: names.catalog), cached.searchPath == session.settings.current.searchPath {
+    let searchPath = names.existingSchemas.map(\.oid)
+    if let cached, cached.catalog.isSame(as: names.catalog), cached.searchPath == searchPath {
       return cached.plan
     }
     let binder = Binder(session, names: names, parameterTypes: parameterTypes)
@@ -56,7 +57,7 @@ final class PreparedStatement {
         return bound
       }
       let plan = try Optimizer.optimize(bound, session)
-      cached = plan.hasSessionValues ? nil : (plan, names.catalog, session.settings.current.searchPath)
+      cached = plan.hasSessionValues ? nil : (plan, names.catalog, searchPath)
       return plan
     } catch let error as SQLError where binder.usesCatalog && error.mayStemFromOldCatalog {
       try Self.requireCurrent(names.catalog, session, refreshesDirectory: true)

@@ -18,6 +18,8 @@ package final class SQLEngine: Sendable {
   let spillSpace: MemoryPool
   let resultCache: ResultCache
   let staleStatistics = StaleStatistics()
+  let policies = PolicyCache()
+  let audit: AuditSink
   /// Distinguishes the row ids of different nodes.
   private let nonce: Int64
   private let state = Mutex(State())
@@ -25,7 +27,11 @@ package final class SQLEngine: Sendable {
   static let postgresVersion = (text: "15.0", number: 150_000)
 
   /// `memoryBytes` limits what all statements hold together, and they can spill 64 times as much. The nonce must be random.
-  package init(version: String, memoryBytes: Int, resultCacheBytes: Int, nonce: UInt32, spillDirectory: String? = nil) {
+  package init(
+    version: String, memoryBytes: Int, resultCacheBytes: Int, nonce: UInt32, spillDirectory: String? = nil,
+    audit: AuditSink = AuditSink()
+  ) {
+    self.audit = audit
     (self.spillDirectory, spillSpace) = (spillDirectory, MemoryPool(limit: 64 * memoryBytes))
     (serverVersion, self.nonce) = ("\(Self.postgresVersion.text) (FileStore \(version))", Int64(nonce))
     (memory, resultCache) = (MemoryPool(limit: memoryBytes), ResultCache(capacity: resultCacheBytes))
@@ -35,6 +41,9 @@ package final class SQLEngine: Sendable {
   package var reservedBytes: Int { memory.reservedBytes }
 
   package var resultCacheStatistics: ResultCacheStatistics { resultCache.statistics }
+
+  /// The most recent access policy that a session has read.
+  package var policy: AccessPolicy { policies.latest }
 
   var directory: TableDirectory { state.withLock { $0.directory } }
 

@@ -25,7 +25,7 @@ package final class Session {
 
   private static let recentQueriesMax = 16
 
-  /// Throws 3D000 if the database does not exist, and the errors of SET for the parameters.
+  /// Throws 3D000 if the database does not exist, 42501 if the user may not connect to it, and the errors of SET for the parameters.
   package init(
     engine: SQLEngine, host: any SessionHost, client: any SessionClient, user: String, database: String?,
     parameters: [(String, String)],
@@ -37,7 +37,17 @@ package final class Session {
     for (name, value) in parameters { try state.initialSettings.set(name, to: value) }
     state.settings = (state.initialSettings, state.initialSettings)
     try state.perform(.refreshDirectory)
-    guard let database, database != state.database.name else { return }
+    if let database, database != state.database.name { try use(database) }
+    do {
+      try state.settings.current.role.map(state.access.checkSetRole)
+      try state.access.authorize([Requirement(object: Securable(state.database), privileges: .connect, role: user)])
+    } catch {
+      state.access.audit(SQLError(error))
+      throw error
+    }
+  }
+
+  private func use(_ database: String) throws {
     guard let found = try state.databases().first(where: { $0.name == database }) else {
       // Tools connect to this database in order to create or drop another.
       if database == "postgres" { return }
@@ -76,6 +86,7 @@ package final class Session {
     state.cursors.closeUnfinished()
     blocks.fail()
     try? sendNotices()
+    if let error = error as? SQLError { state.access.audit(error) }
     return error is StaleCatalog
       ? SQLError(.serializationFailure, "the schema was changed concurrently") : SQLError(error)
   }

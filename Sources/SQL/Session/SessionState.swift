@@ -5,7 +5,11 @@ import FSPrimitives
 final class SessionState: TypeContext {
   let engine: SQLEngine
   unowned let host: any SessionHost
-  var user: String
+  /// The user who has logged in.
+  var loginUser: String
+  /// The role whose privileges apply.
+  var user: String { settings.current.role ?? loginUser }
+  private(set) lazy var access = SessionAccess(self)
   let processID: Int32
   var database = DatabaseDescriptor.standard
   let memory: MemoryAccount
@@ -37,7 +41,7 @@ final class SessionState: TypeContext {
   private static let regularExpressionsMax = 16
 
   init(engine: SQLEngine, host: any SessionHost, user: String, processID: Int32) {
-    (self.engine, self.host, self.user, self.processID, memory) = (
+    (self.engine, self.host, loginUser, self.processID, memory) = (
       engine, host, user, processID, MemoryAccount(engine.memory)
     )
   }
@@ -155,6 +159,7 @@ final class SessionState: TypeContext {
   var transactionTime: Int64 { transaction.startTime }
 
   func startStatementTimer(timeout: Nanoseconds? = nil) {
+    access.isConfirmed = false
     (statementTime, deadline) = (clockTime, (timeout ?? settings.current.statementTimeout).map { host.now + $0 })
   }
   func stopStatementTimer() { deadline = nil }
@@ -246,7 +251,9 @@ final class SessionState: TypeContext {
     switch key {
     case "in_hot_standby": return (key, isStandby ? "on" : "off")
     case "server_version": return (key, engine.serverVersion)
-    case "session_authorization": return (key, user)
+    case "session_authorization": return (key, loginUser)
+    case "is_superuser": return (key, access.isKnownSuperuser ? "on" : "off")
+    case "audit_log": return (key, try access.currentPolicy().isAuditing ? "on" : "off")
     case "transaction_isolation": return (key, transaction.storage.isolation.sql)
     case "transaction_read_only": return (key, transaction.isReadOnly || isStandby ? "on" : "off")
     case "transaction_deferrable": return (key, "off")
@@ -260,7 +267,8 @@ final class SessionState: TypeContext {
     if ["transaction_isolation", "transaction_read_only", "transaction_deferrable"].contains(key) {
       return try transaction.configure(key, value ?? settings.current.get("default_" + key).value)
     }
-    if value == nil, key == "session_authorization" || key == "role" { return }
+    if value == nil, key == "session_authorization" { return try set("role", to: nil, isLocal: isLocal) }
+    if key == "role", let value, value != "none" { try access.checkSetRole(value) }
     let value = value ?? (try? initialSettings.get(name).value) ?? ""
     _ = transaction
     try settings.current.set(name, to: value)

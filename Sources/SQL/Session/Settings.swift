@@ -34,6 +34,8 @@ struct Settings {
   private(set) var isolation = Isolation.readCommitted
   private(set) var isReadOnly = false
   private(set) var usesResultCache = true
+  /// The role of SET ROLE. `SessionAccess` checks that the user may act as it.
+  private(set) var role: String?
   /// In bytes.
   private(set) var workMemory = 64 << 20
 
@@ -46,7 +48,8 @@ struct Settings {
   ]
   /// The parameters that `SessionState` computes.
   private static let computed = [
-    "in_hot_standby", "server_version", "session_authorization", "transaction_deferrable", "transaction_isolation",
+    "audit_log", "in_hot_standby", "is_superuser", "server_version", "session_authorization", "transaction_deferrable",
+    "transaction_isolation",
     "transaction_read_only",
   ]
   static let names = (definitions.map(\.name) + computed).sorted { $0.asciiLowercased < $1.asciiLowercased }
@@ -65,6 +68,7 @@ struct Settings {
     Definition("enable_result_cache", "on", boolean),
     Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
     Definition("lock_timeout", "0", duration),
+    Definition("role", "none") { $0 },
     Definition("statement_timeout", "0", duration),
     Definition("search_path", "\"$user\", public") { Quoting.identifiers(in: $0, separator: ",") == nil ? nil : $0 },
     Definition("work_mem", "64MB", memory),
@@ -79,6 +83,7 @@ struct Settings {
     Definition("default_tablespace", only: ""),
     Definition("idle_in_transaction_session_timeout", only: "0"),
     Definition("IntervalStyle", only: "postgres"),
+    Definition("password_encryption", only: "scram-sha-256"),
     Definition("standard_conforming_strings", only: "on") { TextFormat.boolean($0) == true },
     Definition("transaction_timeout", only: "0"),
     Definition("xmloption", only: "content"),
@@ -90,7 +95,7 @@ struct Settings {
     Definition("synchronize_seqscans", "on", boolean),
     Definition("synchronous_commit", "on", boolean),
 
-    Definition("integer_datetimes", "on"), Definition("is_superuser", "on"), Definition("lc_collate", "C.UTF-8"),
+    Definition("integer_datetimes", "on"), Definition("lc_collate", "C.UTF-8"),
     Definition("lc_ctype", "C.UTF-8"),
     Definition("max_identifier_length", "63"), Definition("max_index_keys", "32"),
     Definition("server_encoding", "UTF8"),
@@ -192,6 +197,7 @@ struct Settings {
     case "extra_float_digits": extraFloatDigits = Int(canonical) ?? 1
     case "enable_result_cache": usesResultCache = canonical == "on"
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
+    case "role": role = canonical == "none" ? nil : canonical
     case "statement_timeout": statementTimeout = timeout
     case "lock_timeout": lockTimeout = timeout
     case "work_mem": workMemory = (Self.kilobytes(canonical) ?? 64) << 10

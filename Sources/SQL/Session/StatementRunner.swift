@@ -93,14 +93,22 @@ final class StatementRunner {
     case .explain(let inner, let options):
       return try withCatalog { try explain(inner, options, of: statement, parameters) }
     case .copy(let copy): return StatementResult(tag: "COPY \(try self.copy(copy, of: statement))")
-    case .definition(.createDatabase), .definition(.dropDatabase): return try changeDatabases(syntax)
+    case .definition(.createDatabase), .definition(.dropDatabase): return try changeDatabases(syntax, of: statement)
     case .definition(let definition) where definition.isConcurrent:
       try blocks.requireNoBlock(definition.tag + " CONCURRENTLY")
       try blocks.commit()
-      try ConcurrentIndexBuild(session, database: session.database).run(definition)
+      try ConcurrentIndexBuild(session, database: session.database).run(
+        definition, text: statement.auditedText(hidesConstants: false))
       return StatementResult(tag: definition.tag)
     case .definition(let definition):
-      return StatementResult(tag: try withCatalog { try SchemaEditor(session).run(definition) })
+      return StatementResult(tag: try define(definition, of: statement))
+    case .access(let change):
+      try withCatalog {
+        try AuditLog(session).recording(
+          .privilegeChange, change.tag, statement: statement.auditedText(hidesConstants: false)
+        ) { try change.run(session) }
+      }
+      return StatementResult(tag: change.tag)
     case .transaction(let control): return StatementResult(tag: try blocks.run(control))
     case .set(let name, let values, let isLocal, let tag):
       try set(name, values, isLocal: isLocal)
@@ -150,9 +158,23 @@ final class StatementRunner {
     }
   }
 
+  /// Returns the command tag.
+  private func define(_ definition: Syntax.Definition, of statement: PreparedStatement) throws -> String {
+    try withCatalog {
+      try AuditLog(session).recording(
+        .schemaChange, definition.tag, statement: statement.auditedText(hidesConstants: false)
+      ) { try SchemaEditor(session).run(definition) }
+    }
+  }
+
   private func lock(_ tables: [Syntax.Name], _ mode: LockMode?, waits: Bool) throws {
     try session.perform(.refreshDirectory)
     let relations = try tables.map(session.names().relation)
+    let sufficient: Privileges = mode == nil ? .select : mode == .share ? .insert : []
+    for relation in relations {
+      try session.access.authorize(session.cachedNames.usage(ofSchemaOf: relation, session))
+      try session.access.require(anyOf: [sufficient, .update, .delete, .truncate], on: session.securable(relation))
+    }
     guard let mode else { return }
     try session.checkWritable("LOCK TABLE")
     for case .table(let table) in relations where table.native != nil {
@@ -193,6 +215,7 @@ final class StatementRunner {
     _ syntax: Syntax.Statement, of statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int
   ) throws -> StatementResult {
     let plan = try statement.plan(syntax, session)
+    try session.access.authorize(plan, of: statement)
     if plan.readsSystemTables { try session.perform(.refreshDirectory) }
     try session.transaction.prepare(for: plan)
     var result: StatementResult
@@ -227,6 +250,7 @@ final class StatementRunner {
     let options = try ExplainOptions(options)
     try session.transaction.confirmCatalog()
     var (plan, profile) = (try statement.plan(syntax, session), Profile?.none)
+    try session.access.authorize(plan, of: statement)
     if options.analyzes {
       plan.needsSnapshot = true
       try session.transaction.prepare(for: plan)
@@ -265,6 +289,7 @@ final class StatementRunner {
         let table = try binder.names.table(name)
         let positions = try binder.positions(of: columns, in: table)
         let plan = try binder.bindCopy(into: table, positions: positions)
+        try session.access.authorize(plan, of: statement)
         try session.transaction.prepare(for: plan)
         try session.transaction.checkPreconditions()
         return (plan, positions.map { table.columns[$0] })
@@ -276,12 +301,12 @@ final class StatementRunner {
   }
 
   /// The list of databases is in the default database's catalog.
-  private func changeDatabases(_ syntax: Syntax.Statement) throws -> StatementResult {
+  private func changeDatabases(_ syntax: Syntax.Statement, of statement: PreparedStatement) throws -> StatementResult {
     guard case .definition(let definition) = syntax else { preconditionFailure("the statement is a definition") }
     try blocks.requireNoBlock("CREATE DATABASE or DROP DATABASE")
     try blocks.commit()
     session.currentTransaction = Transaction(session, database: .standard)
-    let tag = try withCatalog { try SchemaEditor(session).run(definition) }
+    let tag = try define(definition, of: statement)
     try blocks.commit()
     return StatementResult(tag: tag)
   }
@@ -291,7 +316,10 @@ final class StatementRunner {
   private func set(_ name: String?, _ values: [String]?, isLocal: Bool) throws {
     if isLocal { blocks.warnIfNoBlock("SET LOCAL") }
     guard let name else {
-      (_, session.settings) = (session.transaction, (session.initialSettings, session.initialSettings))
+      var settings = (current: session.initialSettings, committed: session.initialSettings)
+      try settings.current.set("role", to: session.settings.current.role ?? "none")
+      try settings.committed.set("role", to: session.settings.committed.role ?? "none")
+      (_, session.settings) = (session.transaction, settings)
       return session.settingsVersion += 1
     }
     let isList = ["search_path", "datestyle"].contains(name.asciiLowercased)
@@ -316,6 +344,7 @@ final class StatementRunner {
   private func discard(_ target: String) throws -> StatementResult {
     if target == "ALL" {
       try blocks.requireNoBlock("DISCARD ALL")
+      try set("role", nil, isLocal: false)
       try set(nil, nil, isLocal: false)
       statements = statements.filter(\.key.isEmpty)
       try session.cursors.close(nil)
@@ -330,7 +359,7 @@ extension Syntax.Statement {
   /// Whether running the statement again after a rollback has the same effect as running it once.
   fileprivate var isRetryable: Bool {
     switch self {
-    case .query, .modification, .execute, .maintenance: true
+    case .query, .modification, .execute, .maintenance, .access: true
     case .definition(let definition): !definition.isConcurrent
     default: false
     }

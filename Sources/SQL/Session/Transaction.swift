@@ -11,6 +11,7 @@ final class Transaction {
     let isReadOnly: Bool
     let droppedNative: [String]
     let foreignKeys: ForeignKeyChecks.State
+    let policyChange: PolicyChange
   }
 
   private unowned let session: SessionState
@@ -45,6 +46,9 @@ final class Transaction {
   private var needsReload = false
   /// The native tables that are dropped after the commit.
   var droppedNative: [String] = []
+  var policyChange = PolicyChange()
+  /// Includes records that were rolled back to a savepoint.
+  var auditRecordCount: UInt64 = 0
   /// The OIDs that have been reserved for new objects, and the database's token.
   var reserved: (oids: Range<OID>, token: String) = (0..<0, "")
 
@@ -239,6 +243,10 @@ final class Transaction {
     guard found != nil || !session.isStandby else {
       throw SQLError(.serializationFailure, "table \"\(table.name)\" is being replicated to this standby")
     }
+    // A cluster that was a standby has dropped tables without waiting for older snapshots.
+    if found == nil, try session.perform(.getLatest([catalogTable().key(.version)])).rows[0] != self.stored.version {
+      throw SQLError(.serializationFailure, "table \"\(table.name)\" was changed concurrently")
+    }
     guard let stored = found, KeyValueTable.matches(stored.description) else {
       throw SQLError(
         .dataCorrupted, "the storage of table \"\(table.name)\" is missing",
@@ -263,7 +271,7 @@ final class Transaction {
     savepoints.append(
       Savepoint(
         name: name, settings: session.settings, isReadOnly: isReadOnly, droppedNative: droppedNative,
-        foreignKeys: foreignKeys.state))
+        foreignKeys: foreignKeys.state, policyChange: policyChange))
     try storage.addDeferred(.savepoint(name))
   }
 
@@ -291,6 +299,7 @@ final class Transaction {
     )
     session.settingsVersion += 1
     (lockedTables, pendingLocks, needsReload) = ([:], [], changesCatalog)
+    policyChange = savepoints[position].policyChange
     foreignKeys.restore(savepoints[position].foreignKeys)
   }
 
@@ -314,6 +323,7 @@ final class Transaction {
     if !changedRows.isEmpty, session.engine.staleStatistics.note(changedRows, in: database, stored) {
       session.host.requestSweep()
     }
+    policyChange.awaitLeases(session)
     for name in droppedNative {
       do { try session.perform(.dropTable(name)) } catch {
         throw SQLError(
@@ -331,7 +341,7 @@ final class Transaction {
   private func finish(with settings: Settings, hasCommitted: Bool) {
     session.cursors.transactionEnded(hasCommitted: hasCommitted)
     session.advisoryLocks.transactionEnded()
-    if changesCatalog { session.host.requestSweep() }
+    if changesCatalog || auditRecordCount > 0 { session.host.requestSweep() }
     session.settings = (settings, settings)
     if session.settingsVersion != initialSettingsVersion { session.settingsVersion += 1 }
   }

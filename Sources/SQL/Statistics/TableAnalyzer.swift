@@ -20,7 +20,15 @@ struct TableAnalyzer {
     let relations =
       names.isEmpty
       ? session.cachedNames.catalog.tables.map(Relation.table) : try names.map(session.cachedNames.relation)
-    for case .table(let table) in relations { try analyze(table.oid) }
+    for case .table(let table) in relations {
+      let objects = [session.securable(.table(table)), Securable(session.transaction.database)]
+      if try session.access.allows({ objects.contains(where: $0.owns) }) {
+        try analyze(table.oid)
+      } else {
+        session.notify(
+          "skipping \"\(table.name)\" --- only table or database owner can analyze it", .warning, severity: .warning)
+      }
+    }
   }
 
   /// Does nothing if the table has been dropped.
@@ -116,7 +124,8 @@ package final class Maintenance {
 
   package init(engine: SQLEngine, host: any SessionHost) {
     (sweeper, session) = (
-      StorageSweeper(engine: engine, host: host), SessionState(engine: engine, host: host, user: "", processID: 0)
+      StorageSweeper(engine: engine, host: host),
+      SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
     )
   }
 
@@ -129,7 +138,8 @@ package final class Maintenance {
       try? analyze(table)
       restingUntil[table] = session.host.now + max(Self.restTime, Nanoseconds(10 * (session.host.now - start).rawValue))
     }
-    return sweeper.sweep() || !session.engine.staleStatistics.tables.isEmpty
+    let isChained = (try? AuditLog(session).append()) != nil || session.isStandby
+    return sweeper.sweep() || !isChained || !session.engine.staleStatistics.tables.isEmpty
   }
 
   /// A table of the row API is analyzed only in a cluster that has a catalog anyway.

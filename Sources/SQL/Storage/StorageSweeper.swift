@@ -20,10 +20,10 @@ package final class StorageSweeper {
 
   private static let abandonedBuildTime = Nanoseconds.seconds(60)
   /// While this table exists, a restore may have created tables without having loaded their claims.
-  private static let restoreMarker = "restore_incomplete"
+  static let restoreMarker = "restore_incomplete"
 
   package init(engine: SQLEngine, host: any SessionHost) {
-    session = SessionState(engine: engine, host: host, user: "", processID: 0)
+    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
   }
 
   /// Returns true if there is more to remove later.

@@ -111,7 +111,7 @@ final class StorageTransaction {
 
   private var opening: [SessionCall] {
     outer.map { [.join($0), .savepoint(Self.outerSavepoint)] }
-      ?? [.begin(isolation, user: session.user)] + (fixedSnapshot.map { [.useSnapshot($0)] } ?? [])
+      ?? [.begin(isolation, user: session.loginUser)] + (fixedSnapshot.map { [.useSnapshot($0)] } ?? [])
   }
 
   func inspect(_ keys: [[UInt8]], _ read: SessionRead) throws -> [RowState] {

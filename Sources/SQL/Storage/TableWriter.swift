@@ -219,6 +219,9 @@ extension SQLError {
   func naming(_ table: TableDescriptor, _ session: SessionState) -> SQLError {
     var error = self
     (error.table, error.schema) = (table.name, session.transaction.catalog.schema(table.schema)?.name)
+    // The detail shows values of the row.
+    let object = session.securable(.table(table))
+    if (try? session.access.allows { $0.privileges(on: object).contains(.select) }) != true { error.detail = nil }
     return error
   }
 }

@@ -23,10 +23,9 @@ extension Parser {
         try name(alter.sequence), try options(alter.n_options, alter.options), ifExists: alter.missing_ok != 0)
     case PG_QUERY__NODE__NODE_CREATE_SCHEMA_STMT:
       let create = node.create_schema_stmt.pointee
-      guard create.authrole == nil, create.n_schema_elts == 0 else {
-        throw unsupported("CREATE SCHEMA with an owner or with elements")
-      }
-      return .createSchema(string(create.schemaname) ?? "", ifNotExists: create.if_not_exists != 0)
+      guard create.n_schema_elts == 0 else { throw unsupported("CREATE SCHEMA with elements") }
+      return .createSchema(
+        string(create.schemaname), owner: create.authrole.map(role) ?? .current, ifNotExists: create.if_not_exists != 0)
     case PG_QUERY__NODE__NODE_DROP_STMT: return try drop(node.drop_stmt.pointee)
     case PG_QUERY__NODE__NODE_TRUNCATE_STMT:
       let truncate = node.truncate_stmt.pointee
@@ -62,7 +61,7 @@ extension Parser {
     case PG_QUERY__NODE__NODE_ALTER_OWNER_STMT:
       let alter = node.alter_owner_stmt.pointee
       return .setOwner(
-        try object(alter.object_type, alter.relation, alter.object), string(alter.newowner.pointee.rolename))
+        try object(alter.object_type, alter.relation, alter.object), role(alter.newowner))
     case PG_QUERY__NODE__NODE_ALTER_OBJECT_SCHEMA_STMT:
       let alter = node.alter_object_schema_stmt.pointee
       return .setSchema(
@@ -87,7 +86,7 @@ extension Parser {
     if changes.count == 1, changes[0].subtype == PG_QUERY__ALTER_TABLE_TYPE__AT_ChangeOwner {
       return .setOwner(
         try object(alter.objtype, alter.relation, nil, ifExists: alter.missing_ok),
-        string(changes[0].newowner.pointee.rolename))
+        role(changes[0].newowner))
     }
     guard alter.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABLE else {
       throw unsupported("this form of ALTER " + keywords(fs_pg_object_type_name(alter.objtype)))
@@ -168,15 +167,17 @@ extension Parser {
   }
 
   private static func createDatabase(_ create: PgQuery__CreatedbStmt) throws -> Syntax.Definition {
+    var owner = Syntax.RoleName.current
     for option in try options(create.n_options, create.options) {
       guard let value = option.values.first else { continue }
       switch option.name {
       case "encoding" where Settings.isUTF8(value), "template" where ["template0", "template1"].contains(value): break
+      case "owner": owner = .named(value)
       case "locale", "lc_collate", "lc_ctype": try Collation.check(Syntax.Name(name: value))
       default: throw SQLError.unsupported("CREATE DATABASE with \(option.name) \(value)", at: option.location)
       }
     }
-    return .createDatabase(string(create.dbname) ?? "")
+    return .createDatabase(string(create.dbname) ?? "", owner: owner)
   }
 }
 

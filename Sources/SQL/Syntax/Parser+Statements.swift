@@ -45,7 +45,7 @@ extension Parser {
       let set = node.constraints_set_stmt.pointee
       return .setConstraints(try names(set.n_constraints, set.constraints), isDeferred: set.deferred != 0)
     case PG_QUERY__NODE__NODE_UNLISTEN_STMT: return .withoutEffect(tag: "UNLISTEN")
-    default: return .definition(try definition(pointer))
+    default: return try accessChange(pointer).map(Syntax.Statement.access) ?? .definition(definition(pointer))
     }
   }
 

@@ -28,15 +28,15 @@ extension Syntax {
     case createView(Name, columns: [String], text: String, replaces: Bool)
     case createEnum(Name, labels: [String])
     case alterEnum(Name, EnumChange)
-    case createSchema(String, ifNotExists: Bool)
+    /// Without a name, the schema is named after its owner.
+    case createSchema(String?, owner: RoleName, ifNotExists: Bool)
     case rename(Object, to: String)
     case setSchema(Object, String)
-    /// Nil stands for the current user.
-    case setOwner(Object, String?)
+    case setOwner(Object, RoleName)
     case comment(Object, String?)
     case drop(ObjectKind, [Name], ifExists: Bool, cascades: Bool)
     case truncate([Name], restartsIdentity: Bool, cascades: Bool)
-    case createDatabase(String)
+    case createDatabase(String, owner: RoleName)
     case dropDatabase(String, ifExists: Bool)
   }
 

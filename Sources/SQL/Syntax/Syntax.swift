@@ -192,6 +192,7 @@ enum Syntax {
     case copy(Copy)
     case explain(Statement, [Option])
     case definition(Definition)
+    case access(AccessChange)
     case transaction(TransactionControl)
     /// SET. No values mean DEFAULT, and no name means all settings.
     case set(name: String?, values: [String]?, isLocal: Bool, tag: String)

@@ -11,7 +11,9 @@ extension SystemTable {
     ) { view in
       try view.session.databases().map { database -> Row in
         [
-          "oid": .integer(database.oid), "datname": .text(database.name), "datdba": SystemView.roleOID(database.owner),
+          "oid": .integer(database.oid), "datname": .text(database.name),
+          "datdba": SystemView.roleOID(try view.policy.owner(of: Securable(database))),
+          "datacl": try view.accessList(of: Securable(database)),
           "encoding": .int(6),
           "datlocprovider": .text("c"), "datallowconn": .bool(true), "datconnlimit": .int(-1),
           "dattablespace": .int(1663),
@@ -21,21 +23,6 @@ extension SystemTable {
     },
     SystemTable(1213, "pg_tablespace", "oid spcname:name spcowner spcacl:_text spcoptions:_text") { _ in
       [["oid": .int(1663), "spcname": .text("pg_default"), "spcowner": owner]]
-    },
-    SystemTable(
-      12_000, "pg_roles",
-      """
-      rolname:name rolsuper:bool rolinherit:bool rolcreaterole:bool rolcreatedb:bool rolcanlogin:bool rolreplication:bool
-      rolconnlimit:int4 rolvaliduntil:timestamptz rolbypassrls:bool oid
-      """
-    ) { view in
-      view.roles.map { name -> Row in
-        [
-          "rolname": .text(name), "rolsuper": .bool(true), "rolinherit": .bool(true), "rolcreatedb": .bool(true),
-          "rolcanlogin": .bool(true),
-          "rolconnlimit": .int(-1), "oid": SystemView.roleOID(name),
-        ]
-      }
     },
     SystemTable(12_001, "pg_settings", "name:text setting:text") { view in
       try Settings.names.map { name -> Row in

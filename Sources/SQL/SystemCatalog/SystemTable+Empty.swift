@@ -3,7 +3,6 @@ extension SystemTable {
   /// functions, operators and casts are not listed.
   static let emptyTables: [SystemTable] =
     ([
-      (826, "pg_default_acl", "oid defaclrole defaclnamespace defaclobjtype:char defaclacl:_text"),
       (
         1255, "pg_proc",
         """
@@ -11,7 +10,6 @@ extension SystemTable {
         prorettype proargtypes:oidvector prosrc:text proacl:_text
         """
       ),
-      (1261, "pg_auth_members", "roleid member grantor admin_option:bool"),
       (
         1417, "pg_foreign_server",
         "oid srvname:name srvowner srvfdw srvtype:text srvversion:text srvacl:_text srvoptions:_text"

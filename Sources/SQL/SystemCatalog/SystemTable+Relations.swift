@@ -3,7 +3,12 @@
 extension SystemTable {
   static let relationTables: [SystemTable] = [
     SystemTable(SystemOID.namespace, "pg_namespace", "oid nspname:name nspowner nspacl:_text") { view in
-      view.catalog.stored.schemas.map { ["oid": .integer($0.oid), "nspname": .text($0.name), "nspowner": owner] }
+      try view.catalog.stored.schemas.map { schema -> Row in
+        [
+          "oid": .integer(schema.oid), "nspname": .text(schema.name), "nspowner": SystemView.roleOID(schema.owner),
+          "nspacl": try view.accessList(of: view.session.securable(schema)),
+        ]
+      }
     },
     SystemTable(
       SystemOID.relation, "pg_class",
@@ -13,7 +18,7 @@ extension SystemTable {
       relhasrules:bool relhastriggers:bool relhassubclass:bool relrowsecurity:bool relforcerowsecurity:bool relispopulated:bool
       relreplident:char relispartition:bool relrewrite relfrozenxid relminmxid relacl:_text reloptions:_text relpartbound:text
       """
-    ) { view in view.catalog.relations.map { classRow($0, view) } },
+    ) { view in try view.catalog.relations.map { try classRow($0, view) } },
     SystemTable(
       1249, "pg_attribute",
       """
@@ -81,11 +86,12 @@ extension SystemTable {
     },
   ]
 
-  private static func classRow(_ relation: Relation, _ view: SystemView) -> Row {
+  private static func classRow(_ relation: Relation, _ view: SystemView) throws -> Row {
     let (oid, schema, name) = relation.identity
     var row: Row = [
       "oid": .integer(oid), "relname": .text(name), "relnamespace": .integer(schema),
-      "relowner": SystemView.roleOID(relation.owner),
+      "relowner": SystemView.roleOID(try view.owner(of: relation)),
+      "relacl": try relation.kind == .index ? .null : view.accessList(of: view.session.securable(relation)),
       "relfilenode": .integer(oid),
       "reltuples": .float(Double(Float(view.catalog.stored.statistics(of: oid)?.rows ?? -1))),
       "relpersistence": .text("p"), "relnatts": .integer(relation.columns.count), "relispopulated": .bool(true),

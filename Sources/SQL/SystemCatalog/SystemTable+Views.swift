@@ -4,9 +4,10 @@ extension SystemTable {
   static let views: [SystemTable] = [
     SystemTable(12_002, "pg_tables", "schemaname:name tablename:name tableowner:name tablespace:name hasindexes:bool") {
       view in
-      view.catalog.tables.map { table -> Row in
+      try view.catalog.tables.map { table -> Row in
         [
-          "schemaname": view.schemaName(table.schema), "tablename": .text(table.name), "tableowner": .text(table.owner),
+          "schemaname": view.schemaName(table.schema), "tablename": .text(table.name),
+          "tableowner": .text(try view.owner(of: .table(table))),
           "hasindexes": .bool(!table.allIndexes.isEmpty),
         ]
       }
@@ -66,7 +67,7 @@ extension SystemTable {
       view.catalog.stored.schemas.map { schema -> Row in
         [
           "catalog_name": .text(view.names.database), "schema_name": .text(schema.name),
-          "schema_owner": .text(DatabaseDescriptor.standard.owner),
+          "schema_owner": .text(schema.owner),
         ]
       }
     },

@@ -11,9 +11,9 @@ final class SystemTable: Sendable {
   let columns: [Field]
   private let makeRows: @Sendable (SystemView) throws -> [Row]
 
-  static let all = relationTables + typeTables + clusterTables + emptyTables + views + informationSchema
+  static let all = relationTables + typeTables + clusterTables + accessTables + emptyTables + views + informationSchema
   /// The owner of the built-in objects.
-  static let owner = SystemView.roleOID(DatabaseDescriptor.standard.owner)
+  static let owner = SystemView.roleOID(Role.administratorName)
 
   /// `columns` lists `name:type` pairs. The type defaults to `oid`.
   init(

@@ -5,20 +5,6 @@ struct SystemView {
 
   var catalog: Catalog { names.catalog }
 
-  /// There are no stored roles yet, so each user's OID is derived from the name.
-  static func roleOID(_ name: String) -> Datum {
-    .integer(
-      name == DatabaseDescriptor.standard.owner
-        ? 10 : 0x6000_0000 + name.utf8.reduce(OID(0)) { ($0 &* 31 &+ OID($1)) & 0xFFF_FFFF })
-  }
-
-  var roles: [String] {
-    let owners =
-      catalog.relations.map(\.owner) + catalog.stored.enums.map(\.descriptor.owner)
-      + catalog.stored.databases.map(\.owner)
-    return Set(owners + [session.user]).sorted()
-  }
-
   func schemaName(_ oid: OID) -> Datum { catalog.schema(oid).map { .text($0.name) } ?? .null }
 
   /// Every comment, with the OID of the system table that lists its object.
@@ -183,12 +169,13 @@ struct SystemView {
 }
 
 extension Relation {
+  /// The owner of a table of the row API is in the access policy instead.
   var owner: String {
     switch self {
     case .table(let table), .index(_, let table): table.owner
     case .sequence(let sequence): sequence.owner
     case .view(let view): view.owner
-    case .system: DatabaseDescriptor.standard.owner
+    case .system: Role.administratorName
     }
   }
 

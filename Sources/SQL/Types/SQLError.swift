@@ -8,9 +8,12 @@ package struct SQLState: Hashable, Sendable {
 
   package static let successfulCompletion = SQLState("00000")
   package static let warning = SQLState("01000")
+  package static let privilegeNotRevoked = SQLState("01006")
+  package static let privilegeNotGranted = SQLState("01007")
   package static let connectionFailure = SQLState("08006")
   package static let protocolViolation = SQLState("08P01")
   package static let featureNotSupported = SQLState("0A000")
+  package static let invalidGrantOperation = SQLState("0LP01")
   package static let cardinalityViolation = SQLState("21000")
   package static let dataException = SQLState("22000")
   package static let stringDataRightTruncation = SQLState("22001")

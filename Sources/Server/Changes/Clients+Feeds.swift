@@ -55,8 +55,10 @@ extension Clients {
     }
     let body: [UInt8]
     do throws(Problem) {
-      // A feed outlives the check of its credentials, which may have been revoked or have expired since.
-      if let problem = reply.problem ?? identityProblem(view, connection) { throw problem }
+      // A feed outlives the check of its credentials and its roles, which may have been revoked since.
+      if let problem = reply.problem ?? revocation(of: feed.scope == .storage ? .backup : .tables, view, connection) {
+        throw problem
+      }
       body = try self.body(of: reply.page?.events ?? [], feed.call)
     } catch {
       guard feed.hasBegun, feed.call == nil else { return respond(error, to: handle, session) }

@@ -1,10 +1,11 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSSQL
 import FSTransport
 import Glibc
 
-/// Authenticates every request by its token or client certificate.
+/// Authenticates every request by its token, password or client certificate.
 ///
 /// A signature check costs 0.1 ms, so verified tokens are cached: each connection holds its last token (compared byte
 /// for byte), and the process holds a bounded number by digest. Expiry and revocation are checked on every request.
@@ -36,24 +37,79 @@ package final class Authenticator {
   struct CachedToken {
     fileprivate var token: [UInt8] = []
     fileprivate var claims: TokenClaims?
+    /// Set if the policy holds the credentials, with the policy's generation and the second of their last check.
+    fileprivate var proof: StoredCredentials.Proof?
+    fileprivate var checked: (generation: UInt64, second: UInt64) = (0, 0)
+    fileprivate var isStored = false
+    fileprivate var isAdministratorToken = false
+    /// See `Caller.isAdministrator`. It describes the last request that was authenticated.
+    fileprivate(set) var isAdministrator = false
+    /// The token's role, if it can log in, and the generation of its policy.
+    var principal: Principal?
+    var principalGeneration: UInt64 = 0
     /// Set when a signature check was spent on an invalid token. The caller charges the connection and clears it.
     var hasFailedCheck = false
     init() {}
+
+    /// These describe the last request that was authenticated.
+    func hasPassword(_ view: RequestView) -> Bool { view.header(.authorization) != nil && isStored && proof != .token }
+    func method(_ view: RequestView) -> String {
+      view.header(.authorization) == nil
+        ? "certificate" : hasPassword(view) ? "password" : "token \(claims?.serial ?? "")"
+    }
+
+    fileprivate mutating func set(
+      _ header: UnsafeRawBufferPointer, _ claims: TokenClaims, _ proof: StoredCredentials.Proof?
+    ) {
+      (token, self.claims, self.proof, isStored, principal) = (Array(header), claims, proof, proof != nil, nil)
+      isAdministratorToken = proof == nil && claims.user == Role.administratorName
+      isAdministrator = isAdministratorToken
+    }
   }
 
-  /// Returns the error for a request, or nil if it may proceed. `now` is in seconds since 1970.
-  func rejection(
-    _ header: UnsafeRawBufferPointer?, _ identity: PeerIdentity, _ cachedToken: inout CachedToken, now: UInt64
+  /// Returns the error for a request, or nil if it may proceed. `now` is in seconds since 1970. The error is
+  /// `awaitsPolicy` if stored credentials cannot be checked yet.
+  @inline(__always) func rejection(
+    _ header: UnsafeRawBufferPointer?, _ identity: PeerIdentity, _ cachedToken: inout CachedToken, now: UInt64,
+    policyGeneration: UInt64, stored: () -> StoredCredentials
   ) -> Problem? {
-    guard let header else { return rejection(of: identity, now: now) }
-    if let claims = cachedToken.claims, isSame(header, cachedToken.token) { return rejection(of: claims, now: now) }
+    guard let header else {
+      if case .client(let name, _, _) = identity { cachedToken.isAdministrator = name == Role.administratorName }
+      return rejection(of: identity, now: now)
+    }
+    let isCached = isSame(header, cachedToken.token)
+    if isCached, !cachedToken.isStored || cachedToken.checked == (policyGeneration, now),
+      let claims = cachedToken.claims
+    {
+      cachedToken.isAdministrator = cachedToken.isAdministratorToken
+      return rejection(of: claims, now: now)
+    }
+    return rejection(ofNew: header, isCached: isCached, &cachedToken, stored())
+  }
+
+  @inline(never) private func rejection(
+    ofNew header: UnsafeRawBufferPointer, isCached: Bool, _ cachedToken: inout CachedToken, _ stored: StoredCredentials
+  ) -> Problem? {
+    let now = stored.wallSeconds
+    if StoredCredentials.concerns(header) {
+      do throws(Problem) {
+        let (claims, proof) = try stored.check(header, accepted: isCached ? cachedToken.proof : nil)
+        cachedToken.set(header, claims, proof)
+        cachedToken.checked = (stored.access.lease.generation, now)
+        return rejection(of: claims, now: now)
+      } catch {
+        // The next request is checked in full, because the same password may have been set again.
+        if isCached { cachedToken = CachedToken() }
+        return error
+      }
+    }
     guard let token = bearer(header) else {
-      return unauthenticated("The `authorization` header must be `Bearer TOKEN`.")
+      return unauthenticated(
+        "The `authorization` header must be `Bearer TOKEN`, or `Basic` with a user and a password.")
     }
     do throws(TokenFailure) {
       let claims = try claims(of: token, &cachedToken)
-      cachedToken.token = Array(header)
-      cachedToken.claims = claims
+      cachedToken.set(header, claims, nil)
       return rejection(of: claims, now: now)
     } catch {
       return unauthenticated("Invalid token: \(error). Get a new one with `fscluster token`.")
@@ -133,7 +189,7 @@ package final class Authenticator {
     switch identity {
     case .none:
       return unauthenticated(
-        "Send `authorization: Bearer TOKEN` (from `fscluster token`), or use a client certificate.")
+        "Send `authorization: Bearer TOKEN` (from `fscluster token`), a user and a password, or a client certificate.")
     case .node: return Problem(.forbidden, "A node certificate can only be used for peer connections.")
     case .client(_, let serial, let expires):
       if expires <= now { return unauthenticated("The client certificate has expired.") }

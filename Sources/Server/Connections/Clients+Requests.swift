@@ -1,6 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSSQL
 import FSSchema
 import FSTables
 import FSTransport
@@ -87,6 +88,8 @@ extension Clients {
 
   private func rejectionByHeaders(_ view: RequestView, _ connection: Connection) -> (Problem, allow: String?)? {
     let head = RequestHead(view)
+    // Checking these may have to wait, which only a complete request can.
+    if view.header(.authorization).map(StoredCredentials.concerns) == true { return nil }
     if Router.probe(head.target) == nil, let problem = identityProblem(view, connection) {
       return authenticator.restrictedToken(problem, connection.cachedToken) == nil ? (problem, nil) : nil
     }
@@ -98,7 +101,7 @@ extension Clients {
     return overload(.write, connection).map { ($0, nil) }
   }
 
-  private func requested(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
+  func requested(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     guard let view = session.request(handle) else { return }
     let head = RequestHead(view)
     if head.method == .post, CallFraming.hasCallType(view) { return handleCall(handle, connection, session) }
@@ -111,18 +114,40 @@ extension Clients {
     _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
   ) -> Bool {
     if let problem = identityProblem(view, connection) {
-      if serveJoin(problem, view, handle, connection, session) { return false }
-      if serveLink(problem, view, handle, connection, session) { return false }
-      respond(problem, to: handle, session)
+      handleRejection(problem, view, handle, connection, session)
       return false
     }
     return connection.isAdmitted || admit(view, handle, connection, session)
   }
 
-  /// Starts a routed request. If the route is a stream of rows, `typed` replaces its query.
-  @inline(__always) func dispatch(
+  @inline(never) private func handleRejection(
+    _ problem: Problem, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
+  ) {
+    if problem == .awaitsPolicy { return postpone(view, handle, connection, session) }
+    if serveJoin(problem, view, handle, connection, session) { return }
+    if serveLink(problem, view, handle, connection, session) { return }
+    if access.isAuditing, let header = view.header(.authorization) {
+      let user = StoredCredentials.basic(header)?.user ?? ""
+      access.auditor.record(.loginFailed, problem.detail, user: user, address: connection.address)
+    }
+    respond(problem, to: handle, session)
+  }
+
+  /// Authorizes a routed request and starts it. If the route is a stream of rows, `typed` replaces its query. Returns false if
+  /// the request was denied or postponed.
+  @inline(__always) @discardableResult func dispatch(
     _ route: consuming Route, typed: TypedRead? = nil, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle,
     _ connection: Connection, _ session: ServerSession
+  ) -> Bool {
+    var scope = view.scope
+    guard authorize(route, typed: typed, &scope, view, handle, connection, session) else { return false }
+    start(route, typed: typed, in: scope, head, view, handle, connection, session)
+    return true
+  }
+
+  @inline(__always) private func start(
+    _ route: consuming Route, typed: TypedRead?, in scope: TableScope?, _ head: RequestHead, _ view: RequestView,
+    _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
   ) {
     if let read = head.read, let problem = standbyRejection(ofRead: read) {
       return respond(problem, to: handle, session)
@@ -134,22 +159,22 @@ extension Clients {
         .pinSnapshot(owner: user, milliseconds: milliseconds), head, view.startedAt, handle, connection, session)
     case .operation(.idempotent(var key, let write)):
       key.user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
-      submit(Operation.idempotent(key, write).scoped(view.scope), head, view.startedAt, handle, connection, session)
+      submit(Operation.idempotent(key, write).scoped(scope), head, view.startedAt, handle, connection, session)
     case .operation(.transaction(var call)):
       call.user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
       if case .begin(let isolation, let isReadOnly, _) = call.action {
         call.action = .begin(
           isolation, isReadOnly: isReadOnly, now: DateTime(microseconds: Int64(wallSeconds) * 1_000_000))
       }
-      submit(Operation.transaction(call).scoped(view.scope), head, view.startedAt, handle, connection, session)
+      submit(Operation.transaction(call).scoped(scope), head, view.startedAt, handle, connection, session)
     case .operation(.feed(.subscribe(let name, let table, _))):
       let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
       let owner = String(decoding: user.utf8.prefix(TableLimits.pinOwnerBytesMax - 3), as: UTF8.self)
       submit(
-        Operation.feed(.subscribe(name: name, table: table, owner: owner)).scoped(view.scope), head, view.startedAt,
+        Operation.feed(.subscribe(name: name, table: table, owner: owner)).scoped(scope), head, view.startedAt,
         handle, connection, session)
     case .operation(var operation):
-      if let scope = view.scope { operation = operation.scoped(scope) }
+      if let scope { operation = operation.scoped(scope) }
       submit(operation, head, view.startedAt, handle, connection, session)
     case .stream where !view.allowsStreaming, .watchShards where !view.allowsStreaming,
       .feed where !view.allowsStreaming, .sql where !view.allowsStreaming:
@@ -167,8 +192,9 @@ extension Clients {
     case .feed(var options):
       options.user = authenticator.user(
         view.header(.authorization), connection.transport.identity, connection.cachedToken)
-      openFeed(options, in: view.scope, head, handle, connection, session)
+      openFeed(options, in: scope, head, handle, connection, session)
     case .sql(let request): run(request, head, view, handle, connection, session)
+    case .access(let call): run(call, head, view, handle, connection, session)
     case .probe(let probe): respond(probe, to: handle, session)
     case .openAPI: describeAPI(to: handle, connection, session)
     case .linkIdentity: describeIdentity(to: handle, session)
@@ -188,9 +214,18 @@ extension Clients {
     respond(Reply(outcome: .result, body: Array(openAPIDescription.utf8)), to: handle, session)
   }
 
+  /// Checks the credentials of a request that began at `start`.
+  @inline(__always) func identityProblem(
+    _ header: UnsafeRawBufferPointer?, _ connection: Connection, since start: Instant
+  ) -> Problem? {
+    authenticator.rejection(
+      header, connection.transport.identity, &connection.cachedToken, now: wallSeconds,
+      policyGeneration: access.lease.generation
+    ) { StoredCredentials(access: access, start: start, now: now, wallSeconds: wallSeconds) { connection.address } }
+  }
+
   func identityProblem(_ view: RequestView, _ connection: Connection) -> Problem? {
-    let problem = authenticator.rejection(
-      view.header(.authorization), connection.transport.identity, &connection.cachedToken, now: wallSeconds)
+    let problem = identityProblem(view.header(.authorization), connection, since: view.startedAt)
     if connection.cachedToken.hasFailedCheck {
       connection.cachedToken.hasFailedCheck = false
       connection.transport.session?.throttle.charge(perSecond: limits.failedTokenChecksPerSecond, at: now)

@@ -11,10 +11,18 @@ import FSTransport
 extension Clients {
   func fetch(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     guard var stream = connection.streams[handle.rawValue], !stream.isFetching else { return }
+    guard let view = session.request(handle) else { return }
+    var read = stream.nextRead
+    let rule = read.rule(in: stream.scope)
+    // A stream can stay open for long, so each page is authorized.
+    if stream.hasBegun, let problem = revocation(of: rule, view, connection) {
+      return failStream(stream, problem, handle, connection, session)
+    }
     stream.isFetching = true
     stream.fullSince = .zero
     connection.streams[handle.rawValue] = stream
-    let read = stream.nextRead.scoped(stream.scope)
+    read = read.scoped(
+      rule == .tables ? access.scope(for: read, of: caller(view, connection), in: stream.scope, at: now) : stream.scope)
     let kind = RequestKind(read)
     let id = pending.insert(
       PendingRequest(

@@ -74,7 +74,7 @@ extension Clients {
       return false
     }
     let isDue = watch.generation != node.routesGeneration || now - watch.wroteAt >= watch.silenceMax
-    if let problem = endOfService ?? (isDue ? identityProblem(view, connection) : nil) {
+    if let problem = endOfService ?? (isDue ? revocation(of: .shards(of: watch.table), view, connection) : nil) {
       abortLines(problem, cursor: nil, watch.handle, session)
       markDirty(connection)
       return false

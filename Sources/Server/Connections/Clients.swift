@@ -42,6 +42,7 @@ package final class Clients {
   let admission: AdmissionController
   let sql: SQLSessions
   let sqlTables: SQLTableWorkers
+  let access: AccessControl
   /// The memory used by all connections, as of the last sweep.
   private(set) var heldBytes = 0
   /// The part of `heldBytes` that belongs neither to peers nor to the reserve.
@@ -90,9 +91,13 @@ package final class Clients {
     self.arrivals = arrivals
     bodies = BodyBudget(limitBytes: limits.bodyBytesMax, reserveBytes: limits.smallBodyReserveBytes)
     reserve = ConnectionReserve(capacity: limits.reserveConnections)
-    sql = SQLSessions(ring: ring, inbox: inbox, memoryBytes: limits.sqlBytesMax, spillDirectory: limits.spillDirectory)
+    sql = SQLSessions(
+      ring: ring, inbox: inbox, node: node.settings.me.node, memoryBytes: limits.sqlBytesMax,
+      directory: limits.spillDirectory)
+    access = AccessControl(node: node, sessions: sql)
     sqlTables = SQLTableWorkers(sessions: sql, inbox: inbox, threadsMax: limits.sqlRequestsMax)
     admission = AdmissionController(limits: limits.admission, connectionsMax: limits.connectionsMax)
+    access.lease.clock = { [unowned self] in now }
   }
 
   var count: Int { connections.count - freeSlots.count }
@@ -100,6 +105,7 @@ package final class Clients {
   package func beginTurn(_ now: Instant) {
     self.now = now
     responder.generation = node.generation
+    access.followCatalog()
     wallSeconds = wallTime() / 1_000_000_000
     if let faults { wallSeconds = faults.wallSeconds(wallSeconds) }
   }
@@ -298,7 +304,9 @@ package final class Clients {
   // MARK: - Deadlines
 
   package var nextDeadline: Instant {
-    count == 0 ? acceptsAt : min(min(nextSweep, acceptsAt), watches.nextCheck, wakeUps.next, admission.nextDeadline)
+    count == 0
+      ? acceptsAt
+      : min(min(nextSweep, acceptsAt), watches.nextCheck, wakeUps.next, min(admission.nextDeadline, access.nextRetry))
   }
 
   /// Serves watches, wake-ups and queued reads that are due. Once a second, closes connections that have timed out.
@@ -306,6 +314,7 @@ package final class Clients {
     if now >= watches.nextCheck { serveWatches() }
     if now >= wakeUps.next { wakeUps.takeDue(at: now).forEach(wake) }
     if now >= admission.nextDeadline { expireQueuedReads() }
+    if now >= access.nextRetry { access.retryWaiting() }
     if now >= acceptsAt { resumeAccepting() }
     guard now >= nextSweep else { return }
     nextSweep = now + .seconds(1)

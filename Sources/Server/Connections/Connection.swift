@@ -1,6 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSRing
 import FSTables
 import FSTransport
 
@@ -22,6 +23,10 @@ final class Connection {
   /// When the last send was submitted. Meaningful only while a send is in flight.
   var sendingSince: Instant = .zero
   var cachedToken = Authenticator.CachedToken()
+  /// The client's IP address.
+  private(set) lazy var address = (try? SocketAddress(peerOf: socket.descriptor))?.host ?? ""
+  /// The requests that wait for their audit records, by stream handle: the record's number, and when it was made.
+  var auditedRequests: [UInt64: (number: UInt64, since: Instant)] = [:]
   /// The buffered response bytes, as last reported to admission control.
   var waitingBytes = 0
   /// The response bytes sent as of the last check, and when that count last increased.

@@ -60,7 +60,7 @@ struct ConnectionReserve {
     switch Router.route(RequestHead(view)) {
     case .operation(let operation): return serves(operation)
     case .probe, .certificates, .linkIdentity, .faults: return true
-    case .stream, .watchShards, .feed, .sql, .openAPI, .rejected: return false
+    case .stream, .watchShards, .feed, .sql, .access, .openAPI, .rejected: return false
     }
   }
 

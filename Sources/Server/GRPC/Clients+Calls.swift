@@ -90,12 +90,12 @@ extension Clients {
     } else {
       route = try JSONRequest(call.method, message).route(metadata: RequestHead(view))
     }
-    Array(String(try milliseconds(call, view)).utf8).withUnsafeBytes { timeout in
+    let hasStarted = Array(String(try milliseconds(call, view)).utf8).withUnsafeBytes { timeout in
       var head = RequestHead(view)
       head.timeout = timeout
-      dispatch(route, typed: typed, head, view, handle, connection, session)
+      return dispatch(route, typed: typed, head, view, handle, connection, session)
     }
-    guard !view.hasResponse, call.method != .execute else { return }
+    guard hasStarted, !view.hasResponse, call.method != .execute else { return }
     call.awaitsTable = false
     session.dropBody(handle)
     if call.method == .scan {
@@ -138,6 +138,11 @@ extension Clients {
     _ name: String, for call: Call, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection
   ) throws(Problem) {
     if let problem = overload(.other, connection) { throw problem }
+    var (scope, description) = (view.scope, Operation.describeTable(name))
+    guard let session = connection.transport.session,
+      authorize(.operation(description), typed: nil, &scope, view, handle, connection, session)
+    else { return }
+    description = description.scoped(scope)
     let deadline = now + .milliseconds(try milliseconds(call, view))
     var call = call
     call.awaitsTable = true
@@ -148,7 +153,7 @@ extension Clients {
         connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: handle,
         startedAt: now))
     passToNode(
-      Request(id: id, deadline: deadline, operation: Operation.describeTable(name).scoped(view.scope)), .other,
+      Request(id: id, deadline: deadline, operation: description), .other,
       slot: connection.slot)
   }
 

@@ -1,6 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSSQL
 import FSSchema
 import FSTables
 import FSTransport
@@ -15,6 +16,7 @@ package enum Route: Equatable {
   /// A stream of changes.
   case feed(FeedOptions)
   indirect case sql(SQLRequest)
+  indirect case access(AccessCall)
   case probe(Probe)
   /// The OpenAPI description.
   case openAPI
@@ -74,7 +76,7 @@ package enum Router {
     if collection.equals("join") {
       return .rejected(Problem(.forbidden, "This path requires a token from `fscluster token --join`."))
     }
-    guard target.count == 2 else { return deepPath(head, target) }
+    guard target.count == 2 else { return AccessRoutes.route(head, target) ?? deepPath(head, target) }
     if collection.equals("lookup") { return LookupRoutes.divided(posted(head, target) { .lookup(body: $0) }) }
     if collection.equals("batch") { return posted(head, target) { .batch(body: $0) } }
     if collection.equals("sql") { return SQLRequest.route(head, target) }
@@ -90,7 +92,7 @@ package enum Router {
     if collection.equals("faults") { return FaultRoutes.route(head, target) }
     if collection.equals("certificates") { return certificates(head, target) }
     if collection.equals("openapi.json") { return openAPI(head, target) }
-    return unknownPath(head)
+    return AccessRoutes.route(head, target) ?? unknownPath(head)
   }
 
   // MARK: - /v1/tables

@@ -11,6 +11,7 @@ extension Server {
     addNode(&page)
     addTransactions(&page)
     addDatacenters(&page)
+    addAudit(&page)
     let replicas = node.ownStatus().replicas
     addHealth(&page, replicas: replicas)
     addReplica(&page, replicas: replicas)
@@ -90,6 +91,13 @@ extension Server {
     page.gauge("lock_waiters", "Requests that are waiting for a transaction.", UInt64(gauges.lockWaits))
     page.counter("lock_waits_total", "Times that a request had to wait for a transaction.", statistics.lockWaits)
     page.counter("deadlocks_total", "Deadlocks that this node ended.", statistics.deadlocks)
+  }
+
+  private func addAudit(_ page: inout Exposition) {
+    let queue = clients.sql.auditQueue.statistics
+    page.gauge("audit_queued_records", "Audit records of this node that are not in the log yet.", UInt64(queue.waiting))
+    page.counter("audit_discarded_records_total", "Audit records that exceeded the queue's limits.", queue.discarded)
+    page.counter("audit_write_failures_total", "Failed writes of the audit queue's file.", queue.writeFailures)
   }
 
   private func addDatacenters(_ page: inout Exposition) {

@@ -12,22 +12,69 @@ import FSTransport
 final class PostgreSQLConnection {
   fileprivate var handshake: Handshake? = Handshake()
   fileprivate(set) var thread: SessionThread?
-  /// The `authorization` header that the password stands for, or nil for a client certificate.
-  fileprivate var authorization: [UInt8]?
+  fileprivate var credentials = Credentials.certificate
+  /// Whether the handshake waits for the access policy.
+  fileprivate var isWaiting = false
+  /// The user who has logged in, and its `Role.incarnation`.
+  fileprivate var user = ""
+  fileprivate var incarnation: UInt64?
   /// The session's output that has not been reported as sent.
   fileprivate var unacknowledgedBytes = 0
   /// Whether the session has as much unread input as it may have.
   fileprivate(set) var isInputFull = false
 }
 
+private enum Credentials {
+  case certificate
+  /// The `authorization` header that the password stands for.
+  case token([UInt8])
+  case scram(ScramExchange)
+
+  var method: String {
+    switch self {
+    case .certificate: "certificate"
+    case .token: "token"
+    case .scram: "password"
+    }
+  }
+}
+
 extension Clients {
+  /// With this startup parameter set to `token`, a role that has a password can present a token instead.
+  private static let authenticationParameter = "filestore.authentication"
+  private static let handshakeBytesMax = 64 << 10
+
   func receivePostgreSQL(_ connection: Connection) {
     let bytes = connection.transport.takeBytes()
     guard let state = connection.postgreSQL else { return }
     guard state.handshake != nil else { return state.isInputFull = state.thread?.deliver(input: bytes) == false }
     state.handshake?.receive(bytes)
+    guard !state.isWaiting else {
+      return state.isInputFull = state.handshake?.input.count ?? 0 > Self.handshakeBytesMax
+    }
+    continueHandshake(from: nil, since: now, state, connection)
+  }
+
+  /// `first` is an event that has waited for the access policy since `start`.
+  private func continueHandshake(
+    from first: Handshake.Event?, since start: Instant, _ state: PostgreSQLConnection, _ connection: Connection
+  ) {
     do {
-      while let event = try state.handshake?.nextEvent() { try handle(event, state, connection) }
+      var waiting = first
+      while let event = try waiting.take() ?? state.handshake?.nextEvent() {
+        guard try !handle(event, since: start, state, connection) else { continue }
+        state.isWaiting =
+          now < start + .seconds(5)
+          && access.wait(at: now) { [unowned self] in
+            guard !connection.isEnding else { return }
+            (state.isWaiting, state.isInputFull) = (false, false)
+            continueHandshake(from: event, since: start, state, connection)
+            markDirty(connection)
+          }
+        guard !state.isWaiting else { break }
+        throw SQLError(
+          .cannotConnectNow, "the node cannot read the roles", hint: "Connect to another node, or retry later.")
+      }
       sendHandshakeOutput(state, connection)
     } catch {
       state.handshake?.output.report(SQLError(error).with(severity: .fatal))
@@ -47,51 +94,126 @@ extension Clients {
     markDirty(connection)
   }
 
-  private func handle(_ event: Handshake.Event, _ state: PostgreSQLConnection, _ connection: Connection) throws {
+  /// Returns false if the event has to wait for the access policy.
+  private func handle(
+    _ event: Handshake.Event, since start: Instant, _ state: PostgreSQLConnection, _ connection: Connection
+  )
+    throws -> Bool
+  {
     switch event {
     case .cancel(let key):
       // Clients send this without TLS. The key is secret, and can only cancel a statement.
       sql.cancel(key)
       close(state, connection)
-    case .started(let request):
-      guard context == nil || connection.transport.isEncrypted else {
-        throw SQLError(
-          .invalidAuthorization, "the server accepts only connections with TLS",
-          hint: "Connect with sslmode=verify-full.")
-      }
-      if case .client = connection.transport.identity {
-        try startSession(request, state, connection)
-      } else {
-        state.handshake?.requestPassword()
-      }
+      return true
+    case .started(let request): return try chooseMethod(request, since: start, state, connection)
     case .password(let password, let request):
-      state.authorization = Array("Bearer ".utf8) + password
-      try startSession(request, state, connection)
+      state.credentials = .token(Array("Bearer ".utf8) + password)
+      return try logIn(request, state, connection)
+    case .scram(let message, let request):
+      guard case .scram(let exchange) = state.credentials else {
+        let verifier = access.passwords.verifier(of: request.user, now: wallSeconds)
+        let exchange = try ScramExchange(message, verifier: verifier, nonce: Entropy.bytes(18))
+        state.credentials = .scram(exchange)
+        state.handshake?.continueScram(exchange.challenge)
+        return true
+      }
+      // The password may have changed during the exchange.
+      guard access.lease.isValid(at: now) else { return false }
+      let isCurrent = exchange.verifier == access.passwords.verifier(of: request.user, now: wallSeconds)
+      let signature = try isCurrent ? exchange.finish(message) : nil
+      let outcome = access.passwords.conclude(signature != nil, request.user, from: connection.address, at: now)
+      guard outcome == .accepted, let signature else {
+        var error = rejectLogin(request, outcome == .throttled ? Problem.throttledLogin.detail : nil, state, connection)
+        error.hint =
+          "To log in with a token, the role must exist. If it has a password, set PGOPTIONS=\"-c \(Self.authenticationParameter)=token\"."
+        throw error
+      }
+      state.handshake?.finishScram(signature)
+      return try logIn(request, state, connection)
     }
   }
 
-  /// Returns the user whom the connection's credentials identify now, or why they are not valid.
-  private func user(_ state: PostgreSQLConnection, _ connection: Connection) -> Result<String, Problem> {
-    (state.authorization ?? []).withUnsafeBytes { bytes in
-      let (header, identity) = (state.authorization == nil ? nil : bytes, connection.transport.identity)
-      return authenticator.rejection(header, identity, &connection.cachedToken, now: wallSeconds).map { .failure($0) }
-        ?? .success(authenticator.user(header, identity, connection.cachedToken))
+  /// A role without a password presents a token. A missing role is treated like one with a password.
+  private func chooseMethod(
+    _ request: StartupRequest, since start: Instant, _ state: PostgreSQLConnection, _ connection: Connection
+  )
+    throws -> Bool
+  {
+    guard context == nil || connection.transport.isEncrypted else {
+      throw SQLError(
+        .invalidAuthorization, "the server accepts only connections with TLS", hint: "Connect with sslmode=verify-full."
+      )
     }
+    let isAdministrator = request.user == Role.administratorName
+    guard
+      isAdministrator && (!access.lease.isStored || access.lease.isCutOff(at: now))
+        || access.lease.isConfirmed(since: start, at: now)
+    else { return false }
+    if case .client = connection.transport.identity { return try logIn(request, state, connection) }
+    let role = access.lease.policy.role(named: request.user)
+    if role != nil && role?.password == nil
+      || request.parameters.contains(where: { $0 == (Self.authenticationParameter, "token") })
+    {
+      state.handshake?.requestPassword()
+    } else {
+      state.handshake?.requestScram()
+    }
+    return true
+  }
+
+  /// Returns why the connection's token or certificate does not identify `user` now.
+  private func credentialsProblem(_ user: String, _ state: PostgreSQLConnection, _ connection: Connection) -> String? {
+    func check(_ header: UnsafeRawBufferPointer?) -> String? {
+      if let problem = identityProblem(header, connection, since: .zero) { return problem.detail }
+      let owner = authenticator.user(header, connection.transport.identity, connection.cachedToken)
+      return owner.utf8.elementsEqual(user.utf8) ? nil : "The credentials belong to user \"\(owner)\"."
+    }
+    switch state.credentials {
+    case .certificate: return check(nil)
+    case .token(let header): return header.withUnsafeBytes { check($0) }
+    case .scram: return nil
+    }
+  }
+
+  private func rejectLogin(
+    _ request: StartupRequest, _ detail: String?, _ state: PostgreSQLConnection, _ connection: Connection
+  )
+    -> SQLError
+  {
+    if access.isAuditing {
+      access.auditor.record(
+        .loginFailed, detail ?? "The password is wrong.", user: request.user, address: connection.address)
+    }
+    let (code, method): (SQLState, String) =
+      if case .certificate = state.credentials { (.invalidAuthorization, "certificate") } else {
+        (.invalidPassword, "password")
+      }
+    return SQLError(code, "\(method) authentication failed for user \"\(request.user)\"", detail: detail)
+  }
+
+  /// Returns false if the login has to wait for the access policy.
+  private func logIn(_ request: StartupRequest, _ state: PostgreSQLConnection, _ connection: Connection) throws -> Bool
+  {
+    if let detail = credentialsProblem(request.user, state, connection) {
+      throw rejectLogin(request, detail, state, connection)
+    }
+    guard connection.cachedToken.isAdministrator || access.lease.isValid(at: now) else { return false }
+    let role = access.lease.policy.role(named: request.user)
+    guard let role, role.canLogIn else {
+      let message = "role \"\(request.user)\" \(role == nil ? "does not exist" : "is not permitted to log in")"
+      _ = rejectLogin(request, message, state, connection)
+      throw SQLError(.invalidAuthorization, message)
+    }
+    (state.user, state.incarnation) = (request.user, role.incarnation)
+    try startSession(request, state, connection)
+    if access.isAuditing {
+      access.auditor.record(.login, state.credentials.method, user: request.user, address: connection.address)
+    }
+    return true
   }
 
   private func startSession(_ request: StartupRequest, _ state: PostgreSQLConnection, _ connection: Connection) throws {
-    func rejection(_ detail: String) -> SQLError {
-      let (code, method): (SQLState, String) =
-        state.authorization == nil ? (.invalidAuthorization, "certificate") : (.invalidPassword, "password")
-      return SQLError(code, "\(method) authentication failed for user \"\(request.user)\"", detail: detail)
-    }
-    switch user(state, connection) {
-    case .failure(let problem): throw rejection(problem.detail)
-    case .success(let user):
-      guard user.utf8.elementsEqual(request.user.utf8) else {
-        throw rejection("The credentials belong to user \"\(user)\".")
-      }
-    }
     guard !isDraining else {
       throw SQLError(.cannotConnectNow, "the node is shutting down", hint: "Connect to another node.")
     }
@@ -129,8 +251,17 @@ extension Clients {
     state.thread?.acknowledge(bytes: exchange(&state.unacknowledgedBytes, with: 0))
   }
 
-  /// Ends a session whose credentials have expired or were revoked. Called once a second.
+  /// Ends a session whose token or certificate has expired or was revoked, or whose role can no longer log in. Called once a
+  /// second.
   func checkCredentials(_ state: PostgreSQLConnection, _ connection: Connection) {
-    if let thread = state.thread, case .failure = user(state, connection) { thread.terminate(isDisconnected: false) }
+    guard let thread = state.thread else { return }
+    // This renews the lease for the next call.
+    if !connection.cachedToken.isAdministrator { _ = access.lease.isValid(at: now) }
+    let role = access.lease.policy.role(named: state.user)
+    guard
+      credentialsProblem(state.user, state, connection) != nil || role?.canLogIn != true
+        || role?.incarnation != state.incarnation
+    else { return }
+    thread.terminate(isDisconnected: false)
   }
 }

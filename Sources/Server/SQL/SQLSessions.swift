@@ -27,6 +27,7 @@ final class SQLSessions {
   }
 
   let engine: SQLEngine
+  let auditQueue: AuditQueue
   private let ring: Ring
   private let inbox: Inbox
   /// Created with the first session, so that a node without any needs no descriptor for it.
@@ -41,12 +42,16 @@ final class SQLSessions {
   /// Storage whose session died before it could ask for a sweep is found within this time.
   private static let sweepInterval = Nanoseconds.seconds(300)
 
-  init(ring: Ring, inbox: Inbox, memoryBytes: Int, spillDirectory: String?) {
-    (self.ring, self.inbox) = (ring, inbox)
+  init(ring: Ring, inbox: Inbox, node: NodeID, memoryBytes: Int, directory: String?) {
+    (self.ring, self.inbox, auditQueue) = (ring, inbox, AuditQueue(directory: directory))
+    let audit = AuditSink(node: "\(node)") { [auditQueue] in
+      auditQueue.add($0)
+      auditQueue.flush()
+    }
     let cacheBytes = memoryBytes / 16
     engine = SQLEngine(
       version: Boot.version, memoryBytes: memoryBytes - cacheBytes, resultCacheBytes: cacheBytes,
-      nonce: .random(in: .min ... .max), spillDirectory: spillDirectory
+      nonce: .random(in: .min ... .max), spillDirectory: directory, audit: audit
     )
   }
 
@@ -73,6 +78,20 @@ final class SQLSessions {
     entries[thread.id] = Entry(kind: kind, thread: thread, key: key, deliver: deliver)
     counts[kind.rawValue] += 1
     return thread
+  }
+
+  /// Runs `work` on a thread of its own, and then calls `done` with its result on the node's thread. Returns false, and does
+  /// neither, if the process cannot have another thread.
+  func runInBackground(
+    _ work: @escaping @Sendable (SessionThread, SQLEngine) -> Bool, then done: @escaping (Bool) -> Void
+  ) -> Bool {
+    func deliver(_ message: SessionThread.Message) {
+      if case .replied(let reply) = message { done(reply.outcome == .done) }
+    }
+    let thread = try? start(.service, deliver: deliver) { thread, engine, _ in
+      thread.reply(Reply(outcome: work(thread, engine) ? .done : .failed))
+    }
+    return thread != nil
   }
 
   /// Handles a completion with the token `sessions`.

@@ -37,7 +37,7 @@ enum InterestingState: Int, CaseIterable {
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
   case feedResumed, cursorTooOld, dropInFeed
-  case sqlCommitted, indexChecked, cacheChecked, sqlTableSplit, sqlStandbyChecked
+  case sqlCommitted, indexChecked, cacheChecked, revocationChecked, sqlTableSplit, sqlStandbyChecked
   case linkedBatch, standbyRead, standbyCopiedAgain, switchedOver, promotionChecked, failedBack
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
   case statusFound, statusForgotten, readSkew, writeSkew
@@ -49,7 +49,9 @@ enum InterestingState: Int, CaseIterable {
   static let ofChanges: [InterestingState] = [.feedResumed, .cursorTooOld, .dropInFeed]
 
   /// States that only runs with SQL reach.
-  static let ofSQL: [InterestingState] = [.sqlCommitted, .indexChecked, .cacheChecked, .sqlTableSplit]
+  static let ofSQL: [InterestingState] = [
+    .sqlCommitted, .indexChecked, .cacheChecked, .revocationChecked, .sqlTableSplit,
+  ]
 
   /// States that runs with a standby must reach, and that no others do.
   static let ofStandby: [InterestingState] = [
@@ -70,6 +72,7 @@ enum InterestingState: Int, CaseIterable {
   var name: String {
     switch self {
     case .transactionCommitted: "transaction committed"
+    case .revocationChecked: "revocation checked in an open session"
     case .cacheChecked: "cached result compared with a new one"
     case .sqlTableSplit: "split SQL table checked"
     case .sqlStandbyChecked: "SQL tables checked on a standby"

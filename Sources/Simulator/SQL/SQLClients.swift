@@ -13,6 +13,7 @@ final class SQLClients: ScriptedClient {
   private var engines: [Int: (generation: UInt64, engine: SQLEngine)] = [:]
   private var lastSession: UInt64 = 0
   private lazy var workload = SQLWorkload(self, log: log)
+  private lazy var access = AccessWorkload(self, log: log)
   private let log: TransferLog
   private(set) var isStopped = false
 
@@ -34,12 +35,17 @@ final class SQLClients: ScriptedClient {
     spawn(after: .milliseconds(900)) { [self] coroutine in
       // The second cluster must stay empty until it is linked.
       while isActive, world.clusterID != "00", world.site?.record.peer == nil { sleep(.milliseconds(500), coroutine) }
-      while isActive, phase == .primary, !connected(coroutine, workload.createSchema) {
+      while isActive, phase == .primary, !connected(coroutine, createSchema) {
         sleep(.milliseconds(200), coroutine)
       }
       for _ in 0..<Self.clients { spawn(after: .zero, runClient) }
       while isActive { _ = sweep(coroutine, while: { isActive }) }
     }
+  }
+
+  private func createSchema(_ connection: SQLConnection) throws(SQLError) {
+    try access.enableAuditing(connection)
+    try workload.createSchema(connection)
   }
 
   /// A commit on a removed node cannot be interrupted, and its intents can delay a split until its request has timed out.
@@ -57,9 +63,10 @@ final class SQLClients: ScriptedClient {
   func finish() {
     waitForClients()
     spawn(after: .zero) { [self] coroutine in
-      while !isStopped, !connected(coroutine, workload.createSchema) { sleep(.milliseconds(200), coroutine) }
+      while !isStopped, !connected(coroutine, createSchema) { sleep(.milliseconds(200), coroutine) }
       while !isStopped, !sweep(coroutine, while: { false }) {}
       while !isStopped, !connected(coroutine, workload.checkAtTheEnd) { sleep(.milliseconds(200), coroutine) }
+      while !isStopped, !connected(coroutine, access.checkAtTheEnd) { sleep(.milliseconds(200), coroutine) }
     }
     wait(for: "unused storage is removed and the SQL tables are read", within: .seconds(90)) {
       coroutines.allSatisfy(\.isFinished)
@@ -136,7 +143,9 @@ final class SQLClients: ScriptedClient {
       sleep(.milliseconds(50), coroutine)
       _ = connected(coroutine) { (connection) throws(SQLError) in
         while isActive, connection.isUsable, !random.chance(1, outOf: 30) {
-          do throws(SQLError) { try workload.act(connection) } catch { check(error) }
+          do throws(SQLError) {
+            try phase == .primary && random.chance(1, outOf: 15) ? access.act(connection) : workload.act(connection)
+          } catch { check(error) }
           sleep(
             .milliseconds(random.below(phase != .primary ? 3_000 : random.chance(1, outOf: 2) ? 5 : 600)), coroutine)
         }
@@ -152,13 +161,16 @@ final class SQLClients: ScriptedClient {
       repeat {
         sleep(.milliseconds(700), coroutine)
         isComplete = !sweeper.sweep()
+        if isActive, phase == .primary { access.drainQueue(connection) }
       } while connection.isUsable && (continues() || !isComplete)
     }
     return isComplete
   }
 
   /// Runs `body` with a new connection. Returns false if it throws.
-  private func connected(_ coroutine: Coroutine, _ body: (SQLConnection) throws(SQLError) -> Void) -> Bool {
+  func connected(
+    _ coroutine: Coroutine, as user: String = Role.administratorName, _ body: (SQLConnection) throws(SQLError) -> Void
+  ) -> Bool {
     let machine = world.machines[anyNode()]
     if engines[machine.index]?.generation != machine.generation {
       let engine = SQLEngine(
@@ -169,6 +181,7 @@ final class SQLClients: ScriptedClient {
     guard let engine = engines[machine.index]?.engine else { preconditionFailure("the engine exists") }
     lastSession += 1
     let connection = SQLConnection(SessionID(lastSession), to: machine, engine: engine, self, coroutine)
+    connection.user = user
     connections.append(connection)
     defer {
       connection.close()

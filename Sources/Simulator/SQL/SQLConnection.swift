@@ -9,7 +9,9 @@ import FSSQL
 final class SQLConnection {
   let id: SessionID
   private unowned let clients: SQLClients
-  private unowned let coroutine: Coroutine
+  unowned let coroutine: Coroutine
+  /// Takes effect with the first query.
+  var user = Role.administratorName
   let machine: Machine
   private let generation: UInt64
   let engine: SQLEngine
@@ -41,7 +43,7 @@ final class SQLConnection {
     do {
       session =
         try session
-        ?? Session(engine: engine, host: self, client: self, user: "u", database: nil, parameters: [], processID: 1)
+        ?? Session(engine: engine, host: self, client: self, user: user, database: nil, parameters: [], processID: 1)
       rows = []
       try session?.query(Array(text.utf8))
       try session?.sync()

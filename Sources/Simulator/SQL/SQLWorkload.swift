@@ -10,6 +10,7 @@ final class TransferLog {
   fileprivate var finalRows: [[[String]]] = []
   /// Whether a promotion may have lost committed transfers.
   var mayHaveLosses = false
+  let access = AccessLog()
 }
 
 /// The statements of the SQL clients, and their checks.
@@ -207,9 +208,10 @@ final class SQLWorkload {
     )
     require(wrong.isEmpty, "the balances equal the ledger", "\(wrong)")
     log.finalRows = try allRows(connection)
-    // There are the catalog, four tables, and their secondary indexes.
-    let expected = try 5 + connection.query("select from pg_index where not indisprimary").count
-    let stored = world.leader(of: Node.systemShard)?.node?.tableNames.filter(Self.isStorage)
+    // Besides the policy and the audit log, there are the catalog, four tables, and their secondary indexes.
+    let expected =
+      try 5 + AccessWorkload.storedTables + connection.query("select from pg_index where not indisprimary").count
+    let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
     require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")
   }
 

@@ -1,6 +1,7 @@
 import FSNode
 import FSPrimitives
 import FSRing
+import FSSQL
 import FSServer
 import FSTransport
 import Logging
@@ -32,6 +33,19 @@ final class Edge {
       limits: EdgeLimits(), context: context, scratch: TransportScratch(),
       responder: Responder(prefix: "n1-1", addresses: []), authenticator: Authenticator(verifier, node: leader.node),
       arrivals: arrivals)
+    clients.assume(Self.policy)
+  }
+
+  /// The token's user is not a superuser, so the budgets include the check of its privileges.
+  private static var policy: AccessPolicy {
+    let memberships = ["pg_read_all_data", "pg_write_all_data"].map {
+      #"{"role":"\#($0)","grantor":"admin","isAdministrator":false}"#
+    }
+    let role = """
+      {"role":{"name":"writer","incarnation":1,"isSuperuser":false,"inherits":true,"createsRoles":false,\
+      "createsDatabases":false,"canLogIn":true,"memberships":[\(memberships.joined(separator: ","))]}}
+      """
+    return mustSucceed("the policy") { try AccessPolicy(rows: [("role/writer", Array(role.utf8)), ("version", [1])]) }
   }
 
   func accept(_ descriptor: Int32) {

@@ -1,0 +1,152 @@
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSSchema
+
+/// A call of the HTTP API about the caller, tokens or the audit log.
+package enum AccessCall: Equatable, Sendable {
+  case identity
+  /// A nil user is the caller. `hasPassword` says whether the caller has logged in with one.
+  case issueToken(user: String?, lifetimeSeconds: UInt64, hasPassword: Bool = false)
+  case listTokens
+  case revokeToken(serial: String)
+  case readAudit(after: UInt64, limit: Int)
+}
+
+/// Serves `AccessCall`s, and does the server's work on the policy and the audit log.
+///
+/// It must be called on one thread with a stack of `SQLLimits.stackBytes`.
+package final class AccessService {
+  private struct TokenDescription: Encodable {
+    var token: String?
+    let serial, user, issuer, created, expires: String
+
+    init(_ stored: IssuedToken) {
+      func text(_ seconds: UInt64) -> String {
+        var text: [UInt8] = []
+        DateTime(microseconds: Int64(seconds) * 1_000_000).appendText(to: &text)
+        return String(utf8: text)
+      }
+      (serial, user, issuer) = (stored.serial, stored.user, stored.issuer)
+      (created, expires) = (text(stored.created), text(stored.expires))
+    }
+  }
+
+  private let session: SessionState
+  private var now: UInt64 { UInt64(session.host.wallTime / 1_000_000) }
+
+  private static let tokensMax = 10_000
+  /// The limits for the tokens that users issue to themselves.
+  private static let ownTokensMax = 100
+  private static let ownLifetimeSecondsMax: UInt64 = 30 * 86_400
+
+  /// All calls of the service together have `timeout`.
+  package init(engine: SQLEngine, host: any SessionHost, user: String = Role.administratorName, timeout: Nanoseconds) {
+    session = SessionState(engine: engine, host: host, user: user, processID: 0)
+    session.startStatementTimer(timeout: timeout)
+  }
+
+  /// Reads the latest policy, which `SQLEngine.policy` then returns.
+  package func refreshPolicy() throws { _ = try session.access.read() }
+
+  /// See `AuditLog.append`.
+  package func appendToAuditLog(_ queued: [QueuedAuditRecord]) throws { try AuditLog(session).append(queued) }
+
+  /// Returns the final reply. Errors are replies too.
+  package func serve(_ call: AccessCall) -> Reply {
+    do {
+      switch call {
+      case .identity: return try identity()
+      case .issueToken(let user, let lifetime, let hasPassword):
+        return try issueToken(for: user ?? session.user, lifetime: lifetime, hasPassword: hasPassword)
+      case .listTokens:
+        let tokens = try visibleTokens(in: session.access.currentPolicy()).map { TokenDescription($0.value) }
+        return Reply(outcome: .result, body: ["tokens": tokens].json)
+      case .revokeToken(let serial): return try revokeToken(serial)
+      case .readAudit(let after, let limit): return try readAudit(after: after, limit: limit)
+      }
+    } catch let problem as Problem { return Reply(problem) } catch {
+      let error = SQLError(error)
+      session.access.audit(error)
+      return Reply(error.cause ?? Problem(error))
+    }
+  }
+
+  /// The console checks a login with this call, so the administrator's needs no quorum.
+  private func identity() throws -> Reply {
+    struct Identity: Encodable {
+      let user: String
+      let superuser: Bool
+      let roles: [String]
+    }
+    let principal = Principal(session.user, in: session.engine.policy)
+    let identity = Identity(user: session.user, superuser: principal.isSuperuser, roles: principal.inheritedRoles)
+    return Reply(outcome: .result, body: identity.json)
+  }
+
+  // MARK: - Tokens
+
+  private func visibleTokens(in policy: AccessPolicy) -> [(key: String, value: IssuedToken)] {
+    let isSuperuser = session.access.principal(in: policy).isSuperuser
+    return policy.tokens.filter { $0.value.expires > now && (isSuperuser || $0.value.user == session.user) }
+      .sorted { $0.value.created < $1.value.created }
+  }
+
+  private func change(_ action: String, of object: String, _ body: (PolicyEditor) throws -> Void) throws {
+    try session.perform(.refreshDirectory)
+    guard !session.isStandby else {
+      throw Problem(.standby, "This cluster is a standby. Manage tokens on the primary.")
+    }
+    try session.inOwnTransaction(on: .standard) {
+      try AuditLog(session).recording(.privilegeChange, action, object: object) { try body(PolicyEditor(session)) }
+    }
+  }
+
+  private func issueToken(for user: String, lifetime: UInt64, hasPassword: Bool) throws -> Reply {
+    // Otherwise a stolen token could prolong itself for ever.
+    try session.access.require(
+      "must be superuser to issue a token for another role, for more than 30 days, or without a password"
+    ) { $0.isSuperuser || hasPassword && user == session.user && lifetime <= Self.ownLifetimeSecondsMax }
+    let text = IssuedToken.prefix + String(utf8: Base64.url.encode(Digest.secret(24)))
+    let token = IssuedToken(
+      serial: Hex.encode(Digest.secret(8)), user: user, issuer: session.user, created: now, expires: now + lifetime)
+    try change("issue token", of: "\(token.serial) for \(user)") { editor in
+      guard editor.policy.role(named: user)?.canLogIn == true else {
+        throw Problem(.notFound, "There is no role \(user) that can log in. Create it with `fscluster users create`.")
+      }
+      for (key, old) in editor.policy.tokens where old.expires <= now {
+        try editor.write(key, nil, isRestrictive: false)
+      }
+      let tokens = editor.policy.tokens
+      guard tokens.count < Self.tokensMax,
+        editor.principal.isSuperuser || tokens.count(where: { $0.value.issuer == user }) < Self.ownTokensMax
+      else { throw Problem(.conflict, "There are too many tokens. Revoke those that are not needed.", retry: .never) }
+      try editor.write(AccessPolicy.key(ofToken: text.utf8), .init(token: token), isRestrictive: false)
+    }
+    var description = TokenDescription(token)
+    description.token = text
+    return Reply(outcome: .created, body: description.json)
+  }
+
+  private func revokeToken(_ serial: String) throws -> Reply {
+    guard
+      let key = try visibleTokens(in: session.access.currentPolicy()).first(where: { $0.value.serial == serial })?.key
+    else { throw Problem(.notFound, "You have no token with this serial. GET /v1/tokens lists them.") }
+    try change("revoke token", of: serial) { try $0.write(key, nil, isRestrictive: true) }
+    return Reply(outcome: .done)
+  }
+
+  // MARK: - The audit log
+
+  private func readAudit(after: UInt64, limit: Int) throws -> Reply {
+    try session.access.require(.audit, to: "read the audit log")
+    // A standby, or a cluster without free space, can still show what it has.
+    do { try AuditLog(session).append() } catch let error as SQLError
+      where [.readOnlyTransaction, .diskFull].contains(error.state)
+    {}
+    let (head, records, hasMore) = try AuditLog(session).read(after: after, limit: limit)
+    let next = hasMore ? "\(records.last?.sequence ?? after)" : "null"
+    let start = #"{"enabled":\#(try session.access.currentPolicy().isAuditing),"next":\#(next),"head":"#
+    return Reply(outcome: .result, body: start.utf8 + head.json + #","records":"#.utf8 + records.json + "}".utf8)
+  }
+}

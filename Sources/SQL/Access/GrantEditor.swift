@@ -1,0 +1,209 @@
+import FSAPI
+
+/// GRANT and REVOKE on objects, ALTER DEFAULT PRIVILEGES, REASSIGN OWNED and DROP OWNED, by the rules of PostgreSQL 15.
+struct GrantEditor {
+  private let session: SessionState
+  private var names: NameResolver { session.cachedNames }
+
+  init(_ session: SessionState) { self.session = session }
+
+  func run(_ grant: Syntax.Grant) throws {
+    let objects = try lock(grant.target)
+    for object in objects where !session.access.isAdministrator {
+      // Only a role that has some right to an object may wait for the lock on the policy.
+      try session.access.require("permission denied for \(object.description)") {
+        $0.owns(object) || !$0.privileges(on: object).isEmpty
+      }
+    }
+    let editor = try PolicyEditor(session)
+    let grantees = grant.grantees.map { $0.name(in: session) }
+    for name in grantees where name != AccessList.Item.everyone { _ = try editor.role(named: name) }
+    guard !grant.isGrant || !grant.concernsOption || !grantees.contains(AccessList.Item.everyone) else {
+      throw SQLError(.invalidGrantOperation, "grant options can only be granted to roles")
+    }
+    for object in objects { try apply(grant, to: object, grantees, editor) }
+  }
+
+  private func apply(_ grant: Syntax.Grant, to object: Securable, _ grantees: [String], _ editor: PolicyEditor) throws {
+    let wanted = grant.privileges ?? object.kind.privileges
+    if let invalid = wanted.subtracting(object.kind.privileges).names.first {
+      throw SQLError(.invalidGrantOperation, "invalid privilege type \(invalid) for \(object.kind.rawValue)")
+    }
+    let (grantor, privileges) = editor.principal.grantor(of: wanted, on: object)
+    if privileges.isEmpty || privileges != wanted && grant.privileges != nil {
+      session.notify(
+        "\(privileges.isEmpty ? "no" : "not all") privileges \(grant.isGrant ? "were granted" : "could be revoked") "
+          + "for \"\(object.name)\"", grant.isGrant ? .privilegeNotGranted : .privilegeNotRevoked, severity: .warning)
+    }
+    guard !privileges.isEmpty else { return }
+    let startsAuditing = grantees.contains(PredefinedRole.audited.rawValue)
+    try editor.update(object, isRestrictive: object.defaultsSchema == nil && (!grant.isGrant || startsAuditing)) {
+      list in
+      for grantee in grantees where grant.isGrant {
+        list.add(
+          .init(
+            grantee: grantee, grantor: grantor, privileges: privileges,
+            grantable: grant.concernsOption ? privileges : []))
+      }
+      guard !grant.isGrant else { return }
+      for grantee in grantees { list.remove(privileges, from: grantee, by: grantor, onlyOption: grant.concernsOption) }
+      if list.removeAbandoned(), !grant.cascades {
+        throw SQLError(
+          .dependentObjectsStillExist, "dependent privileges exist", hint: "Use CASCADE to revoke them too.")
+      }
+    }
+  }
+
+  /// Returns the objects, and keeps them from being dropped or given away until the transaction ends.
+  private func lock(_ target: Syntax.Grant.Target) throws -> [Securable] {
+    let found = try resolve(target)
+    try SchemaEditor(session).lock(found.compactMap(\.oid).map { .object($0) }, SessionLock(.share))
+    let current = try resolve(target)
+    guard current.map(\.oid) == found.map(\.oid) else { throw SQLError.droppedConcurrently }
+    return current.map(\.object)
+  }
+
+  private func schema(_ name: String) throws -> SchemaDescriptor {
+    guard let schema = names.catalog.schema(named: name) else {
+      throw SQLError(.invalidSchemaName, "schema \"\(name)\" does not exist")
+    }
+    guard !schema.isBuiltIn else { throw SQLError.unsupported("changing the privileges of a system schema") }
+    return schema
+  }
+
+  private func resolve(_ target: Syntax.Grant.Target) throws -> [(oid: OID?, object: Securable)] {
+    switch target {
+    case .relations(let list, let areSequences):
+      return try list.map { name in
+        let relation = try names.relation(name)
+        try session.access.authorize(names.usage(ofSchemaOf: relation, session))
+        if case .system = relation { throw SQLError.unsupported("changing the privileges of a system table") }
+        guard areSequences ? relation.kind == .sequence : relation.kind != .index else {
+          throw SQLError.wrongKind(name, areSequences ? .sequence : .table)
+        }
+        return (relation.identity.oid, session.securable(relation))
+      }
+    case .contents(let schemas, let areSequences):
+      let (oids, kinds) = (
+        try schemas.map { try schema($0).oid }, areSequences ? [Syntax.ObjectKind.sequence] : [.table, .view]
+      )
+      return names.catalog.relations.filter { oids.contains($0.identity.schema) && kinds.contains($0.kind) }.map {
+        ($0.identity.oid, session.securable($0))
+      }
+    case .schemas(let list): return try list.map(schema).map { ($0.oid, session.securable($0)) }
+    case .databases(let list): return try list.map { (nil, Securable(try session.database(named: $0))) }
+    case .defaults(let kind, let owners, let schemas):
+      guard kind != .schema || schemas.isEmpty else {
+        throw SQLError(.invalidGrantOperation, "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS")
+      }
+      let places: [OID?] = try schemas.isEmpty ? [nil] : schemas.map { try schema($0).oid }
+      return try (owners.isEmpty ? [.current] : owners).map { $0.name(in: session) }.flatMap { owner in
+        try session.access.requireMembership(in: owner)
+        return places.map { ($0, Securable(defaultsOf: owner, kind, schema: $0, in: session.transaction.database)) }
+      }
+    }
+  }
+
+  // MARK: - Everything that a role owns
+
+  func setOwner(ofDatabase name: String, to owner: String) throws {
+    let database = Securable(try session.database(named: name))
+    try session.access.requireOwnership(of: database)
+    try session.access.requireMembership(in: owner)
+    try session.access.require("permission denied to change owner of database") {
+      $0.isSuperuser || $0.role?.createsDatabases == true
+    }
+    try ObjectAccess(session).transfer(database, to: owner)
+  }
+
+  /// Returns the objects of the current database that some roles own. A column's sequence follows its table.
+  private func objects(of roles: [String]) throws -> [(oid: OID, object: Syntax.Object)] {
+    for role in roles {
+      try session.access.requireMembership(in: role)
+      guard role != Role.administratorName, PredefinedRole(rawValue: role) == nil else {
+        throw SQLError(.dependentObjectsStillExist, "the objects of role \(role) are required by the database system")
+      }
+    }
+    let (catalog, policy) = (names.catalog, try session.access.currentPolicy())
+    let relations = catalog.relations.filter { relation in
+      if case .sequence(let sequence) = relation, sequence.column != nil { return false }
+      return relation.kind != .index && roles.contains(policy.owner(of: session.securable(relation)))
+    }
+    return relations.map { ($0.identity.oid, .init(kind: $0.kind, name: SchemaEditor(session).qualifiedName($0))) }
+      + catalog.stored.enums.filter { roles.contains($0.descriptor.owner) }.map {
+        (
+          $0.descriptor.oid,
+          .init(kind: .type, name: .init(schema: catalog.schema($0.descriptor.schema)?.name, name: $0.descriptor.name))
+        )
+      }
+      + catalog.stored.schemas.filter { roles.contains($0.owner) }.map {
+        ($0.oid, .init(kind: .schema, name: .init(name: $0.name)))
+      }
+  }
+
+  func reassignOwned(by roles: [String], to owner: String) throws {
+    try session.access.requireMembership(in: owner)
+    for (_, object) in try objects(of: roles) {
+      try ObjectEditor(SchemaEditor(session)).setOwner(of: object, to: owner)
+    }
+    for database in try session.databases().map(Securable.init)
+    where try roles.contains(session.access.currentPolicy().owner(of: database)) {
+      try ObjectAccess(session).transfer(database, to: owner)
+    }
+    try SchemaEditor(session).refresh()
+  }
+
+  func dropOwned(by roles: [String], cascades: Bool) throws {
+    let (dropper, owned) = (ObjectDropper(SchemaEditor(session), cascades: cascades), try objects(of: roles))
+    try dropper.remove(owned.filter { $0.object.kind != .schema }.map(\.oid))
+    try dropper.drop(.schema, owned.filter { $0.object.kind == .schema }.map(\.object.name), ifExists: true)
+    let editor = try PolicyEditor(session)
+    for (key, old) in editor.policy.lists
+    where old.database == session.transaction.database.oid || old.kind == .database {
+      var list = old
+      list.items.removeAll { roles.contains($0.grantee) && $0.grantee != list.owner }
+      list.removeAbandoned()
+      let isRemoved = list.defaultsSchema != nil && (roles.contains(list.owner) || list.items.isEmpty)
+      try editor.write(key, isRemoved ? nil : .init(list: list), isRestrictive: true)
+    }
+  }
+}
+
+extension Syntax.AccessChange {
+  /// Runs the statement within the session's transaction.
+  func run(_ session: SessionState) throws {
+    try SchemaEditor(session).begin(tag)
+    func names(_ roles: [Syntax.RoleName]) -> [String] { roles.map { $0.name(in: session) } }
+    switch self {
+    case .createRole(let name, let canLogIn, let options):
+      try RoleEditor(PolicyEditor(session)).create(name, canLogIn: canLogIn, options)
+    case .alterRole(let role, let options): try RoleEditor(PolicyEditor(session)).alter(role.name(in: session), options)
+    case .dropRoles(let roles, let ifExists):
+      for name in names(roles) { try RoleEditor(PolicyEditor(session)).drop(name, ifExists: ifExists) }
+    case .membership(let roles, let members, let isGrant, let concernsOption):
+      let editor = try RoleEditor(PolicyEditor(session))
+      try isGrant
+        ? editor.grant(roles, to: names(members), asAdministrator: concernsOption)
+        : editor.revoke(roles, from: names(members), onlyOption: concernsOption)
+    case .grant(let grant): try GrantEditor(session).run(grant)
+    case .setDatabaseOwner(let database, let owner):
+      try GrantEditor(session).setOwner(ofDatabase: database, to: owner.name(in: session))
+    case .reassignOwned(let roles, let owner):
+      try GrantEditor(session).reassignOwned(by: names(roles), to: owner.name(in: session))
+    case .dropOwned(let roles, let cascades): try GrantEditor(session).dropOwned(by: names(roles), cascades: cascades)
+    case .setAuditing(let isOn):
+      try session.access.require("permission denied to set parameter \"audit_log\"") { $0.isSuperuser }
+      try PolicyEditor(session).setAuditing(isOn)
+    }
+  }
+}
+
+extension SessionState {
+  /// Throws 3D000.
+  fileprivate func database(named name: String) throws -> DatabaseDescriptor {
+    guard let database = try databases().first(where: { $0.name == name }) else {
+      throw SQLError(.invalidCatalogName, "database \"\(name)\" does not exist")
+    }
+    return database
+  }
+}

@@ -1,0 +1,194 @@
+import FSAPI
+import FSSchema
+
+/// A privilege that a statement needs.
+struct Requirement: Sendable {
+  var object: Securable
+  var privileges: Privileges
+  /// The owner of the view through which the object is used. Nil stands for the current role.
+  var role: String?
+}
+
+/// Checks the rights of one session. The checks throw 42501.
+final class SessionAccess {
+  private unowned let session: SessionState
+  /// Whether the policy has been read since the statement began.
+  var isConfirmed = false
+  private var cached: (principal: Principal, loginUser: String)?
+
+  init(_ session: SessionState) { self.session = session }
+
+  /// Whether nothing has to be checked.
+  var isAdministrator: Bool { session.loginUser == Role.administratorName && session.user == Role.administratorName }
+
+  // MARK: - The policy
+
+  /// Returns a policy whose lease is valid, with the transaction's own changes.
+  func policy() throws -> AccessPolicy {
+    if let edited = session.currentTransaction?.policyChange.policy { return edited }
+    guard !isAdministrator || ServiceTable(AccessPolicy.tableName, session) != nil else { return AccessPolicy() }
+    return try session.engine.policies.policy(at: session.host.now) ?? read()
+  }
+
+  /// Returns a policy that has every change that was committed before the statement began.
+  func currentPolicy() throws -> AccessPolicy {
+    try isConfirmed || session.currentTransaction?.policyChange.policy != nil ? policy() : read()
+  }
+
+  /// Reads the latest committed policy.
+  func read() throws -> AccessPolicy {
+    let start = session.host.now
+    if ServiceTable(AccessPolicy.tableName, session) == nil { try session.perform(.refreshDirectory) }
+    var policy = AccessPolicy()
+    if let table = ServiceTable(AccessPolicy.tableName, session) {
+      let row = try session.perform(.getLatest([table.key(AccessPolicy.versionKey)])).rows[0]
+      policy = session.engine.policies.latest
+      if policy.isProvisional || row.map({ Array(KeyValueTable.value(in: $0)) }) != policy.version {
+        policy = try load(table, reusing: policy)
+      }
+    }
+    session.engine.policies.publish(policy, readSince: start)
+    isConfirmed = true
+    return policy
+  }
+
+  private func load(_ table: ServiceTable, reusing previous: AccessPolicy) throws -> AccessPolicy {
+    let isRestoring = session.engine.directory.table(named: StorageSweeper.restoreMarker) != nil
+    return try session.autonomously { storage in
+      var rows: [(key: String, value: [UInt8])] = []
+      try storage.scan(table.range(""), .never) { rows += $0.map(table.decode) }
+      var policy = try AccessPolicy(rows: rows, reusing: previous)
+      // Whatever is derived from this policy must not outlast it.
+      if isRestoring { (policy.isProvisional, policy.version) = (true, Array("\(session.host.random())".utf8)) }
+      return policy
+    }
+  }
+
+  /// Returns the current role. It has no rights if the user who logged in may no longer act as it.
+  func principal(in policy: AccessPolicy) -> Principal {
+    if let cached, cached.principal.policy.version == policy.version, cached.principal.name == session.user,
+      cached.loginUser == session.loginUser
+    {
+      return cached.principal
+    }
+    let isAllowed =
+      session.user == session.loginUser || Principal(session.loginUser, in: policy).isMember(of: session.user)
+    let principal = Principal(isAllowed ? session.user : "", in: policy)
+    cached = (principal, session.loginUser)
+    return principal
+  }
+
+  /// Whether the current role is a superuser, as far as the node knows without a request.
+  var isKnownSuperuser: Bool {
+    principal(in: session.currentTransaction?.policyChange.policy ?? session.engine.policies.latest).isSuperuser
+  }
+
+  // MARK: - Checks
+
+  func allows(_ test: (Principal) -> Bool) throws -> Bool {
+    try isAdministrator || test(principal(in: policy())) || test(principal(in: currentPolicy()))
+  }
+
+  func require(_ message: @autoclosure () -> String, hint: String? = nil, _ test: (Principal) -> Bool) throws {
+    if try !allows(test) { throw SQLError(.insufficientPrivilege, message(), hint: hint) }
+  }
+
+  func require(_ role: PredefinedRole, to action: String) throws {
+    try require("must be a member of \(role.rawValue) to \(action)") { $0.has(role) }
+  }
+
+  /// Requires any one of the privileges.
+  func require(anyOf privileges: Privileges, on object: Securable) throws {
+    try require("permission denied for \(object.description)") {
+      !$0.privileges(on: object).isDisjoint(with: privileges)
+    }
+  }
+
+  func requireOwnership(of object: Securable) throws {
+    try require("must be owner of \(object.description)") { $0.owns(object) }
+  }
+
+  /// Requires that the current role can give an object to this one. Throws 42704 if there is no such role.
+  func requireMembership(in role: String) throws {
+    guard try currentPolicy().role(named: role) != nil else { throw SQLError.noRole(role) }
+    try require("must be member of role \"\(role)\"") { $0.isMember(of: role) }
+  }
+
+  /// Requires that the user who logged in can use SET ROLE.
+  func checkSetRole(_ role: String) throws {
+    let policy = try currentPolicy()
+    guard policy.role(named: role) != nil else { throw SQLError.invalidParameter("role \"\(role)\" does not exist") }
+    guard Principal(session.loginUser, in: policy).isMember(of: role) else {
+      throw SQLError(.insufficientPrivilege, "permission denied to set role \"\(role)\"")
+    }
+  }
+
+  /// Returns the first requirement that is not met.
+  func unmet(_ requirements: [Requirement]) throws -> Requirement? {
+    guard
+      !isAdministrator || requirements.contains(where: { $0.role ?? Role.administratorName != Role.administratorName })
+    else { return nil }
+    func unmet(in policy: AccessPolicy) -> Requirement? {
+      requirements.first { requirement in
+        let principal = requirement.role.map { Principal($0, in: policy) } ?? principal(in: policy)
+        return !principal.privileges(on: requirement.object).isSuperset(of: requirement.privileges)
+      }
+    }
+    return try requirements.isEmpty || unmet(in: policy()) == nil ? nil : unmet(in: currentPolicy())
+  }
+
+  /// Checks requirements, and records the accesses that are audited. `statement` has no constants.
+  func authorize(_ requirements: [Requirement], statement: @autoclosure () -> String? = nil) throws {
+    if let unmet = try unmet(requirements) { throw denial(unmet) }
+    guard !requirements.isEmpty, case let policy = try policy(), policy.isAuditing else { return }
+    var recorded: [(key: String, privileges: Privileges)] = []
+    for requirement in requirements {
+      let audited = policy.audited(on: requirement.object).intersection(requirement.privileges)
+      guard !audited.isEmpty, !recorded.contains(where: { $0 == (requirement.object.key, audited) }) else { continue }
+      recorded.append((requirement.object.key, audited))
+      var record = AuditRecord(.tableAccess, audited.names.joined(separator: ", "), by: session)
+      (record.object, record.statement) = (requirement.object.name, statement())
+      session.engine.audit.add(record)
+    }
+  }
+
+  /// Like `authorize`, for a plan that was made with a cached catalog. Throws `StaleCatalog` if that explains a denial.
+  func authorize(_ plan: StatementPlan, of statement: PreparedStatement) throws {
+    let planned = session.transaction.catalog
+    if try unmet(plan.requirements) != nil, try session.names().catalog.stored !== planned.stored {
+      throw StaleCatalog()
+    }
+    try authorize(plan.requirements, statement: statement.auditedText(hidesConstants: true))
+  }
+
+  private func denial(_ requirement: Requirement) -> SQLError {
+    let (object, role) = (requirement.object, requirement.role ?? session.user)
+    return SQLError(
+      .insufficientPrivilege, "permission denied for \(object.description)",
+      hint:
+        "Role \"\(role)\" needs \(requirement.privileges.names.joined(separator: " and ")), which the owner can grant.")
+  }
+
+  /// Records an error in the audit log if it is a denial.
+  func audit(_ error: SQLError) {
+    guard error.state == .insufficientPrivilege, session.engine.policies.latest.isAuditing else { return }
+    session.engine.audit.add(AuditRecord(.denied, error.message, by: session))
+  }
+}
+
+extension SessionState {
+  func securable(_ relation: Relation) -> Securable { Securable(relation, in: transaction.database) }
+  func securable(_ schema: SchemaDescriptor) -> Securable { Securable(schema, in: transaction.database) }
+}
+
+extension NameResolver {
+  /// Returns what a statement needs in order to name a relation.
+  func usage(ofSchemaOf relation: Relation, _ session: SessionState) -> [Requirement] {
+    guard let schema = catalog.schema(relation.identity.schema), !schema.isBuiltIn else { return [] }
+    return [Requirement(object: session.securable(schema), privileges: .usage)]
+  }
+}
+
+extension SQLError {
+  static func noRole(_ name: String) -> SQLError { SQLError(.undefinedObject, "role \"\(name)\" does not exist") }
+}

@@ -1,0 +1,161 @@
+// Authorization on the node's thread (Docs/Decisions/0059).
+//
+//     authenticate ─► wait for a valid policy ─► route ─► the route's `AccessRule` ─► dispatch
+//
+// A request that has to wait for the policy, for a password's hash or for its audit record stays in its stream, and is
+// processed again from the start.
+
+import FSAPI
+import FSNode
+import FSPrimitives
+import FSSQL
+import FSSchema
+import FSTables
+
+/// Decides whether an authenticated request may proceed, and holds the requests that wait for that decision.
+final class AccessControl {
+  enum Decision {
+    /// The request proceeds in this scope.
+    case allowed(TableScope?)
+    case denied(Problem)
+    case waiting
+  }
+
+  let lease: PolicyLease
+  let passwords: Passwords
+  let auditor: Auditor
+  private let node: Node
+  private var waiting: [() -> Void] = []
+  /// When the waiting requests are processed again, so that they notice their deadlines.
+  private(set) var nextRetry = Instant.never
+  private var catalogGeneration: UInt64?
+  /// The table that `isNative` has found last.
+  private var lastNative: (name: Name, generation: UInt64?)?
+
+  private static let waitingMax = 10_000
+
+  init(node: Node, sessions: SQLSessions) {
+    (self.node, lease) = (node, PolicyLease(sessions: sessions))
+    passwords = Passwords(sessions: sessions, lease: lease)
+    auditor = Auditor(queue: sessions.auditQueue, sessions: sessions, node: "\(node.settings.me.node)")
+    let retrySoon: () -> Void = { [unowned self] in if !waiting.isEmpty { nextRetry = .zero } }
+    (lease.finished, passwords.finished, auditor.flushed) = (retrySoon, retrySoon, retrySoon)
+  }
+
+  /// Called in every turn.
+  @inline(__always) func followCatalog() {
+    guard node.catalogGeneration != catalogGeneration else { return }
+    (catalogGeneration, lease.isStored) = (node.catalogGeneration, node.table(named: AccessPolicy.tableName) != nil)
+  }
+
+  /// Whether events are recorded. A node that has never read the policy cannot know, and records them.
+  var isAuditing: Bool { lease.isAuditing || lease.isStored && lease.readAt == nil }
+
+  // MARK: - Waiting
+
+  /// Calls `retry` once something has changed, or after 50 ms. Returns false if too many requests are waiting.
+  func wait(at now: Instant, _ retry: @escaping () -> Void) -> Bool {
+    guard waiting.count < Self.waitingMax else { return false }
+    waiting.append(retry)
+    nextRetry = min(nextRetry, now + .milliseconds(50))
+    return true
+  }
+
+  func retryWaiting() {
+    nextRetry = .never
+    for retry in exchange(&waiting, with: []) { retry() }
+  }
+
+  // MARK: - Decisions
+
+  /// Returns whether the node may serve an operation on tables of the row API without a further check. The lease must be valid.
+  @inline(__always) func allowsDirectly(_ operation: Operation, _ principal: Principal) -> Bool {
+    operation.allSatisfyTables { principal.directPrivileges(onNativeTable: $0).isSuperset(of: $1) && isNative($0) }
+  }
+
+  /// An access list can outlive its table, and must not then apply to a table of SQL with the same name.
+  private func isNative(_ table: String) -> Bool {
+    if let known = lastNative, known.generation == catalogGeneration, known.name == Name(table) { return true }
+    guard node.table(named: table) != nil else { return false }
+    lastNative = (Name(table), catalogGeneration)
+    return true
+  }
+
+  /// Returns the scope in which an operation with the rule `tables` must run.
+  func scope(for operation: Operation, of caller: Caller, in scope: TableScope?, at now: Instant) -> TableScope? {
+    if scope == .storage || caller.isAdministrator && !lease.isStored { return scope }
+    let (principal, isValid) = (lease.principal(caller.user), lease.isValid(at: now))
+    let needsNoQuorum = if case .follower = operation { true } else { false }
+    if scope == nil, isValid || needsNoQuorum && lease.isInGracePeriod(at: now), allowsDirectly(operation, principal) {
+      return nil
+    }
+    // The policy must not keep the administrator from tables that are available.
+    if caller.isAdministrator, !isValid || !lease.isAuditing, !operation.changesTables { return scope }
+    var checked = scope ?? TableScope()
+    checked.user = caller.user
+    return checked
+  }
+
+  /// Decides about a request that began at `start`. `operation` is what it would run first, if it goes to the node.
+  func decide(
+    _ rule: AccessRule, _ operation: Operation?, of caller: Caller, in scope: TableScope?, since start: Instant,
+    at now: Instant
+  ) -> Decision {
+    if !caller.isAdministrator {
+      let needsNoQuorum =
+        if case .follower? = operation { true } else { rule != .tables && rule != .login && operation?.isWrite != true }
+      let isStale = needsNoQuorum && lease.isInGracePeriod(at: now)
+      guard lease.isValid(at: now) || isStale else { return .waiting }
+      if let problem = denial(by: rule, of: lease.principal(caller.user)) {
+        return isStale || lease.isConfirmed(since: start, at: now) ? .denied(problem) : .waiting
+      }
+    }
+    guard rule == .tables, let operation else { return .allowed(scope) }
+    return .allowed(self.scope(for: operation, of: caller, in: scope, at: now))
+  }
+
+  /// Returns nil if the current policy allows the request.
+  func denial(by rule: AccessRule, of principal: Principal) -> Problem? {
+    guard let role = principal.role, role.canLogIn else {
+      let advice =
+        principal.role == nil
+        ? "There is no role \(principal.name). Create it with `fscluster users create`."
+        : "Role \(principal.name) is not permitted to log in."
+      return Problem(.forbidden, advice)
+    }
+    func require(_ roles: [PredefinedRole]) -> Problem? {
+      guard !roles.contains(where: principal.has) else { return nil }
+      return Problem(
+        .forbidden,
+        "This request requires the role \(roles.map(\.rawValue).joined(separator: " or ")). An administrator can run "
+          + "`fscluster grant \(roles[0].rawValue) --to \(principal.name)`.")
+    }
+    switch rule {
+    case .login, .tables: return nil
+    case .roles(let roles): return require(roles)
+    case .shards(let table):
+      return table.map { principal.hasAnyPrivilege(onNativeTable: $0) } == true ? nil : require([.monitor, .backup])
+    case .subscription(let name):
+      let owner = node.catalog.subscription(named: name)?.owner
+      return require(owner ?? principal.name == principal.name ? [.changes, .administration] : [.administration])
+    case .superuser: return principal.isSuperuser ? nil : Problem(.forbidden, "This request requires a superuser.")
+    }
+  }
+}
+
+/// The user of an authenticated request.
+struct Caller {
+  let user: String
+  /// Whether this is the built-in superuser with credentials from the client CA, which do not depend on the policy.
+  let isAdministrator: Bool
+}
+
+extension Operation {
+  /// Whether the operation creates, changes or drops a table.
+  fileprivate var changesTables: Bool {
+    switch self {
+    case .createTable, .alterTable, .dropTable: true
+    default: false
+    }
+  }
+}

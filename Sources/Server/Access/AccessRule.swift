@@ -1,0 +1,76 @@
+import FSAPI
+import FSSQL
+import FSTables
+
+/// What a request requires of its user. The switches have no default, so a new route or operation does not compile without
+/// a rule.
+enum AccessRule: Equatable {
+  /// Any role that can log in. If more is needed, whoever serves the request checks it.
+  case login
+  /// Privileges on the tables that it names. `AccessControl` checks them if it can, and otherwise passes the user on to
+  /// `TableService`.
+  case tables
+  /// Membership in any of these roles.
+  case roles([PredefinedRole])
+  /// Membership in pg_monitor or fs_backup, or any privilege on this table of the row API.
+  case shards(of: String?)
+  /// Being the owner of this subscription with fs_changes, or membership in fs_admin.
+  case subscription(String)
+  case superuser
+
+  static let monitoring = roles([.monitor])
+  static let administration = roles([.administration])
+  static let backup = roles([.backup])
+}
+
+extension Route {
+  /// `isRead` says whether the method is GET or HEAD.
+  func rule(in scope: TableScope?, isRead: Bool) -> AccessRule {
+    switch self {
+    case .operation(let operation): operation.rule(in: scope)
+    case .stream(let query, _, _, let transaction):
+      (transaction?.call(.scan(query)) ?? .scan(query)).rule(in: scope)
+    case .feed(let options): Operation.feed(.open(options)).rule(in: scope)
+    case .watchShards(let table): .shards(of: table)
+    case .sql, .access, .probe, .openAPI, .rejected: .login
+    case .certificates: isRead ? .monitoring : .administration
+    case .linkIdentity: .monitoring
+    case .faults: .administration
+    }
+  }
+}
+
+extension Operation {
+  func rule(in scope: TableScope?) -> AccessRule {
+    switch self {
+    case .get, .scan, .lookup, .lookups, .read, .snapshot, .follower:
+      if scope == .storage { return .backup }
+      let readsSystemTables =
+        scope == nil && allSatisfyTables { name, _ in SystemTables.all.contains { $0.name == name } }
+      return readsSystemTables ? .roles([.monitor, .backup]) : .tables
+    case .put, .patch, .delete, .batch, .write, .idempotent, .createTable, .alterTable, .dropTable:
+      return scope == .storage ? .superuser : .tables
+    case .listTables, .describeTable, .feed: return scope == .storage ? .backup : .tables
+    case .transaction(let call):
+      if call.action == .list { return .monitoring }
+      return call.statement == nil ? .login : scope == .storage ? .superuser : .tables
+    case .listShards(let table): return .shards(of: table)
+    case .clusterStatus, .nodesStatus: return .roles([.monitor, .backup])
+    case .listJobs, .link(.status): return .monitoring
+    case .listSnapshots: return .roles([.monitor, .backup])
+    case .pinSnapshot, .renewSnapshot: return .backup
+    case .releaseSnapshot: return .roles([.backup, .administration])
+    case .listSubscriptions: return .roles([.changes, .monitor])
+    case .subscription(.acknowledge(let name, _)), .subscription(.drop(let name)): return .subscription(name)
+    case .revoke, .setNode, .removeNode, .changeMembers, .job, .transferLeadership, .recover, .link(.pause),
+      .link(.switchOver), .link(.promote):
+      return .administration
+    // Whoever chooses the other cluster can read or replace all data.
+    case .link(.follow), .link(.unlink): return .superuser
+    // Only nodes, and the holders of join tokens and link tokens, make these requests.
+    case .link(.attach), .link(.peer), .join, .scoped, .shard, .changes, .subscription, .linkCommand, .linkActivity,
+      .latestVersion, .takeTimestamps, .shardAdmin:
+      return .superuser
+    }
+  }
+}

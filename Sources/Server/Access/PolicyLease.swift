@@ -1,0 +1,86 @@
+import FSPrimitives
+import FSSQL
+import FSSchema
+
+/// The access policy of the node's thread. It is read again on another thread when a request needs that, so an idle node does
+/// no work.
+final class PolicyLease {
+  private let sessions: SQLSessions
+  private(set) var policy = AccessPolicy()
+  /// Increases whenever `policy` changes.
+  private(set) var generation: UInt64 = 0
+  /// Whether the cluster has stored a policy, as far as this node's catalog shows.
+  var isStored = false
+  /// A copy of `policy.isAuditing`.
+  private(set) var isAuditing = false
+  /// When the last successful read began. Nil before the first.
+  private(set) var readAt: Instant?
+  /// Until then, `isValid` has nothing to do.
+  private var renewsAt = Instant.zero
+  private var failedAt: Instant?
+  private var isReading = false
+  /// Never iterated.
+  private var principals: [Name: Principal] = [:]
+  /// Called when a read has ended, with or without success.
+  var finished: () -> Void = {}
+  var clock: () -> Instant = { .zero }
+
+  /// A node that cannot read the policy uses its last one for this long, but only for requests that need no quorum.
+  static let gracePeriod = Nanoseconds.seconds(300)
+  /// The lease is renewed early, so that requests do not wait, even during a failover.
+  private static let renewalAge = Nanoseconds.milliseconds(250)
+  private static let readTime = Nanoseconds.seconds(1)
+  private static let retryInterval = Nanoseconds.milliseconds(100)
+  private static let principalsMax = 10_000
+
+  init(sessions: SQLSessions) { self.sessions = sessions }
+
+  /// Returns whether the lease is valid, and renews it if that is due.
+  @inline(__always) func isValid(at now: Instant) -> Bool { now < renewsAt || renew(at: now) }
+
+  @inline(never) private func renew(at now: Instant) -> Bool {
+    read(at: now)
+    return readAt.map { now < $0 + AccessPolicy.lease } ?? false
+  }
+
+  /// Whether a read has just failed.
+  func isCutOff(at now: Instant) -> Bool { failedAt.map { now < $0 + .seconds(2) } ?? false }
+
+  func isInGracePeriod(at now: Instant) -> Bool {
+    isCutOff(at: now) && readAt.map { now < $0 + Self.gracePeriod } ?? false
+  }
+
+  /// Returns whether the policy has every change that was acknowledged before `time`. If not, reads it.
+  func isConfirmed(since time: Instant, at now: Instant) -> Bool {
+    if readAt.map({ $0 >= time }) == true { return true }
+    read(at: now)
+    return false
+  }
+
+  func principal(_ user: String) -> Principal {
+    if let known = principals[Name(user)] { return known }
+    if principals.count >= Self.principalsMax { principals = [:] }
+    let principal = Principal(user, in: policy)
+    principals[Name(user)] = principal
+    return principal
+  }
+
+  private func read(at now: Instant) {
+    guard !isReading, failedAt.map({ now >= $0 + Self.retryInterval }) ?? true else { return }
+    isReading = sessions.runInBackground { thread, engine in
+      (try? AccessService(engine: engine, host: thread, timeout: Self.readTime).refreshPolicy()) != nil
+    } then: { [unowned self] hasSucceeded in
+      (isReading, failedAt) = (false, hasSucceeded ? nil : clock())
+      if hasSucceeded { adopt(sessions.engine.policy, readAt: now) }
+      finished()
+    }
+    if !isReading { failedAt = now }
+  }
+
+  /// Uses a policy that was current at `time` or later.
+  func adopt(_ latest: AccessPolicy, readAt time: Instant) {
+    (readAt, renewsAt) = (time, time + Self.renewalAge)
+    guard latest.version != policy.version else { return }
+    (policy, isAuditing, principals, generation) = (latest, latest.isAuditing, [:], generation + 1)
+  }
+}

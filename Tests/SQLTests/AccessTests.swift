@@ -1,0 +1,96 @@
+import FSEncoding
+import Testing
+
+@testable import FSSQL
+@testable import TestSQL
+
+@Suite struct AccessTests {
+  private let node = MemoryNode()
+
+  private func run(as user: String, _ queries: String...) -> [[String]] {
+    node.user = user
+    defer { node.user = Role.administratorName }
+    return node.run(queries)
+  }
+
+  private func auditLog() throws -> [AuditRecord] {
+    try onSessionThread { [node] in
+      Result {
+        let host = MemoryHost(node)
+        let session = SessionState(engine: node.engine, host: host, user: Role.administratorName, processID: 0)
+        defer { withExtendedLifetime(host) {} }
+        try AuditLog(session).append()
+        return try AuditLog(session).read(after: 0, limit: 100).records.map {
+          try AuditRecord(json: Array($0.record.utf8))
+        }
+      }
+    }.get()
+  }
+
+  @Test func aCachedResultIsNotServedAfterARevocation() {
+    node.run("create role ann login; create table t (id integer); insert into t values (1); grant select on t to ann")
+    #expect(run(as: "ann", "select * from t", "select * from t") == [["1"], ["1"]])
+    #expect(node.engine.resultCacheStatistics.hits == 1)
+    node.run("revoke select on t from ann")
+    #expect(run(as: "ann", "select * from t") == [["ERROR 42501"]])
+  }
+
+  @Test func aUserCannotBecomeAnotherRole() {
+    node.run("create role ann login; create role bob; create table t (id integer); grant select on t to bob")
+    let attempts = run(
+      as: "ann", "set role bob", "select set_config('role', 'admin', false)", "alter system set audit_log = on")
+    #expect(attempts == [["ERROR 42501"], ["ERROR 42501"], ["ERROR 42501"]])
+  }
+
+  @Test func createroleDoesNotReachThePredefinedRoles() {
+    node.run("create role ann login createrole")
+    #expect(
+      run(as: "ann", "grant fs_backup to ann", "create role b in role fs_admin") == [["ERROR 42501"], ["ERROR 42501"]])
+  }
+
+  @Test func theAdministratorCannotBeLockedOut() {
+    #expect(
+      node.run(["alter role admin nologin", "alter role admin nosuperuser"]) == [["ERROR 42501"], ["ERROR 42501"]])
+  }
+
+  @Test func anErrorShowsARowOnlyToThoseWhoMayReadIt() {
+    node.run(
+      "create role ann login; create table t (v integer check (v > 0), s text); insert into t values (1, 'hidden')")
+    node.run("grant update on t to ann")
+    func showsRow() -> Bool { node.exchange([.query("update t set v = 0")])[0][0].body.contains("hidden".utf8) }
+    #expect(showsRow())
+    node.user = "ann"
+    #expect(!showsRow())
+  }
+
+  @Test func onlyCommittedChangesAreAuditedAndWithoutPasswords() throws {
+    node.run([
+      "create table before (id integer)", "alter system set audit_log = on",
+      "select 1;; create role ann password 'p;w' /* x */",
+      "begin; drop table before; rollback", "create role ann", "create index concurrently on before (id)",
+      "alter system set audit_log = off", "drop table before",
+    ])
+    #expect(
+      try auditLog().map(\.statement) == [
+        "alter system set audit_log = on", "create role ann password ?", "create index concurrently on before (id)",
+        "alter system set audit_log = off",
+      ])
+  }
+
+  /// The proof and the signature were computed with Python's hashlib.
+  @Test func scramAcceptsOnlyTheRightProof() throws {
+    let salt = try #require(Array("W22ZaJ0SNY7soEsUEjb6gQ==".utf8).withUnsafeBytes(Base64.standard.decode))
+    let verifier = ScramVerifier(password: Array("pencil".utf8), salt: salt)
+    #expect(verifier.matches(Array("pencil".utf8)) && !verifier.matches(Array("pencils".utf8)))
+    let exchange = try ScramExchange(Array("n,,n=,r=abc".utf8), verifier: verifier, nonce: [0, 0, 0])
+    #expect(String(utf8: exchange.challenge) == "r=abcAAAA,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096")
+    #expect(
+      try exchange.finish(Array("c=biws,r=abcAAAA,p=ThhUwpPlB+psqnlmFXTyuw3+ti2tuy7HQphT2Dg4DDw=".utf8)).map {
+        String(utf8: $0)
+      } == "v=pNPau+E33QQ0/ZxTwaeETdmy7H6i6EsbTD7nvGmxDMI=")
+    #expect(try exchange.finish(Array("c=biws,r=abcAAAA,p=pNPau+E33QQ0/ZxTwaeETdmy7H6i6EsbTD7nvGmxDMI=".utf8)) == nil)
+    #expect(throws: SQLError.self) {
+      try exchange.finish(Array("c=biws,r=abcBBBB,p=ThhUwpPlB+psqnlmFXTyuw3+ti2tuy7HQphT2Dg4DDw=".utf8))
+    }
+  }
+}
