@@ -844,6 +844,15 @@ paths:
     parameters: [{name: node, in: path, required: true, schema: *node, example: n3}, *timeout, *route]
     post: {operationId: drainNode, summary: Keep leaders off a node until the job is cancelled, responses: *jobAccepted}
 
+  /v1/nodes/{node}/metrics:
+    parameters: [{name: node, in: path, required: true, schema: *node, example: n1}, *timeout, *route]
+    get:
+      operationId: getNodeMetrics
+      summary: Get the metrics of any node; needs no quorum
+      responses:
+        <<: *errors
+        "200": {description: "The text of that node's /metrics.", content: {text/plain: {schema: {type: string}}}}
+
   /v1/events:
     parameters: *common
     get:

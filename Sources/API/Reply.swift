@@ -21,6 +21,8 @@ package struct Reply: Equatable, Sendable {
     case staleRoute
     /// `body` is an encoded `LinkResponse`.
     case linkPage
+    /// `body` is plain text.
+    case text = 60
 
     /// Creates the outcome of a row operation that succeeded.
     package init(_ row: RowOutcome) {

@@ -140,7 +140,7 @@ extension Operation {
       writer.writeOptional(scope.schema)
       writer.writeOptional(scope.user)
       operation.encode(into: &writer)
-    case .follower, .feed, .link, .alterTable, .clusterStatus, .nodesStatus, .recover:
+    case .follower, .feed, .link, .alterTable, .clusterStatus, .nodesStatus, .recover, .diagnostics:
       preconditionFailure("local operations are never forwarded")
     }
   }

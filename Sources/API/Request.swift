@@ -112,6 +112,8 @@ package enum Operation: Equatable, Sendable {
   /// `/v1/cluster` and `/v1/nodes`. Any node serves them by collecting the status of all nodes.
   case clusterStatus
   case nodesStatus
+  /// Asks the driver of one node, or those of all nodes, for a report.
+  indirect case diagnostics(DiagnosticRequest)
   /// Recovers the cluster without the `lost` nodes, even though they were a majority. With nil, only returns the
   /// recovery plan.
   case recover(lost: [NodeID]?)
@@ -128,6 +130,7 @@ package enum Operation: Equatable, Sendable {
       .describeTable, .linkActivity,
       .listShards, .listSnapshots, .listSubscriptions, .listJobs, .clusterStatus, .nodesStatus, .recover:
       false
+    case .diagnostics: false
     case .scoped(_, let operation): operation.isWrite
     case .shardAdmin(_, let command): command.isWrite
     case .transaction(let call): call.isWrite
@@ -142,7 +145,7 @@ package enum Operation: Equatable, Sendable {
   /// Whether the operation concerns nodes rather than a shard. Any node serves it, even a failed or draining one.
   package var isNodeLevel: Bool {
     switch self {
-    case .clusterStatus, .nodesStatus, .recover: true
+    case .clusterStatus, .nodesStatus, .recover, .diagnostics: true
     default: false
     }
   }

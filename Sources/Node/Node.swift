@@ -14,6 +14,7 @@
 //
 //     Dispatch                      picks the component for a request or a peer message
 //     Cluster, Repair, Storage      background work
+//     Diagnostics                   reports of the drivers of this node and its peers
 //     Datacenters                   the link to a primary or a standby
 //     Changes                       change feeds and the retention of their changes
 //     Sessions                      the requests of SQL sessions
@@ -115,6 +116,7 @@ package final class Node {
   let membership: Membership
   let quorumRecovery: QuorumRecovery
   let statusCollector: StatusCollector
+  let diagnostics: DiagnosticRelay
   let requestDispatcher: RequestDispatcher
   let peerDispatcher: PeerDispatcher
 
@@ -223,17 +225,18 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
       scrubber: scrubber, placementAdvisor: placementAdvisor, jobRunner: jobRunner, quorumRecovery: quorumRecovery,
       linkRunner: linkRunner)
+    diagnostics = DiagnosticRelay(lane: lane, peerSet: peerSet, router: router)
     requestDispatcher = RequestDispatcher(
       lane: lane, router: router, leadership: leadership, readPath: readPath, proposer: proposer, writePath: writePath,
       historyGC: historyGC, placementAdvisor: placementAdvisor, jobRunner: jobRunner, membership: membership,
-      statusCollector: statusCollector, transactions: transactions, feeds: feeds,
+      statusCollector: statusCollector, diagnostics: diagnostics, transactions: transactions, feeds: feeds,
       linkService: LinkService(lane: lane, peerSet: peerSet, router: router, runner: linkRunner))
     peerDispatcher = PeerDispatcher(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, fencing: fencing, router: router,
       raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender, checkpointer: checkpointer,
       salvager: salvager, snapshotReceiver: snapshotReceiver, consistencyChecker: consistencyChecker,
       lifecycle: lifecycle, reporter: reporter, quorumRecovery: quorumRecovery, statusCollector: statusCollector,
-      transactions: transactions)
+      diagnostics: diagnostics, transactions: transactions)
     lane.connect(self)
   }
 
@@ -263,6 +266,7 @@ package final class Node {
     case .requested(let request): router.accept(request)
     case .session(let id, let event): transactions.sessions.handle(event, of: id)
     case .sqlTableReplied(let id, let reply): sqlTables.replied(id, reply)
+    case .diagnosticAnswered(let query, let reply): diagnostics.answered(query, reply)
     case .journal(let event): raftDriver.journalStep(event)
     case .checkpoint(let event): checkpointer.checkpointStep(event)
     case .pageReadFailed(let read, let errno): repair.pageReadFailed(read, errno)
@@ -284,7 +288,7 @@ package final class Node {
 
   /// The earliest time at which a `.tick` has work to do.
   package var nextDeadline: Instant {
-    if lane.fault != nil { return router.wheel.nextDeadline }
+    if lane.fault != nil { return min(router.wheel.nextDeadline, diagnostics.dueAt) }
     var earliest = min(lane.journal.nextDeadline, router.wheel.nextDeadline, checkpointer.checkpoint.growAgainAt)
     if lane.isOpen, !lane.isClosing {
       earliest = min(earliest, checkpointer.checkpoint.paceAt, scrubber.scrub.nextAt, replicaSet.readySet.nextDeadline)
@@ -295,7 +299,7 @@ package final class Node {
     }
     earliest = min(earliest, spaceManager.hasMoreToReclaim ? lane.now : applier.applyDeadline)
     for round in statusCollector.statusRounds { earliest = min(earliest, round.deadline) }
-    return earliest
+    return min(earliest, diagnostics.dueAt)
   }
 
   private func nextDeadline(_ replica: Replica) -> Instant {
@@ -325,6 +329,7 @@ package final class Node {
   package var failure: NodeFault? { lane.fault }
 
   private func tick() {
+    if lane.now >= diagnostics.dueAt { diagnostics.expire() }
     router.expireRequests(isStaging: proposer.isStaging)
     statusCollector.expireStatusRounds()
     guard lane.fault == nil else { return }

@@ -22,6 +22,8 @@ package enum NodeEvent {
   case session(SessionID, SessionEvent)
   /// The driver has performed one of `NodeEffects.sqlTableRequests`.
   indirect case sqlTableReplied(RequestID, Reply)
+  /// The driver has produced the report for one of `NodeEffects.diagnosticQueries`.
+  indirect case diagnosticAnswered(DiagnosticQuery, Reply)
   case journal(JournalEvent)
   case checkpoint(CheckpointEvent)
   /// A page read failed with an I/O error. Successful reads are reported through `pageLoaded`.
@@ -58,6 +60,8 @@ package struct NodeEffects {
   package var sessionReplies: [(id: SessionID, reply: SessionReply)] = []
   /// The driver replies to each exactly once.
   package var sqlTableRequests: [(id: RequestID, request: SQLTableRequest)] = []
+  /// Reports for the driver to produce. If it does not, the requests time out.
+  package var diagnosticQueries: [DiagnosticQuery] = []
   /// Requests to the other datacenter.
   package var linkSends: [LinkSend] = []
   /// Writes, preparations and reads of the log.

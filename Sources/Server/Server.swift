@@ -29,6 +29,7 @@
 // - Links/: connections between nodes, and the addresses of nodes.
 // - Datacenters/: the requests to and from a linked cluster, and the trust in its credentials.
 // - Observability/: logging and metrics.
+// - Diagnostics/: the reports that this node produces for any node that asks.
 // - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
 //
 // # Invariants
@@ -379,6 +380,7 @@ package final class Server {
     for (id, reply) in effects.replies { clients.reply(id, reply) }
     for (id, reply) in effects.sessionReplies { clients.sql.deliver(reply, to: id) }
     for (id, request) in effects.sqlTableRequests { clients.sqlTables.run(request, id: id) }
+    for query in effects.diagnosticQueries { answer(query) }
     for notice in effects.notices { notices.report(notice, at: now) }
     if let failure = effects.failed {
       log.error("the node has failed and stopped serving", metadata: ["reason": "\(failure.text)"])
@@ -507,6 +509,7 @@ extension NodeEffects {
     if !sessionReplies.isEmpty { sessionReplies.removeAll(keepingCapacity: true) }
     if !sqlTableRequests.isEmpty { sqlTableRequests.removeAll(keepingCapacity: true) }
     if !linkSends.isEmpty { linkSends = [] }
+    if !diagnosticQueries.isEmpty { diagnosticQueries = [] }
     journal.removeAll(keepingCapacity: true)
     checkpoint.removeAll(keepingCapacity: true)
     pageReads.removeAll(keepingCapacity: true)

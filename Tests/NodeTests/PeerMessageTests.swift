@@ -132,6 +132,7 @@ enum PeerSamples {
       + (replies + [.replied(Reply(responseBytesNeeded: 5000))]).map { .forwardReply(id: 42, $0) }
       + [
         .statusRequest(id: 1), .statusReply(id: 1, status),
+        .diagnosticRequest(id: 1, .metrics, argument: [7]), .diagnosticReply(id: 1, Reply(outcome: .text, body: [8])),
         .stateHash(ShardID(1), StateHash(index: LogIndex(512), hash: 0xABCD)), .checkpointing(.seconds(5)), .alive,
         .recovery(survivors: Configuration(voters: [a])),
         .fencing(.starts([Boots.Boot(number: 3, nonce: 4)])), .fencing(.startsWanted),

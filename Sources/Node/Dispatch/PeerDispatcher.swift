@@ -24,6 +24,7 @@ final class PeerDispatcher {
   private let reporter: ShardReporter
   private let quorumRecovery: QuorumRecovery
   private let statusCollector: StatusCollector
+  private let diagnostics: DiagnosticRelay
   private let transactions: Transactions
 
   init(
@@ -31,7 +32,8 @@ final class PeerDispatcher {
     router: RequestRouter, raftDriver: RaftDriver, timestamps: TimestampClient, snapshotSender: SnapshotSender,
     checkpointer: Checkpointer, salvager: Salvager, snapshotReceiver: SnapshotReceiver,
     consistencyChecker: ConsistencyChecker, lifecycle: ShardLifecycle, reporter: ShardReporter,
-    quorumRecovery: QuorumRecovery, statusCollector: StatusCollector, transactions: Transactions
+    quorumRecovery: QuorumRecovery, statusCollector: StatusCollector, diagnostics: DiagnosticRelay,
+    transactions: Transactions
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -50,6 +52,7 @@ final class PeerDispatcher {
     self.reporter = reporter
     self.quorumRecovery = quorumRecovery
     self.statusCollector = statusCollector
+    self.diagnostics = diagnostics
     self.transactions = transactions
   }
 
@@ -67,6 +70,7 @@ final class PeerDispatcher {
     checkpointer.peerLost(node)
     router.abandonForwards(to: node)
     statusCollector.statusPeerLost(node)
+    diagnostics.peerLost(node)
     raftDriver.notifyGroups(of: node) { .unreachable($0) }
   }
 
@@ -96,8 +100,8 @@ final class PeerDispatcher {
   }
 
   private func handle(_ message: PeerMessage, from node: NodeID) {
-    if lane.fault != nil {
-      // A failed node replies only to status requests.
+    if lane.fault != nil, !message.isDiagnostic {
+      // A failed node replies only to status requests and diagnostic requests.
       if case .statusRequest(let id) = message {
         peerSet.send(.statusReply(id: id, statusCollector.ownStatus()), to: node)
       }
@@ -119,6 +123,8 @@ final class PeerDispatcher {
     case .forwardReply(let id, let outcome): router.receivedForwardReply(id: id, outcome, from: node)
     case .statusRequest(let id): peerSet.send(.statusReply(id: id, statusCollector.ownStatus()), to: node)
     case .statusReply(let id, let status): statusCollector.receivedStatus(id: id, status, from: node)
+    case .diagnosticRequest(let id, let kind, let argument): diagnostics.query(id: id, kind, argument, from: node)
+    case .diagnosticReply(let id, let reply): diagnostics.received(id: id, reply, from: node)
     case .snapshot(let shard, let message):
       replicaSet.replica(shard).map { handleSnapshotMessage($0, message, from: node) }
     case .stateHash(let shard, let state):
@@ -198,7 +204,7 @@ final class PeerDispatcher {
   private func receivedFromOtherGeneration(_ envelope: PayloadEnvelope, _ messages: [PeerMessage], from node: NodeID) {
     for message in messages {
       switch message {
-      case .statusRequest, .statusReply, .fencing: handle(message, from: node)
+      case .statusRequest, .statusReply, .fencing, .diagnosticRequest, .diagnosticReply: handle(message, from: node)
       case .recovery(let survivors) where envelope.generation > lane.generation && lane.fault == nil:
         if survivors.contains(lane.settings.me) {
           quorumRecovery.beginRecovery(envelope.generation, survivors.voters)

@@ -18,6 +18,7 @@ final class RequestDispatcher {
   private let jobRunner: JobRunner
   private let membership: Membership
   private let statusCollector: StatusCollector
+  private let diagnostics: DiagnosticRelay
   private let transactions: Transactions
   private let feeds: ChangeFeeds
   private let linkService: LinkService
@@ -25,8 +26,8 @@ final class RequestDispatcher {
   init(
     lane: Lane, router: RequestRouter, leadership: LeadershipTransfer, readPath: ReadPath, proposer: Proposer,
     writePath: WritePath, historyGC: HistoryGC, placementAdvisor: PlacementAdvisor, jobRunner: JobRunner,
-    membership: Membership, statusCollector: StatusCollector, transactions: Transactions, feeds: ChangeFeeds,
-    linkService: LinkService
+    membership: Membership, statusCollector: StatusCollector, diagnostics: DiagnosticRelay, transactions: Transactions,
+    feeds: ChangeFeeds, linkService: LinkService
   ) {
     self.lane = lane
     self.router = router
@@ -39,6 +40,7 @@ final class RequestDispatcher {
     self.jobRunner = jobRunner
     self.membership = membership
     self.statusCollector = statusCollector
+    self.diagnostics = diagnostics
     self.transactions = transactions
     self.feeds = feeds
     self.linkService = linkService
@@ -48,6 +50,7 @@ final class RequestDispatcher {
   func runHere(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
     switch request.operation {
     case .clusterStatus, .nodesStatus, .recover: return statusCollector.startStatusRound(handle)
+    case .diagnostics(let wanted): return diagnostics.start(handle, wanted, deadline: request.deadline)
     case .follower: return readPath.readHere(replica, handle)
     case .transaction(let call): return transactions.calls.handle(handle, request, call)
     case .scoped(_, .transaction(let call)): return transactions.calls.handle(handle, request, call)

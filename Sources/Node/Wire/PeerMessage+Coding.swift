@@ -9,6 +9,8 @@ private enum Kind: UInt8 {
   case raft = 1
   case forward, forwardReply, statusRequest, statusReply, snapshot, stateHash, checkpointing, alive, fencing, recovery
   case report, transactions
+  case diagnosticRequest = 60
+  case diagnosticReply
 }
 
 extension ForwardOutcome {
@@ -68,6 +70,13 @@ extension PeerMessage {
     case .transactions(let message): message.encode(into: &writer)
     case .recovery(let survivors): writer.writeSized(survivors.encoded())
     case .fencing(let message): message.encode(into: &writer)
+    case .diagnosticRequest(let id, let kind, let argument):
+      writer.write(id)
+      writer.write(kind.rawValue)
+      writer.writeSized(argument)
+    case .diagnosticReply(let id, let reply):
+      writer.write(id)
+      reply.encode(into: &writer)
     }
   }
 
@@ -86,13 +95,17 @@ extension PeerMessage {
     case .transactions: .transactions
     case .recovery: .recovery
     case .fencing: .fencing
+    case .diagnosticRequest: .diagnosticRequest
+    case .diagnosticReply: .diagnosticReply
     }
   }
+
+  var isDiagnostic: Bool { kind == .diagnosticRequest || kind == .diagnosticReply }
 
   /// Whether the message shows that the sender is in service. A failed node still sends status and fencing messages.
   var countsAsHeartbeat: Bool {
     switch self {
-    case .statusReply, .fencing: false
+    case .statusReply, .fencing, .diagnosticRequest, .diagnosticReply: false
     default: true
     }
   }
@@ -101,7 +114,7 @@ extension PeerMessage {
   /// been forwarded again since.
   var isIdempotent: Bool {
     switch self {
-    case .forward, .forwardReply: false
+    case .forward, .forwardReply, .diagnosticRequest: false
     default: true
     }
   }
@@ -156,6 +169,11 @@ extension PeerMessage {
     case .recovery:
       return .recovery(survivors: try Configuration(decoding: body.readOwned(limit: Configuration.encodedBytesMax)))
     case .fencing: return .fencing(try FencingMessage(from: &body))
+    case .diagnosticRequest:
+      return .diagnosticRequest(
+        id: try body.read(), DiagnosticRequest.Kind(try body.read()),
+        argument: try body.readOwned(limit: DiagnosticRequest.argumentBytesMax))
+    case .diagnosticReply: return .diagnosticReply(id: try body.read(), try Reply(from: &body))
     }
   }
 }

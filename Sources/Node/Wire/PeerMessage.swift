@@ -29,6 +29,9 @@ package enum PeerMessage: Equatable, Sendable {
   case recovery(survivors: Configuration)
   indirect case report(NodeReport)
   indirect case transactions(TransactionMessage)
+  /// Asks the receiver's driver for a report.
+  indirect case diagnosticRequest(id: UInt64, DiagnosticRequest.Kind, argument: [UInt8])
+  indirect case diagnosticReply(id: UInt64, Reply)
 }
 
 extension PeerMessage {

@@ -67,7 +67,7 @@ struct ConnectionReserve {
   private static func serves(_ operation: Operation) -> Bool {
     switch operation {
     case .clusterStatus, .nodesStatus, .listShards, .listJobs, .job, .transferLeadership, .setNode, .removeNode,
-      .changeMembers, .recover, .revoke, .listTables, .listSnapshots, .releaseSnapshot:
+      .changeMembers, .recover, .revoke, .listTables, .listSnapshots, .releaseSnapshot, .diagnostics:
       true
     case .scan(let query): query.table == "fs_nodes"
     default: false

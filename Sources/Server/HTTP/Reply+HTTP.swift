@@ -37,7 +37,7 @@ extension ErrorCode {
 extension Reply.Outcome {
   fileprivate var status: UInt16 {
     switch self {
-    case .result, .batch, .linkPage: 200
+    case .result, .batch, .linkPage, .text: 200
     case .created: 201
     case .started: 202
     case .done: 204

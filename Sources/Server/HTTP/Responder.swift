@@ -54,7 +54,8 @@ package final class Responder {
       LinkPayload.compressed(reply.body).withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
       return nil
     }
-    head.add("content-type", "application/json")
+    let type: StaticString = reply.outcome == .text ? "text/plain; charset=utf-8" : "application/json"
+    head.add("content-type", type)
     let body = reply.outcome == .batch ? batchResultsJSON(reply.batchOutcomes) : reply.body
     body.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
     return nil

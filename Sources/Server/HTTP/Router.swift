@@ -198,6 +198,9 @@ package enum Router {
   private static func deepPath(_ head: RequestHead, _ target: Target) -> Route {
     if target[1].equals("shards"), target.count == 4, let route = JobRoutes.shard(head, target) { return route }
     if target[1].equals("nodes"), target.count == 4, target[3].equals("drain") { return JobRoutes.drain(head, target) }
+    if target[1].equals("nodes"), target.count == 4, target[3].equals("metrics") {
+      return DiagnosticRoutes.metrics(head, target)
+    }
     if target[1].equals("jobs"), target.count == 3 { return JobRoutes.job(head, target) }
     if target[1].equals("nodes"), target.count == 3 { return MemberRoutes.node(head, target) }
     if target[1].equals("members"), target.count == 3, target[2].equals("change") {

@@ -38,6 +38,7 @@ extension FuzzTarget {
   static var peerMessages: [PeerMessage] {
     raftBodies.map { .raft(raftMessage($0)) } + requests + [
       .statusRequest(id: 4), .statusReply(id: 5, status),
+      .diagnosticRequest(id: 6, .metrics, argument: [7]), .diagnosticReply(id: 6, Reply(outcome: .text, body: [8])),
       .stateHash(Node.systemShard, StateHash(index: LogIndex(256), hash: 7)), .checkpointing(.seconds(5)), .alive,
       .forward(Node.systemShard, id: 1, remaining: .seconds(1), .job(.split(ShardID(100), at: "m"))),
       .forward(

@@ -1,0 +1,58 @@
+import FSPrimitives
+
+/// A request for a report that a node's driver produces from its own memory (Docs/Decisions/0061). Any node passes it on, and
+/// it needs no quorum.
+package struct DiagnosticRequest: Equatable, Sendable {
+  /// A driver replies `not-supported` to a kind that it does not know.
+  package struct Kind: Hashable, Sendable {
+    package let rawValue: UInt8
+
+    package init(_ rawValue: UInt8) { self.rawValue = rawValue }
+
+    /// The text of `/metrics`.
+    package static let metrics = Kind(1)
+  }
+
+  /// With a node, the reply is that node's, or `not-ready` if it cannot be reached. With nil, all nodes are asked, and the
+  /// reply's body is an encoded list of `DiagnosticAnswer`.
+  package var node: NodeID?
+  package var kind: Kind
+  /// Depends on the kind. At most `argumentBytesMax` bytes.
+  package var argument: [UInt8]
+
+  package static let argumentBytesMax = 4 << 10
+  /// A larger report is replaced with `too-large`.
+  package static let reportBytesMax = 8 << 20
+
+  package init(_ kind: Kind, of node: NodeID?, argument: [UInt8] = []) {
+    precondition(argument.count <= Self.argumentBytesMax, "the argument of a diagnostic request is within its limit")
+    (self.kind, self.node, self.argument) = (kind, node, argument)
+  }
+}
+
+/// One node's part of the reply to a `DiagnosticRequest` for all nodes.
+package struct DiagnosticAnswer: Equatable, Sendable {
+  package var node: NodeID
+  package var reply: Reply
+
+  package init(node: NodeID, reply: Reply) { (self.node, self.reply) = (node, reply) }
+
+  package static func encode(_ answers: [DiagnosticAnswer]) -> [UInt8] {
+    var writer = ByteWriter()
+    for answer in answers {
+      writer.writeVarint(UInt64(answer.node.rawValue))
+      answer.reply.encode(into: &writer)
+    }
+    return writer.bytes
+  }
+
+  package static func decodeAll(_ body: [UInt8]) throws(DecodeError) -> [DiagnosticAnswer] {
+    try body.withBytes { bytes throws(DecodeError) in
+      var (reader, answers) = (ByteReader(bytes), [DiagnosticAnswer]())
+      while !reader.isAtEnd {
+        answers.append(DiagnosticAnswer(node: try reader.readNode(), reply: try Reply(from: &reader)))
+      }
+      return answers
+    }
+  }
+}
