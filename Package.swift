@@ -177,7 +177,9 @@ let package = Package(
 
     // Tests
     target("TestScale", [], path: "Tests/TestScale"),
-    target("TestSQL", ["FSSQL", "FSPGWire", "FSAPI", "FSSchema", "FSTables", "FSPrimitives"], path: "Tests/TestSQL"),
+    target(
+      "TestSQL", ["FSSQL", "FSPGWire", "FSAPI", "FSEncoding", "FSSchema", "FSTables", "FSPrimitives"],
+      path: "Tests/TestSQL"),
     target(
       "TestNodes",
       [

@@ -11,6 +11,16 @@ package struct DiagnosticRequest: Equatable, Sendable {
 
     /// The text of `/metrics`.
     package static let metrics = Kind(1)
+    /// JSON objects with lists of rows, for the system tables of SQL.
+    package static let statementStatistics = Kind(2)
+    package static let slowStatements = Kind(3)
+    package static let events = Kind(4)
+    /// The sessions, the transactions and the lock waits.
+    package static let activity = Kind(5)
+    /// Commands, whose report is an empty JSON object. The argument of the last two is a session's pid in decimal.
+    package static let resetStatementStatistics = Kind(6)
+    package static let cancelStatement = Kind(7)
+    package static let terminateSession = Kind(8)
   }
 
   /// With a node, the reply is that node's, or `not-ready` if it cannot be reached. With nil, all nodes are asked, and the

@@ -19,6 +19,7 @@
 // - ResultCache/: the results of recent queries, and their validation.
 // - Spill/: temporary files for rows that do not fit in memory.
 // - RowAPI/: the row API and change feeds for these tables. `TableService` is its entry point.
+// - Monitoring/: statement statistics, slow statements and sessions, and the system tables that gather them from all nodes.
 // - Copy/: the formats of COPY.
 // - Session/: transaction blocks, prepared statements, portals and settings. `Session` is the entry point.
 //

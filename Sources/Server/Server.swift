@@ -29,7 +29,7 @@
 // - Links/: connections between nodes, and the addresses of nodes.
 // - Datacenters/: the requests to and from a linked cluster, and the trust in its credentials.
 // - Observability/: logging and metrics.
-// - Diagnostics/: the reports that this node produces for any node that asks.
+// - Diagnostics/: the reports that this node produces for any node that asks, and its recent events.
 // - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
 //
 // # Invariants
@@ -63,6 +63,7 @@ package final class Server {
   let configuration: Configuration
   let ring: Ring
   let log: Logger
+  let eventLog: EventLog
   let node: Node
   private let memory: ResidentMemory
   let inbox: Inbox
@@ -114,6 +115,7 @@ package final class Server {
     memoryMonitor = MemoryMonitor(MemoryBudget(parts.configuration))
     ring = parts.ring
     log = parts.log
+    eventLog = parts.eventLog
     notices = NoticeLog(log: parts.log, ring: parts.ring)
     node = parts.node
     memory = parts.memory
@@ -169,6 +171,7 @@ package final class Server {
         throw StartupError("the node failed to start: \(failure.text)")
       }
     }
+    logSlowStatements()
     log.info("stopped")
     return 0
   }
@@ -234,6 +237,7 @@ package final class Server {
     certificates.check()
     clients.sqlTables.releaseIdleThreads()
     if phase == .serving { clients.access.auditor.tick(at: now, isWritable: node.isReady && !node.catalog.isFenced) }
+    logSlowStatements()
     if phase == .serving, node.leader == configuration.node, node.catalog.table(named: StorageName.catalog) != nil {
       clients.sql.sweepIfDue(at: now)
     }
@@ -251,9 +255,12 @@ package final class Server {
     let rejections: [Limit: UInt64] = [
       .queues: node.statistics.overloaded, .peerBuffer: links.all.reduce(0) { $0 + $1.dropped },
     ]
-    limitMonitor.observe(reached: clients.takeLimitsReached(), rejections: rejections, at: now, log: log)
+    limitMonitor.observe(
+      reached: clients.takeLimitsReached(), rejections: rejections, at: now, log: log.recording(.limit))
     guard phase != .opening else { return }
-    if node.failure == nil, !hasLoggedRemoval { quorumMonitor.observe(leader: node.leader, at: now, log: log) }
+    if node.failure == nil, !hasLoggedRemoval {
+      quorumMonitor.observe(leader: node.leader, at: now, log: log.recording(.quorum))
+    }
     serviceManager?.report(status: serviceStatus)
   }
 
@@ -282,6 +289,9 @@ package final class Server {
 
   private func followLink() {
     linkEpoch = node.linkEpoch
+    log.recording(.replication).info(
+      "the link to the other datacenter has a new state",
+      metadata: ["epoch": "\(linkEpoch)", "accepts_writes": "\(!node.catalog.isFenced)"])
     if case let peer = node.catalog.link?.peer, peer != clients.linkedCluster { clients.trust(peer) }
   }
 

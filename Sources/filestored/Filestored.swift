@@ -60,6 +60,8 @@ struct Filestored: ParsableCommand {
   @Option(help: "Disable TLS (loopback addresses only): on or off.") var insecure: String?
   @Option(help: "Log level (debug, info, warning, error), or LEVEL:FILE.") var log: String?
   @Option(help: "Log format: text or json.") var logFormat: String?
+  @Option(help: "Log the SQL statements that take at least this long, such as 250ms, or off.")
+  var slowStatement: String?
 
   func run() throws {
     let code = runNode(config: config, flags: flags, checkOnly: check)
@@ -76,7 +78,7 @@ struct Filestored: ParsableCommand {
       (.datacenter, datacenter), (.zone, zone), (.preferLeading, preferLeading), (.balance, balance), (.log, log),
       (.catchUpRate, catchUpRate), (.deadAfter, deadAfter), (.listen, listen), (.advertise, advertise),
       (.connections, connections), (.logFormat, logFormat), (.transactionIdleTimeout, transactionIdleTimeout),
-      (.transactionTimeout, transactionTimeout), (.transactionSize, transactionSize),
+      (.transactionTimeout, transactionTimeout), (.transactionSize, transactionSize), (.slowStatement, slowStatement),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }
   }

@@ -202,6 +202,12 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(found.count == 1 && found[0].contains("from 1MiB/s to 16GiB/s"), "\(found)")
   }
 
+  @Test(arguments: ["-1ms", "2h", "5", "on", "1.5s"])
+  func anInvalidSlowStatementIsRejected(text: String) {
+    let found = lines(good + "\nslow-statement: \(text)")
+    #expect(found.count == 1 && found[0].contains("from 0ms to 1h"), "\(found)")
+  }
+
   @Test(arguments: ["4s", "169h", "5", "off"])
   func anInvalidDeadAfterIsRejected(text: String) {
     let found = lines(good + "\ndead-after: \(text)")

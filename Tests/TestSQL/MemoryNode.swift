@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSPrimitives
 import FSSQL
 import FSSchema
@@ -55,6 +56,20 @@ final class MemoryNode {
       parts = [first] + (parts[0].rest(after: first).map { [$0] } ?? [])
     }
     return EvaluatedRange(interpreter.result, covered: covered, rest: parts)
+  }
+
+  /// Replies as n1 in a cluster without transactions and events. Signals have no effect.
+  fileprivate func answer(_ request: DiagnosticRequest) -> Reply {
+    var json = JSONObjectWriter()
+    switch request.kind {
+    case .statementStatistics: json.add("rows", engine.monitor.statisticsRows)
+    case .slowStatements: json.add("rows", engine.monitor.slowStatementRows)
+    case .activity: json.add("sessions", engine.monitor.sessionRows)
+    case .resetStatementStatistics: engine.monitor.resetStatistics()
+    default: break
+    }
+    let answer = DiagnosticAnswer(node: NodeID(1), reply: Reply(outcome: .result, body: json.finish()))
+    return request.node == nil ? Reply(outcome: .result, body: DiagnosticAnswer.encode([answer])) : answer.reply
   }
 
   fileprivate func setTables(_ tables: [Table]) {
@@ -159,6 +174,7 @@ final class MemoryHost: SessionHost {
     case .createTable(let description): node.create(description)
     case .dropTable(let name): node.setTables(node.directory.tables.filter { $0.name != name })
     case .useSnapshot, .refreshDirectory: break
+    case .perform(.diagnostics(let request)): return .reply(node.answer(request))
     case .join, .setAnchor, .commitOnce, .perform: preconditionFailure("only the row API makes these calls")
     }
     return .done

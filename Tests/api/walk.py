@@ -15,7 +15,7 @@ putRowByPath updateRowByPath getRowByPath deleteRowByPath beginTransaction listT
 releaseSavepoint getTransaction commitTransaction beginTransaction rollbackTransaction pinSnapshot listSnapshots renewSnapshot
 releaseSnapshot createSubscription listSubscriptions getSubscription readChanges acknowledgeChanges dropSubscription
 transferLeadership listShards splitShard mergeShard moveShard dropTable detachTable drainNode listJobs getJob cancelJob listEvents
-getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
+getCluster getNodeMetrics recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
 planRecovery recover getCertificates updateCertificates injectFaults describeAPI alive ready metrics""".split()
 # In order: needs a table of SQL, needs the setting `faults`, needs quorum loss, needs a fourth member.
@@ -44,7 +44,7 @@ QUERIES["readChanges"] = {"subscription": "search", "follow": "false"}
 
 for name in ORDER:
     path, method, operation = operations[name]
-    segments["node"] = "n3" if name == "drainNode" else "n4"
+    segments["node"] = "n3" if name in ("drainNode", "getNodeMetrics") else "n4"
     if name == "detachTable":
         orders = {"name": "orders", "columns": [{"name": "id", "type": "int64"}], "primary_key": ["id"], "colocation": "shop"}
         requests.post(f"{url}/v1/tables", json=orders, headers=headers).raise_for_status()

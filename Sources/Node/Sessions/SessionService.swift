@@ -75,6 +75,15 @@ final class SessionService {
     }
   }
 
+  /// The session that has begun each transaction.
+  var owners: [TransactionID: SessionID] {
+    var owners: [TransactionID: SessionID] = [:]
+    for (session, slots) in transactions.sorted(by: { $0.key < $1.key }) {
+      for (_, slot) in slots.sorted(by: { $0.key < $1.key }) { if let id = slot.owned?.id { owners[id] = session } }
+    }
+    return owners
+  }
+
   /// Ends all requests, because the node has failed or is closing.
   func finishAll() {
     for run in runs.values.sorted(by: { $0.session < $1.session }) {

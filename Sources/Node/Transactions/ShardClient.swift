@@ -57,7 +57,8 @@ final class ShardClient {
     lastCall += 1
     calls[lastCall] = { [self] reply in
       guard let problem = reply.problem, [.overloaded, .draining, .notReady].contains(problem.code),
-        !isLost(problem, operation), lane.now + Self.retryPause < deadline
+        !isLost(problem, operation), problem.code == .overloaded || !operation.isNodeLevel,
+        lane.now + Self.retryPause < deadline
       else { return done(reply) }
       lane.tasks.at(lane.now + Self.retryPause) { self.call(operation, until: deadline, then: done) }
     }

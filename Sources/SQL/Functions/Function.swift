@@ -123,6 +123,7 @@ struct FunctionTable: Sendable {
     table.addEnumFunctions()
     table.addTextSearchFunctions()
     table.addAdvisoryLockFunctions()
+    table.addMonitoringFunctions()
     return table
   }()
 

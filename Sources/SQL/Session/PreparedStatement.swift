@@ -3,6 +3,9 @@ final class PreparedStatement {
   let text: [UInt8]
   /// The number of statements that precede this one in the text.
   let position: Int
+  /// The part of the text that has this statement.
+  private let source: ArraySlice<UInt8>
+  private var cachedSummary: StatementSummary?
   /// Nil if the text has no statement.
   let syntax: Syntax.Statement?
   /// Nil if the statement cannot have parameters.
@@ -16,13 +19,24 @@ final class PreparedStatement {
   private static let retainedBytesPerByte = 24
   private static let parsingBytesPerByte = 48
 
-  private init(_ syntax: Syntax.Statement?, text: [UInt8], position: Int, _ memory: MemoryReservation) {
-    (self.syntax, self.text, self.position, self.memory) = (syntax, text, position, memory)
+  private init(
+    _ syntax: Syntax.Statement?, text: [UInt8], position: Int, source: ArraySlice<UInt8>, _ memory: MemoryReservation
+  ) {
+    (self.syntax, self.text, self.position, self.source, self.memory) = (syntax, text, position, source, memory)
+  }
+
+  /// Returns the whole text of this statement without its constants and comments, so that it can be logged.
+  func normalizedText() -> String { String(utf8: StatementNormalizer.normalize(source)) }
+
+  func summary(_ normalizer: StatementNormalizer) -> StatementSummary {
+    let summary = cachedSummary ?? normalizer.summary(of: source)
+    cachedSummary = summary
+    return summary
   }
 
   /// Returns a statement that is part of this one, as in PREPARE.
   func inner(_ syntax: Syntax.Statement) -> PreparedStatement {
-    PreparedStatement(syntax, text: text, position: position, memory)
+    PreparedStatement(syntax, text: text, position: position, source: source, memory)
   }
 
   /// Returns one element for each statement in the text, or one without syntax if there is none.
@@ -33,9 +47,10 @@ final class PreparedStatement {
     try parsing.add(size * parsingBytesPerByte)
     defer { parsing.releaseAll() }
     do {
-      let statements: [Syntax.Statement?] = try Parser.parse(text.validatedText())
-      return (statements.isEmpty ? [nil] : statements).enumerated().map {
-        PreparedStatement($1, text: text, position: $0, retained)
+      let statements = try Parser.parseWithSources(text.validatedText())
+      guard !statements.isEmpty else { return [PreparedStatement(nil, text: text, position: 0, source: [], retained)] }
+      return statements.enumerated().map {
+        PreparedStatement($1.statement, text: text, position: $0, source: $1.source, retained)
       }
     } catch let error as SQLError { throw error.positioned(in: text) }
   }

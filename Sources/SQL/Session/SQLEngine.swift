@@ -20,6 +20,7 @@ package final class SQLEngine: Sendable {
   let staleStatistics = StaleStatistics()
   let policies = PolicyCache()
   let audit: AuditSink
+  package let monitor = StatementMonitor()
   /// Distinguishes the row ids of different nodes.
   private let nonce: Int64
   private let state = Mutex(State())

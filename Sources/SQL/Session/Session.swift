@@ -16,6 +16,7 @@ package final class Session {
   private unowned let client: any SessionClient
   private let blocks: TransactionBlocks
   private let runner: StatementRunner
+  private let tracker: StatementTracker
   /// The empty name is the unnamed portal. Iterated only in sorted order.
   private var portals: [String: Portal] = [:]
   /// The most recent short simple queries, so that repeating one needs no parsing or planning.
@@ -34,6 +35,8 @@ package final class Session {
     let state = SessionState(engine: engine, host: host, user: user, processID: processID)
     (self.state, self.client, blocks) = (state, client, TransactionBlocks(state))
     runner = StatementRunner(state, blocks: blocks, client: client)
+    tracker = StatementTracker(state, blocks: blocks)
+    defer { tracker.noteIdle() }
     for (name, value) in parameters { try state.initialSettings.set(name, to: value) }
     state.settings = (state.initialSettings, state.initialSettings)
     try state.perform(.refreshDirectory)
@@ -85,6 +88,7 @@ package final class Session {
     portals = [:]
     state.cursors.closeUnfinished()
     blocks.fail()
+    tracker.noteIdle()
     try? sendNotices()
     if let error = error as? SQLError { state.access.audit(error) }
     return error is StaleCatalog
@@ -121,8 +125,8 @@ package final class Session {
       let isLast = statement === statements.last
       blocks.isInMultipleStatements = statements.count > 1
       defer { blocks.isInMultipleStatements = false }
-      _ = try run(
-        Portal(statement, parameters: [], formats: [], state), rowsMax: .max, announcesColumns: true, commits: isLast)
+      let portal = try Portal(statement, parameters: [], formats: [], state)
+      _ = try tracker.track(portal) { try run(portal, rowsMax: .max, announcesColumns: true, commits: isLast) }
     }
   }
 
@@ -193,7 +197,8 @@ package final class Session {
   /// Runs a portal until it has sent `rowsMax` rows. Returns false if it is suspended. `commits` says that `sync` follows, so that
   /// a statement outside a transaction block can commit at once, and be retried if that fails.
   package func execute(portal name: String, rowsMax: Int, commits: Bool) throws -> Bool {
-    try run(portal(named: name), rowsMax: rowsMax, announcesColumns: false, commits: commits)
+    let portal = try portal(named: name)
+    return try tracker.track(portal) { try run(portal, rowsMax: rowsMax, announcesColumns: false, commits: commits) }
   }
 
   package func close(statement name: String) { runner.statements[name] = nil }
@@ -267,6 +272,7 @@ package final class Session {
           sent += batch.count
         }
       }
+      state.counters.rows += sent
       guard sent < rowsMax else {
         portal.state = .running(result)
         return false

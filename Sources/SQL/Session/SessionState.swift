@@ -28,6 +28,8 @@ final class SessionState: TypeContext {
   /// Increases when a reported parameter may have changed.
   var settingsVersion = 0
   var notices: [SQLError] = []
+  /// Those of the running statement.
+  var counters = StatementCounters()
   var currentTransaction: Transaction?
 
   /// In microseconds since 2000.

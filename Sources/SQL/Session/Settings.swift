@@ -31,6 +31,7 @@ struct Settings {
   private(set) var searchPath = ["$user", "public"]
   private(set) var statementTimeout: Nanoseconds?
   private(set) var lockTimeout: Nanoseconds?
+  private(set) var slowStatementThreshold: Nanoseconds?
   private(set) var isolation = Isolation.readCommitted
   private(set) var isReadOnly = false
   private(set) var usesResultCache = true
@@ -69,6 +70,7 @@ struct Settings {
     Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
     Definition("lock_timeout", "0", duration),
     Definition("role", "none") { $0 },
+    Definition("log_min_duration_statement", "-1") { $0 == "-1" ? $0 : duration($0) },
     Definition("statement_timeout", "0", duration),
     Definition("search_path", "\"$user\", public") { Quoting.identifiers(in: $0, separator: ",") == nil ? nil : $0 },
     Definition("work_mem", "64MB", memory),
@@ -200,6 +202,7 @@ struct Settings {
     case "role": role = canonical == "none" ? nil : canonical
     case "statement_timeout": statementTimeout = timeout
     case "lock_timeout": lockTimeout = timeout
+    case "log_min_duration_statement": slowStatementThreshold = canonical == "-1" ? nil : timeout ?? .zero
     case "work_mem": workMemory = (Self.kilobytes(canonical) ?? 64) << 10
     case "default_transaction_isolation": isolation = Isolation(sql: canonical) ?? .readCommitted
     case "default_transaction_read_only": isReadOnly = canonical == "on"

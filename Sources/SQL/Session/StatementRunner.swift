@@ -71,6 +71,7 @@ final class StatementRunner {
         blocks.rollBack()
         session.notices = []
         guard try session.pauseBeforeRetry(since: start) else { throw error }
+        session.counters.retries += 1
         try session.perform(.refreshDirectory)
       }
     }
@@ -92,7 +93,10 @@ final class StatementRunner {
       return try withCatalog { try execute(syntax, of: statement, parameters, rowsWanted: rowsWanted) }
     case .explain(let inner, let options):
       return try withCatalog { try explain(inner, options, of: statement, parameters) }
-    case .copy(let copy): return StatementResult(tag: "COPY \(try self.copy(copy, of: statement))")
+    case .copy(let copy):
+      let count = try self.copy(copy, of: statement)
+      session.counters.rows = count
+      return StatementResult(tag: "COPY \(count)")
     case .definition(.createDatabase), .definition(.dropDatabase): return try changeDatabases(syntax, of: statement)
     case .definition(let definition) where definition.isConcurrent:
       try blocks.requireNoBlock(definition.tag + " CONCURRENTLY")
@@ -223,12 +227,14 @@ final class StatementRunner {
       try statement.check(plan.result)
       let query = CachedQuery(statement, plan, parameters: parameters, session)
       if let rows = try query?.find() {
+        session.counters.cacheHits = 1
         result = StatementResult(tag: plan.verb)
         (result.columns, result.fetch, result.countsRows) = (plan.result, rows.next, true)
         return result
       }
       let execution = try Execution(plan, parameters: parameters, session)
       execution.cachedQuery = query
+      if plan.result == nil { session.counters.rows = execution.count }
       result = StatementResult(
         tag: plan.verb + (plan.verb == "INSERT" ? " 0" : "") + (plan.result == nil ? " \(execution.count)" : ""))
       (result.columns, result.execution, result.countsRows) = (plan.result, execution, plan.result != nil)

@@ -11,7 +11,10 @@ enum Parser {
   private static let grammarVersion: Int32 = 15
 
   /// Returns the statements in valid UTF-8 text. Throws 42601, or 54000 or 54001 if the text is too large or too deeply nested.
-  static func parse(_ text: [UInt8]) throws -> [Syntax.Statement] {
+  static func parse(_ text: [UInt8]) throws -> [Syntax.Statement] { try parseWithSources(text).map(\.statement) }
+
+  /// Also returns each statement's part of the text.
+  static func parseWithSources(_ text: [UInt8]) throws -> [(statement: Syntax.Statement, source: ArraySlice<UInt8>)] {
     guard text.count <= SQLLimits.queryBytesMax else {
       throw SQLError(
         .programLimitExceeded, "the query is longer than \(SQLLimits.queryBytesMax) bytes",
@@ -41,12 +44,14 @@ enum Parser {
         "FileStore was built with libpg_query \(tree.pointee.version), but needs version \(grammarVersion)")
     }
     return try (0..<tree.pointee.n_stmts).compactMap { tree.pointee.stmts[$0]?.pointee }.map { raw in
+      let source = text.dropFirst(Int(raw.stmt_location)).prefix(raw.stmt_len == 0 ? text.count : Int(raw.stmt_len))
       do {
-        guard raw.stmt.pointee.node_case == PG_QUERY__NODE__NODE_VIEW_STMT else { return try statement(raw.stmt) }
-        let source = text.dropFirst(Int(raw.stmt_location)).prefix(raw.stmt_len == 0 ? text.count : Int(raw.stmt_len))
-        return .definition(try createView(raw.stmt.pointee.view_stmt.pointee, source: source))
+        guard raw.stmt.pointee.node_case == PG_QUERY__NODE__NODE_VIEW_STMT else {
+          return (try statement(raw.stmt), source)
+        }
+        return (.definition(try createView(raw.stmt.pointee.view_stmt.pointee, source: source)), source)
       } catch let error as SQLError where error.state == .featureNotSupported {
-        return .unsupported(error)
+        return (.unsupported(error), source)
       }
     }
   }

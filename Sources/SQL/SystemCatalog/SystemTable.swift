@@ -11,7 +11,8 @@ final class SystemTable: Sendable {
   let columns: [Field]
   private let makeRows: @Sendable (SystemView) throws -> [Row]
 
-  static let all = relationTables + typeTables + clusterTables + accessTables + emptyTables + views + informationSchema
+  static let all =
+    relationTables + typeTables + clusterTables + accessTables + emptyTables + views + informationSchema + monitoringTables
   /// The owner of the built-in objects.
   static let owner = SystemView.roleOID(Role.administratorName)
 

@@ -18,6 +18,7 @@ struct ServerParts {
   let inbox: Inbox
   let clients: Clients
   let links: LinkTable
+  let eventLog: EventLog
   let listenAddress: SocketAddress
   let logFiles: LogFiles
   let pageFile: PageFile
@@ -39,12 +40,14 @@ package enum Boot {
   package static func start(
     _ configuration: Configuration, log: Logger, limits: EdgeLimits? = nil
   ) throws(StartupError) -> Server {
+    let eventLog = EventLog()
+    let log = eventLog.attach(to: log)
     let signals = try reading { () throws(SystemError) in try SignalReader() }
     let credentials = try CertificateStore.loadAtStartup(configuration)
     let identity = credentials.identity
     let ring = try makeRing()
     let certificates = try reading { () throws(SystemError) in
-      try Certificates(credentials, configuration, ring: ring, log: log)
+      try Certificates(credentials, configuration, ring: ring, log: log.recording(.certificate))
     }
     if let setupError = ring.setupError {
       log.warning(
@@ -95,7 +98,7 @@ package enum Boot {
     hello.address = configuration.advertise
     return try assemble(
       configuration, identity, certificates, ring, directory, encryption, node, memory, hello, listenAddress, signals,
-      log,
+      log, eventLog,
       edge)
   }
 
@@ -209,7 +212,8 @@ package enum Boot {
   private static func assemble(
     _ configuration: Configuration, _ identity: NodeIdentity, _ certificates: Certificates, _ ring: Ring,
     _ directory: DataDirectory, _ encryption: Encryption?, _ node: Node, _ memory: ResidentMemory, _ hello: Hello,
-    _ listenAddress: SocketAddress, _ signals: SignalReader, _ log: Logger, _ limits: EdgeLimits
+    _ listenAddress: SocketAddress, _ signals: SignalReader, _ log: Logger, _ eventLog: EventLog,
+    _ limits: EdgeLimits
   ) throws(StartupError) -> Server {
     let inbox = Inbox()
     let scratch = TransportScratch()
@@ -218,17 +222,19 @@ package enum Boot {
     let responder = Responder(prefix: "\(configuration.node)-\(hello.boot)", addresses: [])
     let credentials = certificates.current
     let clients = Clients(
-      ring: ring, node: node, inbox: inbox, log: log, limits: limits, context: credentials.server, scratch: scratch,
-      responder: responder, authenticator: Authenticator(credentials.verifier, node: node), arrivals: arrivals)
+      ring: ring, node: node, inbox: inbox, log: log.recording(nil), limits: limits, context: credentials.server,
+      scratch: scratch, responder: responder, authenticator: Authenticator(credentials.verifier, node: node),
+      arrivals: arrivals)
     clients.authorities = configuration.ca
     clients.certificates = certificates
+    clients.sql.engine.monitor.setSlowThreshold(configuration.slowStatement)
     let linkSettings = LinkSettings(
       context: credentials.client, scratch: scratch, clusterID: identity.clusterID, hello: hello,
       bytesMax: limits.linkBytesMax)
     let resolver = try reading { () throws(SystemError) in try Resolver(ring: ring, token: Token(.lookup).rawValue) }
     let links = LinkTable(
-      me: configuration.node, configured: configuration.peers, resolver: resolver, ring: ring, inbox: inbox, log: log,
-      settings: linkSettings)
+      me: configuration.node, configured: configuration.peers, resolver: resolver, ring: ring, inbox: inbox,
+      log: log.recording(.peer), settings: linkSettings)
     let (logFiles, pageFile) = try reading { () throws(SystemError) in
       (
         try LogFiles(directory: directory.logPath, ring: ring, sealer: encryption?.sealer),
@@ -239,8 +245,8 @@ package enum Boot {
     return Server(
       ServerParts(
         configuration: configuration, ring: ring, log: log, node: node, memory: memory, inbox: inbox, clients: clients,
-        links: links, listenAddress: listenAddress, logFiles: logFiles, pageFile: pageFile, arrivals: arrivals,
-        signals: signals,
+        links: links, eventLog: eventLog, listenAddress: listenAddress, logFiles: logFiles, pageFile: pageFile,
+        arrivals: arrivals, signals: signals,
         directory: directory,
         encryption: encryption, certificates: certificates))
   }

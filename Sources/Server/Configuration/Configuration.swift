@@ -47,6 +47,8 @@ package struct Configuration: Sendable {
   package var changes = ChangeSettings()
   /// The period in which all data on disk is scrubbed. Zero disables scrubbing.
   package var scrubEvery = Nanoseconds.seconds(168 * 3600)
+  /// SQL statements that take at least this long are logged. Nil disables this.
+  package var slowStatement: Nanoseconds? = .seconds(1)
   /// The rate limit for snapshots, in bytes per second. The other catch-up rates are derived from it.
   package var catchUpRate = NodeLimits().snapshotBytesPerSecond
   package var diskLimit: UInt64?
@@ -165,6 +167,7 @@ package struct Configuration: Sendable {
     case .changeRetention: changes.retention = try parseLongTime(text)
     case .changeRetentionSize: changes.retainedBytesMax = try parseSize(text)
     case .scrubEvery: scrubEvery = try parseScrubTime(text)
+    case .slowStatement: slowStatement = try parseSlowStatement(text)
     case .catchUpRate: catchUpRate = try parseRate(text)
     case .diskLimit: diskLimit = text == "none" ? nil : try parseSize(text)
     case .encryptionKeyFile: encryptionKeyFile = text == "none" ? nil : text
@@ -236,6 +239,14 @@ extension Configuration {
     if text == "off" { return .zero }
     if let time = parseTime(text), Self.scrubEveryRange.contains(time) { return time }
     throw ValueError("expected `off` or a duration from 1s to 8760h, such as 24h or 168h")
+  }
+
+  /// Parses `off`, or a duration that may also be given in milliseconds.
+  private func parseSlowStatement(_ text: String) throws(ValueError) -> Nanoseconds? {
+    if text == "off" { return nil }
+    let time = text.hasSuffix("ms") ? UInt32(text.dropLast(2)).map { .milliseconds(UInt64($0)) } : parseTime(text)
+    if let time, time <= .seconds(3600) { return time }
+    throw ValueError("expected `off` or a duration from 0ms to 1h, such as 250ms or 2s")
   }
 
   /// Parses a size per second, such as `32MiB/s`.
@@ -374,6 +385,7 @@ extension Configuration {
       case .preferLeading: preferLeading ? "on" : "off"
       case .balance: balance ? "on" : "off"
       case .deadAfter: formatTime(deadAfter)
+      case .slowStatement: slowStatement.map { "\($0.wholeMilliseconds)ms" } ?? "off"
       case .busyPoll: busyPoll == .zero ? "off" : "\(busyPoll.rawValue / 1000)us"
       case .historyRetention: formatTime(historyRetention)
       case .transactionIdleTimeout: formatTime(transactions.idleTimeout)

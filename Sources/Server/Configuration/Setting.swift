@@ -19,6 +19,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case deadAfter = "dead-after"
   case faults, insecure, log
   case logFormat = "log-format"
+  case slowStatement = "slow-statement"
 
   /// `FILESTORED_DISK_LIMIT` for `disk-limit`.
   package var environmentName: String {

@@ -1,15 +1,77 @@
 import FSAPI
+import FSEncoding
 import FSNode
+import FSSQL
+import Logging
 
 extension Server {
   /// Produces the report that this node or a peer has requested. It runs on the event loop, so a report that takes long must
   /// be produced elsewhere, and put into the inbox when it is ready.
-  @inline(never) func answer(_ query: DiagnosticQuery) {
-    let reply =
-      switch query.kind {
-      case .metrics: Reply(outcome: .text, body: metricsText())
-      default: Reply(Problem(.notSupported, "Node \(configuration.node) does not have this report. Upgrade it."))
+  @inline(never) func answer(_ query: DiagnosticQuery) { inbox.put(.diagnosticAnswered(query, report(for: query))) }
+
+  private func report(for query: DiagnosticQuery) -> Reply {
+    let (sessions, monitor) = (clients.sql, clients.sql.engine.monitor)
+    var json = JSONObjectWriter()
+    switch query.kind {
+    case .metrics: return Reply(outcome: .text, body: metricsText())
+    case .statementStatistics: json.add("rows", monitor.statisticsRows)
+    case .slowStatements: json.add("rows", monitor.slowStatementRows)
+    case .events: json.add("rows", eventLog.rows)
+    case .activity:
+      let activity = TransactionActivity(of: node)
+      json.add("sessions", monitor.sessionRows)
+      json.add("transactions", activity.transactions.map { $0.row(processID: $0.session.flatMap(sessions.processID)) })
+      json.add("lock_waits", activity.waits.map(\.row))
+    case .resetStatementStatistics: monitor.resetStatistics()
+    case .cancelStatement, .terminateSession:
+      guard let processID = Int32(String(decoding: query.argument, as: UTF8.self)) else {
+        return Reply(Problem(.invalidArgument, "The argument must be the pid of a session."))
       }
-    inbox.put(.diagnosticAnswered(query, reply))
+      sessions.signal(processID: processID, terminates: query.kind == .terminateSession)
+    default: return Reply(Problem(.notSupported, "Node \(configuration.node) does not have this report. Upgrade it."))
+    }
+    return Reply(outcome: .result, body: json.finish())
+  }
+
+  /// Writes the slow statements of the last second to the log, up to a limit.
+  func logSlowStatements() {
+    let (statements, omitted) = clients.sql.engine.monitor.takeUnlogged(limit: 20)
+    for statement in statements {
+      let fields: Logger.Metadata = [
+        "query": "\(statement.query)", "database": "\(statement.database)", "user": "\(statement.user)",
+        "pid": "\(statement.processID)", "milliseconds": "\(statement.duration.wholeMilliseconds)",
+        "rows": "\(statement.rows)", "sqlstate": "\(statement.sqlState ?? "00000")",
+      ]
+      clients.log.info("slow statement", metadata: fields)
+    }
+    if omitted > 0 { clients.log.info("more slow statements were not logged", metadata: ["count": "\(omitted)"]) }
+  }
+}
+
+extension TransactionActivity.Active {
+  /// Returns the row of `fs_transactions`.
+  fileprivate func row(processID: Int32?) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("id", id.description)
+    json.add("pid", integer: processID)
+    json.add("user_name", user)
+    json.add("isolation", isolation.rawValue)
+    json.add("state", state)
+    json.add("age_ms", milliseconds: age)
+    json.add("locks", integer: locks)
+    json.add("written_bytes", integer: writtenBytes)
+    return json.finish()
+  }
+}
+
+extension TransactionActivity.Wait {
+  /// This node's part of the row of `fs_lock_waits`.
+  fileprivate var row: [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("transaction_id", transaction?.description)
+    json.add("table_name", table)
+    json.add("blocked_by", holders.map(\.description))
+    json.add("wait_ms", milliseconds: time)
+    return json.finish()
   }
 }

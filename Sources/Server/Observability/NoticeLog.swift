@@ -18,6 +18,7 @@ struct NoticeLog {
 
   /// Logs a notice of the turn that began at `now`.
   mutating func report(_ notice: Notice, at now: Instant) {
+    let log = self.log.recording(notice.eventKind)
     switch notice {
     case .becameLeader(let shard, let term):
       log.log(level: leadership(of: shard), "became leader", metadata: ["shard": "\(shard)", "term": "\(term)"])
@@ -119,6 +120,7 @@ struct NoticeLog {
   private func leadership(of shard: ShardID) -> Logger.Level { shard == Node.systemShard ? .info : .debug }
 
   private func report(damage text: String, _ outcome: ScrubOutcome) {
+    let log = self.log.recording(.repair)
     let metadata: Logger.Metadata = ["damage": "\(text)"]
     switch outcome {
     case .repairing: log.error("scrub found corruption", metadata: metadata)

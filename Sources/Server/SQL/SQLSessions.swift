@@ -36,18 +36,26 @@ final class SQLSessions {
   private var entries: [SessionID: Entry] = [:]
   private var counts = Kind.allCases.map { _ in 0 }
   private var lastID: UInt64 = 0
+  private let firstProcessID: Int32
+  private var lastProcessNumber: Int32 = 0
+  /// Never iterated.
+  private var sessionsByProcessID: [Int32: SessionID] = [:]
   private var sweeper: SessionThread?
   private var nextSweep = Instant.zero
 
   /// Storage whose session died before it could ask for a sweep is found within this time.
   private static let sweepInterval = Nanoseconds.seconds(300)
 
-  init(ring: Ring, inbox: Inbox, node: NodeID, memoryBytes: Int, directory: String?) {
+  /// A pid starts with the node's number, so it is unique in the cluster: 2000017 is on n2.
+  private static let processIDsPerNode: Int32 = 1_000_000
+
+  init(node: NodeID, ring: Ring, inbox: Inbox, node: NodeID, memoryBytes: Int, directory: String?) {
     (self.ring, self.inbox, auditQueue) = (ring, inbox, AuditQueue(directory: directory))
     let audit = AuditSink(node: "\(node)") { [auditQueue] in
       auditQueue.add($0)
       auditQueue.flush()
     }
+    firstProcessID = Int32(node.rawValue % 2_000) * Self.processIDsPerNode
     let cacheBytes = memoryBytes / 16
     engine = SQLEngine(
       version: Boot.version, memoryBytes: memoryBytes - cacheBytes, resultCacheBytes: cacheBytes,
@@ -73,9 +81,10 @@ final class SQLSessions {
     guard let sender = queue?.sender else { preconditionFailure("the queue exists") }
     lastID += 1
     let thread = SessionThread(SessionID(lastID), queue: sender)
-    let key = CancelKey(processID: Int32(lastID % 0x7FFF_FFFF), secret: .random(in: .min ... .max))
+    let key = CancelKey(processID: nextProcessID(), secret: .random(in: .min ... .max))
     try thread.start { [engine] in body($0, engine, key) }
     entries[thread.id] = Entry(kind: kind, thread: thread, key: key, deliver: deliver)
+    sessionsByProcessID[key.processID] = thread.id
     counts[kind.rawValue] += 1
     return thread
   }
@@ -94,6 +103,13 @@ final class SQLSessions {
     return thread != nil
   }
 
+  private func nextProcessID() -> Int32 {
+    repeat {
+      lastProcessNumber = lastProcessNumber % (Self.processIDsPerNode - 1) + 1
+    } while sessionsByProcessID[firstProcessID + lastProcessNumber] != nil
+    return firstProcessID + lastProcessNumber
+  }
+
   /// Handles a completion with the token `sessions`.
   func complete(_ result: Int32) {
     defer { queue?.poll() }
@@ -107,6 +123,7 @@ final class SQLSessions {
         if sweeper?.id == id { sweeper = nil }
         guard let entry = entries.removeValue(forKey: id) else { continue }
         counts[entry.kind.rawValue] -= 1
+        sessionsByProcessID[entry.key.processID] = nil
         entry.deliver(message)
       }
     }
@@ -115,6 +132,19 @@ final class SQLSessions {
   func deliver(_ reply: SessionReply, to id: SessionID) { entries[id]?.thread.deliver(reply) }
 
   func cancel(_ key: CancelKey) { entries.values.first { $0.key == key }?.thread.cancel() }
+
+  func processID(of id: SessionID) -> Int32? { entries[id].flatMap { $0.kind == .service ? nil : $0.key.processID } }
+
+  /// Terminates a client's session, or cancels its statement. An idle session is not cancelled, because its next statement
+  /// would fail.
+  func signal(processID: Int32, terminates: Bool) {
+    guard let entry = sessionsByProcessID[processID].flatMap({ entries[$0] }), entry.kind != .service else { return }
+    if terminates {
+      entry.thread.terminate(isDisconnected: false)
+    } else if engine.monitor.isRunningStatement(processID: processID) {
+      entry.thread.cancel()
+    }
+  }
 
   func terminateAll() { for entry in entries.values { entry.thread.terminate(isDisconnected: false) } }
 

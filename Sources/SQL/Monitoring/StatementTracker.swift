@@ -1,0 +1,125 @@
+import FSEncoding
+import FSPrimitives
+import Synchronization
+
+/// What a client's session is doing, for other threads to read.
+final class SessionActivity: Sendable {
+  /// Times are in microseconds since 1970.
+  fileprivate struct State {
+    var database = ""
+    var user = ""
+    var application = ""
+    /// Nil while a statement runs.
+    var status: Session.Status? = .idle
+    /// The current statement, or else the last one.
+    var statement: StatementSummary?
+    var statementStart: Int64?
+    var transactionStart: Int64?
+    var changedAt: Int64
+  }
+
+  let processID: Int32
+  private let startedAt: Int64
+  fileprivate let state: Mutex<State>
+
+  fileprivate init(processID: Int32, startedAt: Int64) {
+    (self.processID, self.startedAt) = (processID, startedAt)
+    state = Mutex(State(changedAt: startedAt))
+  }
+
+  var isActive: Bool { state.withLock { $0.status == nil } }
+
+  /// The row of `pg_stat_activity`, as a JSON object.
+  var row: [UInt8] {
+    let state = self.state.withLock { $0 }
+    let name =
+      switch state.status {
+      case nil: "active"
+      case .idle: "idle"
+      case .inBlock: "idle in transaction"
+      case .failed: "idle in transaction (aborted)"
+      }
+    var json = JSONObjectWriter()
+    json.add("pid", integer: processID)
+    json.add("datname", state.database)
+    json.add("usename", state.user)
+    json.add("application_name", state.application)
+    json.add("backend_start", integer: startedAt)
+    json.add("xact_start", integer: state.transactionStart)
+    json.add("query_start", integer: state.statementStart)
+    json.add("state_change", integer: state.changedAt)
+    json.add("state", name)
+    json.add("query_id", integer: state.statement?.fingerprint)
+    json.add("query", state.statement?.text ?? "")
+    return json.finish()
+  }
+}
+
+/// Reports one session and its statements to the node's `StatementMonitor`. The session is listed for as long as this exists.
+final class StatementTracker {
+  private let session: SessionState
+  private let blocks: TransactionBlocks
+  private let monitor: StatementMonitor
+  private let activity: SessionActivity
+  private let registration: UInt64
+  /// The settings version and the status that `activity` shows.
+  private var published: (settings: Int, status: Session.Status)?
+
+  init(_ session: SessionState, blocks: TransactionBlocks) {
+    (self.session, self.blocks, monitor) = (session, blocks, session.engine.monitor)
+    activity = SessionActivity(processID: session.processID, startedAt: session.host.wallTime)
+    registration = monitor.register(activity)
+  }
+
+  deinit { monitor.unregister(registration) }
+
+  /// Shows the portal's statement as active while `body` runs it, and then records the execution.
+  func track(_ portal: Portal, _ body: () throws -> Bool) throws -> Bool {
+    guard portal.statement.syntax != nil else { return try body() }
+    let (summary, user) = (portal.statement.summary(monitor.normalizer), session.user)
+    let (start, startedAt) = (session.host.now, session.host.wallTime)
+    let isResumed = if case .ready = portal.state { false } else { true }
+    let transactionStart = transactionStart ?? startedAt
+    activity.state.withLock { state in
+      (state.status, state.statement, state.statementStart) = (nil, summary, startedAt)
+      (state.transactionStart, state.changedAt) = (transactionStart, startedAt)
+    }
+    session.counters = StatementCounters()
+    var sqlState: String?
+    defer {
+      let duration = session.host.now - start
+      let record = StatementRecord(
+        summary: summary, database: session.database.name, user: user, processID: session.processID,
+        startedAt: startedAt, duration: duration, counters: session.counters, sqlState: sqlState, isResumed: isResumed)
+      monitor.add(record, slowThreshold: session.settings.current.slowStatementThreshold)
+      publish(at: startedAt + Int64(duration.rawValue / 1_000))
+    }
+    do { return try body() } catch {
+      sqlState = (error is StaleCatalog ? .serializationFailure : SQLError(error).state).code
+      session.counters.rows = 0
+      throw error
+    }
+  }
+
+  /// Shows a change of state that happened outside a statement.
+  func noteIdle() {
+    guard published.map({ $0 != (session.settingsVersion, blocks.status) }) ?? true else { return }
+    publish(at: session.host.wallTime)
+  }
+
+  private var transactionStart: Int64? { session.currentTransaction.map { $0.startTime + Microseconds.unixEpoch } }
+
+  private func publish(at time: Int64) {
+    let (status, database, user) = (blocks.status, session.database.name, session.user)
+    let transactionStart = status == .idle ? nil : transactionStart
+    let application =
+      published?.settings == session.settingsVersion
+      ? nil : try? session.settings.current.get("application_name").value
+    published = (session.settingsVersion, status)
+    activity.state.withLock { state in
+      (state.status, state.transactionStart, state.changedAt) = (status, transactionStart, time)
+      (state.database, state.user) = (database, user)
+      if let application { state.application = application }
+    }
+  }
+}

@@ -1,0 +1,155 @@
+import FSPrimitives
+import Testing
+
+@testable import FSSQL
+@testable import TestSQL
+
+@Suite struct NormalizerTests {
+  private static func normalized(_ text: String) -> [String] {
+    let node = MemoryNode()
+    return onSessionThread {
+      let host = MemoryHost(node)
+      let session = SessionState(engine: node.engine, host: host, user: "u", processID: 1)
+      return withExtendedLifetime(host) {
+        (try? PreparedStatement.parse(Array(text.utf8), session))?.map { $0.normalizedText() } ?? []
+      }
+    }
+  }
+
+  @Test(arguments: [
+    ("select a1, \"b 2\" from t where c = 17 and d = 'x''y';", "select a1, \"b 2\" from t where c = $1 and d = $2"),
+    ("select $2, 1.5e3, .5, 99999999999999999999", "select $2, $3, $4, $5"),
+    ("select a - 1, a + -1, (-1), f(a)-1", "select a - $1, a + $2, ($3), f(a)-$4"),
+    ("select true, a is true, a is not false, not true, null", "select $1, a is true, a is not false, not $2, null"),
+    ("select E'a\\'b'\n'c\\'d', U&'\\0061' uescape '\\', B'01', X'1f', é", "select $1, $2 uescape $3, $4, $5, é"),
+    ("select $a$ it's $$ $a$, $$x$$, U&\"\\0061\", 'x'", "select $1, $2, U&\"\\0061\", $3"),
+    ("/* token /* nested */ 7 */ select  -- it's\n\ta/**/b", "select a b"),
+    (
+      "create role r login password 'secret' valid until '2030-01-01'", "create role r login password $1 valid until $2"
+    ),
+    ("ALTER ROLE r PASSWORD $$secret$$", "ALTER ROLE r PASSWORD $1"),
+    ("comment on table t is 'secret'", "comment on table t is $1"),
+    ("create table t (a text default 'secret')", "create table t (a text default $1)"),
+    ("execute p('secret', 1)", "execute p($1, $2)"),
+  ])
+  func constantsAndCommentsAreRemoved(text: String, expected: String) { #expect(Self.normalized(text) == [expected]) }
+
+  @Test func eachStatementHasItsOwnText() {
+    #expect(Self.normalized("select 'é;'; set a.b = 'c' ;\ncommit") == ["select $1", "set a.b = $1", "commit"])
+  }
+
+  @Test func textThatCannotBeScannedIsNotShown() {
+    let text = onSessionThread { StatementNormalizer.normalize(Array("alter role r password 'secret".utf8)[...]) }
+    #expect(String(utf8: text) == "<unknown>")
+  }
+
+  @Test func theCacheAgreesWithTheScanner() {
+    let texts = [
+      "select 1, 'a'", "select 22, 'b'", "select a1", "select a2", "select \"a 1\"", "select \"a 2\"", "select $1",
+      "select $2", "select \"'\", a, \"'\"", "select \"'\", b, \"'\"", "select E'\\'', a, E'\\''",
+      "select E'\\'', b, E'\\''",
+      "select /*'*/ a /*'*/", "select /*'*/ b /*'*/", "select $$'$$, a, $$'$$", "select $$'$$, b, $$'$$",
+      "select --'\na --'", "select --'\nb --'", "select é1", "select é2",
+    ].map { Array($0.utf8)[...] }
+    let normalizer = StatementNormalizer()
+    let summaries = onSessionThread { texts.map(normalizer.summary) }
+    #expect(summaries.map(\.text) == onSessionThread { texts.map { String(utf8: StatementNormalizer.normalize($0)) } })
+    #expect(summaries[0] === summaries[1])
+  }
+}
+
+@Suite struct MonitoringTests {
+  private let node = MemoryNode()
+
+  private func statistics(_ columns: String, like pattern: String) -> [String] {
+    node.run("select \(columns) from fs_statement_statistics where query like '\(pattern)' order by 1")
+  }
+
+  @Test func executionsThatDifferInConstantsAreCountedTogether() {
+    node.run([
+      "create table t (a integer primary key)", "insert into t values (1), (2)", "insert into t values (3), (-4)",
+    ])
+    node.run(["insert into t values (1), (5)", "select sum(a) from t", "select sum(a) from t"])
+    #expect(
+      statistics("query, node, database, user_name, calls, errors, rows", like: "insert%") == [
+        "insert into t values ($1), ($2)|n1|filestore|u|3|1|4"
+      ])
+    #expect(
+      statistics("calls, rows, cache_hits, last_call", like: "select sum%") == ["2|2|1|2026-01-15 12:00:00+00"])
+  }
+
+  @Test func aSuspendedPortalIsOneCall() {
+    _ = node.exchange([.parse("select generate_series(1, 5)"), .bind(), .execute(rows: 2), .execute(rows: 2), .sync])
+    #expect(statistics("calls, rows", like: "select gen%") == ["1|4"])
+  }
+
+  @Test func durationsAreSummarized() {
+    node.run(Array(repeating: "select pg_sleep(0.01)", count: 199) + ["select pg_sleep(2.01)"])
+    #expect(statistics("total_ms, mean_ms, p99_ms, max_ms", like: "select pg_sleep%") == ["4000|20|10.24|2010"])
+  }
+
+  @Test func evictionKeepsFrequentStatements() {
+    var statistics = StatementStatistics()
+    func add(_ text: String) {
+      statistics.add(
+        StatementRecord(
+          summary: StatementSummary(normalized: Array(text.utf8)), database: "d", user: "u", processID: 1, startedAt: 0,
+          duration: .zero, counters: StatementCounters(), sqlState: nil, isResumed: false))
+    }
+    for _ in 0..<50 { add("frequent") }
+    for number in 0..<2 * StatementStatistics.entriesMax { add("rare \(number)") }
+    let rows = statistics.rows.map { String(utf8: $0) }
+    #expect(rows.count <= StatementStatistics.entriesMax)
+    #expect(rows[0].contains("frequent") && rows[0].contains("\"calls\":50"))
+  }
+
+  @Test func aSessionCanLowerTheSlowThresholdButNotRaiseIt() {
+    node.engine.monitor.setSlowThreshold(.seconds(1))
+    node.run(["select pg_sleep(0.5)", "set log_min_duration_statement = '1h'", "select pg_sleep(1)"])
+    node.run([
+      "set log_min_duration_statement = 100", "select pg_sleep(0.05)",
+      "select 1 / (random() * 0)::int from pg_sleep(0.2)",
+    ])
+    #expect(
+      node.run("select query, duration_ms, rows, sqlstate from fs_slow_statements") == [
+        "select pg_sleep($1)|1000|1|00000", "select $1 / (random() * $2)::int from pg_sleep($3)|200|0|22012",
+      ])
+  }
+
+  @Test func theSlowLogIsBounded() {
+    let count = StatementMonitor.slowStatementsMax + 10
+    node.run(["set log_min_duration_statement = 0"] + Array(repeating: "select 1", count: count - 1))
+    #expect(node.engine.monitor.slowStatementRows.count <= StatementMonitor.slowStatementsMax)
+    let unlogged = node.engine.monitor.takeUnlogged(limit: 5)
+    #expect((unlogged.statements.count, unlogged.omitted) == (5, count - 5))
+    #expect(node.engine.monitor.takeUnlogged(limit: 5).statements.isEmpty)
+  }
+
+  @Test func passwordsNeverAppear() {
+    node.run([
+      "set log_min_duration_statement = 0", "create role r password 'secret'", "alter role r pasword 'secret' 'secret'",
+      "select 1; alter role r password 'secret'", "alter role r password 'secret",
+    ])
+    let rows = (node.engine.monitor.statisticsRows + node.engine.monitor.slowStatementRows).map { String(utf8: $0) }
+    #expect(rows.contains { $0.contains("create role r password $1") })
+    #expect(!rows.contains { $0.contains("secret") })
+  }
+
+  @Test func onlyAMonitorSeesOtherUsersAndResets() {
+    node.run("select 1 as mine")
+    node.user = "other"
+    #expect(statistics("user_name", like: "%mine") == [])
+    #expect(node.run("select fs_reset_statement_statistics()") == ["ERROR 42501"])
+    node.user = "admin"
+    #expect(statistics("user_name", like: "%mine") == ["u"])
+    node.run("select fs_reset_statement_statistics()")
+    #expect(statistics("user_name", like: "%mine") == [])
+  }
+
+  @Test func aSessionIsListedUntilItEnds() {
+    let query = "select pid, usename, application_name, state, xact_start = now(), client_addr from pg_stat_activity"
+    #expect(node.run(["set application_name = 'shop'", query]).last == ["1|u|shop|active|t|NULL"])
+    #expect(node.engine.monitor.sessionRows.isEmpty)
+    #expect(node.run("select pg_cancel_backend(7), pg_blocking_pids(1)") == ["f|{}"])
+  }
+}
