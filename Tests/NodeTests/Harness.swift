@@ -286,10 +286,14 @@ final class Harness {
       deliver(target, .received(from: machine.identity.node, payload: delivered))
     }
     for (id, reply) in effects.replies { machine.replies.append((id.rawValue, reply)) }
+    for query in effects.diagnosticQueries {
+      deliver(machine, .diagnosticAnswered(query, Reply(outcome: .text, body: Array("\(machine.identity.node)".utf8))))
+    }
     if effects.drained { machine.drained = true }
     machine.notices += effects.notices
     return !effects.journal.isEmpty || !effects.checkpoint.isEmpty || !effects.pageReads.isEmpty
       || !effects.sends.isEmpty || !effects.scrubReads.isEmpty || effects.peerMemory != nil
+      || !effects.diagnosticQueries.isEmpty
   }
 
   private func performScrub(_ read: ScrubRead, _ machine: Machine) {
