@@ -92,7 +92,9 @@ class Monitoring(unittest.TestCase):
         waiting = self.threads.submit(waiter.execute, update)
         self.assertEqual(self.rows(f"select pg_terminate_backend({holder_pid})"), [(True,)])
         self.assertEqual(waiting.result(60).rowcount, 1)
-        self.fails("57P01", holder.execute, "commit")
+        # If libpq meets the closed connection first, the error has the server's message but no SQLSTATE.
+        with self.assertRaisesRegex(psycopg.OperationalError, "terminating connection due to administrator command"):
+            holder.execute("commit")
         self.wait_for(f"select pg_terminate_backend({holder_pid})", [(False,)])
 
     def test_4_nodes_that_are_down_are_skipped(self):
