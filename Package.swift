@@ -121,12 +121,13 @@ let package = Package(
     target("FSSealing", ["FSPrimitives", "FSEncoding", "FSCOpenSSL"]),
 
     // Server, client and simulator
+    .target(name: "FSCConsole", path: folder("FSCConsole"), exclude: ["Static"]),
     target(
       "FSServer",
       [
         "FSPrimitives", "FSNode", "FSAPI", "FSPlacement", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
         "FSRing",
-        "FSTransport", "FSSealing", "FileStoreClient", "FSSQL", "FSPGWire", "FSCZlib", "FSCZstd", deque,
+        "FSTransport", "FSSealing", "FileStoreClient", "FSSQL", "FSPGWire", "FSCZlib", "FSCZstd", "FSCConsole", deque,
         yams,
         logging,
       ], hot

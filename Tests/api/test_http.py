@@ -341,3 +341,25 @@ class H4_SharedConnections(Case):
         for _ in range(2):
             self.assertEqual(self.get([cluster.token]), ["row-not-found"])
         self.assertGreater(time.monotonic() - began, 0.99, "2000 resets are the burst, and 2000 more take a second")
+
+
+class H5_ConsoleFiles(Case):
+    STATIC = pathlib.Path(__file__).resolve().parents[2] / "Sources/CConsole/Static"
+    TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
+
+    def test_every_file_is_served_as_it_is_in_the_tree_without_credentials(self):
+        files = {f"/console/{file.relative_to(self.STATIC)}": file for file in self.STATIC.rglob("*") if file.is_file()}
+        connection = self.client()
+        for path, file in {"/console": files["/console/index.html"], "/console/?a=b": files["/console/index.html"], **files}.items():
+            connection.request("GET", path)
+            response = connection.getresponse()
+            self.assertEqual(response.read(), file.read_bytes(), f"{path} must be listed in console.c")
+            self.assertEqual(response.headers.get_content_type(), self.TYPES[file.suffix])
+            self.assertEqual(response.headers["x-content-type-options"], "nosniff")
+            policy = dict(directive.split(" ", 1) for directive in response.headers["content-security-policy"].split("; "))
+            self.assertEqual([policy[name] for name in ("default-src", "frame-ancestors", "script-src")], ["'none'", "'none'", "'self'"])
+
+    def test_the_console_opens_nothing_else(self):
+        for method, path, status in (("GET", "/console/../v1/tables", 404), ("GET", "/console/lib", 404), ("GET", "/console//app.js", 404),
+                                     ("GET", "/consoles", 401), ("POST", "/console", 405), ("HEAD", "/console", 200)):
+            self.assertEqual(cluster.call(method, path, token=None).status, status, path)

@@ -195,7 +195,7 @@ extension Clients {
       openFeed(options, in: scope, head, handle, connection, session)
     case .sql(let request): run(request, head, view, handle, connection, session)
     case .access(let call): run(call, head, view, handle, connection, session)
-    case .probe(let probe): respond(probe, to: handle, session)
+    case .probe(let probe): respond(probe, to: handle, connection, session)
     case .openAPI: describeAPI(to: handle, connection, session)
     case .linkIdentity: describeIdentity(to: handle, session)
     case .certificates: serveCertificates(view, handle, connection, session)
@@ -341,8 +341,8 @@ extension Clients {
     endOfService ?? (node.isReady ? nil : Problem(.notReady, "The node does not know of a leader."))
   }
 
-  private func respond(_ probe: Probe, to handle: StreamHandle, _ session: ServerSession) {
-    counters.probes += 1
+  private func respond(_ probe: Probe, to handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
+    if probe != .console { counters.probes += 1 }
     if isDraining { session.drain() }
     switch probe {
     case .alive: responder.sendText(200, Array("ok\n".utf8), to: handle, of: session)
@@ -350,6 +350,7 @@ extension Clients {
       if let problem = readiness { return respond(problem, to: handle, session) }
       responder.sendText(200, Array("ready\n".utf8), to: handle, of: session)
     case .metrics: responder.sendText(200, metrics(), to: handle, of: session)
+    case .console: serveConsole(handle, connection, session)
     }
   }
 }

@@ -31,7 +31,7 @@ package enum Route: Equatable {
 }
 
 /// The endpoints that need no authentication.
-package enum Probe: Equatable, Sendable { case alive, ready, metrics }
+package enum Probe: Equatable, Sendable { case alive, ready, metrics, console }
 
 /// Maps a request's method, path, query and headers to an operation. The router knows only the shape of the API. The
 /// node checks whether a table exists or a key is valid.
@@ -43,7 +43,7 @@ package enum Router {
     if path.equals("/healthz") { return .alive }
     if path.equals("/readyz") { return .ready }
     if path.equals("/metrics") { return .metrics }
-    return nil
+    return ConsoleFile.isConsolePath(path) ? .console : nil
   }
 
   package static func route(_ head: RequestHead) -> Route {

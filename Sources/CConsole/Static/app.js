@@ -1,0 +1,63 @@
+// The web console (Docs/Operating/Console.md).
+//
+//   lib/     the API client, the session, shared cluster state, and the DOM updater
+//   ui/      the frame and the widgets
+//   pages/   one module for each entry of the navigation
+
+import { h, mount } from "./lib/dom.js";
+import { identity, resume } from "./lib/session.js";
+import { activeQueriesPage } from "./pages/active-queries.js";
+import { editorPage } from "./pages/editor.js";
+import { eventsPage } from "./pages/events.js";
+import { jobsPage } from "./pages/jobs.js";
+import { metricsPage } from "./pages/metrics.js";
+import { nodesPage } from "./pages/nodes.js";
+import { overviewPage } from "./pages/overview.js";
+import { replicationPage } from "./pages/replication.js";
+import { shardsPage } from "./pages/shards.js";
+import { slowStatementsPage, statementsPage } from "./pages/statements.js";
+import { tablesPage } from "./pages/tables.js";
+import { loginForm } from "./ui/login.js";
+import { Shell } from "./ui/shell.js";
+import { restoreTheme } from "./ui/theme.js";
+import { notice } from "./ui/widgets.js";
+
+const clusterPages = [
+  { id: "overview", title: "Overview", shortcut: "o", open: overviewPage },
+  { id: "metrics", title: "Metrics", shortcut: "m", open: metricsPage },
+  { id: "nodes", title: "Nodes", shortcut: "n", open: nodesPage },
+  { id: "shards", title: "Shards", shortcut: "h", open: shardsPage },
+  { id: "jobs", title: "Jobs", shortcut: "j", open: jobsPage },
+  { id: "replication", title: "Replication", shortcut: "r", open: replicationPage },
+  { id: "events", title: "Events", shortcut: "e", open: eventsPage },
+];
+
+const sqlPages = [
+  { id: "sql", title: "SQL editor", shortcut: "q", open: editorPage },
+  { id: "tables", title: "Tables", shortcut: "t", open: tablesPage },
+  { id: "statements", title: "Statements", shortcut: "s", open: statementsPage },
+  { id: "slow", title: "Slow statements", shortcut: "l", open: slowStatementsPage },
+  { id: "active", title: "Active queries", shortcut: "a", open: activeQueriesPage },
+];
+
+const container = document.getElementById("app");
+
+function showConsole() {
+  const shell = new Shell([
+    ["Cluster", clusterPages],
+    ["SQL", sqlPages],
+  ]);
+  mount(container, () => shell.view());
+}
+
+restoreTheme();
+if (JSON.rawJSON) {
+  const message = await resume();
+  if (identity) showConsole();
+  else mount(container, loginForm(message, showConsole));
+} else {
+  // Without access to the source text of JSON, 64-bit integers would be rounded.
+  mount(container, () =>
+    h("main.login", {}, notice("bad", "This browser is too old for the console. Please update it.")),
+  );
+}

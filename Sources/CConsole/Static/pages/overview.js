@@ -1,0 +1,112 @@
+// Health and problems first, then the load and the nodes.
+
+import { get } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import * as format from "../lib/format.js";
+import { sum } from "../lib/metrics.js";
+import { Chart } from "../ui/chart.js";
+import { icon } from "../ui/icons.js";
+import { card, figures, link, loaded } from "../ui/widgets.js";
+import { latencyChart, throughputChart } from "./metrics.js";
+import { nodeTable } from "./nodes.js";
+
+/** The cluster's own list covers neither draining nodes nor the link to another datacenter. */
+function listProblems(cluster, nodes, link) {
+  return [
+    ...cluster.limits,
+    ...nodes.filter((node) => node.state === "draining").map((node) => `${node.id} is draining`),
+    ["fenced", "deposed", "paused"].includes(link?.state) && `datacenter replication is in the state ${link.state}`,
+    link?.problem && `datacenter replication is not working: ${link.problem}`,
+  ].filter(Boolean);
+}
+
+function healthBanner({ health, cluster: { value: cluster, error } }, knownProblems) {
+  const tolerated = cluster.failures_tolerated;
+  const tolerance = tolerated
+    ? `The cluster tolerates ${format.plural(tolerated, "node failure")}.`
+    : "The cluster cannot tolerate a node failure.";
+  const problems = error ? [] : knownProblems;
+  const { tone, label } =
+    health.tone === "good" && problems.length ? { tone: "warning", label: "Needs attention" } : health;
+  const summary = [
+    tone === "good" && "No problems detected.",
+    cluster.health === "down" ? "The cluster cannot serve all requests." : tolerance,
+  ];
+  return h(
+    `section.banner.${tone}`,
+    {},
+    icon(tone),
+    h(
+      "div",
+      {},
+      h("h2", {}, label),
+      h(
+        "p",
+        {},
+        error
+          ? "The state of the cluster is unknown. Open the console on another node."
+          : summary.filter(Boolean).join(" "),
+      ),
+      problems.length > 0 &&
+        h(
+          "ul.problems",
+          { "aria-label": "Problems" },
+          problems.map((text) => h("li", {}, text)),
+        ),
+    ),
+  );
+}
+
+function keyFigures(nodes, now) {
+  const members = nodes.filter((node) => node.member);
+  const up = members.filter((node) => node.state === "up");
+  const replicas = nodes.flatMap((node) => node.replicas);
+  const shards = new Set(replicas.map((replica) => replica.shard));
+  const led = new Set(replicas.filter((replica) => replica.role === "leader").map((replica) => replica.shard));
+  const total = (pick) => sum(nodes.map(pick));
+  const problem = (text) => h("span.problem", {}, text);
+  return figures([
+    [
+      "Nodes up",
+      `${up.length} of ${members.length}`,
+      up.length < members.length ? problem(`${members.length - up.length} not serving`) : "All serving",
+    ],
+    [
+      "Shards",
+      format.integer(shards.size),
+      led.size < shards.size
+        ? problem(`${shards.size - led.size} without a leader`)
+        : format.plural(replicas.length, "replica"),
+    ],
+    [
+      "Data on disk",
+      format.bytes(total((node) => node.disk?.data_bytes)),
+      `${format.bytes(now.diskAvailable)} available`,
+    ],
+    [
+      "Memory",
+      format.bytes(total((node) => node.memory?.resident_bytes)),
+      `of ${format.bytes(total((node) => node.memory?.budget_bytes))}`,
+    ],
+    ["Connections", format.integer(now.connections), "Open on all nodes"],
+  ]);
+}
+
+export function overviewPage({ monitor, load }) {
+  const replication = load(async () => (monitor.cluster.value?.replication ? get("/v1/replication") : null), 2000);
+  const charts = [new Chart(throughputChart), new Chart(latencyChart)];
+  const table = nodeTable(monitor);
+  const view = () =>
+    loaded([monitor.cluster, monitor.nodes], (cluster, nodes) => [
+      healthBanner(monitor, listProblems(cluster, nodes, replication.value)),
+      keyFigures(nodes, monitor.history.latest()),
+      monitor.history.samples.length > 0 &&
+        h(
+          "div.columns",
+          {},
+          charts.map((chart) => chart.view(monitor.history)),
+        ),
+      card({ title: "Nodes", flush: true, actions: link("Shard map", "shards") }, table.view(nodes)),
+    ]);
+  return { view };
+}

@@ -1,0 +1,90 @@
+// The link to another datacenter (Docs/Operating/Standby.md).
+
+import { get } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import * as format from "../lib/format.js";
+import { Chart } from "../ui/chart.js";
+import { badge, card, emptyState, facts, loaded, muted, notice } from "../ui/widgets.js";
+
+const states = {
+  primary: ["good", "This cluster accepts writes. The standby's console shows the lag."],
+  fenced: ["warning", "This cluster has stopped accepting writes for a switchover."],
+  deposed: ["bad", "The standby was promoted. Fail back with `fscluster dc link`."],
+  copying: ["info", "This cluster has no complete copy yet, and cannot be promoted."],
+  following: ["good", "This cluster follows the primary and serves reads."],
+  paused: ["warning", "Replication is paused. Continue it with `fscluster dc resume`."],
+  switching: ["info", "This cluster is becoming the primary."],
+  promoting: ["info", "This cluster is becoming the primary."],
+  reverting: ["warning", "This cluster is undoing the writes that the new primary lacks."],
+};
+
+function notLinked() {
+  const commands = `TOKEN=$(fscluster dc token --directory east)
+fscluster dc link --directory west --primary HOST:PORT --token "$TOKEN"`;
+  const advice = h(
+    "p",
+    {},
+    "A standby is a second cluster that follows this one and can take over. To link an empty cluster:",
+  );
+  return card({}, emptyState("replication", "This cluster has no standby", advice, h("pre.code", {}, commands)));
+}
+
+function diagram(link, cluster, nodes) {
+  const site = (name, addresses) => (role) =>
+    h(
+      "div.site",
+      {},
+      muted(role),
+      h("strong", {}, name),
+      addresses.map((address) => h("code", {}, format.hostAndPort(address))),
+    );
+  const own = site(
+    `${cluster.name} (this cluster)`,
+    nodes.map((node) => node.address),
+  );
+  const other = site(`Cluster ${link.peer.slice(0, 8)}`, link.peer_endpoints);
+  const [primary, standby] = link.role === "primary" && link.state !== "deposed" ? [own, other] : [other, own];
+  const state = badge({ tone: link.problem ? "bad" : states[link.state][0], label: format.capitalized(link.state) });
+  const lag = muted(link.lag_ms === undefined ? "Asynchronous" : `${format.milliseconds(link.lag_ms)} behind`);
+  const arrow = h("div.link", {}, state, h("span.arrow", {}), lag);
+  return h(
+    "div.sites",
+    {},
+    primary("Primary"),
+    arrow,
+    standby(link.state === "deposed" ? "Former primary" : "Standby"),
+  );
+}
+
+function details(link) {
+  return facts([
+    ["State", states[link.state][1].split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part))],
+    ["Other cluster", h("code", {}, link.peer)],
+    link.replicated_time && ["Replicated up to", `${format.dateTime(link.replicated_time)} UTC`],
+    link.replicated_timestamp && ["Timestamp", h("code", {}, link.replicated_timestamp)],
+    link.copied_rows !== undefined && ["Rows copied", format.integer(link.copied_rows)],
+    link.handover_time && ["Last change of roles", `${format.dateTime(link.handover_time)} UTC`],
+  ]);
+}
+
+export function replicationPage({ monitor, load }) {
+  const state = load(() => get("/v1/replication"), 2000);
+  const chart = new Chart({
+    title: "Replication lag",
+    series: [["Lag", "replicationLag"]],
+    unit: format.seconds,
+    floor: 1,
+  });
+  const linked = (link, cluster, nodes) => [
+    link.problem && notice("bad", h("strong", {}, "The link is not working: "), link.problem),
+    card({}, diagram(link, cluster, nodes)),
+    h(
+      "div.columns",
+      {},
+      card({ title: "Link" }, details(link)),
+      link.role === "standby" && monitor.history.samples.length > 0 && chart.view(monitor.history),
+    ),
+  ];
+  const content = (link, cluster, nodes) => (link.peer ? linked(link, cluster, nodes) : notLinked());
+  return { view: () => loaded([state, monitor.cluster, monitor.nodes], content) };
+}

@@ -1,0 +1,145 @@
+// The tables and views of each database, and the schema of one, from PostgreSQL's catalog.
+
+import { byteString, get, query } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import * as format from "../lib/format.js";
+import { describeShards } from "../lib/shards.js";
+import { quoteName } from "../lib/sql-text.js";
+import { Table } from "../ui/table.js";
+import { card, dropdown, highlighted, link, loaded, muted, notice, sqlBlock } from "../ui/widgets.js";
+import { databaseChoices, defaultDatabase, listDatabases, openInEditor } from "./editor.js";
+import { shardTable } from "./shards.js";
+
+const relations = `select c.oid, n.nspname as schema, c.relname as name, c.relkind = 'v' as is_view,
+    nullif(c.reltuples, -1) as estimate, obj_description(c.oid, 'pg_class') as comment,
+    (select count(*) from pg_attribute a where a.attrelid = c.oid and a.attnum > 0 and not a.attisdropped) as columns,
+    (select count(*) from pg_index i where i.indrelid = c.oid) as indexes
+  from pg_class c join pg_namespace n on n.oid = c.relnamespace
+  where c.relkind in ('r', 'v') and n.nspname not in ('pg_catalog', 'information_schema')`;
+
+const columnsOfRelation = `select a.attname as name, format_type(a.atttypid, a.atttypmod) as type,
+    a.attnotnull as required, a.attidentity <> '' as is_identity, pg_get_expr(d.adbin, d.adrelid) as default,
+    col_description(a.attrelid, a.attnum) as comment
+  from pg_attribute a left join pg_attrdef d on d.adrelid = a.attrelid and d.adnum = a.attnum
+  where a.attrelid = $1 and a.attnum > 0 and not a.attisdropped order by a.attnum`;
+
+const definitionsOfRelation = `select 'Constraint' as kind, conname as name, pg_get_constraintdef(oid) as definition
+    from pg_constraint where conrelid = $1
+  union all select 'Index', c.relname, pg_get_indexdef(c.oid)
+    from pg_index i join pg_class c on c.oid = i.indexrelid where i.indrelid = $1 and not i.indisprimary`;
+
+/** Returns false if the relation does not exist. */
+async function loadRelation(database, schema, name) {
+  const [relation] = await query(`${relations} and n.nspname = $1 and c.relname = $2`, [schema, name], database);
+  if (!relation) return false;
+  const about = (statement) => query(statement, [relation.oid], database);
+  const [columns, definitions, view] = await Promise.all([
+    about(columnsOfRelation),
+    about(definitionsOfRelation),
+    relation.is_view ? about("select pg_get_viewdef($1::oid) as text") : [],
+  ]);
+  return { ...relation, columns, definitions, viewText: view[0]?.text };
+}
+
+/** Returns the name under which the table is stored, and the shard list. Returns false if the user may not see them. */
+async function loadStorage(database, schema, name) {
+  const headers = { "fs-database": byteString(database), "fs-schema": byteString(schema) };
+  try {
+    const table = await get(`/v1/tables/${encodeURIComponent(name)}`, { headers });
+    return { stored: table.storage ?? table.name, list: await get("/v1/shards") };
+  } catch (error) {
+    if (error.status >= 400 && error.status < 500) return false;
+    throw error;
+  }
+}
+
+const code = (text) => text && h("code", {}, highlighted(text));
+
+function relationPage({ monitor, load }, database, schema, name) {
+  const relation = load(() => loadRelation(database, schema, name));
+  const storage = load(() => loadStorage(database, schema, name));
+  const columns = new Table({
+    label: "Columns",
+    empty: "There are no columns.",
+    columns: [
+      { title: "Name", value: (column) => column.name, class: "strong" },
+      { title: "Type", value: (column) => column.type, cell: (column) => h("code", {}, column.type) },
+      { title: "Nullable", value: (column) => (column.required ? "No" : "Yes") },
+      { title: "Default", cell: (column) => (column.is_identity ? "Identity" : code(column.default)), class: "wrap" },
+      { title: "Comment", value: (column) => column.comment, class: "wrap" },
+    ],
+  });
+  const definitions = new Table({
+    label: "Constraints and indexes",
+    empty: "There are no constraints or indexes.",
+    columns: [
+      { title: "Name", value: (one) => one.name, class: "strong" },
+      { title: "Kind", value: (one) => one.kind },
+      { title: "Definition", cell: (one) => code(one.definition), class: "wrap wide" },
+    ],
+  });
+  const shards = shardTable();
+  const shardCard = ({ stored, list }, nodes) =>
+    card(
+      { title: "Shards", flush: true },
+      shards.view(describeShards(list, nodes).filter((shard) => shard.tables.includes(stored))),
+    );
+  const browse = () => openInEditor(`select * from ${quoteName(schema)}.${quoteName(name)} limit 100;`, database);
+  const content = (found) => [
+    h(
+      "div.toolbar",
+      {},
+      h("button.button", { onclick: browse }, "Query in the editor"),
+      muted(`Database ${database}`),
+      found.comment && muted(found.comment),
+    ),
+    card({ title: "Columns", flush: true }, columns.view(found.columns)),
+    found.is_view
+      ? card({ title: "Definition" }, sqlBlock(found.viewText ?? ""))
+      : card({ title: "Constraints and indexes", flush: true }, definitions.view(found.definitions)),
+    !found.is_view && storage.value !== false && !monitor.nodes.error && loaded([storage, monitor.nodes], shardCard),
+  ];
+  const view = () =>
+    loaded([relation], (found) => (found ? content(found) : notice("warning", "This table does not exist.")));
+  return { title: `${schema}.${name}`, view };
+}
+
+/** The selection lasts while the user looks at single tables. */
+let selectedDatabase = defaultDatabase;
+
+function listPage({ load }) {
+  const databases = load(listDatabases);
+  const loadList = (database) => load(() => query(relations, [], database));
+  let list = loadList(selectedDatabase);
+  const select = (database) => ([selectedDatabase, list] = [database, loadList(database)]);
+  const table = new Table({
+    label: "Tables",
+    key: (one) => one.oid,
+    sortBy: "Name",
+    empty: "This database has no tables.",
+    columns: [
+      {
+        title: "Name",
+        value: (one) => one.name,
+        cell: (one) => link(one.name, "tables", selectedDatabase, one.schema, one.name),
+      },
+      { title: "Schema", value: (one) => one.schema },
+      { title: "Kind", value: (one) => (one.is_view ? "View" : "Table") },
+      { title: "Comment", value: (one) => one.comment, class: "wrap" },
+      { title: "Columns", value: (one) => one.columns, format: format.integer },
+      { title: "Indexes", value: (one) => one.indexes, format: format.integer },
+      { title: "Estimated rows", value: (one) => one.estimate, format: format.integer },
+    ],
+  });
+  const view = () => [
+    h("div.toolbar", {}, dropdown("Database", databaseChoices(databases, selectedDatabase), selectedDatabase, select)),
+    loaded([list], (rows) =>
+      card({ title: "Tables and views", flush: true, actions: table.filterBox() }, table.view(rows)),
+    ),
+  ];
+  return { view };
+}
+
+export function tablesPage(context) {
+  return context.parameters.length === 3 ? relationPage(context, ...context.parameters) : listPage(context);
+}
