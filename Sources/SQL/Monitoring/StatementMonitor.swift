@@ -18,6 +18,9 @@ package struct SlowStatement: Sendable {
 /// Sessions write to it, and the node's thread reads it for diagnostic requests. Rows are JSON objects whose members are named
 /// after the columns of the system tables. Times are in microseconds since 1970.
 package final class StatementMonitor: Sendable {
+  /// Called on a session's thread after each statement.
+  package typealias Observer = @Sendable (_ duration: Nanoseconds, _ hasFailed: Bool) -> Void
+
   private struct SlowLog {
     /// Oldest first.
     var records: [StatementRecord] = []
@@ -36,8 +39,11 @@ package final class StatementMonitor: Sendable {
   private let slowLog = Mutex(SlowLog())
   private let registry = Mutex(Registry())
   private let slowNanoseconds = Atomic(UInt64.max)
+  private let observer: Observer?
 
   static let slowStatementsMax = 500
+
+  init(observer: Observer?) { self.observer = observer }
 
   /// Makes every statement that takes at least this long a slow statement. Nil leaves the decision to each session.
   package func setSlowThreshold(_ threshold: Nanoseconds?) {
@@ -49,6 +55,7 @@ package final class StatementMonitor: Sendable {
   /// A session's threshold can only add statements to the slow log.
   func add(_ record: StatementRecord, slowThreshold: Nanoseconds?) {
     statistics.withLock { $0.add(record) }
+    observer?(record.duration, record.sqlState != nil)
     let threshold = min(slowNanoseconds.load(ordering: .relaxed), slowThreshold?.rawValue ?? .max)
     guard record.duration.rawValue >= threshold else { return }
     slowLog.withLock { log in

@@ -20,7 +20,7 @@ package final class SQLEngine: Sendable {
   let staleStatistics = StaleStatistics()
   let policies = PolicyCache()
   let audit: AuditSink
-  package let monitor = StatementMonitor()
+  package let monitor: StatementMonitor
   /// Distinguishes the row ids of different nodes.
   private let nonce: Int64
   private let state = Mutex(State())
@@ -30,9 +30,9 @@ package final class SQLEngine: Sendable {
   /// `memoryBytes` limits what all statements hold together, and they can spill 64 times as much. The nonce must be random.
   package init(
     version: String, memoryBytes: Int, resultCacheBytes: Int, nonce: UInt32, spillDirectory: String? = nil,
-    audit: AuditSink = AuditSink()
+    audit: AuditSink = AuditSink(), statementObserver: StatementMonitor.Observer? = nil
   ) {
-    self.audit = audit
+    (self.audit, monitor) = (audit, StatementMonitor(observer: statementObserver))
     (self.spillDirectory, spillSpace) = (spillDirectory, MemoryPool(limit: 64 * memoryBytes))
     (serverVersion, self.nonce) = ("\(Self.postgresVersion.text) (FileStore \(version))", Int64(nonce))
     (memory, resultCache) = (MemoryPool(limit: memoryBytes), ResultCache(capacity: resultCacheBytes))

@@ -67,6 +67,8 @@ extension Server {
     let (statistics, gauges) = (node.statistics, node.transactionGauges)
     page.gauge("sql_sessions", "SQL sessions, including statements over HTTP and gRPC.", UInt64(clients.sql.count))
     page.gauge("sql_memory_bytes", "Memory that SQL statements hold.", UInt64(clients.sql.engine.reservedBytes))
+    page.histogram(
+      "sql_statement_seconds", "Duration of SQL statements.", by: "outcome", clients.sql.latencies.byOutcome)
     let cache = clients.sql.engine.resultCacheStatistics
     page.counter("sql_result_cache_hits_total", "Queries that the result cache answered.", UInt64(cache.hits))
     page.counter("sql_result_cache_misses_total", "Cacheable queries that had to be executed.", UInt64(cache.misses))

@@ -28,6 +28,7 @@ final class SQLSessions {
 
   let engine: SQLEngine
   let auditQueue: AuditQueue
+  let latencies = StatementLatencies()
   private let ring: Ring
   private let inbox: Inbox
   /// Created with the first session, so that a node without any needs no descriptor for it.
@@ -49,7 +50,7 @@ final class SQLSessions {
   /// A pid starts with the node's number, so it is unique in the cluster: 2000017 is on n2.
   private static let processIDsPerNode: Int32 = 1_000_000
 
-  init(node: NodeID, ring: Ring, inbox: Inbox, node: NodeID, memoryBytes: Int, directory: String?) {
+  init(ring: Ring, inbox: Inbox, node: NodeID, memoryBytes: Int, directory: String?) {
     (self.ring, self.inbox, auditQueue) = (ring, inbox, AuditQueue(directory: directory))
     let audit = AuditSink(node: "\(node)") { [auditQueue] in
       auditQueue.add($0)
@@ -59,7 +60,8 @@ final class SQLSessions {
     let cacheBytes = memoryBytes / 16
     engine = SQLEngine(
       version: Boot.version, memoryBytes: memoryBytes - cacheBytes, resultCacheBytes: cacheBytes,
-      nonce: .random(in: .min ... .max), spillDirectory: directory, audit: audit
+      nonce: .random(in: .min ... .max), spillDirectory: directory, audit: audit,
+      statementObserver: { [latencies] in latencies.record($0, hasFailed: $1) }
     )
   }
 
