@@ -46,7 +46,7 @@ class Browser:
         end = time.monotonic() + seconds
         while not (result := condition()):
             if time.monotonic() > end:
-                raise AssertionError(f"timed out waiting until {what}. The page shows: {self.texts('body')[0][:3000]}\n{self.errors()}")
+                raise AssertionError(f"timed out waiting until {what}. The page shows: {self.texts('body')[0].strip()[:3000]}\n{self.errors()}")
             time.sleep(0.2)
         return result
 

@@ -97,7 +97,7 @@ function textArea() {
 
 function failure({ error, isCancelled, skipped }) {
   const uncertain = "If the statement writes, check whether it has committed.";
-  const consequence = skipped > 0 && h("p", {}, `Skipped the remaining ${format.plural(skipped, "statement")}.`);
+  const consequence = skipped > 0 && h("p", {}, `Skipped ${format.plural(skipped, "more statement")}.`);
   if (isCancelled) return notice("warning", `Cancelled. ${uncertain}`, consequence);
   const state = error.sqlstate && h("strong", {}, `SQLSTATE ${error.sqlstate}: `);
   return notice("bad", state, error.message, !error.status && ` ${uncertain}`, consequence);
