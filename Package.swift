@@ -77,6 +77,7 @@ let package = Package(
   targets: [
     // System libraries and primitives
     .target(name: "FSCLinux", path: folder("FSCLinux")),
+    .target(name: "FSCProfiler", path: folder("FSCProfiler")),
     systemLibrary("FSCURing", pkgConfig: "liburing", debian: "liburing-dev"),
     .systemLibrary(name: "FSCNuma", path: folder("FSCNuma")),
     systemLibrary("FSCOpenSSL", pkgConfig: "openssl", debian: "libssl-dev"),
@@ -128,6 +129,7 @@ let package = Package(
         "FSPrimitives", "FSNode", "FSAPI", "FSPlacement", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
         "FSRing",
         "FSTransport", "FSSealing", "FileStoreClient", "FSSQL", "FSPGWire", "FSCZlib", "FSCZstd", "FSCConsole", deque,
+        "FSCProfiler",
         yams,
         logging,
       ], hot
@@ -149,7 +151,7 @@ let package = Package(
         "FileStoreClient", "FSNode", "FSAPI", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema", "FSEncoding",
         "FSRing",
         "FSTransport", "FSSealing", "FSPrimitives",
-        "FSCLinux", "FSCZstd", "FSCCurl", argumentParser, yams,
+        "FSCLinux", "FSCZlib", "FSCZstd", "FSCCurl", argumentParser, yams,
       ]),
     program(
       "fsbench",

@@ -1230,6 +1230,58 @@ paths:
             example: {signature: MEUCIQ}
       responses: {<<: *errors, "204": *done, "403": *problem, "409": *problem, "415": *problem}
 
+  /v1/diagnostics:
+    get:
+      operationId: getDiagnostics
+      summary: Get the responding node's measurements, for `fscluster doctor`; needs no quorum
+      parameters:
+        - {name: keys, in: query, description: "Include the keys of busy and locked rows, which are row data.", schema: {type: boolean}}
+        - {name: details, in: query, description: Include the settings and the recent log lines., schema: {type: boolean}}
+      responses:
+        <<: *errors
+        "200":
+          description: The measurements. API.md describes the members.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node, version, uptime_ms, resident_bytes, state, failure, leader, problems, disk, certificates, members,
+                           shards, load, transactions, lock_waits, snapshots, retained_bytes, history]
+                properties: {node: *text, version: *text, uptime_ms: *count, resident_bytes: *count,
+                             state: {type: string, enum: [up, draining, failed]}, failure: *textOrNull, leader: *textOrNull,
+                             problems: &diagnosticLines {type: array, items: *text}, disk: {type: object},
+                             certificates: &diagnosticList {type: array, items: {type: object}}, members: *diagnosticList,
+                             shards: *diagnosticList, load: {type: object}, transactions: *diagnosticList, lock_waits: *diagnosticList,
+                             snapshots: *diagnosticList, retained_bytes: *count, standby: {type: object}, history: *diagnosticList,
+                             keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
+                             settings: *text, log: *diagnosticLines}
+
+  /v1/profile:
+    post:
+      operationId: profileNode
+      summary: Sample the stacks of the responding node's threads
+      parameters:
+        - {name: seconds, in: query, schema: {type: integer, minimum: 1, maximum: 60, default: 10}}
+      responses:
+        <<: *errors
+        "200":
+          description: The stacks. Their frames are indexes into `functions`, outermost first.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node, seconds, frequency, dropped_samples, functions, stacks]
+                properties:
+                  node: *text
+                  seconds: *count
+                  frequency: *count
+                  dropped_samples: *count
+                  functions: *diagnosticLines
+                  stacks:
+                    type: array
+                    items: {type: object, required: [samples, frames], properties: {samples: *count, frames: {type: array, items: *count}}}
+        "409": *problem
+
   /v1/faults:
     put:
       operationId: injectFaults

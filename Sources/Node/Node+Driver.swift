@@ -1,3 +1,4 @@
+import FSEncoding
 import FSJournal
 import FSPrimitives
 import FSRaft
@@ -56,6 +57,17 @@ extension Node {
   package func ownStatus() -> NodeStatus { statusCollector.ownStatus() }
   package func knownShardsJSON(table name: String?) -> [UInt8] { renderer.knownShardsJSON(table: name) }
   package func joinStatus(_ token: String) -> JoinStatus? { membership.joinStatus(token) }
+
+  /// The number of requests that wait for a transaction in the shards that this node leads.
+  package var lockWaiters: Int { transactions.participant.waits.count }
+
+  /// Adds the node's members to the body of `GET /v1/diagnostics`, and keeps keys being sampled for the next call.
+  package func addDiagnostics(to json: inout JSONObjectWriter, includesKeys: Bool) {
+    DiagnosticsRenderer(
+      lane: lane, replicaSet: replicaSet, peerSet: peerSet, transactions: transactions, link: linkRunner.activity,
+      load: activity.measureKeys()
+    ).add(to: &json, includesKeys: includesKeys)
+  }
 
   /// Returns the bytes of a log write. They are 4096-aligned and stay valid until the write's completion is reported.
   package func bytes(of write: JournalWrite) -> UnsafeRawBufferPointer { lane.journal.bytes(of: write) }

@@ -30,6 +30,7 @@
 // - Datacenters/: the requests to and from a linked cluster, and the trust in its credentials.
 // - Observability/: logging and metrics.
 // - Diagnostics/: the reports that this node produces for any node that asks, and its recent events.
+// - Diagnostics/ and Profiling/: what `fscluster doctor`, `top`, `debug-bundle` and `profile` read from a node.
 // - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
 //
 // # Invariants
@@ -80,6 +81,7 @@ package final class Server {
   private let directory: DataDirectory
   let encryption: Encryption?
   let certificates: Certificates
+  let diagnostics: Diagnostics
   /// Nil until this node first sends a request to a linked cluster.
   private var linkTransport: LinkTransport?
   /// The epoch of the link's record that the connections follow.
@@ -136,9 +138,14 @@ package final class Server {
     directory = parts.directory
     encryption = parts.encryption
     certificates = parts.certificates
+    diagnostics = Diagnostics(
+      parts.configuration, node: parts.node, ring: parts.ring, logFiles: parts.logFiles,
+      certificates: parts.certificates)
     now = parts.ring.now()
     startedAt = now
     clients.metrics = { [unowned self] in self.metricsText() }
+    clients.diagnostics = diagnostics
+    diagnostics.availableDiskBytes = { [unowned self] in self.availableDiskBytes }
     arrivals.greeted = { [unowned self] hello in
       self.links.greeted(by: hello, self.now)
       self.publisher.greeted(by: hello, self.now)
@@ -242,7 +249,9 @@ package final class Server {
       clients.sql.sweepIfDue(at: now)
     }
     observeHealth()
-    step(.problemsObserved(certificates.problems + links.problems + limitMonitor.problems + memoryMonitor.problems))
+    let problems = links.problems + limitMonitor.problems + memoryMonitor.problems
+    step(.problemsObserved(certificates.problems + problems))
+    diagnostics.observe(clients.counters, problems: problems, at: now)
     memory.expect(node.bytesToCopy)
     let counts = node.statistics
     let work =
@@ -323,6 +332,8 @@ package final class Server {
     case .peersWrite: handlePeersWrite(peersFile.writeCompleted(result))
     case .certificates: handleCertificateTask(certificates.taskFinished(result))
     case .datacenter: for event in linkTransport?.complete(result) ?? [] { step(event) }
+    case .profile:
+      if let done = diagnostics.profiler.taskFinished(result) { clients.respond(done.reply, to: done.request) }
     case .sessions: clients.sql.complete(result)
     case .signal: handleSignal(result)
     case nil: preconditionFailure("a completion carries a known token")

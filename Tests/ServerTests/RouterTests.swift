@@ -155,6 +155,17 @@ import Testing
     #expect(errorCode(.put, "/v1/tables/t/rows/a", body: "{}", here) == .invalidArgument)
   }
 
+  @Test func diagnosticsIncludeKeysOnlyOnRequestAndProfilesAreBounded() {
+    #expect(route(.get, "/v1/diagnostics") == .diagnostics(DiagnosticsQuery()))
+    #expect(route(.get, "/v1/diagnostics?keys=true") == .diagnostics(DiagnosticsQuery(includesKeys: true)))
+    #expect(route(.get, "/v1/diagnostics?details=true") == .diagnostics(DiagnosticsQuery(includesDetails: true)))
+    #expect(route(.post, "/v1/profile") == .profile(seconds: 10))
+    for query in ["seconds=0", "seconds=61", "seconds=x", "keys=true"] {
+      #expect(errorCode(.post, "/v1/profile?" + query) == .invalidArgument, "\(query)")
+    }
+    #expect(errorCode(.get, "/v1/profile") == .methodNotAllowed)
+  }
+
   @Test func delayAndClockFaultsAreParsed() {
     #expect(
       route(.put, "/v1/faults", body: #"{"disk_delay":"100ms"}"#) == .faults(FaultChange(diskDelay: .milliseconds(100)))

@@ -22,6 +22,8 @@ NOT_GENERATED = "recordNode|changeMembers|forgetNode|recover|dropTable|splitShar
 NOT_GENERATED += "|^readChanges$"
 # These operations reject the token that the others use, or need a signature of the node CA.
 NOT_GENERATED += "|^enrol$|^getJoin$|^certify$|^enter$|^updateCertificates$|^attachStandby$"
+# A profile takes up to a minute.
+NOT_GENERATED += "|^profileNode$"
 # Generated text is never a certificate.
 NOT_GENERATED += "|^followPrimary$"
 

@@ -17,7 +17,7 @@ releaseSnapshot createSubscription listSubscriptions getSubscription readChanges
 transferLeadership listShards splitShard mergeShard moveShard dropTable detachTable drainNode listJobs getJob cancelJob listEvents
 getCluster getNodeMetrics recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
-planRecovery recover getCertificates updateCertificates injectFaults describeAPI alive ready metrics""".split()
+planRecovery recover getCertificates updateCertificates getDiagnostics profileNode injectFaults describeAPI alive ready metrics""".split()
 # In order: needs a table of SQL, needs the setting `faults`, needs quorum loss, needs a fourth member.
 EXPECTED_FAILURES = {"changeTable": 501, "injectFaults": 403, "recover": 409, "moveShard": 404}
 # These need a join token and are covered by test_join.py.
@@ -40,6 +40,7 @@ operations = {
 assert sorted(operations) == sorted(set(ORDER)), "each operation has its place in the order"
 segments = {"table": "packages", "key": "bash", "shard": 1, "savepoint": "first", "subscription": "search"}
 QUERIES = dict.fromkeys(("putRow", "updateRow", "getRow", "deleteRow"), {"key": '"bash"'}) | {"dropTable": {"confirm": "packages"}}
+QUERIES["profileNode"] = {"seconds": 1}
 QUERIES["readChanges"] = {"subscription": "search", "follow": "false"}
 
 for name in ORDER:

@@ -40,6 +40,7 @@ final class ShardActivity {
   /// The replicas with recent requests.
   private var busy: [Replica] = []
   private var measuredAt = Instant.zero
+  private var keySampler = KeySampler()
 
   init(lane: Lane) {
     self.lane = lane
@@ -55,7 +56,15 @@ final class ShardActivity {
   @inline(__always) func countLoad(_ replica: Replica, _ operation: Operation) {
     replica.place.requests &+= 1
     if replica.place.requests % 16 == 1 { sampleLoad(replica, operation) }
+    if keySampler.isOn { sampleKey(replica, operation) }
   }
+
+  @inline(never) private func sampleKey(_ replica: Replica, _ operation: Operation) {
+    keySampler.count(at: lane.now) { KeySampler.Access(operation, in: replica.machine.catalog) }
+  }
+
+  /// Returns the busiest tables and rows since the previous call.
+  func measureKeys() -> KeySampler.Measurement { keySampler.measure(at: lane.now) }
 
   /// Counts the size of a command or reply.
   @inline(__always) func countLoad(_ replica: Replica, bytes: Int) {

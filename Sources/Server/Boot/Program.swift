@@ -47,8 +47,12 @@ private func run(_ configuration: Configuration) throws(StartupError) -> Never {
   do throws(SystemError) { output = try LogOutput(file: configuration.log.file) } catch {
     throw StartupError("log: \(error)")
   }
+  let (level, recentLog) = (configuration.log.level.level, RecentLog())
   let log = Logger(label: "filestored") { _ in
-    LineLog(descriptor: output.descriptor, level: configuration.log.level.level, format: configuration.logFormat)
+    MultiplexLogHandler([
+      LineLog(descriptor: output.descriptor, level: level, format: configuration.logFormat),
+      RecentLog.Handler(recent: recentLog, logLevel: level),
+    ])
   }
   let serviceManager = ServiceManager(environment: environmentVariables(), log: log)
   serviceManager?.report(status: "Recovering")
@@ -58,6 +62,7 @@ private func run(_ configuration: Configuration) throws(StartupError) -> Never {
     throw error
   }
   (server.logOutput, server.serviceManager) = (output, serviceManager)
+  server.diagnostics.recentLog = recentLog
   let code = serve(server, configuration, log)
   // The kernel may still use the buffers of sockets that did not close in time, so nothing is freed before exit.
   withExtendedLifetime(server) { exit(code) }

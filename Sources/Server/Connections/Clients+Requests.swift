@@ -199,6 +199,8 @@ extension Clients {
     case .openAPI: describeAPI(to: handle, connection, session)
     case .linkIdentity: describeIdentity(to: handle, session)
     case .certificates: serveCertificates(view, handle, connection, session)
+    case .diagnostics(let query): serveDiagnostics(query, handle, connection, session)
+    case .profile(let seconds): startProfile(seconds: seconds, handle, connection, session)
     case .faults(let change):
       guard let faults else { return respond(.faultsAreOff, to: handle, session) }
       faults.apply(change)

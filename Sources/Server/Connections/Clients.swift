@@ -68,6 +68,8 @@ package final class Clients {
   var linkedCluster: LinkRecord.Peer?
   /// Serves `/v1/certificates`. Set at startup.
   var certificates: Certificates?
+  /// Serves `/v1/diagnostics` and `/v1/profile`. Set by the server.
+  var diagnostics: Diagnostics?
   /// Renders `/metrics`. Set by the server.
   var metrics: () -> [UInt8] = { [] }
   /// The time of the current turn.

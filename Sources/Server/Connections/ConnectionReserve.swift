@@ -59,8 +59,8 @@ struct ConnectionReserve {
     if CallFraming.hasCallType(view) { return view.path.starts(with: "/filestore.v1.Cluster/") }
     switch Router.route(RequestHead(view)) {
     case .operation(let operation): return serves(operation)
-    case .probe, .certificates, .linkIdentity, .faults: return true
-    case .stream, .watchShards, .feed, .sql, .access, .openAPI, .rejected: return false
+    case .probe, .certificates, .linkIdentity, .faults, .diagnostics: return true
+    case .stream, .watchShards, .feed, .sql, .access, .openAPI, .profile, .rejected: return false
     }
   }
 

@@ -58,6 +58,13 @@ package final class LogFiles {
   /// The latencies of durable writes.
   private(set) var writeTimes = Histogram()
 
+  /// When the oldest write in flight was submitted. A disk that hangs adds nothing to `writeTimes`.
+  var oldestWriteStartedAt: Instant? {
+    var oldest: Instant?
+    writes.forEach { _, write in oldest = min(oldest ?? .never, write.startedAt) }
+    return oldest
+  }
+
   package static func name(of file: UInt32) -> String {
     let digits = String(file)
     return String(repeating: "0", count: max(0, 8 - digits.count)) + digits + ".log"

@@ -15,7 +15,7 @@ package enum TokenKind: UInt8 {
   case pageScrub, logScrub
   case peersWrite
   /// Background tasks have finished.
-  case lookup, certificates, datacenter
+  case lookup, certificates, datacenter, profile
   /// The threads of SQL sessions have sent messages.
   case sessions
 }

@@ -56,6 +56,30 @@ extension Router {
     throw problem
   }
 
+  static func diagnosticsQuery(_ target: Target) throws(Problem) -> DiagnosticsQuery {
+    var query = DiagnosticsQuery()
+    try eachParameter(target) { (name, value) throws(Problem) in
+      switch name {
+      case "keys": query.includesKeys = try flag(value, name: name)
+      case "details": query.includesDetails = try flag(value, name: name)
+      default: throw unknownParameter(name, "keys and details")
+      }
+    }
+    return query
+  }
+
+  static func profileSeconds(_ target: Target) throws(Problem) -> Int {
+    var seconds = Profiler.secondsDefault
+    try eachParameter(target) { (name, value) throws(Problem) in
+      guard name == "seconds" else { throw unknownParameter(name, "seconds") }
+      guard let given = Int(try text(value)), Profiler.secondsRange.contains(given) else {
+        throw Problem(.invalidArgument, "`seconds` must be from 1 to \(Profiler.secondsRange.upperBound).")
+      }
+      seconds = given
+    }
+    return seconds
+  }
+
   /// Returns the table whose shards are requested (nil for all tables), and whether to watch for changes.
   static func shardsQuery(_ target: Target) throws(Problem) -> (table: String?, watches: Bool) {
     var query: (table: String?, watches: Bool) = (nil, false)

@@ -22,6 +22,9 @@ package enum Route: Equatable {
   case openAPI
   /// A read or an update of this node's certificates.
   case certificates
+  /// This node's measurements, and a CPU profile of it.
+  case diagnostics(DiagnosticsQuery)
+  case profile(seconds: Int)
   /// What another cluster needs in order to link to this one.
   case linkIdentity
   /// A change to the injected faults.
@@ -89,6 +92,8 @@ package enum Router {
     if collection.equals("events") { return bodiless(head, target, .listJobs(.ended)) }
     if collection.equals("members") { return MemberRoutes.changed(head, target) }
     if collection.equals("recovery") { return MemberRoutes.recovery(head, target) }
+    if collection.equals("diagnostics") { return DoctorRoutes.report(head, target) }
+    if collection.equals("profile") { return DoctorRoutes.profile(head, target) }
     if collection.equals("faults") { return FaultRoutes.route(head, target) }
     if collection.equals("certificates") { return certificates(head, target) }
     if collection.equals("openapi.json") { return openAPI(head, target) }

@@ -21,12 +21,19 @@ struct ProcessUsage {
 
   /// Returns the resident memory size.
   static func residentBytes() -> UInt64 {
-    var usage = ProcessUsage(memoryOnly: ())
+    var usage = ProcessUsage(unread: ())
     usage.readMemory()
     return usage.residentBytes
   }
 
-  private init(memoryOnly: ()) {}
+  /// Returns the user and system CPU time.
+  static func cpuNanoseconds() -> UInt64 {
+    var usage = ProcessUsage(unread: ())
+    usage.readTimes()
+    return usage.cpuNanoseconds
+  }
+
+  private init(unread: ()) {}
 
   private mutating func readMemory() {
     guard let fields = try? Self.fields("/proc/self/statm"), fields.count > 1 else { return }

@@ -1,0 +1,39 @@
+// The parts of the CPU profiler that cannot be written in Swift: a signal handler, which must not allocate or lock, and
+// calls that Glibc's module leaves out. Docs/Decisions/0064 explains the design.
+#pragma once
+#include <stddef.h>
+#include <stdint.h>
+
+/// The frames that a sample holds at most. A deeper stack loses its outermost frames.
+#define FS_PROFILE_DEPTH_MAX 128
+/// Set in a sample's header if the sample was taken on the marked thread.
+#define FS_PROFILE_MARKED 0x10000
+
+/// The kernel's ID of the calling thread.
+int fs_thread_id(void);
+
+/// Starts to sample the stacks of all threads, `frequency` times per second of CPU time, into `capacity` zeroed words.
+///
+/// Each sample is a header, which holds its depth and `FS_PROFILE_MARKED`, followed by that many code addresses,
+/// innermost first. A zero header, or the end of the buffer, ends the samples. Returns 0, or -1 and errno (EBUSY: a
+/// profile is already running in this process).
+int fs_profile_start(uintptr_t *words, size_t capacity, int frequency, int marked_thread);
+
+/// Stops sampling, waits until no handler uses the buffer, and returns the number of samples that did not fit.
+size_t fs_profile_stop(void);
+
+/// Where a code address is.
+struct fs_location {
+  /// The path of the shared library, or NULL for the program itself.
+  const char *library;
+  /// The exported symbol that contains the address, or NULL.
+  const char *symbol;
+  /// The address as the file's symbol table would give it.
+  uintptr_t address;
+};
+
+/// Returns 0 if no loaded file contains `address`.
+int fs_locate(uintptr_t address, struct fs_location *location);
+
+/// Returns the short form of a Swift or C++ symbol, which the caller must free, or NULL for any other name.
+char *fs_demangle(const char *name);

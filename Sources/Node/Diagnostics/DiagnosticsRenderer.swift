@@ -1,0 +1,119 @@
+import FSEncoding
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// Renders the node's part of `GET /v1/diagnostics` from local state, so it needs no quorum.
+///
+/// Invariant: only the member `keys` contains row data. Every list has a limit.
+struct DiagnosticsRenderer {
+  private static let listMax = 100
+
+  let lane: Lane
+  let replicaSet: ReplicaSet
+  let peerSet: PeerSet
+  let transactions: Transactions
+  let link: LinkActivity
+  let load: KeySampler.Measurement
+
+  func add(to json: inout JSONObjectWriter, includesKeys: Bool) {
+    let waits = Array(transactions.participant.waits.sorted { $0.since < $1.since }.prefix(Self.listMax))
+    json.add("state", lane.fault != nil ? "failed" : lane.isDraining ? "draining" : "up")
+    json.add("failure", lane.fault?.text)
+    json.add("leader", lane.system.leader?.description)
+    json.add("members", members)
+    json.add("shards", busiestShards)
+    json.add("load", json: loadJSON)
+    json.add("transactions", oldestTransactions)
+    json.add("lock_waits", waits.map(self.json))
+    json.add("snapshots", lane.catalog.pins.prefix(Self.listMax).map(self.json))
+    json.add("retained_bytes", replicaSet.retained.versionBytes)
+    if let record = lane.catalog.link, record.phase.isStandby { json.add("standby", json: standbyJSON(record)) }
+    guard includesKeys else { return }
+    var keys = JSONObjectWriter()
+    keys.add("rows", load.rows.map { lane.catalog.describe(StateKey.rowPrefix($0.table) + $0.key).key ?? "" })
+    keys.add("lock_waits", waits.map { lane.catalog.describe($0.key).key ?? "" })
+    json.add("keys", json: keys.finish())
+  }
+
+  /// The voters and learners. A node that is only in the directory has not joined yet, and need not be running.
+  private var members: [[UInt8]] {
+    let configuration = lane.system.raft.configuration
+    return peerSet.nodeDirectory.addresses.filter { configuration.membership(of: $0.node) != nil }.map {
+      node, address in
+      var json = JSONObjectWriter()
+      json.add("node", node.description)
+      json.add("address", "\(lane.settings.scheme)://\(address)")
+      if let peer = peerSet.peers.first(where: { $0.node == node }), peer.heardAt > .zero {
+        json.add("heard_ms_ago", milliseconds(since: peer.heardAt))
+      }
+      return json.finish()
+    }
+  }
+
+  private var busiestShards: [[UInt8]] {
+    let busy = replicaSet.replicas.filter { $0.isLeader && $0.place.load > 0 && $0 !== lane.system }
+    return busy.sorted { $0.place.load > $1.place.load }.prefix(Self.listMax).map { replica in
+      var json = JSONObjectWriter()
+      json.add("shard", replica.shard.rawValue)
+      let table = lane.catalog.table(of: replica.shard)
+      json.add("table", table?.description.isParent == true ? nil : table?.name)
+      json.add("load", UInt64(replica.place.load))
+      return json.finish()
+    }
+  }
+
+  private var loadJSON: [UInt8] {
+    func entry(_ table: TableID, _ rate: UInt64) -> [UInt8] {
+      var json = JSONObjectWriter()
+      json.add("table", lane.catalog.table(table)?.name)
+      json.add("requests_per_second", rate)
+      return json.finish()
+    }
+    var json = JSONObjectWriter()
+    json.add("window_ms", UInt64(load.duration.wholeMilliseconds))
+    json.add("requests_per_second", load.requestsPerSecond)
+    json.add("tables", load.tables.map { entry($0.table, $0.requestsPerSecond) })
+    json.add("rows", load.rows.map { entry($0.table, $0.requestsPerSecond) })
+    return json.finish()
+  }
+
+  private var oldestTransactions: [[UInt8]] {
+    transactions.coordinator.transactions.filter { !$0.isReplicated }.prefix(Self.listMax).map { transaction in
+      var json = JSONObjectWriter()
+      json.add("id", transaction.id.description)
+      json.add("user", transaction.user)
+      json.add("state", transaction.isCommitting ? "committing" : transaction.isBusy ? "running" : "idle")
+      json.add("age_ms", milliseconds(since: transaction.beganAt))
+      return json.finish()
+    }
+  }
+
+  private func json(_ wait: LockWait) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("transaction", wait.transaction?.description)
+    json.add("table", lane.catalog.table(StateKey.table(of: wait.key))?.name)
+    json.add("blocked_by", wait.holders.map(\.description))
+    json.add("wait_ms", milliseconds(since: wait.since))
+    return json.finish()
+  }
+
+  private func json(_ pin: SnapshotPin) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("snapshot", "\(pin.version.rawValue)")
+    json.add("owner", pin.owner)
+    json.add("age_ms", max(lane.system.machine.totals.history.clock, pin.since) - pin.since)
+    return json.finish()
+  }
+
+  /// The reason for a failure is left out, because it may quote a row.
+  private func standbyJSON(_ record: LinkRecord) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("state", record.state)
+    json.add("failing", json: Array("\(link.problem != nil)".utf8))
+    if let position = link.position { json.add("lag_ms", position.lagMilliseconds(at: lane.wallTime)) }
+    return json.finish()
+  }
+
+  private func milliseconds(since time: Instant) -> UInt64 { (lane.now - time).rawValue / 1_000_000 }
+}

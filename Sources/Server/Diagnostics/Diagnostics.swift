@@ -1,0 +1,98 @@
+import FSEncoding
+import FSNode
+import FSPrimitives
+import FSRing
+import FSTransport
+
+/// The optional parts of `GET /v1/diagnostics`.
+package struct DiagnosticsQuery: Equatable {
+  /// The keys of busy and locked rows, which are row data.
+  var includesKeys = false
+  /// The settings and the recent log lines.
+  var includesDetails = false
+}
+
+/// Keeps the node's recent history, and renders `GET /v1/diagnostics` from local state (Docs/Decisions/0064). It only
+/// measures; `fscluster doctor` draws the conclusions.
+final class Diagnostics {
+  private let configuration: Configuration
+  private let node: Node
+  private let ring: Ring
+  private let logFiles: LogFiles
+  private let certificates: Certificates
+  private let startedAt: Instant
+  private var history = ActivityHistory()
+  private var problems: [String] = []
+  let profiler: Profiler
+  /// Nil unless the server is the whole process.
+  var recentLog: RecentLog?
+  /// Returns the bytes by which the data can grow. Set by the server.
+  var availableDiskBytes: () -> UInt64? = { nil }
+
+  init(_ configuration: Configuration, node: Node, ring: Ring, logFiles: LogFiles, certificates: Certificates) {
+    self.configuration = configuration
+    self.node = node
+    self.ring = ring
+    self.logFiles = logFiles
+    self.certificates = certificates
+    startedAt = ring.now()
+    profiler = Profiler(node: configuration.node, ring: ring)
+  }
+
+  /// Call about once a second. `problems` are those that no other part of the report shows.
+  func observe(_ counters: EdgeCounters, problems: [String], at now: Instant) {
+    self.problems = problems
+    history.observe(lockWaiters: node.lockWaiters, at: now) {
+      let statistics = node.statistics
+      return ActivityHistory.Totals(
+        requests: statistics.requests, commits: statistics.transactionsCommitted,
+        aborts: statistics.transactionsAborted, cpuNanoseconds: ProcessUsage.cpuNanoseconds(),
+        reads: counters.latencies[Int(RequestKind.read.rawValue)],
+        writes: counters.latencies[Int(RequestKind.write.rawValue)], logWrites: logFiles.writeTimes)
+    }
+  }
+
+  func report(_ query: DiagnosticsQuery) -> [UInt8] {
+    let now = ring.now()
+    var json = JSONObjectWriter()
+    json.add("node", configuration.node.description)
+    json.add("version", node.settings.version)
+    json.add("uptime_ms", (now - startedAt).rawValue / 1_000_000)
+    json.add("resident_bytes", ProcessUsage.residentBytes())
+    json.add("problems", problems + (node.corruptReplicas > 0 ? ["it has corrupt replicas that await repair"] : []))
+    json.add("disk", json: disk(at: now))
+    json.add("certificates", certificates.current.firstToExpire.map { self.json($0.kind, $0.certificate) })
+    node.addDiagnostics(to: &json, includesKeys: query.includesKeys)
+    json.add("history", Array(history.intervals))
+    if query.includesDetails {
+      json.add("settings", configuration.text)
+      json.add("log", recentLog?.lines ?? [])
+    }
+    return json.finish()
+  }
+
+  private func disk(at now: Instant) -> [UInt8] {
+    let shortage: String? =
+      switch node.shortage {
+      case .cap: "log"
+      case .disk: "disk"
+      case .pages: "disk-limit"
+      case nil: nil
+      }
+    var json = JSONObjectWriter()
+    json.add("shortage", shortage)
+    json.add("data_bytes", node.diskStatus.data)
+    if let bytes = availableDiskBytes() { json.add("available_bytes", bytes) }
+    json.add("pending_write_ms", (now - (logFiles.oldestWriteStartedAt ?? now)).rawValue / 1_000_000)
+    return json.finish()
+  }
+
+  private func json(_ kind: NodeCredentials.Kind, _ certificate: Certificate) -> [UInt8] {
+    let now = wallTime() / 1_000_000_000
+    var json = JSONObjectWriter()
+    json.add("kind", kind.rawValue)
+    json.add("state", certificate.state(at: now).rawValue)
+    json.add("expiry", certificate.describeExpiry(at: now))
+    return json.finish()
+  }
+}
