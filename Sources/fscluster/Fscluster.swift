@@ -34,6 +34,7 @@ struct Fscluster: ParsableCommand {
       Shards.self, Split.self, Detach.self,
       Merge.self,
       Move.self, Drain.self, Jobs.self, MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self,
+      DoctorCommand.self, TopCommand.self, ProfileCommand.self, DebugBundleCommand.self,
       Inspect.self, Verify.self, Dump.self, Keys.self, Kubernetes.self, CompletionCommand.self,
     ])
 

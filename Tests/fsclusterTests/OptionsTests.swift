@@ -68,7 +68,8 @@ import Testing
       "import t - --format csv", "export t - --format csv", "snapshots", "snapshots pin --for 2h",
       "snapshots release 7", "leader", "leader 1 --to n2", "join --name n4 --prepare",
       "remove n3 --directory d --timeout 1h", "replace n3 --with n4 --address a:1 --json", "members --cancel",
-      "transactions --json",
+      "transactions --json", "doctor --keys --snapshot-age 1h --json", "top --once --json",
+      "profile n1 --seconds 5 --folded -o f", "debug-bundle -o f --json",
     ]
     for line in lines {
       #expect(throws: Never.self, "\(line)") { try Fscluster.parseAsRoot(line.split(separator: " ").map(String.init)) }

@@ -1,0 +1,41 @@
+/// Derives findings from two surveys that are a few seconds apart. It is a pure function of them.
+///
+/// A condition that a healthy cluster passes through, such as an election, counts only if both surveys show it.
+/// Docs/Operating/Troubleshooting.md lists the rules.
+struct Diagnosis {
+  /// The limits that depend on the application.
+  struct Thresholds {
+    var hotKeyRate: UInt64 = 1000
+    var snapshotAgeSeconds: UInt64 = 600
+    var standbyLagSeconds: UInt64 = 60
+  }
+
+  let before: Survey
+  let after: Survey
+  var thresholds = Thresholds()
+
+  var report: DoctorReport {
+    let workload = WorkloadRules(survey: after, thresholds: thresholds)
+    var all = ConnectivityRules(before: before, after: after).findings
+    for node in after.reports {
+      all += NodeRules(before: before[node.node], report: node, thresholds: thresholds).findings
+    }
+    all += authorities + workload.findings
+    return DoctorReport(
+      examined: after.reports.map(\.node),
+      findings: all.filter { $0.severity == .critical } + all.filter { $0.severity != .critical })
+  }
+
+  /// The nodes share their CAs, so each is reported once.
+  private var authorities: [Finding] {
+    [("node-ca", "node"), ("client-ca", "client")].compactMap { kind, name in
+      let expiring = after.reports.flatMap { report in
+        report.certificates.filter { $0.kind == kind && $0.state != "valid" }.map { (node: report.node, authority: $0) }
+      }
+      guard let first = expiring.first?.authority else { return nil }
+      return Finding(
+        kind: .certificate, severity: first.state == "expired" ? .critical : .warning, nodes: expiring.map(\.node),
+        cause: "The \(name) CA \(first.expiry).", remedy: "Replace it with `fscluster certs rotate-ca`.")
+    }
+  }
+}

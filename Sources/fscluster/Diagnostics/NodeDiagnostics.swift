@@ -1,0 +1,150 @@
+import Foundation
+
+/// `GET /v1/diagnostics` on one node. Docs/API.md describes the members.
+struct NodeDiagnostics: Decodable {
+  struct Disk: Decodable {
+    /// `disk`, `disk-limit` or `log` while the node lacks that space.
+    var shortage: String?
+    var dataBytes: UInt64
+    var availableBytes: UInt64?
+    var pendingWriteMs: UInt64
+  }
+
+  struct Certificate: Decodable {
+    /// `node`, `node-ca` or `client-ca`.
+    var kind: String
+    /// `valid`, `expiring` or `expired`.
+    var state: String
+    /// A phrase such as `expires in 12 days`.
+    var expiry: String
+  }
+
+  struct Member: Decodable {
+    var node: String
+    var address: String
+    /// Nil for the node itself, and for a peer that it has never heard.
+    var heardMsAgo: UInt64?
+  }
+
+  struct Shard: Decodable {
+    var shard: UInt64
+    /// Nil if several tables share the shard.
+    var table: String?
+    /// Requests plus KiB, per second.
+    var load: UInt64
+  }
+
+  /// The requests to the shards that the node leads, since the previous call.
+  struct Load: Decodable {
+    struct Entry: Decodable {
+      var table: String?
+      var requestsPerSecond: UInt64
+    }
+
+    var requestsPerSecond: UInt64
+    var tables: [Entry]
+    var rows: [Entry]
+  }
+
+  struct Transaction: Decodable {
+    var id: String
+    var user: String
+    var state: String
+    var ageMs: UInt64
+  }
+
+  struct LockWait: Decodable {
+    var transaction: String?
+    var table: String?
+    var blockedBy: [String]
+    var waitMs: UInt64
+  }
+
+  struct Snapshot: Decodable {
+    var snapshot: String
+    var owner: String
+    var ageMs: UInt64
+  }
+
+  struct Standby: Decodable {
+    var state: String
+    var failing: Bool
+    var lagMs: UInt64?
+  }
+
+  /// The keys of `load.rows` and of `lockWaits`, in the same order.
+  struct Keys: Decodable {
+    var rows: [String]
+    var lockWaits: [String]
+  }
+
+  struct Latency: Codable, Equatable {
+    var count: UInt64
+    var medianUs: UInt64
+    var p99Us: UInt64
+  }
+
+  struct Interval: Decodable {
+    var durationMs: UInt64
+    var requests: UInt64
+    var commits: UInt64
+    var aborts: UInt64
+    var cpuMs: UInt64
+    var lockWaitersMin: UInt64
+    var reads: Latency
+    var writes: Latency
+    var logWrites: Latency
+  }
+
+  var node: String
+  var uptimeMs: UInt64
+  var residentBytes: UInt64
+  /// `up`, `draining` or `failed`.
+  var state: String
+  var failure: String?
+  var leader: String?
+  var problems: [String]
+  var disk: Disk
+  var certificates: [Certificate]
+  var members: [Member]
+  var shards: [Shard]
+  var load: Load
+  /// Oldest first.
+  var transactions: [Transaction]
+  /// Longest first.
+  var lockWaits: [LockWait]
+  var snapshots: [Snapshot]
+  var retainedBytes: UInt64
+  var standby: Standby?
+  var keys: Keys?
+  /// Oldest first.
+  var history: [Interval]
+  var settings: String?
+  var log: [String]?
+}
+
+extension JSONDecoder {
+  /// Decodes a document whose members are named in snake case.
+  static func decodeSnakeCase<T: Decodable>(_ type: T.Type, _ body: [UInt8]) throws -> T {
+    let decoder = JSONDecoder()
+    decoder.keyDecodingStrategy = .convertFromSnakeCase
+    return try decoder.decode(type, from: Data(body))
+  }
+}
+
+extension Pretty {
+  /// Formats `1500` as `1.5 ms`.
+  static func microseconds(_ time: UInt64) -> String {
+    if time >= 1_000_000 { return seconds(Double(time) / 1e6) }
+    return String(format: time < 10_000 ? "%.1f ms" : "%.0f ms", Double(time) / 1000)
+  }
+
+  static func milliseconds(_ time: UInt64) -> String { microseconds(time * 1000) }
+
+  /// Returns the name by which users know a stored table. SQL stores a table or an index as `sql.TOKEN.OID.NAME`.
+  static func tableName(_ stored: String?) -> String {
+    guard let stored else { return "(dropped)" }
+    let parts = stored.split(separator: ".", maxSplits: 3, omittingEmptySubsequences: false)
+    return parts.count == 4 && parts[0] == "sql" ? String(parts[3]) : stored
+  }
+}

@@ -1,0 +1,63 @@
+import ArgumentParser
+import FSEncoding
+import FileStoreClient
+import Foundation
+
+/// `fscluster top`: a view of the cluster's load that refreshes until it is interrupted.
+struct TopCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "top", abstract: "Watch the nodes, the busiest tables and shards, and the running statements.",
+    discussion: "The view refreshes until you press Ctrl-C. Only the list of statements needs a quorum.")
+
+  @Option(help: ArgumentHelp("Seconds between refreshes, from 1 to 30.", valueName: "seconds")) var interval = 2
+  @Flag(help: "Print one view and exit.") var once = false
+  @Flag(help: "Print each view as one line of JSON.") var json = false
+  @OptionGroup var connection: ConnectionOptions
+
+  private static let statementsTimeoutMilliseconds: UInt32 = 2000
+
+  func validate() throws {
+    guard (1...30).contains(interval) else { throw ValidationError("--interval must be from 1 to 30.") }
+  }
+
+  func run() throws(CommandError) {
+    let surveyor = try NodeSurveyor(connection.clientConfiguration())
+    // The first survey makes the nodes start to sample their requests.
+    _ = try surveyor.survey()
+    Thread.sleep(forTimeInterval: 1)
+    while true {
+      do throws(CommandError) {
+        let survey = try surveyor.survey()
+        let view = TopView(survey, statements: statements(survey, surveyor))
+        if json { Console.out(Console.json(view)) } else { show(view.lines) }
+      } catch {
+        if once { throw error }
+        if json { Console.note(error.message) } else { show([Pretty.printable(error.message)]) }
+      }
+      if once { return }
+      try Console.checkOutput()
+      Thread.sleep(forTimeInterval: Double(interval))
+    }
+  }
+
+  private func statements(_ survey: Survey, _ surveyor: NodeSurveyor) -> [TopView.Statement]? {
+    var body = JSONObjectWriter()
+    body.add("statement", TopView.Statement.query)
+    let request = ClientRequest(.post, "/v1/sql", body: body.finish())
+    guard let node = survey.reports.first(where: { $0.leader != nil && $0.state == "up" })?.node,
+      let response = try? surveyor.send(request, to: node, milliseconds: Self.statementsTimeoutMilliseconds),
+      response.isSuccess
+    else { return nil }
+    return TopView.Statement.all(in: response.body)
+  }
+
+  /// Overwrites a terminal's screen line by line, which does not flicker and leaves no mode to restore.
+  private func show(_ lines: [String]) {
+    var size = winsize()
+    guard !once, ioctl(1, UInt(TIOCGWINSZ), &size) == 0, size.ws_row > 1, size.ws_col > 1 else {
+      return Console.out(lines.joined(separator: "\n") + (once ? "" : "\n"))
+    }
+    let shown = lines.prefix(Int(size.ws_row) - 1).map { "\($0.prefix(Int(size.ws_col) - 1))\u{1B}[K\n" }
+    Console.write(Array("\u{1B}[H\(shown.joined())\u{1B}[J".utf8), to: 1)
+  }
+}
