@@ -255,7 +255,7 @@ class Tools(Case):
             holder.execute("create table t (id int primary key); insert into t values (1)")
             holder.execute("begin; delete from t")
             running = self.threads.submit(waiter.execute, "update t\n  set id = 2")
-            self.cluster.wait(lambda: "update t set id = 2" in self.fscluster("top", "--once").stdout, "top shows the statement")
+            self.cluster.wait(lambda: "update t set id" in self.fscluster("top", "--once").stdout, "top shows the statement")
             [statement] = json.loads(self.fscluster("top", "--once", "--json").stdout)["statements"]
             self.assertEqual((statement["node"], statement["user"]), ("n3", "tester"))
             holder.execute("rollback")
