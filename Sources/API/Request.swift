@@ -249,7 +249,12 @@ package struct Request: Equatable, Sendable {
   /// The response limit of a get, scan or lookup, in bytes. A scan page ends at about this size. A read that cannot return
   /// anything within it gets a reply with `responseBytesNeeded`. Single rows are measured by their stored size.
   package var responseBytesMax = Int.max
-  package init(id: RequestID, deadline: Instant, operation: Operation, isDirect: Bool = false) {
+  /// Nil unless the request is traced.
+  package var trace: RequestTrace?
+  package init(
+    id: RequestID, deadline: Instant, operation: Operation, isDirect: Bool = false, trace: RequestTrace? = nil
+  ) {
+    self.trace = trace
     self.isDirect = isDirect
     self.id = id
     self.deadline = deadline

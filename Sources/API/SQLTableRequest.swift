@@ -35,6 +35,8 @@ package struct SQLTableRequest: Sendable {
   package var timeout: Nanoseconds
   /// See `Request.responseBytesMax`.
   package var responseBytesMax = Int.max
+  /// The span of the call, if it is traced.
+  package var trace: SpanContext?
 
   package init(_ operation: Operation, in scope: TableScope = TableScope(), timeout: Nanoseconds) {
     (self.operation, self.scope, self.timeout) = (operation, scope, timeout)

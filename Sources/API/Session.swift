@@ -130,6 +130,8 @@ package struct SessionRequest: Sendable {
   package var lockTimeout: Nanoseconds?
   /// Whether the reply lists the shards that the calls have read.
   package var reportsShards = false
+  /// The span of the statement, if it is traced.
+  package var trace: SpanContext?
 
   package init(_ slot: Slot, _ calls: [SessionCall]) { (self.slot, self.calls) = (slot, calls) }
 }

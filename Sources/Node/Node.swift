@@ -327,6 +327,8 @@ package final class Node {
   /// Whether `/readyz` succeeds: the system shard has a leader, and the node has not failed and is not draining.
   package var isReady: Bool { lane.fault == nil && !lane.isDraining && lane.system.leader != nil }
   package var failure: NodeFault? { lane.fault }
+  /// The number of spans that were not recorded because too many were open.
+  package var droppedSpans: UInt64 { lane.tracer.droppedCount }
 
   private func tick() {
     if lane.now >= diagnostics.dueAt { diagnostics.expire() }
@@ -369,6 +371,7 @@ package final class Node {
     router.resetReplyBytes()
     fencing.writePeerMemoryWhenDue()
     leadership.reportDrained()
+    if lane.tracer.hasEndedSpans { lane.effects.spans += lane.tracer.takeEndedSpans() }
     peerSet.sendOutboxes()
   }
 
@@ -508,7 +511,8 @@ extension Node: NodeHooks {
   func serveAtOnce(_ replica: Replica, _ request: PendingRequest) -> Bool { readPath.serveAtOnce(replica, request) }
 
   func dispatch(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
-    requestDispatcher.runHere(replica, handle, request)
+    guard lane.tracer.isActive else { return requestDispatcher.runHere(replica, handle, request) }
+    lane.tracer.within(handle) { requestDispatcher.runHere(replica, handle, request) }
   }
 
   func internalReply(_ origin: Origin, _ reply: Reply) {
@@ -528,7 +532,9 @@ extension Node: NodeHooks {
     }
   }
 
-  func readAtNewTimestamp(_ handle: RequestHandle) { transactions.client.readAtNewTimestamp(handle) }
+  func readAtNewTimestamp(_ handle: RequestHandle) {
+    lane.tracer.within(handle) { transactions.client.readAtNewTimestamp(handle) }
+  }
 
   func read(_ replica: Replica, _ request: ShardRequest) throws(PageMissing) -> ShardResponse {
     try transactions.participant.read(replica, request)
@@ -547,7 +553,7 @@ extension Node: NodeHooks {
 
   var sqlTables: SQLTableRequests { transactions.sqlTables }
 
-  func runAcrossShards(_ handle: RequestHandle) { transactions.batches.run(handle) }
+  func runAcrossShards(_ handle: RequestHandle) { lane.tracer.within(handle) { transactions.batches.run(handle) } }
 
   var oldestTransaction: Timestamp? { transactions.monitor.oldestBegin }
 

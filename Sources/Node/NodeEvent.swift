@@ -77,6 +77,8 @@ package struct NodeEffects {
   package var drained = false
   /// Events to log for operators.
   package var notices: [Notice] = []
+  /// The spans of traced requests that ended in this turn.
+  package var spans: [TraceSpan] = []
 
   package init() {}
 }

@@ -94,6 +94,7 @@ final class Harness {
     var scrubs: [(read: ScrubRead, at: Instant)] = []
     var failsScrubs = false
     var notices: [Notice] = []
+    var spans: [TraceSpan] = []
     var replies: [(id: UInt64, reply: Reply)] = []
     var drained = false
     var checkpoints = 0
@@ -291,6 +292,7 @@ final class Harness {
     }
     if effects.drained { machine.drained = true }
     machine.notices += effects.notices
+    machine.spans += effects.spans
     return !effects.journal.isEmpty || !effects.checkpoint.isEmpty || !effects.pageReads.isEmpty
       || !effects.sends.isEmpty || !effects.scrubReads.isEmpty || effects.peerMemory != nil
       || !effects.diagnosticQueries.isEmpty
@@ -438,11 +440,13 @@ final class Harness {
 
   /// Submits a request without ending the turn, so that the next request arrives in the same turn.
   func begin(
-    _ machine: Machine, _ operation: Operation, timeout: Nanoseconds = .seconds(10), responseBytesMax: Int = .max
+    _ machine: Machine, _ operation: Operation, timeout: Nanoseconds = .seconds(10), responseBytesMax: Int = .max,
+    trace: SpanContext? = nil
   ) -> UInt64 {
     requests += 1
     var request = Request(id: RequestID(requests), deadline: now + timeout, operation: operation)
     request.responseBytesMax = responseBytesMax
+    request.trace = trace.map { RequestTrace(parent: $0, receivedAt: now) }
     deliver(machine, .requested(request))
     return requests
   }

@@ -41,6 +41,7 @@ final class Lane {
   /// The command that is being built. A component writes it and then calls `Proposer` in the same step.
   var commands = CommandWriter()
   let tasks = TaskQueue()
+  let tracer: Tracer
 
   /// Not retained: the owner holds the lane and outlives every call into a component.
   private unowned(unsafe) var owner: (any NodeHooks)?
@@ -50,6 +51,7 @@ final class Lane {
     system = opened.shards.replicas[0]
     self.boot = boot
     self.now = now
+    tracer = Tracer(seed: ~settings.seed ^ boot << 32 ^ UInt64(settings.me.node.rawValue) << 48)
   }
 
   /// Sets the receiver of upward calls. Must be called once, before the first step.
@@ -62,6 +64,10 @@ final class Lane {
 
   /// The system catalog, as of this node's applied state.
   var catalog: Catalog { @inline(__always) _read { yield system.machine.catalog } }
+
+  /// Continues a flow later, in the same trace.
+  func resume(at time: Instant, _ task: @escaping () -> Void) { tasks.at(time, tracer.continuing(task)) }
+  func resumeSoon(_ task: @escaping () -> Void) { tasks.soon(tracer.continuing(task)) }
 
   func advance(to time: Instant) { now = max(now, time) }
   func noteWallClock(_ time: DateTime) { wallClock = (time, now) }

@@ -134,6 +134,7 @@ final class PeerDispatcher {
     case .transactions(.report(let report)): transactions.monitor.received(report, from: node)
     case .transactions(.unlock(let shard, let id, let generations)):
       replicaSet.replica(shard).map { transactions.participant.unlock($0, id, generations: generations) }
+    case .trace(let message): lane.tracer.received(message, from: node, at: lane.now)
     case .fencing(let message): fencing.handleMessage(message, by: node)
     case .checkpointing(let time): checkpointer.peerIsCheckpointing(node, for: time)
     }
@@ -179,7 +180,7 @@ final class PeerDispatcher {
     var request = PendingRequest(
       origin: origin, deadline: lane.now + remaining, shard: shard, operation: operation, stage: .waitingForLeader)
     (request.mayForward, request.responseBytesMax) = (!replica.isLeader, responseBytesMax)
-    router.admit(request)
+    router.admit(request, under: lane.tracer.takeParent(of: origin))
   }
 
   private func handleSnapshotMessage(_ replica: Replica, _ message: SnapshotMessage, from node: NodeID) {

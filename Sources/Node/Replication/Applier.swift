@@ -142,6 +142,7 @@ final class Applier {
   func pageArrived(_ page: PageID) {
     for replica in unapplied where replica.apply.awaitedPage == page {
       replica.apply.awaitedPage = nil
+      if lane.tracer.watchesLog { lane.tracer.observe(replica, at: lane.now) }
       applyCommitted(replica)
     }
   }
@@ -292,6 +293,7 @@ final class Applier {
         for ahead in store.takeReadAhead() { pageLoader.load(ahead, for: .shard(replica.shard)) }
       }
       replica.apply.awaitedPage = missing.page
+      if lane.tracer.watchesLog { lane.tracer.observe(replica, at: lane.now) }
     // If the store allows a large batch, the next turn retries the command.
     case .outOfMemory: if !store.allowLargeBatch() { stallForMemory(replica) }
     case .diskFull: replica.apply.applyStall = .space

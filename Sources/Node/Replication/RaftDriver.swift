@@ -16,6 +16,7 @@ final class RaftDriver {
   private let replicaSet: ReplicaSet
   private let spaceBudget: SpaceBudget
   private let peerSet: PeerSet
+  private let tracer: Tracer
 
   /// Scratch buffers, empty between steps.
   private var raftEffects = RaftEffects()
@@ -27,6 +28,7 @@ final class RaftDriver {
   init(lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, catalogCommitted: LogPosition?) {
     self.lane = lane
     journal = lane.journal
+    tracer = lane.tracer
     self.replicaSet = replicaSet
     self.spaceBudget = spaceBudget
     self.peerSet = peerSet
@@ -45,6 +47,7 @@ final class RaftDriver {
   /// because nested steps reuse it. The lists that every write fills keep their capacity.
   func performRaftEffects(_ replica: Replica) {
     replicaSet.touch(replica)
+    if tracer.watchesLog { tracer.observe(replica, at: lane.now) }
     raftEffects.persist.drain { journal.append(shard: replica.shard, request: $0) }
     raftEffects.messages.drain { peerSet.send($0) }
     raftEffects.loads.drain { journal.load($0, into: &journalEffects) }

@@ -18,6 +18,7 @@ final class RequestRouter {
   private let replicaSet: ReplicaSet
   private let peerSet: PeerSet
   private let renderer: ReplyRenderer
+  private let tracer: Tracer
 
   private(set) var requests: RequestTable
   private(set) var wheel: DeadlineWheel
@@ -33,6 +34,7 @@ final class RequestRouter {
   init(lane: Lane, replicaSet: ReplicaSet, peerSet: PeerSet, renderer: ReplyRenderer) {
     self.lane = lane
     system = lane.system
+    tracer = lane.tracer
     self.replicaSet = replicaSet
     self.peerSet = peerSet
     self.renderer = renderer
@@ -46,10 +48,24 @@ final class RequestRouter {
 
   // MARK: - The state of a pending request
 
-  func setStage(_ stage: RequestStage, of handle: RequestHandle) { requests.setStage(stage, of: handle) }
+  func setStage(_ stage: RequestStage, of handle: RequestHandle) {
+    requests.setStage(stage, of: handle)
+    if tracer.isActive { traceStage(of: handle) }
+  }
   func setPrepared(_ handle: RequestHandle) { requests.setPrepared(handle) }
   func setPartial(_ partial: PartialRead, of handle: RequestHandle) { requests.setPartial(partial, of: handle) }
   func takePartial(of handle: RequestHandle) -> PartialRead? { requests.takePartial(of: handle) }
+
+  /// Records the new stage of a traced request, and continues its trace on the nodes that the stage involves.
+  @inline(never) private func traceStage(of handle: RequestHandle) {
+    guard tracer.context(of: handle) != nil, let request = requests[handle],
+      let message = tracer.entered(request.stage, handle, in: request.shard, at: lane.now)
+    else { return }
+    if case .forwarded(let leader) = request.stage { return peerSet.send(.trace(message), to: leader) }
+    for member in replicaSet.replica(request.shard)?.raft.configuration.peers(of: lane.settings.me) ?? [] {
+      peerSet.send(.trace(message), to: member.node)
+    }
+  }
 
   /// Restores the budget for reply bytes for the next turn.
   func resetReplyBytes() { replyBytes = 0 }
@@ -70,11 +86,20 @@ final class RequestRouter {
   func accept(_ request: Request) {
     lane.statistics.requests += 1
     let deadline = min(request.deadline, lane.now + lane.settings.limits.deadlineMax)
-    admit(
-      PendingRequest(
-        origin: .client(request.id), deadline: deadline, shard: replicaSet.shard(of: request.operation),
-        operation: request.operation, stage: .waitingForLeader, isDirect: request.isDirect,
-        responseBytesMax: request.responseBytesMax))
+    let pending = PendingRequest(
+      origin: .client(request.id), deadline: deadline, shard: replicaSet.shard(of: request.operation),
+      operation: request.operation, stage: .waitingForLeader, isDirect: request.isDirect,
+      responseBytesMax: request.responseBytesMax)
+    if let trace = request.trace { tracer.begin(pending, trace, lane.catalog, at: lane.now) }
+    admit(pending)
+  }
+
+  /// Admits a request, and traces it as a child of `parent` unless that is nil.
+  func admit(_ request: PendingRequest, under parent: SpanContext?) {
+    if let parent {
+      tracer.begin(request, RequestTrace(parent: parent, receivedAt: lane.now), lane.catalog, at: lane.now)
+    }
+    admit(request)
   }
 
   /// Serves a request immediately if possible, and otherwise queues and routes it.
@@ -98,6 +123,7 @@ final class RequestRouter {
       return nil
     }
     wheel.add(handle, deadline: request.deadline)
+    if tracer.isActive { tracer.enqueued(request.origin, as: handle) }
     return handle
   }
 
@@ -154,9 +180,9 @@ final class RequestRouter {
     }
     // The table's replica is about to be created.
     guard let replica = replicaSet.replica(request.shard) else {
-      return requests.setStage(.waitingForLeader, of: handle)
+      return setStage(.waitingForLeader, of: handle)
     }
-    if isBeingDropped(replica, request) { return requests.setStage(.waitingForLeader, of: handle) }
+    if isBeingDropped(replica, request) { return setStage(.waitingForLeader, of: handle) }
     if scatter(handle, request) { return }
     if case .follower = request.operation { return lane.hooks.dispatch(replica, handle, request) }
     if replica.isLeader {
@@ -168,17 +194,18 @@ final class RequestRouter {
         }
       }
       // Leadership is about to move to a replica that has the state.
-      if replica.lacksState, !isAboutLeader { return requests.setStage(.waitingForLeader, of: handle) }
+      if replica.lacksState, !isAboutLeader { return setStage(.waitingForLeader, of: handle) }
       return lane.hooks.dispatch(replica, handle, request)
     }
     if case .peer(_, let id) = request.origin, !request.mayForward {
       _ = requests.remove(handle)
+      tracer.removed(handle, nil, at: lane.now)
       return send(.forwardReply(id: id, .notLeader(replica.leader)), to: request.origin)
     }
     if system.isRemovedWithoutLeader, request.origin != .timestamps { return finish(handle, Reply(.removed)) }
     let relay = if case .timestamps = request.origin { oracleRelay } else { NodeID?.none }
     guard let leader = relay ?? replica.leader, leader != lane.settings.me.node, peerSet.isLinkOpen(leader) else {
-      return requests.setStage(.waitingForLeader, of: handle)
+      return setStage(.waitingForLeader, of: handle)
     }
     if request.isDirect { return redirect(handle, request.operation, to: leader) }
     forward(handle, request, to: leader)
@@ -188,7 +215,7 @@ final class RequestRouter {
   /// request has finished.
   func detach(_ handle: RequestHandle) -> PendingRequest? {
     requests.move(handle, to: system.shard)
-    requests.setStage(.coordinating(mayTakeEffect: false), of: handle)
+    setStage(.coordinating(mayTakeEffect: false), of: handle)
     return requests[handle]
   }
 
@@ -204,9 +231,9 @@ final class RequestRouter {
       !routing.window(to: leader, bytesMax: lane.settings.limits.forwardWindowBytes).acquire(
         handle, bytes: bytes, requests, now: lane.now)
     {
-      return requests.setStage(.waitingToForward, of: handle)
+      return setStage(.waitingToForward, of: handle)
     }
-    requests.setStage(.forwarded(leader), of: handle)
+    setStage(.forwarded(leader), of: handle)
     lane.statistics.forwarded += 1
     peerSet.send(
       .forward(
@@ -239,12 +266,14 @@ final class RequestRouter {
     if reply.outcome == .failed, !isFinal, lane.hooks.sqlTables.takeOver(handle, after: reply) { return }
     if reply.isStaleRoute, awaitRoute(handle) { return }
     guard let request = requests.remove(handle) else { return }
+    if tracer.isActive { tracer.removed(handle, reply.problem?.code, at: lane.now) }
     if request.isResent { return deliver(request.origin, reply.afterResending) }
     deliver(request.origin, reply)
   }
 
   func deliver(_ origin: Origin, _ reply: Reply) {
     lane.statistics.replies += 1
+    if tracer.isActive { tracer.delivered(origin, reply.problem?.code, at: lane.now) }
     replyBytes += reply.body.count
     switch origin {
     case .client(let id): lane.effects.replies.append((id, reply))
@@ -300,7 +329,7 @@ final class RequestRouter {
       if target == node || !request.operation.isWrite { finish(handle, reply) }
     case .notLeader:
       guard target == node else { return }
-      requests.setStage(.waitingForLeader, of: handle)
+      setStage(.waitingForLeader, of: handle)
       if case .timestamps = request.origin, detour == node { detour = nil }
       // Retry now if another leader is known, and otherwise when one becomes known.
       if let leader = replicaSet.replica(request.shard)?.leader, leader != node { route(handle) }
@@ -315,7 +344,7 @@ final class RequestRouter {
       if request.operation.isWrite {
         finish(handle, Reply(.outcomeUnknown("The connection to \(node) broke after the request was sent to it.")))
       } else {
-        requests.setStage(.waitingForLeader, of: handle)
+        setStage(.waitingForLeader, of: handle)
         route(handle)
       }
     }
@@ -373,7 +402,7 @@ final class RequestRouter {
     guard let request = requests[handle] else { return true }
     if case .peer = request.origin { return false }
     lane.statistics.staleRoutes += 1
-    requests.setStage(.waitingForRoute, of: handle)
+    setStage(.waitingForRoute, of: handle)
     routing.dueAt = min(
       routing.dueAt, replicaSet.shard(of: request.operation) == request.shard ? lane.now + Self.routeInterval : lane.now
     )
@@ -400,7 +429,7 @@ final class RequestRouter {
   ) {
     let count = lookup?.parts.count ?? 1
     routing.gatherings[handle] = Gathering(lookup, at: lane.now)
-    requests.setStage(.gathering(count), of: handle)
+    setStage(.gathering(count), of: handle)
     // The parts share the response limit, unless it already allows the largest possible response.
     let bytesMax = request.responseBytesMax
     let partBytesMax = bytesMax < TableLimits.pageBytesMax ? bytesMax / count : bytesMax
@@ -410,7 +439,7 @@ final class RequestRouter {
         PendingRequest(
           origin: .part(of: handle, number), deadline: request.deadline, shard: replicaSet.shard(of: part),
           operation: part,
-          stage: .waitingForLeader, responseBytesMax: partBytesMax))
+          stage: .waitingForLeader, responseBytesMax: partBytesMax), under: tracer.context(of: handle))
     }
   }
 
@@ -437,7 +466,7 @@ final class RequestRouter {
     }
     guard left == 1 else {
       routing.gatherings[handle] = gathering
-      return requests.setStage(.gathering(left - 1), of: handle)
+      return setStage(.gathering(left - 1), of: handle)
     }
     guard let body = lookup.combine(gathering.bodies) else {
       return finish(handle, Reply(Problem(.internalError, "A shard's rows could not be read.")))
@@ -473,7 +502,7 @@ final class RequestRouter {
   func maybeResend(_ handle: RequestHandle, _ request: PendingRequest) -> Bool {
     guard case .idempotent = request.operation else { return false }
     requests.setResent(handle)
-    requests.setStage(.waitingForLeader, of: handle)
+    setStage(.waitingForLeader, of: handle)
     route(handle)
     return true
   }
@@ -552,6 +581,7 @@ final class RequestRouter {
   }
 
   func checkInvariants() {
+    tracer.checkInvariants(requests)
     precondition(requests.count <= wheel.count, "every waiting request has a deadline")
     precondition(
       requests.count > 0 || requests.bytes == 0 && requests.partialBytes == 0, "an empty table holds no bytes")

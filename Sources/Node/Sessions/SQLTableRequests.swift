@@ -70,6 +70,7 @@ final class SQLTableRequests {
     var passed = SQLTableRequest(
       operation, in: request.operation.scope ?? TableScope(), timeout: Nanoseconds(left - min(left / 8, 100_000_000)))
     (passed.transaction, passed.responseBytesMax) = (transaction, request.responseBytesMax)
+    passed.trace = lane.tracer.context(of: handle)
     completions[RequestID(handle.rawValue)] = done
     lane.effects.sqlTableRequests.append((RequestID(handle.rawValue), passed))
   }

@@ -341,7 +341,7 @@ final class SessionCalls {
       guard problem.retry == .unknown, lane.now + .milliseconds(50) < deadline else {
         return done(problem.retry == .unknown ? .noQuorum : problem)
       }
-      lane.tasks.at(lane.now + .milliseconds(50)) {
+      lane.resume(at: lane.now + .milliseconds(50)) {
         self.changeTables(operation, allowing: allowed, until: deadline, then: done)
       }
     }

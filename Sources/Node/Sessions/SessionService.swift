@@ -62,7 +62,7 @@ final class SessionService {
       let run = Run(session, request, now: lane.now)
       precondition(runs.updateValue(run, forKey: session) == nil, "a session has one request at a time")
       guard lane.fault == nil, !lane.isClosing else { return finish(run, .problem(.draining(leader: nil))) }
-      proceed(run)
+      lane.tracer.within(request.trace) { proceed(run) }
     case .cancelled:
       guard let run = runs[session] else { return }
       run.isCancelled = true
@@ -117,7 +117,7 @@ final class SessionService {
         run.results.append(result)
         // Calls that complete at once must not deepen the stack.
         if run.results.count % 16 == 0 {
-          lane.tasks.soon { if self.runs[run.session] === run { self.proceed(run) } }
+          lane.resumeSoon { if self.runs[run.session] === run { self.proceed(run) } }
         } else {
           proceed(run)
         }

@@ -43,7 +43,7 @@ final class ShardClient {
       if let problem = reply.problem {
         // Storing an intent twice has no further effect, and a standby's transaction can be expensive to repeat.
         if problem.retry == .unknown, case .write(let write) = request.action, write.isReplicated, lane.now < deadline {
-          return lane.tasks.at(lane.now + Self.retryPause) { self.send(request, until: deadline, then: done) }
+          return lane.resume(at: lane.now + Self.retryPause) { self.send(request, until: deadline, then: done) }
         }
         return done(isLost(problem, .shard(request)) ? .success(.shardLost) : .failure(problem))
       }
@@ -60,13 +60,17 @@ final class ShardClient {
         !isLost(problem, operation), problem.code == .overloaded || !operation.isNodeLevel,
         lane.now + Self.retryPause < deadline
       else { return done(reply) }
-      lane.tasks.at(lane.now + Self.retryPause) { self.call(operation, until: deadline, then: done) }
+      lane.resume(at: lane.now + Self.retryPause) { self.call(operation, until: deadline, then: done) }
+    }
+    let span = lane.tracer.current
+    if span != nil, let replied = calls[lastCall] {
+      calls[lastCall] = { [lane] reply in lane.tracer.within(span) { replied(reply) } }
     }
     router.admit(
       PendingRequest(
         origin: .call(lastCall, isEssential: Self.isEssential(operation)), deadline: deadline,
         shard: replicaSet.shard(of: operation), operation: operation,
-        stage: .waitingForLeader))
+        stage: .waitingForLeader), under: span)
   }
 
   private static func isEssential(_ operation: Operation) -> Bool {
@@ -171,7 +175,12 @@ final class ShardClient {
   /// Takes a timestamp of its own that is later than every commit acknowledged so far.
   func takeTimestamp(until deadline: Instant, then done: @escaping (Result<Timestamp, Problem>) -> Void) {
     if timestampWaiters.isEmpty { lane.tasks.soon { self.requestTimestamps() } }
-    timestampWaiters.append((deadline, done))
+    guard let span = lane.tracer.current else { return timestampWaiters.append((deadline, done)) }
+    let traced: (Result<Timestamp, Problem>) -> Void = { [lane, start = lane.now] result in
+      lane.tracer.record(SpanName.timestampWait, under: span, from: start, to: lane.now)
+      lane.tracer.within(span) { done(result) }
+    }
+    timestampWaiters.append((deadline, traced))
   }
 
   private func requestTimestamps() {
@@ -202,7 +211,7 @@ final class ShardClient {
   func awaitCatalog(_ version: Timestamp, until deadline: Instant, then done: @escaping Completion) {
     guard lane.system.latestVersion < version else { return done(nil) }
     guard lane.now < deadline else { return done(.deadlinePassed(executed: false)) }
-    lane.tasks.at(lane.now + .milliseconds(5)) { self.awaitCatalog(version, until: deadline, then: done) }
+    lane.resume(at: lane.now + .milliseconds(5)) { self.awaitCatalog(version, until: deadline, then: done) }
   }
 
   /// Turns a read of the latest version into a read at a new timestamp. It then sees each transaction entirely or not

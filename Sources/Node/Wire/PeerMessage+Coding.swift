@@ -11,6 +11,7 @@ private enum Kind: UInt8 {
   case report, transactions
   case diagnosticRequest = 60
   case diagnosticReply
+  case trace = 67
 }
 
 extension ForwardOutcome {
@@ -68,6 +69,7 @@ extension PeerMessage {
     case .alive: break
     case .report(let report): report.encode(into: &writer)
     case .transactions(let message): message.encode(into: &writer)
+    case .trace(let message): message.encode(into: &writer)
     case .recovery(let survivors): writer.writeSized(survivors.encoded())
     case .fencing(let message): message.encode(into: &writer)
     case .diagnosticRequest(let id, let kind, let argument):
@@ -93,6 +95,7 @@ extension PeerMessage {
     case .alive: .alive
     case .report: .report
     case .transactions: .transactions
+    case .trace: .trace
     case .recovery: .recovery
     case .fencing: .fencing
     case .diagnosticRequest: .diagnosticRequest
@@ -114,7 +117,7 @@ extension PeerMessage {
   /// been forwarded again since.
   var isIdempotent: Bool {
     switch self {
-    case .forward, .forwardReply, .diagnosticRequest: false
+    case .forward, .forwardReply, .diagnosticRequest, .trace: false
     default: true
     }
   }
@@ -166,6 +169,7 @@ extension PeerMessage {
     case .alive: return .alive
     case .report: return .report(try NodeReport(from: &body))
     case .transactions: return .transactions(try TransactionMessage(from: &body))
+    case .trace: return .trace(try TraceMessage(from: &body))
     case .recovery:
       return .recovery(survivors: try Configuration(decoding: body.readOwned(limit: Configuration.encodedBytesMax)))
     case .fencing: return .fencing(try FencingMessage(from: &body))

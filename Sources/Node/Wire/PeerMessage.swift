@@ -32,6 +32,7 @@ package enum PeerMessage: Equatable, Sendable {
   /// Asks the receiver's driver for a report.
   indirect case diagnosticRequest(id: UInt64, DiagnosticRequest.Kind, argument: [UInt8])
   indirect case diagnosticReply(id: UInt64, Reply)
+  indirect case trace(TraceMessage)
 }
 
 extension PeerMessage {

@@ -43,7 +43,7 @@ final class CrossShardBatches {
 
   func run(_ handle: RequestHandle) {
     guard router.detach(handle) != nil else { return }
-    lane.tasks.soon { self.attempt(handle, isConfirmed: false) }
+    lane.resumeSoon { self.attempt(handle, isConfirmed: false) }
   }
 
   private func attempt(_ handle: RequestHandle, isConfirmed: Bool) {
@@ -129,7 +129,7 @@ final class CrossShardBatches {
     guard let request = router.detach(handle) else { return }
     // An unknown outcome concerns only a request to a shard. The batch itself was certainly not executed.
     if problem.endsTransaction || problem.retry == .unknown && problem.code != .internalError {
-      return lane.tasks.at(lane.now + Self.retryPause) { self.attempt(handle, isConfirmed: isConfirmed) }
+      return lane.resume(at: lane.now + Self.retryPause) { self.attempt(handle, isConfirmed: isConfirmed) }
     }
     guard [.tableNotFound, .conflict].contains(problem.code), !isConfirmed else {
       return router.finish(handle, Reply(problem))

@@ -242,7 +242,7 @@ final class TransactionCommitter {
       case .success(.status(.committed(let timestamp, _), _)): done(.committed(timestamp))
       case .success(.status(.aborted, _)): done(.aborted(cause))
       case .failure where lane.now < deadline:
-        lane.tasks.at(lane.now + .milliseconds(50)) { self.settleDoubt(doubtful, cause, until: deadline, then: done) }
+        lane.resume(at: lane.now + .milliseconds(50)) { self.settleDoubt(doubtful, cause, until: deadline, then: done) }
       default: done(.inDoubt)
       }
     }
