@@ -13,6 +13,7 @@ final class LoopbackServer: Sendable {
     var body: String
     var authorization: String
     var isDirect: Bool
+    var traceparent: String
   }
 
   struct Response {
@@ -73,7 +74,8 @@ final class LoopbackServer: Sendable {
     func text(_ bytes: UnsafeRawBufferPointer?) -> String { bytes.map { String(decoding: $0, as: UTF8.self) } ?? "" }
     let request = Request(
       method: "\(view.method)", path: text(view.path), body: text(view.body),
-      authorization: text(view.header(.authorization)), isDirect: text(view.header(.fsRoute)) == "direct")
+      authorization: text(view.header(.authorization)), isDirect: text(view.header(.fsRoute)) == "direct",
+      traceparent: text(view.header(.traceparent)))
     guard let response = handler(request) else { return false }
     head.beginResponse(response.status)
     if let etag = response.etag { head.add("etag", etag) }

@@ -34,6 +34,9 @@ extension FileStore {
     public var routesToLeaders = true
     /// Called on the calling task after each call and after each page of a scan.
     public var onCall: (@Sendable (CallMetrics) -> Void)?
+    /// Called on the calling task before each call. Returns the W3C `traceparent` of the task's current span, or nil.
+    /// A value with characters other than lower-case hex digits and dashes is not sent.
+    public var traceparent: (@Sendable () -> String?)?
 
     public init(endpoints: [Endpoint], authority: String? = nil, identity: ClientIdentity) {
       self.endpoints = endpoints

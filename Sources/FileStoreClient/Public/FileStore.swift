@@ -51,6 +51,9 @@ public final class FileStore: Sendable {
     sent.timeoutMilliseconds = (timeout ?? configuration.timeout).clampedMilliseconds
     sent.attemptMilliseconds = configuration.attemptTimeout.clampedMilliseconds
     if !configuration.routesToLeaders || request.coordinator != nil { sent.table = nil }
+    if let parent = configuration.traceparent?(), parent.utf8.allSatisfy("0123456789abcdef-".utf8.contains) {
+      sent.headers.append(Header("traceparent", parent))
+    }
     let begun = ContinuousClock.now
     let outcome = await thread.perform(sent)
     let result = outcome.result.flatMap { FileStoreError($0, to: request).map(Result.failure) ?? .success($0) }
