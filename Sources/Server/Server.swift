@@ -31,6 +31,7 @@
 // - Observability/: logging and metrics.
 // - Diagnostics/: the reports that this node produces for any node that asks, and its recent events.
 // - Diagnostics/ and Profiling/: what `fscluster doctor`, `top`, `debug-bundle` and `profile` read from a node.
+// - Tracing/: the sampling of requests, and the export of their spans.
 // - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
 //
 // # Invariants
@@ -179,6 +180,7 @@ package final class Server {
       }
     }
     logSlowStatements()
+    clients.tracing?.exporter.stop()
     log.info("stopped")
     return 0
   }
@@ -402,6 +404,7 @@ package final class Server {
     for (id, reply) in effects.sessionReplies { clients.sql.deliver(reply, to: id) }
     for (id, request) in effects.sqlTableRequests { clients.sqlTables.run(request, id: id) }
     for query in effects.diagnosticQueries { answer(query) }
+    if !effects.spans.isEmpty { clients.tracing?.export(ofTurn: effects.spans) }
     for notice in effects.notices { notices.report(notice, at: now) }
     if let failure = effects.failed {
       log.error("the node has failed and stopped serving", metadata: ["reason": "\(failure.text)"])
@@ -531,6 +534,7 @@ extension NodeEffects {
     if !sqlTableRequests.isEmpty { sqlTableRequests.removeAll(keepingCapacity: true) }
     if !linkSends.isEmpty { linkSends = [] }
     if !diagnosticQueries.isEmpty { diagnosticQueries = [] }
+    if !spans.isEmpty { spans = [] }
     journal.removeAll(keepingCapacity: true)
     checkpoint.removeAll(keepingCapacity: true)
     pageReads.removeAll(keepingCapacity: true)

@@ -56,6 +56,9 @@ struct Filestored: ParsableCommand {
   @Option(help: "Split, merge and rebalance shards automatically: on or off.") var balance: String?
   @Option(help: "How long a node may be unreachable before its replicas are rebuilt elsewhere, such as 5m.")
   var deadAfter: String?
+  @Option(help: "URL of an OTLP/HTTP receiver for traces, such as http://localhost:4318.") var otlpEndpoint: String?
+  @Option(help: "File with the CA certificates of an https receiver for traces.") var otlpCa: String?
+  @Option(help: "Fraction of the requests without a traceparent that are traced, from 0 to 1.") var traceSample: String?
   @Option(help: "Fault injection, for tests: on or off.") var faults: String?
   @Option(help: "Disable TLS (loopback addresses only): on or off.") var insecure: String?
   @Option(help: "Log level (debug, info, warning, error), or LEVEL:FILE.") var log: String?
@@ -78,6 +81,7 @@ struct Filestored: ParsableCommand {
       (.datacenter, datacenter), (.zone, zone), (.preferLeading, preferLeading), (.balance, balance), (.log, log),
       (.catchUpRate, catchUpRate), (.deadAfter, deadAfter), (.listen, listen), (.advertise, advertise),
       (.connections, connections), (.logFormat, logFormat), (.transactionIdleTimeout, transactionIdleTimeout),
+      (.otlpEndpoint, otlpEndpoint), (.otlpCA, otlpCa), (.traceSample, traceSample),
       (.transactionTimeout, transactionTimeout), (.transactionSize, transactionSize), (.slowStatement, slowStatement),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }

@@ -210,7 +210,7 @@ package final class Session {
   package func sync() throws {
     guard status == .idle else { return }
     portals = [:]
-    try blocks.commit()
+    if state.currentTransaction == nil { try blocks.commit() } else { try state.traced("COMMIT", blocks.commit) }
   }
 
   private func portal(named name: String) throws -> Portal {
@@ -235,7 +235,7 @@ package final class Session {
         }
       }
       if statement.syntax?.disturbsCursors == true { try state.cursors.materialize() }
-      return try body()
+      return try state.traced(resuming == nil ? "parse" : statement.syntax?.spanName ?? "statement", body)
     } catch let error as SQLError { throw error.positioned(in: statement.text) }
   }
 

@@ -37,6 +37,7 @@ struct Settings {
   private(set) var usesResultCache = true
   /// The role of SET ROLE. `SessionAccess` checks that the user may act as it.
   private(set) var role: String?
+  private(set) var traceParent: TraceParent?
   /// In bytes.
   private(set) var workMemory = 64 << 20
 
@@ -73,6 +74,7 @@ struct Settings {
     Definition("log_min_duration_statement", "-1") { $0 == "-1" ? $0 : duration($0) },
     Definition("statement_timeout", "0", duration),
     Definition("search_path", "\"$user\", public") { Quoting.identifiers(in: $0, separator: ",") == nil ? nil : $0 },
+    Definition("traceparent", "") { $0.isEmpty || TraceParent($0.utf8) != nil ? $0 : nil },
     Definition("work_mem", "64MB", memory),
     Definition("TimeZone", "UTC") { timeZone($0)?.name },
 
@@ -201,6 +203,7 @@ struct Settings {
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
     case "role": role = canonical == "none" ? nil : canonical
     case "statement_timeout": statementTimeout = timeout
+    case "traceparent": traceParent = TraceParent(canonical.utf8)
     case "lock_timeout": lockTimeout = timeout
     case "log_min_duration_statement": slowStatementThreshold = canonical == "-1" ? nil : timeout ?? .zero
     case "work_mem": workMemory = (Self.kilobytes(canonical) ?? 64) << 10

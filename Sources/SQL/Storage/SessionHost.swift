@@ -19,6 +19,8 @@ package protocol SessionHost: AnyObject {
   var interruption: Interruption? { get }
   /// Forgets a cancel request. Termination is permanent.
   func clearCancellation()
+  /// Nil if tracing is off.
+  var tracer: (any StatementTracer)? { get }
 }
 
 package enum Interruption: Sendable {

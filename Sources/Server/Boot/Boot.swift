@@ -129,6 +129,7 @@ package enum Boot {
   package static func check(_ configuration: Configuration) throws(StartupError) {
     let identity = try CertificateStore.loadAtStartup(configuration).identity
     _ = try makeRing()
+    try configuration.tracing.checkAuthorityFile()
     _ = try resolveListenAddress(configuration)
     let directory = try DataDirectory(path: configuration.data)
     let found = try directory.checkIdentity(
@@ -228,6 +229,7 @@ package enum Boot {
     clients.authorities = configuration.ca
     clients.certificates = certificates
     clients.sql.engine.monitor.setSlowThreshold(configuration.slowStatement)
+    clients.tracing = try Tracing(configuration, log: log)
     let linkSettings = LinkSettings(
       context: credentials.client, scratch: scratch, clusterID: identity.clusterID, hello: hello,
       bytesMax: limits.linkBytesMax)

@@ -45,6 +45,7 @@ package struct Configuration: Sendable {
   package var historyRetention = Nanoseconds.seconds(10)
   package var transactions = TransactionSettings()
   package var changes = ChangeSettings()
+  package var tracing = TraceSettings()
   /// The period in which all data on disk is scrubbed. Zero disables scrubbing.
   package var scrubEvery = Nanoseconds.seconds(168 * 3600)
   /// SQL statements that take at least this long are logged. Nil disables this.
@@ -159,6 +160,9 @@ package struct Configuration: Sendable {
     case .preferLeading: preferLeading = try parseSwitch(text)
     case .balance: balance = try parseSwitch(text)
     case .deadAfter: deadAfter = try parseDeadTime(text)
+    case .otlpEndpoint: try tracing.setEndpoint(text)
+    case .otlpCA: tracing.authorityFile = text == "none" ? nil : text
+    case .traceSample: try tracing.setSampleRatio(text)
     case .busyPoll: busyPoll = try parseBusyPoll(text)
     case .historyRetention: historyRetention = try parseLongTime(text)
     case .transactionIdleTimeout: transactions.idleTimeout = try parseLongTime(text)
@@ -327,6 +331,7 @@ extension Configuration {
     if let diskLimit, diskLimit < DiskBudget.minimumLimit {
       found.append("\(place(.diskLimit)): must be at least \(formatSize(DiskBudget.minimumLimit))")
     }
+    found += tracing.inconsistencies.map { "\(place($0)): \($1)" }
     let own = listen == advertise ? [listen] : [listen, advertise]
     for address in insecure ? own + peers.map(\.address) : [] where !isLoopback(address) {
       found.append("\(place(.insecure)): plaintext is allowed only on loopback addresses, not on \(address)")
@@ -386,6 +391,9 @@ extension Configuration {
       case .balance: balance ? "on" : "off"
       case .deadAfter: formatTime(deadAfter)
       case .slowStatement: slowStatement.map { "\($0.wholeMilliseconds)ms" } ?? "off"
+      case .otlpEndpoint: tracing.endpoint.map(formatText) ?? "none"
+      case .otlpCA: tracing.authorityFile.map(formatText) ?? "none"
+      case .traceSample: String(tracing.sampleRatio)
       case .busyPoll: busyPoll == .zero ? "off" : "\(busyPoll.rawValue / 1000)us"
       case .historyRetention: formatTime(historyRetention)
       case .transactionIdleTimeout: formatTime(transactions.idleTimeout)

@@ -17,6 +17,9 @@ package enum Setting: String, CaseIterable, Sendable {
   case preferLeading = "prefer-leading"
   case balance
   case deadAfter = "dead-after"
+  case otlpEndpoint = "otlp-endpoint"
+  case otlpCA = "otlp-ca"
+  case traceSample = "trace-sample"
   case faults, insecure, log
   case logFormat = "log-format"
   case slowStatement = "slow-statement"
@@ -31,7 +34,7 @@ package enum Setting: String, CaseIterable, Sendable {
   /// Whether the value is a path. A relative path is resolved against the file that contains it.
   var isPath: Bool {
     switch self {
-    case .data, .ca, .certificate, .key, .encryptionKeyFile: true
+    case .data, .ca, .certificate, .key, .encryptionKeyFile, .otlpCA: true
     default: false
     }
   }

@@ -244,13 +244,16 @@ extension Clients {
       return respond(problem, to: handle, session)
     }
     let milliseconds = Router.timeoutMilliseconds(head) ?? Router.timeoutDefault
+    let trace = tracing?.sample(operation, session.request(handle), receivedAt: startedAt, now: now)
     session.dropBody(handle)
     let id = pending.insert(
       PendingRequest(
         connection: connection.number, slot: Int32(connection.slot), kind: kind, isStream: false,
         isConditionalRead: kind == .read && head.ifNoneMatch != nil, stream: handle, startedAt: startedAt))
     passToNode(
-      Request(id: id, deadline: now + .milliseconds(milliseconds), operation: operation, isDirect: head.route != nil),
+      Request(
+        id: id, deadline: now + .milliseconds(milliseconds), operation: operation, isDirect: head.route != nil,
+        trace: trace),
       kind, slot: connection.slot)
   }
 

@@ -28,10 +28,11 @@ extension Clients {
       PendingRequest(
         connection: connection.number, slot: Int32(connection.slot), kind: kind, isStream: true, stream: handle,
         startedAt: now))
+    let trace = tracing?.sample(read, session.request(handle), receivedAt: now, now: now)
     passToNode(
       Request(
         id: id, deadline: now + stream.timeout, operation: read,
-        isDirect: stream.isDirect && !stream.hasBegun), kind, slot: connection.slot)
+        isDirect: stream.isDirect && !stream.hasBegun, trace: trace), kind, slot: connection.slot)
   }
 
   /// Fetches the next page after the client has read most of the buffered data.

@@ -70,6 +70,8 @@ package final class Clients {
   var certificates: Certificates?
   /// Serves `/v1/diagnostics` and `/v1/profile`. Set by the server.
   var diagnostics: Diagnostics?
+  /// Nil unless the setting `otlp-endpoint` is given. Set at startup.
+  var tracing: Tracing? { didSet { sql.tracing = tracing } }
   /// Renders `/metrics`. Set by the server.
   var metrics: () -> [UInt8] = { [] }
   /// The time of the current turn.

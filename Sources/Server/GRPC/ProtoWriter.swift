@@ -22,9 +22,12 @@ struct ProtoWriter {
     add(number, unsigned: UInt64(bitPattern: (value << 1) ^ (value >> 63)))
   }
 
-  mutating func add(_ number: Int, double value: Double) {
+  mutating func add(_ number: Int, double value: Double) { add(number, fixed: value.bitPattern) }
+
+  /// Adds a fixed64 field.
+  mutating func add(_ number: Int, fixed value: UInt64) {
     out.writeVarint(UInt64(number) << 3 | 1)
-    out.write(value.bitPattern)
+    out.write(value)
   }
 
   mutating func add(_ number: Int, bytes: [UInt8]) {

@@ -20,6 +20,7 @@ extension Server {
     addLinks(&page)
     addProcess(&page)
     certificates.addMetrics(to: &page)
+    clients.tracing?.addMetrics(to: &page, droppedByNode: node.droppedSpans)
     if let faults = clients.faults {
       page.counter("faults_injected_total", "Faults injected (setting faults).", faults.injected)
     }

@@ -32,11 +32,14 @@ extension Clients {
     }
     let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
     let (timeout, response) = (Router.timeoutMilliseconds(head) ?? Router.timeoutDefault, SQLResponse(request.format))
+    let parent = view.traceParent
     do {
       response.thread = try sql.start(
         .statement, deliver: { [unowned self] in deliver($0, response, handle, connection) }
       ) {
         thread, engine, key in
+        thread.spans?.beginSpan("sql", under: parent)
+        defer { thread.spans?.endSpan() }
         SQLResultWriter.run(
           request, user: user, timeoutMilliseconds: timeout, engine: engine, thread: thread, processID: key.processID)
       }

@@ -36,7 +36,11 @@ final class SQLResultWriter {
         parameters: [("statement_timeout", "\(timeoutMilliseconds)")], processID: processID)
       try session?.runAlone(request.statement, parameters: request.parameters, begin: writer.begin)
       thread.complete(.success(writer.output))
-    } catch { thread.complete(.failure(session?.abort(because: error) ?? SQLError(error))) }
+    } catch {
+      let failure = session?.abort(because: error) ?? SQLError(error)
+      thread.spans?.fail(failure.state)
+      thread.complete(.failure(failure))
+    }
     withExtendedLifetime(writer) { session?.close() }
   }
 

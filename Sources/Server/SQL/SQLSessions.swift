@@ -29,6 +29,7 @@ final class SQLSessions {
   let engine: SQLEngine
   let auditQueue: AuditQueue
   let latencies = StatementLatencies()
+  var tracing: Tracing?
   private let ring: Ring
   private let inbox: Inbox
   /// Created with the first session, so that a node without any needs no descriptor for it.
@@ -82,7 +83,7 @@ final class SQLSessions {
     }
     guard let sender = queue?.sender else { preconditionFailure("the queue exists") }
     lastID += 1
-    let thread = SessionThread(SessionID(lastID), queue: sender)
+    let thread = SessionThread(SessionID(lastID), queue: sender, spans: tracing.map(SessionTracer.init))
     let key = CancelKey(processID: nextProcessID(), secret: .random(in: .min ... .max))
     try thread.start { [engine] in body($0, engine, key) }
     entries[thread.id] = Entry(kind: kind, thread: thread, key: key, deliver: deliver)

@@ -60,7 +60,12 @@ final class SQLTableWorkers {
     worker.thread = try? sessions.start(.service, deliver: { [unowned self] in handle($0, of: worker) }) {
       thread, engine, _ in
       let service = TableService(engine: engine, host: thread)
-      while let request = thread.nextTableRequest() { thread.reply(service.serve(request)) }
+      while let request = thread.nextTableRequest() {
+        thread.spans?.beginSpan("sql table", continuing: request.trace)
+        let reply = service.serve(request)
+        thread.spans?.endSpan()
+        thread.reply(reply)
+      }
     }
     guard worker.thread != nil else { return nil }
     threadCount += 1

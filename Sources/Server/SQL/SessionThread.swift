@@ -26,6 +26,8 @@ final class SessionThread: @unchecked Sendable {
   }
 
   let id: SessionID
+  /// Nil if tracing is off. Only the session's thread uses it.
+  let spans: SessionTracer?
   private let queue: MessageQueue<(SessionID, Message)>.Sender
   /// 0, or 1 after a cancel request, or 2 after termination.
   private let interruptionLevel = Atomic(0)
@@ -45,7 +47,9 @@ final class SessionThread: @unchecked Sendable {
   /// Statements must not take the processor from the node's thread.
   private static let niceness: Int32 = 10
 
-  init(_ id: SessionID, queue: MessageQueue<(SessionID, Message)>.Sender) { (self.id, self.queue) = (id, queue) }
+  init(_ id: SessionID, queue: MessageQueue<(SessionID, Message)>.Sender, spans: SessionTracer?) {
+    (self.id, self.queue, self.spans) = (id, queue, spans)
+  }
 
   /// Runs `body` on a new thread. Throws if none can be created.
   func start(_ body: @escaping @Sendable (SessionThread) -> Void) throws(SystemError) {
@@ -99,6 +103,8 @@ final class SessionThread: @unchecked Sendable {
 
 extension SessionThread: SessionHost {
   func execute(_ request: SessionRequest) -> SessionReply {
+    var request = request
+    request.trace = spans?.current
     queue.send((id, .event(.requested(request))))
     var hasCancelled = false
     while true {
@@ -117,6 +123,7 @@ extension SessionThread: SessionHost {
   func sleep(_ duration: Nanoseconds) { condition.wait(until: { interruption != nil }, atMost: duration, then: {}) }
   func random() -> UInt64 { generator.next() }
 
+  var tracer: (any StatementTracer)? { spans }
   var now: Instant { Condition.now }
   var wallTime: Int64 { Int64(FSRing.wallTime() / 1_000) }
 
