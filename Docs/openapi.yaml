@@ -1282,6 +1282,30 @@ paths:
                     items: {type: object, required: [samples, frames], properties: {samples: *count, frames: {type: array, items: *count}}}
         "409": *problem
 
+  /v1/encryption:
+    get:
+      operationId: getEncryption
+      summary: Get the state of the responding node's encryption at rest
+      responses:
+        <<: *errors
+        "200": &encryption
+          description: The data keys, and the progress of re-encryption.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node, enabled, key, key_created, old_keys, has_plaintext, progress, stage, waiting_for]
+                properties: {node: *text, enabled: {type: boolean}, key: {type: [string, "null"]},
+                             key_created: {type: [string, "null"]}, old_keys: {type: integer, minimum: 0},
+                             has_plaintext: {type: boolean}, progress: {type: number, minimum: 0, maximum: 1},
+                             stage: {type: [string, "null"]}, waiting_for: {type: [string, "null"]}}
+
+  /v1/encryption/rotate:
+    post:
+      operationId: rotateKeys
+      summary: Make the responding node reload its master keys, switch to a new data key and re-encrypt its data
+      responses: {<<: *errors, "200": *encryption, "409": *problem}
+
   /v1/faults:
     put:
       operationId: injectFaults

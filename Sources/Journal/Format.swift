@@ -63,6 +63,11 @@ package enum JournalFormat {
   }
 
   /// Returns `count` rounded up to whole pages.
+  /// Returns the sequence in a block's header, which is readable even if the block is encrypted.
+  package static func sequence(of block: UnsafeRawBufferPointer) -> UInt64? {
+    block.count >= headerBytes ? read64(block, 48) : nil
+  }
+
   static func roundUp(_ count: Int) -> Int { (count + pageBytes - 1) / pageBytes * pageBytes }
 }
 

@@ -11,7 +11,7 @@ import FSRaft
 // Segments are freed oldest first. Live entries are rewritten at the head of the log when both conditions hold:
 //
 // - The log is too long: it has more than two segments and more than a quarter of those that the cap allows, or the
-//   disk is full.
+//   disk is full. A log whose files are being replaced (Journal+Replacement.swift) counts as too long.
 // - The live data that pins the oldest segment is at most 1/16 of a segment. The limit doubles if the log is full but
 //   sparse, which happens after many restarts because each takes a segment. It never exceeds a quarter of the free
 //   space, which is needed for terms and votes.
@@ -75,7 +75,8 @@ extension Journal {
   /// Starts a carry if the oldest segment is worth emptying. Called after the segment pins have changed.
   @inline(never) func maybeCarry(into effects: inout JournalEffects) {
     segments.hasChanged = false
-    guard phase == .open, segments.count > settings.segmentsBeforeCarry || prepareRetryAt != nil,
+    guard phase == .open,
+      segments.count > settings.segmentsBeforeCarry || prepareRetryAt != nil || isOldestAwaitingReplacement,
       let runs = runsToCarry()
     else { return }
     // Recently written entries will be durable soon, so check again later.

@@ -95,7 +95,7 @@ extension Journal {
       && !files.free.contains { $0.bytes == settings.segmentBytes }
   }
 
-  private func formSeal(into effects: inout JournalEffects) {
+  func formSeal(into effects: inout JournalEffects) {
     guard let space = plannedSpace(forFreeing: true) else { return }
     if space.needsNextSegment { moveToSpare() }
     finish(beginBlock(space: space.bytes), kind: .seal, into: &effects)

@@ -143,11 +143,13 @@ extension Journal {
   func handleSegmentReady(_ file: UInt32) {
     if let extra = files.extra, extra.file == file {
       files.extra = nil
+      noteCreated(file)
       return files.free.append(extra)
     }
-    guard case .preparing(let made, _) = files.spare, made.file == file else {
+    guard case .preparing(let made, let isFresh) = files.spare, made.file == file else {
       preconditionFailure("the reported file must be the segment being prepared")
     }
+    if isFresh { noteCreated(file) }
     files.spare = .ready(made)
     prepareRetryAt = nil
   }
@@ -157,6 +159,7 @@ extension Journal {
       fail(JournalFault(kind: .prepare, file: file, offset: 0, errno: errno), into: &effects)
       return
     }
+    if keepsOldFile(file, at: now) { return }
     if files.extra?.file == file {
       files.extra = nil
       files.unmade.append(file)

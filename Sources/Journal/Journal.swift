@@ -132,6 +132,7 @@ package final class Journal {
   var shards: ShardTable
   var segments: SegmentTable
   var files: FilePool
+  var replacement = FileReplacement()
   var loads: [LoadInProgress] = []
   var nextRead: ReadID = 1
 

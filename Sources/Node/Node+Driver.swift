@@ -228,6 +228,7 @@ extension Node {
       replicaSet.touch(replica)
     }
     applier.pageArrived(page)
+    reencryptor.pageArrived(page)
     for handle in waiting where router.requests[handle]?.stage == .waitingForPage(page) { readPath.runRead(handle) }
   }
 
@@ -240,6 +241,19 @@ extension Node {
     defer { swap(&lane.effects, &output) }
     scrubber.readCompleted(read, bytes: bytes)
   }
+
+  /// The birth epoch of the pages that are changed now. None of them has been written yet.
+  package var currentEpoch: Epoch { lane.store.epoch }
+
+  /// Starts to remove the pages born before `cutoff`, and all log blocks written so far, from the disk. It replaces an
+  /// unfinished pass. This is a call and not an event, so that `reencryption` never reports the previous pass.
+  package func beginReencryption(before cutoff: Epoch, at time: Instant) {
+    lane.advance(to: time)
+    reencryptor.begin(before: cutoff)
+  }
+
+  /// The latest re-encryption pass, or nil if none has begun since startup.
+  package var reencryption: ReencryptionStatus? { reencryptor.status }
 
   package var scrubFinishedAt: Instant? { scrubber.scrub.finishedAt }
 

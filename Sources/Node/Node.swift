@@ -101,6 +101,7 @@ package final class Node {
   let diskMonitor: DiskMonitor
   let spaceManager: SpaceManager
   let compactor: Compactor
+  let reencryptor: Reencryptor
   let installer: SnapshotInstaller
   let salvager: Salvager
   let snapshotReceiver: SnapshotReceiver
@@ -182,6 +183,9 @@ package final class Node {
     compactor = Compactor(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, raftDriver: raftDriver,
       checkpointer: checkpointer)
+    reencryptor = Reencryptor(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, raftDriver: raftDriver,
+      checkpointer: checkpointer, spaceManager: spaceManager)
     installer = SnapshotInstaller(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
       router: router, raftDriver: raftDriver, readPath: readPath, applier: applier, checkpointer: checkpointer)
@@ -294,7 +298,7 @@ package final class Node {
       earliest = min(earliest, checkpointer.checkpoint.paceAt, scrubber.scrub.nextAt, replicaSet.readySet.nextDeadline)
       earliest = min(
         min(earliest, router.routing.dueAt), min(backgroundWorkDeadline, catchUpPacer.catchingUp.turnDueAt))
-      earliest = min(earliest, max(lane.now, lane.tasks.dueAt))
+      earliest = min(earliest, max(lane.now, min(lane.tasks.dueAt, reencryptor.dueAt)))
       if !peerSet.peers.isEmpty { earliest = min(earliest, liveness.heartbeats.dueAt, fencing.state.nextDeadline) }
     }
     earliest = min(earliest, spaceManager.hasMoreToReclaim ? lane.now : applier.applyDeadline)
@@ -400,6 +404,7 @@ package final class Node {
     reporter.sendReportsWhenDue()
     spaceManager.reclaimPages()
     if lane.now >= compactor.dueAt, lane.isOpen { compactor.step() }
+    if lane.now >= reencryptor.dueAt, lane.isOpen { reencryptor.step() }
     replicaSet.forEachTouched {
       if $0.isPlaceholder || $0.place.isElsewhere || $0.membership.placeholderCheckAt != .never {
         lifecycle.maintainPlaceholder($0)
@@ -469,6 +474,7 @@ package final class Node {
     spaceManager.checkInvariants()
     scrubber.checkInvariants()
     compactor.checkInvariants()
+    reencryptor.checkInvariants()
     placementAdvisor.checkInvariants()
     jobRunner.checkInvariants()
     lifecycle.checkInvariants()

@@ -101,6 +101,8 @@ package enum Notice: Equatable, Sendable {
   case becamePlaceholder(ShardID)
   /// Compaction has moved this many tree paths and overflow pages away from the end of the page file.
   case compacted(moves: Int)
+  /// A re-encryption pass has finished.
+  case reencrypted(after: Nanoseconds)
   /// A split moved rows into the new shard on this node.
   case split(ShardID, into: ShardID)
   /// A job started or changed state. The string describes the state.

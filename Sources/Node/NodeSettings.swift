@@ -110,6 +110,7 @@ package struct NodeLimits: Sendable {
   /// The delay before retrying to grow the page file after the disk was full.
   package var growRetryInterval = Nanoseconds.seconds(1)
   package var compaction = CompactionSettings()
+  package var reencryption = ReencryptionSettings()
   /// The scrubber's maximum read rate (even when it is late), its reads in flight, and the number of page loads at
   /// which it pauses.
   package var scrubBytesPerSecondMax: UInt64 = 16 << 20

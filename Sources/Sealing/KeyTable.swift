@@ -5,14 +5,16 @@ import FSPrimitives
 ///
 ///     offset  bytes
 ///     0       8      magic "FSkeys01"
-///     8       4      format version, 1
+///     8       4      format version, 2
 ///     12      4      count of data keys, 1 to 1024
 ///     16      8      data directory id
 ///     24      8      plain epoch: pages born in or before it may be plaintext
 ///     32      8      plain sequence: log blocks up to it may be plaintext
 ///     40      1      1 if new data is written unencrypted
 ///     41      7      zero
-///     48      76 n   data keys, oldest first; the last one is in use
+///     48      8      first epoch: pages born in or after it use the last key; all ones if not recorded yet
+///     56      8      destroyed sequence: log blocks up to it may use a key that was destroyed
+///     64      84 n   data keys, oldest first; the last one is in use
 ///     …       4      CRC-32C of all preceding bytes
 ///
 ///     data key  0    4      id, random, not zero
@@ -21,6 +23,7 @@ import FSPrimitives
 ///               16   12     nonce, random
 ///               28   32     the key, AES-256-GCM; magic, version, directory id and key id are authenticated with it
 ///               60   16     tag
+///               76   8      creation time in seconds since 1970
 package struct KeyTable: Equatable, Sendable {
   package struct Wrapped: Equatable, Sendable {
     package let id: UInt32
@@ -28,19 +31,30 @@ package struct KeyTable: Equatable, Sendable {
     let nonce: [UInt8]
     let sealed: [UInt8]
     let tag: [UInt8]
+    /// The creation time in seconds since 1970.
+    package let created: UInt64
   }
 
   package static let countMax = 1024
   static let magic: UInt64 = 0x3130_7379_656B_5346
-  static let version: UInt32 = 1
-  private static let headerBytes = 48
-  private static let keyBytes = 76
+  static let version: UInt32 = 2
+  private static let headerBytes = 64
+  private static let keyBytes = 84
 
   package let directory: UInt64
   package internal(set) var plainEpoch = UInt64.max
   package internal(set) var plainSequence = UInt64.max
   package internal(set) var isPlain = false
+  /// Every page born in this epoch or later is encrypted with the last key. `.max` if that is not recorded yet.
+  package internal(set) var firstEpoch = UInt64.max
+  /// Log blocks up to this sequence may name a key that was destroyed. Recovery needs none of those.
+  package internal(set) var destroyedSequence: UInt64 = 0
   package internal(set) var keys: [Wrapped] = []
+
+  /// Whether some pages or log blocks may be unencrypted.
+  package var hasPlaintext: Bool { plainEpoch > 0 || plainSequence > 0 }
+  /// Whether encryption is on, and some data may be unencrypted or encrypted with an old key.
+  package var needsReencryption: Bool { !isPlain && (keys.count > 1 || hasPlaintext) }
 
   init(directory: UInt64) { self.directory = directory }
 
@@ -53,12 +67,15 @@ package struct KeyTable: Equatable, Sendable {
     writer.write(plainEpoch)
     writer.write(plainSequence)
     writer.write(UInt64(isPlain ? 1 : 0))
+    writer.write(firstEpoch)
+    writer.write(destroyedSequence)
     for key in keys {
       writer.write(UInt64(key.id))
       writer.write(key.master)
       writer.writeBytes(key.nonce)
       writer.writeBytes(key.sealed)
       writer.writeBytes(key.tag)
+      writer.write(key.created)
     }
     writer.write(crc32c(writer.bytes))
     return writer.bytes
@@ -80,6 +97,8 @@ package struct KeyTable: Equatable, Sendable {
       let flag: UInt64 = try reader.read()
       guard flag <= 1 else { throw .invalid("invalid flag") }
       table.isPlain = flag == 1
+      table.firstEpoch = try reader.read()
+      table.destroyedSequence = try reader.read()
       for _ in 0..<count { table.keys.append(try Self.readKey(&reader, after: table.keys)) }
       guard try reader.read(UInt32.self) == expected else { throw .invalid("its checksum does not match") }
       return table
@@ -93,7 +112,8 @@ package struct KeyTable: Equatable, Sendable {
     }
     return Wrapped(
       id: UInt32(id), master: try reader.read(), nonce: Array(try reader.readBytes(SealedForm.nonceBytes)),
-      sealed: Array(try reader.readBytes(SecretKey.count)), tag: Array(try reader.readBytes(SealedForm.tagBytes)))
+      sealed: Array(try reader.readBytes(SecretKey.count)), tag: Array(try reader.readBytes(SealedForm.tagBytes)),
+      created: try reader.read())
   }
 
   /// Returns the associated data for a wrapped key, which binds the key to its directory and its id.
@@ -106,7 +126,7 @@ package struct KeyTable: Equatable, Sendable {
     return writer.bytes
   }
 
-  func wrap(_ key: SecretKey, id: UInt32, by master: MasterKey, nonce: [UInt8]) -> Wrapped {
+  func wrap(_ key: SecretKey, id: UInt32, created: UInt64, by master: MasterKey, nonce: [UInt8]) -> Wrapped {
     var sealed = [UInt8](repeating: 0, count: SecretKey.count)
     var tag = [UInt8](repeating: 0, count: SealedForm.tagBytes)
     withAll(nonce, label(id)) { nonce, label in
@@ -120,7 +140,7 @@ package struct KeyTable: Equatable, Sendable {
         }
       }
     }
-    return Wrapped(id: id, master: master.id, nonce: nonce, sealed: sealed, tag: tag)
+    return Wrapped(id: id, master: master.id, nonce: nonce, sealed: sealed, tag: tag, created: created)
   }
 
   /// Returns nil if the master key is wrong or the wrapped key was altered.

@@ -10,17 +10,19 @@ package final class Keyring {
   /// Whether the table has changes that are not yet written.
   package private(set) var isChanged: Bool
   private let random: (Int) -> [UInt8]
+  private let clock: () -> UInt64
 
   /// Unwraps an existing key table or creates a new one.
   /// - Parameter bytes: The contents of the `keys` file, or nil to create a table with a new key.
   /// - Parameter directory: The id of the directory that the table must belong to, or nil to accept any.
   /// - Parameter path: The path of the `keys` file, for error messages.
   /// - Parameter keyFile: The path of the master key file, for error messages.
+  /// - Parameter clock: Returns the creation time for a new key, in seconds since 1970.
   package init(
     _ bytes: [UInt8]?, masters: MasterKeys, directory: UInt64?, path: String, keyFile: String,
-    random: @escaping (Int) -> [UInt8] = randomBytes
+    random: @escaping (Int) -> [UInt8] = randomBytes, clock: @escaping () -> UInt64 = { 0 }
   ) throws(KeyError) {
-    self.random = random
+    (self.random, self.clock) = (random, clock)
     guard let bytes else {
       guard !masters.isPlain else {
         throw KeyError(
@@ -71,12 +73,13 @@ package final class Keyring {
     if masters.isPlain != table.isPlain {
       table.isPlain = masters.isPlain
       // Accept any plaintext until `limitPlain` records the last plaintext page and block.
-      (table.plainEpoch, table.plainSequence) = (.max, .max)
+      (table.plainEpoch, table.plainSequence, table.firstEpoch) = (.max, .max, .max)
       isChanged = true
     }
     guard let first = masters.keys.first, table.keys.contains(where: { $0.master != first.id }) else { return }
     for (index, key) in table.keys.enumerated() {
-      table.keys[index] = table.wrap(secrets[index], id: key.id, by: first, nonce: random(SealedForm.nonceBytes))
+      table.keys[index] = table.wrap(
+        secrets[index], id: key.id, created: key.created, by: first, nonce: random(SealedForm.nonceBytes))
     }
     isChanged = true
   }
@@ -89,10 +92,29 @@ package final class Keyring {
     guard masters.isPlain == table.isPlain else {
       throw KeyError("encryption can only be turned on or off at startup: restart the node")
     }
-    let before = (table, secrets, isChanged)
-    do throws(KeyError) {
+    try commit(write) { () throws(KeyError) in
       adopt(masters)
       if !table.isPlain { try addKey(masters) }
+    }
+  }
+
+  /// Removes all data keys but the active one, and rejects all plaintext from now on. `write` must make the encoded
+  /// table durable. If it fails, nothing changes.
+  /// - Parameter sequence: The last log block that was written. Nothing that recovery reads may need the old keys.
+  package func destroyOldKeys(sequence: UInt64, write: ([UInt8]) throws(KeyError) -> Void) throws(KeyError) {
+    precondition(!table.isPlain, "only a key that is in use replaces the others")
+    try commit(write) {
+      (table.keys, secrets) = (table.keys.suffix(1), secrets.suffix(1))
+      (table.plainEpoch, table.plainSequence, table.destroyedSequence) = (0, 0, sequence)
+    }
+  }
+
+  private func commit(
+    _ write: ([UInt8]) throws(KeyError) -> Void, _ change: () throws(KeyError) -> Void
+  ) throws(KeyError) {
+    let before = (table, secrets, isChanged)
+    do throws(KeyError) {
+      try change()
       try write(table.encoded())
       isChanged = false
     } catch {
@@ -111,9 +133,18 @@ package final class Keyring {
     while id == 0 || table.keys.contains(where: { $0.id == id }) {
       id = random(4).reduce(0) { $0 << 8 | UInt32($1) }
     }
-    table.keys.append(table.wrap(secret, id: id, by: master, nonce: random(SealedForm.nonceBytes)))
+    table.keys.append(table.wrap(secret, id: id, created: clock(), by: master, nonce: random(SealedForm.nonceBytes)))
     secrets.append(secret)
-    isChanged = true
+    (table.firstEpoch, isChanged) = (.max, true)
+  }
+
+  /// Records that no page of this epoch or a later one was written before the active key came into use.
+  ///
+  /// This is separate from `rotate`, whose write may reach the disk although it fails. The old key then stays in use,
+  /// so that table must not name an epoch.
+  package func noteFirstEpoch(_ epoch: UInt64) {
+    guard !table.isPlain, table.firstEpoch == .max else { return }
+    (table.firstEpoch, isChanged) = (epoch, true)
   }
 
   /// Rejects plaintext newer than the given epoch and sequence from now on. Only the first call after encryption is

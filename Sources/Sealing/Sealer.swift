@@ -27,6 +27,17 @@ package final class Sealer {
   /// Returns whether the key table contains this data key.
   package func holds(_ keyID: UInt32) -> Bool { keyring.secret(keyID) != nil }
 
+  /// Returns whether a log block is left over from before the old keys were destroyed. Its key is then not missing.
+  package func isFromDestroyedKey(sequence: UInt64?) -> Bool {
+    sequence.map { $0 <= keyring.table.destroyedSequence && keyring.table.destroyedSequence > 0 } ?? false
+  }
+
+  /// Drops the keys that were derived from data keys that no longer exist.
+  package func forgetDestroyedKeys() {
+    sealing.removeAll { keyring.secret($0.keyID) == nil }
+    opening.removeAll { keyring.secret($0.keyID) == nil }
+  }
+
   /// Whether new writes must be encrypted.
   package var isSealing: Bool { keyring.active != nil }
 

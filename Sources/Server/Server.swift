@@ -17,6 +17,7 @@
 // - Configuration/: settings from the file, the environment and flags. Errors include their location.
 // - Boot/: startup, including io_uring, the data directory, recovery and certificates.
 // - Certificates/: the TLS contexts and the token verifier, reloading, and expiry warnings.
+// - Encryption/: key rotation, and the destruction of old keys.
 // - Memory/: the division of the memory budget, and the measurement that enforces it.
 // - Files/: the log segments and the page file.
 // - Connections/: accepted connections, authentication, requests and row streams.
@@ -54,7 +55,6 @@ import FSPrimitives
 import FSRing
 import FSSQL
 import FSSchema
-import FSSealing
 import FSStore
 import FSTransport
 import Glibc
@@ -81,6 +81,7 @@ package final class Server {
   /// Holds the directory's lock for the lifetime of the server.
   private let directory: DataDirectory
   let encryption: Encryption?
+  let keys: KeyRotator
   let certificates: Certificates
   let diagnostics: Diagnostics
   /// Nil until this node first sends a request to a linked cluster.
@@ -138,12 +139,14 @@ package final class Server {
     signals = parts.signals
     directory = parts.directory
     encryption = parts.encryption
+    keys = KeyRotator(parts.encryption, node: parts.node, ring: parts.ring, log: parts.log)
     certificates = parts.certificates
     diagnostics = Diagnostics(
       parts.configuration, node: parts.node, ring: parts.ring, logFiles: parts.logFiles,
       certificates: parts.certificates)
     now = parts.ring.now()
     startedAt = now
+    clients.keys = keys
     clients.metrics = { [unowned self] in self.metricsText() }
     clients.diagnostics = diagnostics
     diagnostics.availableDiskBytes = { [unowned self] in self.availableDiskBytes }
@@ -244,6 +247,7 @@ package final class Server {
     if let free = try? FileSystem.freeBytes(directory.path) { step(.fileSystemMeasured(freeBytes: free)) }
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     certificates.check()
+    keys.maintain()
     clients.sqlTables.releaseIdleThreads()
     if phase == .serving { clients.access.auditor.tick(at: now, isWritable: node.isReady && !node.catalog.isFenced) }
     logSlowStatements()
@@ -511,17 +515,8 @@ package final class Server {
     }
     log.info(isLogRotation ? "reloading; reopened the log" : "reloading")
     certificates.reload()
-    rotateKeys(onlyIfChanged: isLogRotation)
-  }
-
-  /// Each rotation adds a data key, and their number is limited, so a daily log rotation must not add one.
-  private func rotateKeys(onlyIfChanged: Bool) {
-    guard let encryption else { return }
-    do throws(KeyError) {
-      if onlyIfChanged, try !encryption.hasMasterKeyChanged() { return }
-      try encryption.rotate()
-      log.info("keys rotated", metadata: encryption.metadata)
-    } catch { log.error("key rotation failed; the keys are unchanged", metadata: ["reason": "\(error)"]) }
+    // Each key rotation rewrites all data, so a daily log rotation must not cause one. A failure has been logged.
+    try? keys.rotate(onlyIfChanged: isLogRotation)
   }
 }
 

@@ -122,6 +122,7 @@ package final class Store {
   var resize = FileResize()
   var checkpoint: Checkpoint
   let superblockFrame: UnsafeMutableRawPointer
+  var erasure = Erasure()
 
   /// Opens a page file of `fileBytes` bytes, given its first two pages. All other pages are loaded on demand.
   package init(
@@ -178,6 +179,7 @@ package final class Store {
     retainedScratch.deallocate()
     valueScratch.deallocate()
     superblockFrame.deallocate()
+    erasure.zeros?.deallocate()
     space.pointee.deallocate()
     space.deinitialize(count: 1).deallocate()
   }

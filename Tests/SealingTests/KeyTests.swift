@@ -39,18 +39,21 @@ import Testing
   @Test func aKeyTableHasItsGoldenBytes() throws {
     let ring = try keyring(random: counting())
     ring.limitPlain(epoch: 0x0A0B, sequence: 0x0C0D)
+    ring.noteFirstEpoch(0x0E0F)
     let encoded = ring.table.encoded()
     #expect(
       hex(encoded) == """
-        46536b65797330310100000001000000\
+        46536b65797330310200000001000000\
         0700000000000000\
         0b0a0000000000000d0c000000000000\
         0000000000000000\
+        0f0e0000000000000000000000000000\
         2423222100000000e166f9aa96b5b71b\
         25262728292a2b2c2d2e2f30\
         8016fff332fc258e542611ae207f74f1d7577e0cf0cc7be1d1a10ebd950042aa\
-        17be5315e53314b0a24353400c67e955\
-        ed2adaa4
+        39d82a55730de78ff70f3c7a66f59ddc\
+        7856346b00000000\
+        bdcdea5a
         """)
     #expect(try KeyTable(decoding: encoded) == ring.table)
   }
@@ -75,7 +78,7 @@ import Testing
       #expect(throws: KeyError.self, "byte \(index)") { try keyring(changed) }
       #expect(throws: KeyError.self, "\(index) bytes") { try keyring(Array(encoded[..<index])) }
       // Fixing the checksum does not help, because the directory, the ids and the key are authenticated.
-      guard (16..<24).contains(index) || (48..<52).contains(index) || (56..<124).contains(index) else { continue }
+      guard (16..<24).contains(index) || (64..<68).contains(index) || (72..<140).contains(index) else { continue }
       changed.replaceSubrange(
         (encoded.count - 4)..., with: withUnsafeBytes(of: crc32c(Array(changed.dropLast(4)))) { Array($0) })
       #expect(throws: KeyError.self, "byte \(index)") { try keyring(changed) }
@@ -121,6 +124,42 @@ import Testing
     #expect(SealedForm.page.keyID(of: after) == ring.active)
     let again = Sealer(try keyring(ring.table.encoded(), line(2)), lane: 0)
     for sealed in [before, after] { #expect(again.opened(.page, sealed) == page(5, birth: 9)) }
+  }
+
+  /// The table that `rotate` writes may survive a reported failure, while the old key stays in use.
+  @Test func theFirstEpochIsRecordedOnlyAfterARotation() throws {
+    let ring = try keyring()
+    ring.noteFirstEpoch(3)
+    var written: [UInt8] = []
+    try ring.rotate(masters(line(1))) { written = $0 }
+    #expect(try KeyTable(decoding: written).firstEpoch == .max)
+    ring.noteFirstEpoch(7)
+    ring.noteFirstEpoch(9)
+    #expect(ring.table.firstEpoch == 7 && ring.isChanged)
+    #expect(try keyring(ring.table.encoded(), "plain\n" + line(1)).table.firstEpoch == .max)
+  }
+
+  @Test func destroyingOldKeysLeavesOnlyTheActiveOne() throws {
+    let ring = try keyring()
+    ring.limitPlain(epoch: 20, sequence: 20)
+    let sealer = Sealer(ring, lane: 0)
+    let old = sealer.sealed(.page, page(5, birth: 9))
+    try ring.rotate(masters(line(1))) { _ in }
+    let new = sealer.sealed(.page, page(5, birth: 9))
+    #expect(throws: KeyError("full")) {
+      try ring.destroyOldKeys(sequence: 40) { _ throws(KeyError) in throw KeyError("full") }
+    }
+    #expect(ring.table.needsReencryption && sealer.opened(.page, old) != nil && !sealer.isFromDestroyedKey(sequence: 1))
+
+    var written: [UInt8] = []
+    try ring.destroyOldKeys(sequence: 40) { written = $0 }
+    sealer.forgetDestroyedKeys()
+    for reader in [sealer, Sealer(try keyring(written), lane: 0)] {
+      #expect(reader.keyring.table.keys.count == 1 && !reader.keyring.table.needsReencryption)
+      #expect(reader.opened(.page, new) == page(5, birth: 9))
+      #expect(reader.opened(.page, old) == nil && reader.opened(.page, page(5, birth: 9)) == nil)
+      #expect(reader.isFromDestroyedKey(sequence: 40) && !reader.isFromDestroyedKey(sequence: 41))
+    }
   }
 
   /// A key that is not durable must not be used for encryption.

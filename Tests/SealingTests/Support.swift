@@ -38,7 +38,8 @@ func keyring(
   random: @escaping (Int) -> [UInt8] = randomBytes
 ) throws -> Keyring {
   try Keyring(
-    file, masters: try masters(text), directory: directory, path: "data/keys", keyFile: "master.key", random: random)
+    file, masters: try masters(text), directory: directory, path: "data/keys", keyFile: "master.key", random: random,
+    clock: { 0x6B34_5678 })
 }
 
 /// Returns a page of text with zeros at offset 28 and in the last 32 bytes, as the store produces it.

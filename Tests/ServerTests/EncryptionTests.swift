@@ -35,6 +35,8 @@ import Testing
     try KeyTable(decoding: FileSystem.read(cluster.path(1, data + "/keys")))
   }
 
+  private var rotationCount: Int { cluster.node(1).lines.components(separatedBy: "keys rotated").count - 1 }
+
   // MARK: Rows
 
   private func ready() throws -> TestClient {
@@ -59,8 +61,16 @@ import Testing
     #expect(response.status == 200 && response.text.contains(value), "\(key): \(response.text.prefix(200))")
   }
 
-  /// Writes large rows until the given number of checkpoints are durable.
-  private func fill(_ client: TestClient, checkpoints: Double, value: String) throws {
+  /// Waits until an encrypting node has nothing left to re-encrypt.
+  private func awaitReencryption(_ client: TestClient) throws {
+    try #require(
+      waitUntil { try client.send(.get, "/v1/encryption").text.contains(#""stage":null"#) }, "\(cluster.node(1).lines)")
+  }
+
+  /// Writes large rows until the given number of further checkpoints are durable.
+  private func fill(_ client: TestClient, checkpoints more: Double, value: String) throws {
+    try awaitReencryption(client)
+    let checkpoints = try (client.metric("filestore_checkpoints_total") ?? 0) + more
     let row = String(String(repeating: value, count: 900_000 / value.utf8.count + 1).prefix(900_000))
     for number in 0..<150 {
       if try client.metric("filestore_checkpoints_total") ?? 0 >= checkpoints { return }
@@ -149,6 +159,7 @@ import Testing
     let client = try ready()
     try makeTable(client)
     try put(client, "first", "one")
+    try awaitReencryption(client)
     stop()
     try FileManager.default.copyItem(atPath: cluster.path(1, "data"), toPath: cluster.path(1, "other"))
     let before = try files("other")
@@ -202,20 +213,20 @@ import Testing
     try expect(client, "plain", "zero")
     try expect(client, "large0", "oldtext")
     let first = try table("data+")
-    #expect(first.keys.count == 1 && first.plainEpoch < 100 && first.plainSequence > 50)
+    #expect(first.keys.count == 1 && first.firstEpoch < 100)
     try write(keys: line(2) + line(1))
     for number in 0..<300 {
       if number % 100 == 50 { cluster.node(1).signal(SIGHUP) }
       try put(client, "turned\(number)", "secretword\(number)")
     }
-    try #require(waitUntil { try table("data+").keys.count == 4 }, "\(cluster.node(1).lines)")
+    try #require(waitUntil { rotationCount == 3 }, "\(cluster.node(1).lines)")
     try fill(client, checkpoints: 1, value: "secretword")
     for number in stride(from: 0, to: 300, by: 7) { try expect(client, "turned\(number)", "secretword\(number)") }
     stop()
     let turned = try table("data+")
-    #expect(turned.keys.first?.id == first.keys.first?.id)
+    #expect(turned.keys.count == 1 && turned.keys.first?.id != first.keys.first?.id && !turned.hasPlaintext)
     #expect(Set(turned.keys.map(\.master)).count == 1 && turned.keys.first?.master != first.keys.first?.master)
-    #expect(holders(of: "secretword", in: try files("data+")) == [])
+    for word in ["secretword", "oldtext"] { #expect(holders(of: word, in: try files("data+")) == []) }
 
     // The old master key is no longer needed.
     try write(keys: line(2))
@@ -236,7 +247,7 @@ import Testing
   }
 
   /// Rotates keys repeatedly during concurrent writes and checkpoints. Every acknowledged row must survive a restart,
-  /// and the pages and blocks must use several keys.
+  /// and only the last key may remain in use.
   @Test func keysRotateUnderLoad() throws {
     defer { cluster.destroy() }
     try cluster.start(1, changes: encrypted)
@@ -267,7 +278,7 @@ import Testing
       try write(keys: rotations % 2 == 0 ? line(2) + line(1) : line(1) + line(2))
       cluster.node(1).signal(SIGHUP)
       rotations += 1
-      try #require(waitUntil { try table("data").keys.count == rotations + 1 }, "\(cluster.node(1).lines)")
+      try #require(waitUntil { rotationCount == rotations }, "\(cluster.node(1).lines)")
       usleep(100_000)
     }
     #expect(waitUntil { isOver.withLock { $0 } == writers })
@@ -282,13 +293,14 @@ import Testing
     stop()
     #expect(holders(of: "loadedword", in: try files("data+")) == [])
     let keys = try Set(places("data+").keys.map(\.keyID))
-    #expect(keys.count > 2, "\(keys)")
+    #expect(try keys.count == 1 && table("data+").keys.count == 1, "\(keys)")
   }
 
   @Test func aFailedRotationChangesNothing() throws {
     defer { cluster.destroy() }
     try cluster.start(1, changes: encrypted)
     let client = try ready()
+    try awaitReencryption(client)
     let before = try table("data")
     try write(keys: "abc\n")
     cluster.node(1).signal(SIGHUP)
@@ -356,6 +368,7 @@ import Testing
     var client = try ready()
     try makeTable(client)
     try put(client, "common", "past")
+    try awaitReencryption(client)
     stop()
     var found: [[Place: Data]] = [try places("data")]
     for clone in ["one", "two"] {

@@ -17,13 +17,15 @@ releaseSnapshot createSubscription listSubscriptions getSubscription readChanges
 transferLeadership listShards splitShard mergeShard moveShard dropTable detachTable drainNode listJobs getJob cancelJob listEvents
 getCluster getNodeMetrics recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
-planRecovery recover getCertificates updateCertificates getDiagnostics profileNode injectFaults describeAPI alive ready metrics""".split()
+planRecovery recover getCertificates updateCertificates getDiagnostics profileNode getEncryption rotateKeys injectFaults describeAPI alive ready metrics""".split()
 # In order: needs a table of SQL, needs the setting `faults`, needs quorum loss, needs a fourth member.
 EXPECTED_FAILURES = {"changeTable": 501, "injectFaults": 403, "recover": 409, "moveShard": 404}
 # These need a join token and are covered by test_join.py.
 EXPECTED_FAILURES |= dict.fromkeys(("enrol", "getJoin", "certify", "enter", "listJobsWhileJoining"), 403)
 # This needs the node CA's key and is covered by test_certificates.py.
 EXPECTED_FAILURES["updateCertificates"] = 403
+# This needs encryption at rest and is covered by test_keys.py.
+EXPECTED_FAILURES["rotateKeys"] = 409
 # These need a second cluster and are covered by test_standby.py.
 EXPECTED_FAILURES |= {"attachStandby": 403, "followPrimary": 400}
 EXPECTED_FAILURES |= dict.fromkeys(("pauseReplication", "resumeReplication", "switchOver", "promote", "reclaim"), 409)

@@ -61,12 +61,10 @@ import Testing
     let cluster = try LocalCluster()
     defer { cluster.destroy() }
     let here = ["--directory", cluster.directory]
-    let plain = try run(Keys.Rotate.self, ["n1"] + here)
-    #expect(plain.error?.message == "n1 does not encrypt its data" && plain.error?.outcome == .usage)
+    #expect(try run(Keys.Rotate.self, ["n1"] + here).error?.message.contains("no node responded") == true)
     try encrypt(cluster, "n1", "n2")
     try cluster.start("n1", "n2")
-    // In-process nodes have no pid file.
-    #expect(try run(Keys.Rotate.self, ["n1"] + here).error?.message == "n1 is not running")
+    #expect(try run(Keys.Rotate.self, ["n3"] + here).error?.message.contains("n3 did not respond") == true)
     #expect(try run(Keys.List.self, ["n9"] + here).error?.outcome == .usage)
     let json = try run(Keys.List.self, ["n1", "--json"] + here).text
     #expect(json.contains("\"plain\":false"), "\(json)")

@@ -90,6 +90,9 @@ final class RaftDriver {
 
   func removeUnusedSegments() { journal.removeUnusedSegments(into: &journalEffects) }
 
+  /// Takes the next step in replacing the log's files. Returns the number of bytes that this writes.
+  func replaceNextLogFile() -> UInt64 { journal.replaceNextFile(at: lane.now, into: &journalEffects) }
+
   /// Lets the journal drop the replica's entries up to `index` once checkpoints cover them.
   func noteHeld(_ index: LogIndex, of replica: Replica) {
     journal.step(.held(replica.shard, index), at: lane.now, into: &journalEffects)

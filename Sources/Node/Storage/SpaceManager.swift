@@ -123,6 +123,19 @@ final class SpaceManager {
     if spaceBudget.state.isDiskFull || journal.isLonger(than: lane.settings.limits.logRetainedBytesMax) {
       held = max(held, min(replica.appliedIndex, neededByLive(replica) ?? replica.appliedIndex))
     }
+    noteHeld(held, of: replica)
+  }
+
+  /// Stops retaining the entries that only unresponsive followers need. They will need a snapshot.
+  func releaseLogOfAbsentFollowers() {
+    for replica in replicaSet.replicas {
+      // The responsive followers of a quiescent group have all of its entries.
+      let needed = replica.raft.isQuiescent ? nil : neededByLive(replica)
+      noteHeld(min(replica.appliedIndex, needed ?? replica.appliedIndex), of: replica)
+    }
+  }
+
+  @inline(__always) private func noteHeld(_ held: LogIndex, of replica: Replica) {
     guard held > replica.log.reportedHeld, lane.fault == nil else { return }
     replica.log.reportedHeld = held
     spaceBudget.noteChange()

@@ -226,7 +226,8 @@ package final class DataDirectory: LaneFiles {
 
   package func opened(_ block: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
     // Client data may look like a block, but it cannot contain the directory's ID.
-    if JournalFormat.directory(of: block) == directoryID { note(SealedForm.block.keyID(of: block)) }
+    let isStale = sealer?.isFromDestroyedKey(sequence: JournalFormat.sequence(of: block)) ?? false
+    if JournalFormat.directory(of: block) == directoryID, !isStale { note(SealedForm.block.keyID(of: block)) }
     guard let sealer else { return block }
     let target = UnsafeMutableRawBufferPointer(rebasing: openedBlock.memory.bytes[..<block.count])
     switch sealer.open(.block, block, into: target) {

@@ -26,7 +26,7 @@ package final class Encryption {
       let masters = try Self.readMasters(keyFile)
       let keyring = try Keyring(
         exists ? try Self.read(path) : nil, masters: masters, directory: identity.directory, path: path,
-        keyFile: keyFile)
+        keyFile: keyFile, clock: { wallTime() / 1_000_000_000 })
       sealer = Sealer(keyring, lane: identity.lane.rawValue)
     } catch { throw StartupError("encryption-key-file: \(error)") }
   }
@@ -53,16 +53,29 @@ package final class Encryption {
   func begin(epoch: Epoch, sequence: UInt64) throws(StartupError) {
     let keyring = sealer.keyring
     keyring.limitPlain(epoch: epoch.rawValue, sequence: sequence)
-    guard keyring.isChanged else { return }
-    do throws(KeyError) { try write(keyring.table.encoded()) } catch { throw StartupError("\(error)") }
-    keyring.wasWritten()
+    keyring.noteFirstEpoch(epoch.next.rawValue)
+    do throws(KeyError) { try writeIfChanged() } catch { throw StartupError("\(error)") }
+  }
+
+  func writeIfChanged() throws(KeyError) {
+    guard sealer.keyring.isChanged else { return }
+    try write(sealer.keyring.table.encoded())
+    sealer.keyring.wasWritten()
   }
 
   /// Rereads the master key file, wraps all data keys with its first key, and creates a new data key. Old data keys
-  /// remain for the data that they encrypted. Nothing is changed on failure. Blocks the process on the disk for a few
+  /// remain until the data is re-encrypted. Nothing is changed on failure. Blocks the process on the disk for a few
   /// milliseconds.
-  func rotate() throws(KeyError) {
+  /// - Parameter epoch: The store's current epoch. The next `writeIfChanged` records it.
+  func rotate(in epoch: Epoch) throws(KeyError) {
     try sealer.keyring.rotate(try Self.readMasters(keyFile)) { (table) throws(KeyError) in try write(table) }
+    sealer.keyring.noteFirstEpoch(epoch.rawValue)
+  }
+
+  /// Durably removes all data keys but the active one. Nothing is changed on failure.
+  func destroyOldKeys(sequence: UInt64) throws(KeyError) {
+    try sealer.keyring.destroyOldKeys(sequence: sequence) { (table) throws(KeyError) in try write(table) }
+    sealer.forgetDestroyedKeys()
   }
 
   /// Returns whether the master key file asks for something other than the current state.

@@ -201,6 +201,7 @@ extension Clients {
     case .certificates: serveCertificates(view, handle, connection, session)
     case .diagnostics(let query): serveDiagnostics(query, handle, connection, session)
     case .profile(let seconds): startProfile(seconds: seconds, handle, connection, session)
+    case .encryption(let request): serve(request, handle, session)
     case .faults(let change):
       guard let faults else { return respond(.faultsAreOff, to: handle, session) }
       faults.apply(change)

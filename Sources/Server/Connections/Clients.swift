@@ -72,6 +72,8 @@ package final class Clients {
   var diagnostics: Diagnostics?
   /// Nil unless the setting `otlp-endpoint` is given. Set at startup.
   var tracing: Tracing? { didSet { sql.tracing = tracing } }
+  /// Serves `/v1/encryption`. Set at startup.
+  var keys: KeyRotator?
   /// Renders `/metrics`. Set by the server.
   var metrics: () -> [UInt8] = { [] }
   /// The time of the current turn.

@@ -59,7 +59,7 @@ struct ConnectionReserve {
     if CallFraming.hasCallType(view) { return view.path.starts(with: "/filestore.v1.Cluster/") }
     switch Router.route(RequestHead(view)) {
     case .operation(let operation): return serves(operation)
-    case .probe, .certificates, .linkIdentity, .faults, .diagnostics: return true
+    case .probe, .certificates, .encryption, .linkIdentity, .faults, .diagnostics: return true
     case .stream, .watchShards, .feed, .sql, .access, .openAPI, .profile, .rejected: return false
     }
   }

@@ -89,9 +89,10 @@ final class PageFile {
     transfer.submit(to: ring, token: Token(.pageWrite, slot).rawValue)
   }
 
-  /// Returns a buffer with the encrypted page, or nil if encryption is off.
+  /// Returns a buffer with the encrypted page, or nil if encryption is off or the page is being erased. An erased page
+  /// is all zeros, so it has no header to take a nonce from.
   private func sealed(_ page: UnsafeRawBufferPointer) -> IOBuffer? {
-    guard let sealer, sealer.isSealing else { return nil }
+    guard let sealer, sealer.isSealing, page.load(as: UInt64.self) != 0 else { return nil }
     let buffer = freeBuffers.popLast() ?? IOBuffer(count: page.count)
     sealer.seal(.page, page, into: buffer.memory.bytes)
     return buffer

@@ -25,6 +25,7 @@ package enum Route: Equatable {
   /// This node's measurements, and a CPU profile of it.
   case diagnostics(DiagnosticsQuery)
   case profile(seconds: Int)
+  case encryption(EncryptionRequest)
   /// What another cluster needs in order to link to this one.
   case linkIdentity
   /// A change to the injected faults.
@@ -76,6 +77,7 @@ package enum Router {
     if collection.equals("transactions") { return TransactionRoutes.route(head, target) }
     if collection.equals("subscriptions") { return ChangeRoutes.subscriptions(head, target) }
     if collection.equals("replication") { return ReplicationRoutes.route(head, target) }
+    if collection.equals("encryption") { return EncryptionRoutes.route(head, target) ?? unknownPath(head) }
     if collection.equals("join") {
       return .rejected(Problem(.forbidden, "This path requires a token from `fscluster token --join`."))
     }

@@ -99,6 +99,8 @@ struct NoticeLog {
         "replica is corrupt; requesting a snapshot from the leader",
         metadata: ["shard": "\(shard)", "damage": "\(text)"])
     case .compacted(let moves): log.info("compacted the page file", metadata: ["moves": "\(moves)"])
+    case .reencrypted(let time):
+      log.info("re-encrypted all data", metadata: ["seconds": "\(time.rawValue / 1_000_000_000)"])
     case .becamePlaceholder(let shard):
       log.info("dropping the local data of a shard that is stored on other nodes", metadata: ["shard": "\(shard)"])
     case .split(let shard, let new): log.info("split shard", metadata: ["shard": "\(shard)", "new": "\(new)"])

@@ -189,7 +189,8 @@ extension Server {
     page.counter("pages_read_total", "Pages read from the page file.", pageFile.pagesRead)
     page.counter("pages_written_total", "Pages written to the page file.", pageFile.pagesWritten)
     page.gauge("encrypted", "1 if new data is encrypted on disk.", encryption?.isSealing ?? false ? 1 : 0)
-    page.gauge("data_keys", "Data encryption keys of this directory, active and retired.", encryption?.keyCount ?? 0)
+    page.gauge("data_keys", "Data encryption keys of this directory, active and old.", encryption?.keyCount ?? 0)
+    keys.addMetrics(to: &page)
     addCheckpoints(&page)
     addScrubbing(&page)
   }

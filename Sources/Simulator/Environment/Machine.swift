@@ -44,6 +44,8 @@ final class Machine {
   /// The real disk, while the machine runs on the copy.
   var original: VirtualDisk?
   var isDiskFull = false
+  /// Set from a key rotation until its re-encryption pass has finished, also across restarts.
+  var rotation: KeyRotation?
   var failsNextLogWrite = false
   /// The pages corrupted since the process started.
   var rots: [Rot] = []

@@ -83,6 +83,7 @@ extension Simulation {
           ? .splitMissed : .replicaRestored)
     case .job(let id, _): jobChanged(id, at: machine)
     case .compacted: counters.count(.pageFileCompacted)
+    case .reencrypted: checkReencryption(machine)
     case .becamePlaceholder: counters.count(.rowsVacated)
     case .salvage(_, .matched): counters.count(.stateSalvaged)
     case .salvage(_, .matchedAfterReplay): counters.count(.stateReplayed)

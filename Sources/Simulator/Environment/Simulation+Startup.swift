@@ -100,6 +100,7 @@ extension Simulation {
     trace.log(now, "\(machine.id) starts")
     machine.node?.checkInvariants()
     machine.turnsSinceWalk = 0
+    resumeReencryption(machine)
     scheduleTurn(machine)
     openLinks(of: machine)
   }
@@ -167,6 +168,7 @@ extension Simulation {
       (limits.compaction.interval, limits.compaction.pagesMin) = (.milliseconds(300), 8)
       limits.compaction.intervalsUnderLoad = 1
     }
+    (limits.reencryption.pagesPerCheckpoint, limits.reencryption.logRetention) = (16 << (options.seed % 4), .seconds(2))
     if traits.isLogShort {
       (limits.logRetainedBytesMax, limits.snapshotBytesPerSecond) = (0, 200_000 << (options.seed % 6))
       if options.seed % 5 < 2 { limits.snapshotPartBytes = 2 << 10 }

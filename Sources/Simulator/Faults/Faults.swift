@@ -54,6 +54,8 @@ enum Fault: Equatable {
   /// Copies the disk and later restarts the node on the copy, until fencing rejects it.
   case backUp(Victim, restoreAfter: Nanoseconds)
   case restore(Int)
+  /// Starts a re-encryption pass, as a key rotation does.
+  case rotateKey(Victim)
 
   // The remaining faults occur only in scenarios.
   case crashAllAtAcknowledgement
@@ -122,10 +124,10 @@ extension Fault {
   static let names = [
     "crash", "crash of all", "pause", "one-way cut", "isolation", "stall", "link break", "slow disk", "disk error",
     "loss", "transfer", "graceful stop", "partial cut", "flapping", "swizzle", "delayed disk", "starvation", "old copy",
-    "full disk", rotName, "change of members", "change cancelled", "disk wiped",
+    "full disk", rotName, "change of members", "change cancelled", "disk wiped", "key rotation",
   ]
   /// The number of trailing `names` that are drawn separately.
-  static let drawnSeparately = 5
+  static let drawnSeparately = 6
   static let rotName = "rot"
 
   /// Whether this event ends another fault. Such events also run during the final healing.
@@ -162,6 +164,7 @@ extension Fault {
     case .delayDisk: "delayed disk"
     case .starve: "starvation"
     case .backUp: "old copy"
+    case .rotateKey: "key rotation"
     default: nil
     }
   }
@@ -188,6 +191,7 @@ struct FaultPlan {
     }
     faults += FaultPlan.fullDisks(after: random, nodes, duration)
     faults += FaultPlan.rot(after: random, nodes, duration)
+    faults += FaultPlan.keyRotations(after: random, nodes, duration)
     if changesMembers { faults += FaultPlan.members(after: random, nodes, duration) }
     if runsShardCommands { faults += (0..<50).map { _ in (FaultPlan.drawTime(&random, duration), .shardCommand) } }
     self.faults = faults.sorted { $0.time < $1.time }
@@ -216,6 +220,20 @@ struct FaultPlan {
     return (0..<24).map { _ in
       let node = Int(random.below(UInt64(nodes)))
       return (drawTime(&random, duration), .rot(random.chance(1, outOf: 2) ? .leader : .node(node)))
+    }
+  }
+
+  /// Draws key rotations in a third of the seeds, also from a copy of the generator. In the other seeds, checkpoints
+  /// stay as rare as the traits say.
+  private static func keyRotations(
+    after random: SeededRandom, _ nodes: Int, _ duration: Nanoseconds
+  ) -> [(time: Instant, fault: Fault)] {
+    var random = random
+    _ = random.next()
+    guard random.chance(1, outOf: 3) else { return [] }
+    return (0..<8).map { _ in
+      let node = Int(random.below(UInt64(nodes)))
+      return (drawTime(&random, duration), .rotateKey(random.chance(1, outOf: 2) ? .leader : .node(node)))
     }
   }
 

@@ -55,6 +55,7 @@ extension Simulation {
     case .delayDisk(let victim, let each, let length): machine(victim).diskDelay = (each, now + length)
     case .backUp(let victim, let wait): backUp(machine(victim), restoreAfter: wait)
     case .restore(let index): restore(machines[index])
+    case .rotateKey(let victim): rotateKey(machine(victim))
     case .crashAllAtAcknowledgement: armedFaults.atAcknowledgement = .crashAll(restartAfter: .milliseconds(100))
     case .crashInJoint(let victims): armedFaults.inJoint = victims
     case .suspend(let victim, let length): suspend(machine(victim), length)

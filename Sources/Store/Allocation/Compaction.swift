@@ -69,18 +69,30 @@ extension Store {
     guard try stillExists(shard), space.pointee.hasFreePage(below: end) else { return compaction.key = nil }
     let tree = try preparedTree(shard)
     guard tree.pointee.height > 0 else { return compaction.key = nil }
-    let plan = try missing { () throws(PageMissing) in try planMove(in: tree.pointee, at: key, compaction) }
-    if let level = plan.lowestLevel {
-      try reserve(plan.overflow == nil ? 0 : 1, keepsFree: limits.putHeadroomPages)
-      let dirty = makeAncestorsDirty(tree, shard, key, downTo: level)
-      if let (page, record, part) = plan.overflow { moveOverflowPage(page, part: part, ofRecord: record, in: dirty) }
-      compaction.moves += 1
+    let readsEveryLeaf = compaction.readsEveryLeaf
+    let plan = try missing { () throws(PageMissing) in
+      // A dirty page is changed in place, so it can only move after the next checkpoint.
+      try planMove(in: tree.pointee, at: key, readsEveryLeaf: readsEveryLeaf) {
+        $0.page.rawValue >= end && $0.birth != epoch
+      }
     }
+    try move(plan, in: tree, of: shard, at: key)
+    if plan.lowestLevel != nil { compaction.moves += 1 }
     // The same leaf may have more overflow pages to move.
     if plan.overflow == nil { compaction.key = plan.nextKey }
   }
 
-  private struct MovePlan {
+  /// Copies the pages that the plan names.
+  func move(
+    _ plan: MovePlan, in tree: UnsafeMutablePointer<Tree>, of shard: ShardID?, at key: [UInt8]
+  ) throws(PrepareFailure) {
+    guard let level = plan.lowestLevel else { return }
+    try reserve(plan.overflow == nil ? 0 : 1, keepsFree: limits.putHeadroomPages)
+    let dirty = makeAncestorsDirty(tree, shard, key, downTo: level)
+    if let (page, record, part) = plan.overflow { moveOverflowPage(page, part: part, ofRecord: record, in: dirty) }
+  }
+
+  struct MovePlan {
     /// The lowest level of the path that must be copied, or nil if no page on it has to move.
     var lowestLevel: UInt8?
     var overflow: (page: Page, record: Int, part: Int)?
@@ -89,9 +101,9 @@ extension Store {
   }
 
   /// Pins the path to `key` and finds the pages on it that must move.
-  private func planMove(in tree: Tree, at key: [UInt8], _ compaction: TreeCompaction) throws(PageMissing) -> MovePlan {
-    // A dirty page is changed in place, so it can only move after the next checkpoint.
-    func mustMove(_ pointer: PagePointer) -> Bool { pointer.page.rawValue >= compaction.end && pointer.birth != epoch }
+  func planMove(
+    in tree: Tree, at key: [UInt8], readsEveryLeaf: Bool, mustMove: (PagePointer) -> Bool
+  ) throws(PageMissing) -> MovePlan {
     var plan = MovePlan()
     var pointer = tree.root
     for level in (1..<UInt8(tree.height)).reversed() {
@@ -103,7 +115,7 @@ extension Store {
       pointer = page.child(slot)
     }
     // A dirty leaf is read as well: it may have moved in the previous call, with only its first overflow page.
-    guard mustMove(pointer) || pointer.birth == epoch || compaction.readsEveryLeaf else { return plan }
+    guard mustMove(pointer) || pointer.birth == epoch || readsEveryLeaf else { return plan }
     let leaf = try access(pointer, .tree, level: 0)
     pin(leaf)
     if mustMove(pointer) { plan.lowestLevel = 0 }

@@ -45,6 +45,8 @@ struct Space {
   private(set) var pinnedTrees = 0
   /// Only pages born before this epoch can belong to a pinned tree.
   private var pinnedBefore = Epoch(0)
+  /// Empty except during re-encryption.
+  var old = OldPages()
 
   private struct FreedPage {
     let page: UInt32
@@ -114,6 +116,13 @@ extension Space {
   /// Whether `take` would return a page number below `end`.
   mutating func hasFreePage(below end: UInt32) -> Bool { freeCount > 0 && lowestFree() < end }
 
+  /// Returns the first page from `start` on that is neither live nor pending free. It may be beyond `pageCount`.
+  func firstFree(from start: UInt32) -> UInt32 {
+    var page = start
+    while mayBeInUse(page) { page = busy[Int(page / 64)] == .max ? page / 64 * 64 + 64 : page + 1 }
+    return page
+  }
+
   /// Whether the newest trees use a page with the number `start` or higher.
   func hasLivePage(from start: UInt32) -> Bool {
     let first = Int(start / 64)
@@ -133,6 +142,7 @@ extension Space {
   /// Marks a page of the previous checkpoint as pending free.
   mutating func deferFree(_ page: UInt32, birth: Epoch) {
     setLive(page, false)
+    if old.count > 0 { old.remove(page) }
     freedCurrent.append(FreedPage(page: page, isPinned: isPinned(birth)))
     pendingFreeCount += 1
   }

@@ -80,6 +80,7 @@ struct Checkpoint {
   var state = State.idle
   var epoch = Epoch(0)
   /// The pages to write: children before parents, the directory after the shards' trees, otherwise in allocation order.
+  /// Free pages to erase come last.
   var writes: [UInt32] = []
   /// The index in `writes` of the first directory page.
   var directoryStart = 0
@@ -150,6 +151,7 @@ extension Store {
   /// unchanged until the write is reported complete.
   package func bytes(of page: PageID) -> UnsafeRawBufferPointer {
     if page.rawValue < 2 { return UnsafeRawBufferPointer(start: superblockFrame, count: Page.byteCount) }
+    if erasure.pages.contains(page) { return UnsafeRawBufferPointer(start: erasure.zeros, count: Page.byteCount) }
     guard let frame = entry(page).pointee.frame else {
       preconditionFailure("a page that is being written is in memory")
     }
@@ -194,7 +196,9 @@ extension Store {
       checkpoint.issuedCount - checkpoint.writtenCount < limits.writesInFlightMax
     {
       let page = PageID(checkpoint.writes[checkpoint.issuedCount])
-      seal(page, isOfDirectory: checkpoint.issuedCount >= checkpoint.directoryStart)
+      if !erasure.pages.contains(page) {
+        seal(page, isOfDirectory: checkpoint.issuedCount >= checkpoint.directoryStart)
+      }
       checkpoint.issuedCount += 1
       effects.append(.writePage(page, fileOffset: page.fileOffset))
     }
@@ -206,6 +210,12 @@ extension Store {
   }
 
   private func pageWritten(_ page: PageID, into effects: inout [CheckpointEffect]) {
+    if !erasure.pages.contains(page) { thaw(page) }
+    checkpoint.writtenCount += 1
+    issueWrites(into: &effects)
+  }
+
+  private func thaw(_ page: PageID) {
     let entry = entry(page)
     switch entry.pointee.state {
     case .frozen: entry.pointee.state = .clean
@@ -213,8 +223,6 @@ extension Store {
     default: preconditionFailure("a page is written once in a checkpoint")
     }
     frozenCount -= 1
-    checkpoint.writtenCount += 1
-    issueWrites(into: &effects)
   }
 
   private func issueSuperblockWrite(into effects: inout [CheckpointEffect]) {
@@ -225,6 +233,7 @@ extension Store {
 
   private func finish(into effects: inout [CheckpointEffect]) {
     space.pointee.frozenIsDurable()
+    erasure.pages = []
     durableEpoch = checkpoint.epoch
     resize.durablePages = (checkpoint.superblock?.pageCount ?? 0, resize.durablePages.newest)
     become(.idle, .finished(durableEpoch), into: &effects)

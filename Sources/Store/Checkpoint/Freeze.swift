@@ -17,6 +17,7 @@ extension Store {
     moveBitmaps()
     checkpoint.superblock = currentSuperblock()
     listWrites()
+    listErasures()
     space.pointee.freeze()
     checkpoint.epoch = epoch
     epoch = epoch.next

@@ -281,7 +281,7 @@ extension Store {
     return try find(shard)?.pointee.tree.pointee
   }
 
-  fileprivate func shard(after last: ShardID?) throws(PageMissing) -> ShardID? {
+  func shard(after last: ShardID?) throws(PageMissing) -> ShardID? {
     if let last, last.rawValue == .max { return nil }
     var key = (last.map { $0.rawValue + 1 } ?? 0).bigEndian
     let cursor = Cursor(self, directory)

@@ -80,6 +80,7 @@ extension Store {
     discard(state.pointee.tree.pointee)
     state.pointee.tree.pointee = source.pointee
     source.pointee = Tree()
+    space.pointee.old.noteMove()
     setMetadata(shard, metadata)
     dropShard(other)
   }

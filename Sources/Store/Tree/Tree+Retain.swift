@@ -64,6 +64,9 @@ extension Store {
   private func retainOld(
     _ tree: UnsafeMutablePointer<Tree>, _ old: RetainedRecord, as retainedKey: UnsafeRawBufferPointer
   ) {
+    if old.isOverflow, space.pointee.old.count > 0 {
+      noteMoved(OverflowList(checked: UnsafeRawBufferPointer(start: retainedScratch, count: old.storedCount)))
+    }
     if tree.pointee.height == 0 { createRoot(tree) }
     let (index, found) = descend(tree, retainedKey).find(retainedKey)
     precondition(!found, "a retained key is used only once")

@@ -60,6 +60,7 @@ extension Store {
     invalidateWalk()
     changeCount &+= 1
     structureVersion &+= 1
+    space.pointee.old.noteMove()
     let (range, last) = takeOut(state.pointee.tree, from, to, rows: rows, bytes: bytes)
     let first = target.pointee.height > 0 ? dirtyEdge(target, .first) : []
     (target.pointee.root, target.pointee.height) = (range.root, range.height)

@@ -1,13 +1,12 @@
 import ArgumentParser
 import FSPrimitives
-import FSRing
 import FSSealing
 import Foundation
 
-/// `fscluster keys`: manages the encryption keys of local nodes.
+/// `fscluster keys`: manages the encryption keys of nodes.
 struct Keys: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "List or rotate the keys that encrypt nodes' data.", subcommands: [List.self, Rotate.self])
+    abstract: "Show or rotate the keys that encrypt nodes' data.", subcommands: [Show.self, List.self, Rotate.self])
 
   /// `fscluster keys list [NODE…]`
   struct List: ParsableCommand {
@@ -26,66 +25,60 @@ struct Keys: ParsableCommand {
     }
   }
 
+  /// `fscluster keys status [NODE…]`
+  struct Show: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "status",
+      abstract: "Show the age of each node's data key, and the progress of re-encryption.",
+      discussion: "Exits with 3 if a node does not respond.")
+
+    @Argument(help: "The nodes (default: all in the cluster).") var nodes: [String] = []
+    @Flag(help: "Print the result as JSON.") var json = false
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws(CommandError) {
+      let found = try EncryptionClient.find(nodes, connection.clientConfiguration())
+      EncryptionStatus.print(found.responding.map(\.status), asJSON: json)
+      for (node, reason) in found.silent { Console.note("fscluster: \(node) did not respond: \(reason)") }
+      if !found.silent.isEmpty { throw .silent(.degraded) }
+    }
+  }
+
   /// `fscluster keys rotate [NODE…]`
   struct Rotate: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Make running local nodes reload their master keys and switch to a new data key.",
+      abstract: "Make running nodes reload their master keys, switch to a new data key and re-encrypt their data.",
       discussion: """
-        Each node rereads its encryption-key-file (SIGHUP), wraps its data keys with the first master key in that \
-        file, and encrypts new writes with a new data key. Reads and writes continue during the rotation. Existing \
-        data stays encrypted with the old data keys, which the node retains.
+        Each node rereads its encryption-key-file, wraps its data keys with the first master key in that file, and \
+        encrypts new writes with a new data key. It then rewrites its existing data in the background, and destroys \
+        the old data keys. Reads and writes continue throughout.
         """)
 
-    @Argument(help: "The nodes (default: all in the directory).") var nodes: [String] = []
-    @OptionGroup var local: LocalOptions
+    @Argument(help: "The nodes (default: all in the cluster).") var nodes: [String] = []
+    @Flag(help: "Wait until the nodes have destroyed their old data keys.") var wait = false
+    @Flag(help: "Print the result as JSON.") var json = false
+    @OptionGroup var connection: ConnectionOptions
 
     func run() throws(CommandError) {
-      let directory = try ClusterDirectory.named(local.directory)
-      let named = try directory.nodes(nodes)
-      for node in named { try Self.check(node, directory) }
-      var rotated: [NodeKeys] = []
-      for node in named { rotated.append(try Self.rotate(node, directory)) }
-      local.print(rotated) { "keys rotated: \($0.text)" }
-    }
-
-    private static func check(_ node: String, _ directory: ClusterDirectory) throws(CommandError) {
-      guard try !NodeKeys(node, directory).keys.isEmpty else {
-        throw .usage(
-          "\(node) does not encrypt its data",
-          next: "Set encryption-key-file in \(directory.inside(node, "config.yaml")) and restart it.")
-      }
-      guard directory.process(of: node).running() != nil else {
-        throw .usage(
-          "\(node) is not running", next: "Start it. A node also loads its master keys at startup.")
-      }
-    }
-
-    private static let secondsMax = 10.0
-
-    private static func rotate(_ node: String, _ directory: ClusterDirectory) throws(CommandError) -> NodeKeys {
-      let before = try NodeKeys(node, directory)
-      let process = directory.process(of: node)
-      guard let pid = process.running(), kill(pid, SIGHUP) == 0 else {
+      let found = try EncryptionClient.find(nodes, connection.clientConfiguration())
+      if let (node, reason) = found.silent.first {
         throw .failed(
-          "cannot signal \(node): \(String(cString: strerror(errno)))",
-          next: "Run the command as the user who started the node, or as root.")
+          "\(node) did not respond: \(reason)", next: "Start it, or name the other nodes. No key was rotated.")
       }
-      let end = Monotonic.now() + secondsMax
-      while Monotonic.now() < end {
-        usleep(20_000)
-        let now = try NodeKeys(node, directory)
-        guard now != before else { continue }
-        // The node syncs the directory too, but may not have done so yet, and the operator may discard the old master
-        // key as soon as this command returns.
-        do throws(SystemError) { try FileSystem.synchronizeDirectory(directory.data(of: node)) } catch {
-          throw .failed("the keys of \(node) may not be durable: \(error)", next: "Keep both master keys.")
+      // A node that has switched to `plain` can still rewrap its keys.
+      if let plain = found.responding.first(where: { !$0.status.enabled && $0.status.oldKeys == 0 }) {
+        throw .usage(
+          "\(plain.status.node) does not encrypt its data",
+          next: "Set encryption-key-file in its config.yaml and restart it, or name the other nodes.")
+      }
+      var rotated: [EncryptionStatus] = []
+      for node in found.responding { rotated.append(try node.client.rotate(node.status.node)) }
+      if wait {
+        for (index, node) in found.responding.enumerated() {
+          rotated[index] = try node.client.wait(from: rotated[index])
         }
-        return now
       }
-      throw .failed(
-        (["\(node) did not rotate its keys within \(Int(secondsMax)) s"] + process.lastLines(2)).joined(
-          separator: "\n"),
-        next: "See its log: \(process.log).")
+      EncryptionStatus.print(rotated, asJSON: json)
     }
   }
 }

@@ -158,7 +158,8 @@ extension StoppedData: JournalSource {
   var files: [JournalFile] { segments.map(\.file) }
 
   func opened(_ block: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
-    note(JournalFormat.directory(of: block) == directoryID ? SealedForm.block.keyID(of: block) : nil)
+    let isStale = sealer?.isFromDestroyedKey(sequence: JournalFormat.sequence(of: block)) ?? false
+    if JournalFormat.directory(of: block) == directoryID, !isStale { note(SealedForm.block.keyID(of: block)) }
     guard let sealer else { return block }
     let target = UnsafeMutableRawBufferPointer(rebasing: openedBlock[..<block.count])
     switch sealer.open(.block, block, into: target) {

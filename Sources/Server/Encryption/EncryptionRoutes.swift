@@ -1,0 +1,42 @@
+import FSAPI
+import FSSealing
+import FSTransport
+
+/// A request under `/v1/encryption`. It concerns only the responding node and needs no quorum.
+package enum EncryptionRequest: Equatable, Sendable { case status, rotate }
+
+enum EncryptionRoutes {
+  /// Returns nil for an unknown path.
+  static func route(_ head: RequestHead, _ target: Target) -> Route? {
+    let request: EncryptionRequest
+    if target.count == 2 {
+      guard head.method == .get || head.method == .head else { return Router.notAllowed("GET, HEAD") }
+      request = .status
+    } else {
+      guard target.count == 3, target[2].equals("rotate") else { return nil }
+      guard head.method == .post else { return Router.notAllowed("POST") }
+      request = .rotate
+    }
+    if let problem = Router.noBody(head) ?? Router.noQuery(target) ?? Router.noCondition(head) {
+      return .rejected(problem)
+    }
+    return .encryption(request)
+  }
+}
+
+extension Clients {
+  @inline(never)
+  func serve(_ request: EncryptionRequest, _ handle: StreamHandle, _ session: ServerSession) {
+    guard let keys else { preconditionFailure("a serving node has a key rotator") }
+    if request == .rotate {
+      guard keys.hasKeys else {
+        let detail = "This node does not encrypt its data. Set `encryption-key-file` and restart it."
+        return respond(Problem(.conflict, detail), to: handle, session)
+      }
+      do throws(KeyError) { try keys.rotate() } catch {
+        return respond(Problem(.conflict, "The keys are unchanged: \(error)."), to: handle, session)
+      }
+    }
+    respond(Reply(outcome: .result, body: keys.describe()), to: handle, session)
+  }
+}

@@ -1,0 +1,124 @@
+import FSEncoding
+import FSNode
+import FSPrimitives
+import FSRing
+import FSSchema
+import FSSealing
+import FSStore
+import Logging
+
+/// Rotates the data key of a running node, and destroys the old keys when the node has re-encrypted its data
+/// (Docs/Decisions/0065).
+///
+/// Invariant: every change of the active key starts a new pass before the node's next step, so a finished pass always
+/// refers to the active key.
+final class KeyRotator {
+  /// Nil if the node does not use encryption.
+  private let encryption: Encryption?
+  private let node: Node
+  private let ring: Ring
+  private let log: Logger
+  /// Why the `keys` file could not be updated. The update is retried every second.
+  private var failure: KeyError?
+
+  init(_ encryption: Encryption?, node: Node, ring: Ring, log: Logger) {
+    self.encryption = encryption
+    self.node = node
+    self.ring = ring
+    self.log = log
+    beginPassIfNeeded()
+  }
+
+  private var table: KeyTable? { encryption?.sealer.keyring.table }
+
+  private func beginPassIfNeeded() {
+    guard let table, table.needsReencryption else { return }
+    node.beginReencryption(before: Epoch(table.firstEpoch), at: ring.now())
+    log.info("re-encrypting old data")
+  }
+
+  /// Reloads the master keys and switches to a new data key. Nothing changes on failure.
+  /// - Parameter onlyIfChanged: Whether to do nothing unless the master key file asks for a change.
+  func rotate(onlyIfChanged: Bool = false) throws(KeyError) {
+    guard let encryption else { return }
+    do throws(KeyError) {
+      if onlyIfChanged, try !encryption.hasMasterKeyChanged() { return }
+      try encryption.rotate(in: node.currentEpoch)
+    } catch {
+      log.error("key rotation failed; the keys are unchanged", metadata: ["reason": "\(error)"])
+      throw error
+    }
+    log.info("keys rotated", metadata: encryption.metadata)
+    beginPassIfNeeded()
+  }
+
+  /// Writes pending changes of the `keys` file, and destroys the old keys once the pass has finished. Called every
+  /// second.
+  func maintain() {
+    guard let encryption, node.failure == nil else { return }
+    do throws(KeyError) {
+      if table?.needsReencryption == true, node.reencryption?.stage == .finished {
+        try encryption.destroyOldKeys(sequence: node.durableSequence)
+        log.info("all data is encrypted with the current data key; no other key remains", metadata: encryption.metadata)
+      }
+      try encryption.writeIfChanged()
+      failure = nil
+    } catch {
+      if error != failure { log.error("could not update the `keys` file; retrying", metadata: ["reason": "\(error)"]) }
+      failure = error
+    }
+  }
+
+  // MARK: Status
+
+  var isEnabled: Bool { encryption?.isSealing ?? false }
+  var hasKeys: Bool { encryption != nil }
+  private var activeKey: KeyTable.Wrapped? { isEnabled ? table?.keys.last : nil }
+  private var oldKeys: UInt64 { (encryption?.keyCount ?? 0) - (isEnabled ? 1 : 0) }
+  private var hasPlaintext: Bool { table?.hasPlaintext ?? true }
+
+  /// The pass that keeps the old keys from being destroyed, if any.
+  private var pass: ReencryptionStatus? { table?.needsReencryption == true ? node.reencryption : nil }
+  /// It reaches 100 only when the `keys` file has been updated, and is 0 without encryption.
+  private var percent: UInt64 { pass.map { min(99, $0.percent) } ?? (isEnabled ? 100 : 0) }
+
+  /// Returns the body of `GET /v1/encryption`.
+  func describe() -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("node", node.settings.me.node.description)
+    json.add("enabled", json: Array("\(isEnabled)".utf8))
+    json.add("key", activeKey.map { keyName($0.id) })
+    json.add("key_created", activeKey.map { Self.text(seconds: $0.created) })
+    json.add("old_keys", oldKeys)
+    json.add("has_plaintext", json: Array("\(hasPlaintext)".utf8))
+    json.add("progress", json: Array("\(Double(percent) / 100)".utf8))
+    json.add("stage", pass?.stage.rawValue)
+    json.add("waiting_for", obstacle)
+    return json.finish()
+  }
+
+  private var obstacle: String? {
+    guard let pass else { return nil }
+    if node.failure != nil { return "a restart of the failed node" }
+    return pass.obstacle?.rawValue ?? failure.map { "a write of the `keys` file (\($0))" }
+  }
+
+  private static func text(seconds: UInt64) -> String {
+    var bytes: [UInt8] = []
+    let latest = UInt64(DateTime.latest.microseconds / 1_000_000)
+    DateTime(microseconds: Int64(min(seconds, latest)) * 1_000_000).appendText(to: &bytes)
+    return String(decoding: bytes, as: UTF8.self)
+  }
+
+  func addMetrics(to page: inout Exposition) {
+    page.gauge(
+      "data_key_created_timestamp_seconds", "When the active data key was created; 0 without encryption.",
+      activeKey?.created ?? 0)
+    page.gauge(
+      "oldest_data_key_created_timestamp_seconds", "When the oldest data key was created; 0 if there is none.",
+      table?.keys.first?.created ?? 0)
+    page.gauge("plaintext_on_disk", "1 if the page file or the log may contain unencrypted data.", hasPlaintext ? 1 : 0)
+    page.gauge(
+      "reencryption_progress_percent", "Progress of re-encryption: 100 when finished, 0 without encryption.", percent)
+  }
+}
