@@ -249,11 +249,14 @@ components:
         waits_for: {type: string, description: What the job is waiting for. Absent once it has finished.}
     Cluster:
       type: object
-      required: [name, id, version, generation, health, failures_tolerated, limits, role]
+      required: [name, id, version, cluster_version, oldest_supported_version, newest_supported_version, generation, health, failures_tolerated, limits, role]
       properties:
         name: *text
         id: *text
         version: *text
+        cluster_version: *count
+        oldest_supported_version: *count
+        newest_supported_version: *count
         generation: *count
         health: {type: string, enum: [ok, degraded, down]}
         failures_tolerated: *count
@@ -269,6 +272,27 @@ components:
               {type: string, enum: [primary, fenced, deposed, copying, following, paused, switching, promoting, reverting]}
             replicated_timestamp: *text
             lag_ms: *count
+    Upgrade:
+      type: object
+      required: [cluster_version, target_version, state, blockers, nodes]
+      properties:
+        cluster_version: *count
+        target_version: *count
+        standby_version: *count
+        state: {type: string, enum: [finalized, ready, blocked]}
+        blockers: {type: array, items: *text, description: Why the cluster cannot be finalized at the target version.}
+        nodes:
+          type: array
+          items:
+            type: object
+            required: [id, state]
+            properties:
+              id: *text
+              state: {type: string, enum: [up, down]}
+              version: *text
+              oldest_supported_version: *count
+              newest_supported_version: *count
+              required_version: *count
     Recovery:
       type: object
       required: [generation, survivors, lost, shards]
@@ -959,6 +983,7 @@ paths:
                 required: [cluster_id, endpoints, nodes_authority, clients_authority]
                 properties: &identityFields
                   cluster_id: *text
+                  cluster_version: *text
                   endpoints: {type: string, description: "URLs, separated by commas."}
                   nodes_authority: *text
                   clients_authority: *text
@@ -1100,6 +1125,22 @@ paths:
             example: {lost: "n2,n3"}
       responses: {<<: *adminErrors, "202": {description: "The plan, which is now being executed.", content: *recovery}}
 
+  /v1/upgrade:
+    parameters: *common
+    get:
+      operationId: getUpgrade
+      summary: Get the cluster version, and the versions that each node supports
+      responses:
+        <<: *errors
+        "200": &upgrade {description: The versions., content: {application/json: {schema: {$ref: "#/components/schemas/Upgrade"}}}}
+
+  /v1/upgrade/finalize:
+    parameters: *common
+    post:
+      operationId: finalizeUpgrade
+      summary: Raise the cluster version; the nodes can then no longer be rolled back
+      responses: {<<: *adminErrors, "200": *upgrade}
+
   /v1/join:
     parameters: *common
     post:
@@ -1119,7 +1160,9 @@ paths:
                 address: *text
                 incarnation: {type: string, pattern: "^[0-9a-fA-F]{16}$"}
                 public_key: {type: string, description: "A P-256 SubjectPublicKeyInfo as DER, in base64url."}
-                version: {type: string, description: Must equal the cluster's version.}
+                version: {type: string, description: "The node's release. Without the next two fields, it must be the cluster's."}
+                oldest_supported_version: *text
+                newest_supported_version: *text
                 time: {type: string, description: "Seconds since 1970, within 60 s of the receiving node's clock."}
             example: {address: "10.0.0.4:7101", incarnation: 00000000000000ff, public_key: MFkwEwYHKoZIzj0CAQ, version: 0.1.0, time: "1800000000"}
       responses:

@@ -8,7 +8,7 @@ package enum LinkCall: Equatable, Sendable {
   /// With a snapshot of this cluster, the status has the primary's timestamp of the same state.
   case status(at: Timestamp?)
   /// On the primary: starts retaining changes for a standby, and revokes the token with this serial.
-  case attach(LinkRecord.Peer, token: String)
+  case attach(LinkRecord.Peer, token: String, standbyVersion: ClusterVersion = .first)
   /// On an empty cluster: starts copying a primary. On a deposed primary: discards the writes that the new primary lacks,
   /// and follows it. A nil limit is left unchanged. Only the owner of the client CA may replace the CAs of an existing link.
   case follow(LinkRecord.Peer, bytesPerSecond: UInt64?, mayReplaceAuthorities: Bool = false)
@@ -48,6 +48,7 @@ package struct LinkRequest: Equatable, Sendable {
   package var applied: Timestamp?
   /// A hash of the receiver's revocations that the sender has applied.
   package var revocationsHash: UInt64 = 0
+  package var versions = VersionClaim()
 
   package init(clusterID: String, record: LinkRecord, pull: Pull? = nil) {
     (self.clusterID, self.record, self.pull) = (clusterID, record, pull)
@@ -66,6 +67,7 @@ package struct LinkResponse: Equatable, Sendable {
   /// The responder's record, without its peer, and the URLs of its nodes.
   package var record: LinkRecord
   package var endpoints: [String]
+  package var clusterVersion = ClusterVersion.first
   package var events: [Event] = []
   /// After a pull, exactly one of these is set, unless the responder is not the requester's primary.
   package var checkpoint: TimeMark?
@@ -95,12 +97,13 @@ extension Problem {
 // MARK: Wire format
 
 extension LinkRequest {
-  private static let format: UInt8 = 1
+  private static let format: UInt8 = 2
 
   package var encoded: [UInt8] {
     var writer = ByteWriter()
     writer.write(Self.format)
     writer.writeSized(clusterID)
+    versions.encode(into: &writer)
     record.encode(into: &writer)
     writer.write(applied?.rawValue ?? 0)
     writer.write(revocationsHash)
@@ -119,7 +122,9 @@ extension LinkRequest {
 
   package init(from reader: inout ByteReader) throws(DecodeError) {
     guard try reader.read(UInt8.self) == Self.format else { throw .invalid("the clusters run incompatible versions") }
-    self.init(clusterID: try reader.readText(limit: 64), record: try LinkRecord(from: &reader))
+    let (clusterID, versions) = (try reader.readText(limit: 64), try VersionClaim(from: &reader))
+    self.init(clusterID: clusterID, record: try LinkRecord(from: &reader))
+    self.versions = versions
     (applied, revocationsHash) = (try reader.readTimestamp(), try reader.read())
     switch try reader.read(UInt8.self) {
     case 0: break
@@ -136,6 +141,7 @@ extension LinkResponse {
     var writer = ByteWriter()
     record.encode(into: &writer)
     writer.write(endpoints)
+    clusterVersion.encode(into: &writer)
     writer.writeList(events) { $1.encode(into: &$0) }
     writer.write(fence?.rawValue ?? 0)
     for flag in [checkpoint != nil, next != nil, revocations != nil] { writer.write(flag) }
@@ -152,6 +158,7 @@ extension LinkResponse {
 
   package init(from reader: inout ByteReader) throws(DecodeError) {
     self.init(record: try LinkRecord(from: &reader), endpoints: try reader.readTexts())
+    clusterVersion = try ClusterVersion(from: &reader)
     events = try reader.readList(0...reader.remaining, Event.init(from:))
     fence = try reader.readTimestamp()
     let flags = (try reader.readFlag(), try reader.readFlag(), try reader.readFlag())

@@ -130,6 +130,9 @@ extension Operation {
     case .listSubscriptions(let name):
       writer.write(UInt8(37))
       writer.writeOptional(name)
+    case .upgradeCommand(let command):
+      writer.write(UInt8(73))
+      command.encode(into: &writer)
     case .linkCommand(let command, let term):
       writer.write(UInt8(38))
       writer.writeVarint(term?.rawValue ?? 0)
@@ -140,7 +143,7 @@ extension Operation {
       writer.writeOptional(scope.schema)
       writer.writeOptional(scope.user)
       operation.encode(into: &writer)
-    case .follower, .feed, .link, .alterTable, .clusterStatus, .nodesStatus, .recover, .diagnostics:
+    case .follower, .feed, .link, .upgrade, .alterTable, .clusterStatus, .nodesStatus, .recover, .diagnostics:
       preconditionFailure("local operations are never forwarded")
     }
   }
@@ -218,6 +221,7 @@ extension Operation {
     case 35: self = .changes(try ChangeRequest(from: &reader))
     case 36: self = .subscription(try SubscriptionCommand(from: &reader))
     case 37: self = .listSubscriptions(name: try reader.readOptionalText())
+    case 73: self = .upgradeCommand(try UpgradeCommand(from: &reader))
     case 38:
       let term = try reader.readTerm()
       self = .linkCommand(try LinkCommand(from: &reader), term == .zero ? nil : term)

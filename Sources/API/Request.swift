@@ -73,6 +73,9 @@ package enum Operation: Equatable, Sendable {
   indirect case linkCommand(LinkCommand, Term?)
   /// Asks the system shard's leader for the progress of a copy, and for the link's problem.
   case linkActivity
+  /// A call about the cluster version.
+  indirect case upgrade(UpgradeCall)
+  indirect case upgradeCommand(UpgradeCommand)
   /// Describes one named subscription, or all of them.
   case listSubscriptions(name: String?)
   /// Returns the version of the last command that the leader has applied.
@@ -137,6 +140,7 @@ package enum Operation: Equatable, Sendable {
     case .shard(let request): request.isWrite
     case .changes(let request): request.isWrite
     case .link(let call): call.isWrite
+    case .upgrade(let call): call != .status
     case .feed(let call): if case .subscribe = call { true } else { false }
     default: true
     }
@@ -156,6 +160,7 @@ package enum Operation: Equatable, Sendable {
   package var isCoordinated: Bool {
     switch self {
     case .transaction, .feed, .link, .scoped, .alterTable: true
+    case .upgrade: true
     default: false
     }
   }
@@ -187,6 +192,7 @@ package enum Operation: Equatable, Sendable {
     switch self {
     case .get: true
     case .transaction, .scoped, .lookups, .feed, .link, .linkActivity: false
+    case .upgrade: false
     case .snapshot(_, let read), .follower(let read): read.isRowRead
     case .shard(let request): !request.isWrite && !request.takesLocks
     default: !isWrite && !isNodeLevel

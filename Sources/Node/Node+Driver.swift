@@ -1,4 +1,5 @@
 import FSEncoding
+import FSAPI
 import FSJournal
 import FSPrimitives
 import FSRaft
@@ -23,10 +24,13 @@ extension Node {
     storeLimits: StoreLimits, journalSettings: JournalSettings, now: Instant
   ) throws(OpenError) -> Node {
     if let node = start.peers.rejectedBy { throw .outdated(by: node, me: identity.node) }
+    try start.peers.versions.check(isSupportedBy: settings.supportedVersions)
     func open(skipsLostBlocks: Bool) throws(OpenError) -> Node {
       let opened = try Startup.open(
         settings, identity, start, files, storeLimits, journalSettings, skipsLostBlocks: skipsLostBlocks, now)
-      return Node(opened, start: start, now: now)
+      let node = Node(opened, start: start, now: now)
+      try node.versionGuard.checkAtStartup()
+      return node
     }
     do throws(OpenError) { return try open(skipsLostBlocks: false) } catch {
       guard case .journal(.damage) = error else { throw error }
@@ -49,6 +53,7 @@ extension Node {
   package var routesGeneration: UInt64 { lane.routesGeneration }
   package var generation: Generation { lane.generation }
   package var appliedGeneration: Generation { lane.appliedGeneration }
+  package var versionClaim: VersionClaim { versionGuard.claim }
   package var shortage: Shortage? { spaceBudget.shortage }
   package var isOnlyCatchingUp: Bool { applier.isOnlyCatchingUp }
   package var scrubStatus: ScrubStatus { scrubber.scrubStatus }

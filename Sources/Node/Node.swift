@@ -16,6 +16,7 @@
 //     Cluster, Repair, Storage      background work
 //     Diagnostics                   reports of the drivers of this node and its peers
 //     Datacenters                   the link to a primary or a standby
+//     Upgrades                      the cluster version
 //     Changes                       change feeds and the retention of their changes
 //     Sessions                      the requests of SQL sessions
 //     Transactions                  coordinators, row locks, the resolution of intents
@@ -95,6 +96,7 @@ package final class Node {
   let feeds: ChangeFeeds
   let changeRetention: ChangeRetention
   let linkRunner: LinkRunner
+  let versionGuard: VersionGuard
   let catchUpPacer: CatchUpPacer
   let snapshotSender: SnapshotSender
   let checkpointer: Checkpointer
@@ -169,6 +171,9 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, timestamps: timestamps, proposer: proposer,
       client: transactions.client)
     linkRunner = LinkRunner(lane: lane, client: transactions.client, coordinator: transactions.coordinator)
+    versionGuard = VersionGuard(lane: lane, fencing: fencing, client: transactions.client)
+    let upgrades = UpgradeService(
+      lane: lane, peerSet: peerSet, router: router, linkRunner: linkRunner, versionGuard: versionGuard)
     catchUpPacer = CatchUpPacer(lane: lane, spaceBudget: spaceBudget, raftDriver: raftDriver)
     snapshotSender = SnapshotSender(
       lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet, applier: applier)
@@ -232,6 +237,7 @@ package final class Node {
     diagnostics = DiagnosticRelay(lane: lane, peerSet: peerSet, router: router)
     requestDispatcher = RequestDispatcher(
       lane: lane, router: router, leadership: leadership, readPath: readPath, proposer: proposer, writePath: writePath,
+      upgrades: upgrades,
       historyGC: historyGC, placementAdvisor: placementAdvisor, jobRunner: jobRunner, membership: membership,
       statusCollector: statusCollector, diagnostics: diagnostics, transactions: transactions, feeds: feeds,
       linkService: LinkService(lane: lane, peerSet: peerSet, router: router, runner: linkRunner))
@@ -239,6 +245,7 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, fencing: fencing, router: router,
       raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender, checkpointer: checkpointer,
       salvager: salvager, snapshotReceiver: snapshotReceiver, consistencyChecker: consistencyChecker,
+      upgrades: upgrades,
       lifecycle: lifecycle, reporter: reporter, quorumRecovery: quorumRecovery, statusCollector: statusCollector,
       diagnostics: diagnostics, transactions: transactions)
     lane.connect(self)
@@ -267,6 +274,7 @@ package final class Node {
     case .linkOpened(let node): peerDispatcher.linkOpened(node)
     case .linkClosed(let node): peerDispatcher.linkClosed(node)
     case .leftBehind(let node, let generation): quorumRecovery.leftBehind(by: node, in: generation)
+    case .clusterVersionHeard(let version): versionGuard.noteFinalized(version)
     case .requested(let request): router.accept(request)
     case .session(let id, let event): transactions.sessions.handle(event, of: id)
     case .sqlTableReplied(let id, let reply): sqlTables.replied(id, reply)
@@ -360,7 +368,8 @@ package final class Node {
   private func endTurn() {
     if lane.fault == nil {
       peerDispatcher.followCatalog()
-      if !lane.isClosing { work() }
+      if lane.catalog.clusterVersion != versionGuard.finalized { versionGuard.reconcile() }
+      if !lane.isClosing, lane.fault == nil { work() }
       replicaSet.forEachTouched {
         raftDriver.notifyCommitted($0)
         spaceManager.updateLogRetention($0)
@@ -602,7 +611,8 @@ extension Node: NodeHooks {
       return transactions.participant.commandApplied(replica, handle, id, response)
     case .transactionsPending: transactions.participant.drain(replica)
     // The other nodes serve and reject requests by their own catalogs.
-    case .linkSet: lane.tasks.soon { if replica.isLeader { self.raftDriver.stepRaft(replica, .commitUrgent) } }
+    case .linkSet, .upgradeApplied:
+      lane.tasks.soon { if replica.isLeader { self.raftDriver.stepRaft(replica, .commitUrgent) } }
     case .tableRetained(let table): tableDropper.tableRemoved(table)
     default: break
     }

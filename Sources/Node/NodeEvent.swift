@@ -18,6 +18,8 @@ package enum NodeEvent {
   case linkClosed(NodeID)
   /// A node in the given generation rejects links from this node.
   case leftBehind(by: NodeID, Generation)
+  /// A peer's hello says that the cluster has been finalized at this version.
+  case clusterVersionHeard(ClusterVersion)
   case requested(Request)
   case session(SessionID, SessionEvent)
   /// The driver has performed one of `NodeEffects.sqlTableRequests`.
@@ -107,6 +109,8 @@ package enum Notice: Equatable, Sendable {
   case split(ShardID, into: ShardID)
   /// A job started or changed state. The string describes the state.
   case job(UInt64, String)
+  /// This node has learned that the cluster was finalized at this version.
+  case clusterVersionRaised(ClusterVersion)
   case checkpointBegan
   /// `shards` counts the shards whose records the checkpoint rewrote.
   case checkpointFinished(shards: Int, pages: Int)

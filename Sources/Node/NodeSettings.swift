@@ -18,6 +18,8 @@ package struct NodeSettings: Sendable {
   /// The node addresses from the configuration file. `Node.nodeDirectory` is authoritative.
   package var addresses: [(node: NodeID, address: String)]
   package var version: String
+  /// The cluster versions that this binary supports.
+  package var supportedVersions = VersionRange.release
   /// The URL scheme for clients: `https`, or `http` if the setting `insecure` allows plain text.
   package var scheme = "https"
   /// The settings of all Raft groups, except that the system shard never quiesces.

@@ -35,6 +35,7 @@ struct Fscluster: ParsableCommand {
       Merge.self,
       Move.self, Drain.self, Jobs.self, MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self,
       DoctorCommand.self, TopCommand.self, ProfileCommand.self, DebugBundleCommand.self,
+      Upgrade.self,
       Inspect.self, Verify.self, Dump.self, Keys.self, Kubernetes.self, CompletionCommand.self,
     ])
 

@@ -101,7 +101,8 @@ import Testing
     var memory = PeerMemory()
     memory.rejectedBy = NodeID(7)
     memory.noteStart(DirectoryMark(boot: 4, nonce: 5, sequence: 6), of: member)
-    var body = Array("FSpeers1".utf8) + [1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 1, 0, 0, 0, 2, 0, 0, 0]
+    memory.versions.promise(.init(9))
+    var body = Array("FSpeers2".utf8) + [1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 1, 0, 0, 0, 1, 0, 9, 0, 2, 0, 0, 0]
     for number: UInt8 in 3...6 { body += [number, 0, 0, 0, 0, 0, 0, 0] }
     body += withUnsafeBytes(of: crc32c(body).littleEndian) { Array($0) }
     #expect(memory.nextWrite == PeerMemory.Write(offset: 16384, bytes: body))

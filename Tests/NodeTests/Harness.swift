@@ -9,6 +9,8 @@ import FSStore
 import TestScale
 import Testing
 
+import struct FSTables.VersionRange
+
 @testable import FSAPI
 @testable import FSNode
 
@@ -130,6 +132,8 @@ final class Harness {
     var waitingBytesMax = JournalSettings().waitingBytesMax
     var placement = PlacementSettings()
     var changes = ChangeSettings()
+    /// Maps a node number to the cluster versions that its binary supports.
+    var versions: (UInt32) -> VersionRange = { _ in .release }
     /// Maps a node number to the size limit of its page file, in pages.
     var pagesMax: (UInt32) -> UInt32 = { _ in 2048 }
   }
@@ -168,6 +172,7 @@ final class Harness {
     settings.historyRetention = retention
     (settings.scrubEvery, settings.placement) = (resources.scrubEvery, resources.placement)
     settings.changes = resources.changes
+    settings.supportedVersions = resources.versions(identity.node.rawValue)
     (settings.raft.cacheBytesMax, settings.raft.appendBytesMax) = (resources.cacheBytesMax, resources.appendBytesMax)
     var boots = files.boots
     let node = try Node.open(

@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct LinkFrameTests {
   /// The size of a hello without addresses, after its kind.
-  private static let fixedBytes = 50
+  private static let fixedBytes = 56
 
   private var hello: Hello {
     var hello = Hello(
@@ -19,13 +19,14 @@ import Testing
 
   @Test func aHelloHasItsGoldenBytes() {
     let expected: [UInt8] =
-      [1, 12, 0] + Array(0..<16) + [1, 0, 0, 0, 2, 0, 0, 0]
+      [1, 13, 0] + Array(0..<16) + [1, 0, 0, 0, 2, 0, 0, 0]
       + [3, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0]
+    let versions: [UInt8] = [1, 0, 1, 0, 1, 0]
     let addresses: [UInt8] = [3, 0x61, 0x3A, 0x31, 4, 0x62, 0x3A, 0x32, 0x32]
-    #expect(hello.encoded(to: NodeID(2)) == expected + addresses)
+    #expect(hello.encoded(to: NodeID(2)) == expected + versions + addresses)
   }
 
-  @Test func aHelloOfAnEarlierReleaseHasNoAddresses() throws {
+  @Test func aHelloMayEndBeforeTheAddresses() throws {
     let bytes = Array(hello.encoded(to: NodeID(2)).dropFirst().prefix(Self.fixedBytes))
     let read = try bytes.withUnsafeBytes { raw throws(DecodeError) in try Hello(decoding: raw) }
     #expect(read.nonce == 5 && read.address.isEmpty && read.receiverAddress.isEmpty)

@@ -23,8 +23,13 @@ struct Shard {
   var random: SeededRandom
 
   /// Creates the system shard, or a user shard for a table.
-  init(of table: Table? = nil, span: ShardSpan = ShardSpan(), coolPercent: UInt64 = 0, seed: UInt64 = 1) {
-    machine = table.map { ShardMachine($0, shard: shardID, span: span) } ?? ShardMachine(shard: shardID)
+  init(
+    of table: Table? = nil, span: ShardSpan = ShardSpan(), coolPercent: UInt64 = 0, seed: UInt64 = 1,
+    newestVersion: ClusterVersion = VersionRange.release.newest
+  ) {
+    machine =
+      table.map { ShardMachine($0, shard: shardID, span: span) }
+      ?? ShardMachine(shard: shardID, newestVersion: newestVersion)
     self.coolPercent = coolPercent
     random = SeededRandom(seed: seed)
   }

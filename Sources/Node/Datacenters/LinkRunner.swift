@@ -107,6 +107,8 @@ final class LinkRunner {
     // A reply may outlive the process that sent its request.
     let (id, timeout) = (lane.boot << 40 | lastCall, lane.settings.changes.linkTimeout)
     calls[id] = done
+    var request = request
+    request.versions = VersionClaim(supported: lane.settings.supportedVersions, finalized: lane.catalog.clusterVersion)
     lane.effects.linkSends.append(LinkSend(id: id, peer: peer, payload: request.encoded, timeout: timeout))
     lane.tasks.at(lane.now + timeout + .milliseconds(500)) {
       self.replied(to: id, .failure(Problem(.deadlineExceeded, "The other datacenter did not respond in time.")))

@@ -49,7 +49,7 @@ final class LinkService {
         switch call {
         case .status(let snapshot): reportStatus(at: snapshot, run)
         case .peer(let bytes): try serve(bytes, run)
-        case .attach(let peer, let token): try attach(peer, token: token, run)
+        case .attach(let peer, let token, let version): try attach(peer, at: version, token: token, run)
         case .unlink: try unlink(run)
         default: change(to: try standbyRecord(after: call), run) { self.reportStatus(at: nil, run) }
         }
@@ -87,9 +87,13 @@ final class LinkService {
     }
   }
 
-  private func attach(_ peer: LinkRecord.Peer, token: String, _ run: FeedRun) throws(Problem) {
+  private func attach(_ peer: LinkRecord.Peer, at version: ClusterVersion, token: String, _ run: FeedRun)
+    throws(Problem)
+  {
     try check(peer)
     guard record.phase == .primary else { throw .wrongPhase("This cluster is not the primary.") }
+    let standby = VersionClaim(supported: lane.settings.supportedVersions, finalized: version)
+    if let conflict = standby.conflict(withPrimaryAt: lane.catalog.clusterVersion) { throw .wrongPhase(conflict) }
     var next = record
     if next.peer == nil { next.peerEpoch = 0 }
     next.peer = peer
@@ -208,12 +212,17 @@ final class LinkService {
     guard request.clusterID == record.peer?.clusterID else {
       throw Problem(.forbidden, "This cluster is not linked to the sender. Link them again with a new token.")
     }
+    try record.checkSwitchover(at: lane.catalog.clusterVersion, to: request.record, at: request.versions.finalized)
     change(to: record.following(request.record), run) { [self] in
       var response = LinkResponse(record: record, endpoints: peerSet.endpoints(scheme: lane.settings.scheme))
+      response.clusterVersion = lane.catalog.clusterVersion
       if lane.catalog.revoked.linkHash != request.revocationsHash { response.revocations = lane.catalog.revoked }
       guard let pull = request.pull, record.phase == .primary || record.phase == .fenced,
         record.term == request.record.term
       else { return finish(response, run) }
+      if let conflict = request.versions.conflict(withPrimaryAt: response.clusterVersion) {
+        return run.fail(.wrongPhase(conflict))
+      }
       acknowledge(request.applied)
       // An earlier copy has failed, and would otherwise hold its pin until that expires.
       for pin in lane.catalog.pins where pull == .snapshot && pin.owner == LinkRecord.subscription {
@@ -305,6 +314,16 @@ extension LinkRecord {
     [timestamp.rawValue, timestamp.rawValue &+ 1].allSatisfy {
       TimestampOracle.isInUpperHalf($0) != usesUpperTimestamps
     }
+  }
+
+  /// Throws if the other cluster's record would fence this primary, which could then not follow it.
+  func checkSwitchover(at version: ClusterVersion, to other: LinkRecord, at otherVersion: ClusterVersion)
+    throws(Problem)
+  {
+    guard phase == .primary, other.phase == .switching, otherVersion > version else { return }
+    throw .wrongPhase(
+      "The primary is at cluster version \(version), and could not follow a cluster at version \(otherVersion). "
+        + "Run `fscluster upgrade finalize` on the primary before the switchover.")
   }
 
   /// Returns this record as it has to be now that the other cluster's is known. The epoch is unchanged.

@@ -107,6 +107,7 @@ final class LinkSession {
         let bytes = try result.get()
         guard let response = try? decode(bytes, { (reader) throws(DecodeError) in try LinkResponse(from: &reader) })
         else { throw .unexpectedResponse }
+        try record.checkSwitchover(at: lane.catalog.clusterVersion, to: response.record, at: response.clusterVersion)
         var next = record.following(response.record)
         // Changing the record would interrupt a copy or a switchover.
         if pull == nil || response.checkpoint != nil, record.phase != .switching, transaction == nil,

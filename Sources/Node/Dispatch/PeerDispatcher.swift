@@ -20,6 +20,7 @@ final class PeerDispatcher {
   private let salvager: Salvager
   private let snapshotReceiver: SnapshotReceiver
   private let consistencyChecker: ConsistencyChecker
+  private let upgrades: UpgradeService
   private let lifecycle: ShardLifecycle
   private let reporter: ShardReporter
   private let quorumRecovery: QuorumRecovery
@@ -31,7 +32,8 @@ final class PeerDispatcher {
     lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity, peerSet: PeerSet, fencing: DiskFencing,
     router: RequestRouter, raftDriver: RaftDriver, timestamps: TimestampClient, snapshotSender: SnapshotSender,
     checkpointer: Checkpointer, salvager: Salvager, snapshotReceiver: SnapshotReceiver,
-    consistencyChecker: ConsistencyChecker, lifecycle: ShardLifecycle, reporter: ShardReporter,
+    consistencyChecker: ConsistencyChecker, upgrades: UpgradeService, lifecycle: ShardLifecycle,
+    reporter: ShardReporter,
     quorumRecovery: QuorumRecovery, statusCollector: StatusCollector, diagnostics: DiagnosticRelay,
     transactions: Transactions
   ) {
@@ -48,6 +50,7 @@ final class PeerDispatcher {
     self.salvager = salvager
     self.snapshotReceiver = snapshotReceiver
     self.consistencyChecker = consistencyChecker
+    self.upgrades = upgrades
     self.lifecycle = lifecycle
     self.reporter = reporter
     self.quorumRecovery = quorumRecovery
@@ -130,6 +133,7 @@ final class PeerDispatcher {
     case .stateHash(let shard, let state):
       replicaSet.replica(shard).map { consistencyChecker.stateHashReceived($0, state, by: node) }
     case .alive, .recovery: break
+    case .version(let message): upgrades.received(message, from: node)
     case .report(let report): reporter.reported(report, by: node)
     case .transactions(.report(let report)): transactions.monitor.received(report, from: node)
     case .transactions(.unlock(let shard, let id, let generations)):

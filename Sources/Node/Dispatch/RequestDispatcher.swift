@@ -13,6 +13,7 @@ final class RequestDispatcher {
   private let readPath: ReadPath
   private let proposer: Proposer
   private let writePath: WritePath
+  private let upgrades: UpgradeService
   private let historyGC: HistoryGC
   private let placementAdvisor: PlacementAdvisor
   private let jobRunner: JobRunner
@@ -25,7 +26,8 @@ final class RequestDispatcher {
 
   init(
     lane: Lane, router: RequestRouter, leadership: LeadershipTransfer, readPath: ReadPath, proposer: Proposer,
-    writePath: WritePath, historyGC: HistoryGC, placementAdvisor: PlacementAdvisor, jobRunner: JobRunner,
+    writePath: WritePath, upgrades: UpgradeService, historyGC: HistoryGC, placementAdvisor: PlacementAdvisor,
+    jobRunner: JobRunner,
     membership: Membership, statusCollector: StatusCollector, diagnostics: DiagnosticRelay, transactions: Transactions,
     feeds: ChangeFeeds, linkService: LinkService
   ) {
@@ -35,6 +37,7 @@ final class RequestDispatcher {
     self.readPath = readPath
     self.proposer = proposer
     self.writePath = writePath
+    self.upgrades = upgrades
     self.historyGC = historyGC
     self.placementAdvisor = placementAdvisor
     self.jobRunner = jobRunner
@@ -58,6 +61,7 @@ final class RequestDispatcher {
     case .scoped, .alterTable:
       return router.finish(handle, Reply(Problem(.notSupported, "This operation needs a table of SQL.")))
     case .shard(let request): return transactions.participant.execute(replica, handle, request)
+    case .upgrade(let call): return upgrades.handle(handle, call)
     case .feed(let call): return feeds.handle(handle, call)
     case .link(let call): return linkService.handle(handle, call)
     case .linkActivity: return linkService.reportActivity(handle)
@@ -112,6 +116,9 @@ final class RequestDispatcher {
       record.isRemoved = true
       try lane.commands.setNode(record)
     case .subscription(let command): lane.commands.subscription(command)
+    case .upgradeCommand(let command):
+      try catalog.require(command.requiredVersion, for: "The command")
+      lane.commands.upgrade(command)
     case .linkCommand(let command, let term):
       guard term ?? replica.raft.term == replica.raft.term else {
         throw Rejection(.conflict, "The leader has changed.")

@@ -20,12 +20,16 @@ struct FencingState {
   /// When the changes to `memory` are due to be written.
   var writeAt = Instant.never
   var isWriting = false
+  /// The versions in the write that is in flight, and in the last one that succeeded.
+  var writtenVersions: DirectoryVersions
+  var durableVersions: DirectoryVersions
 
   init(_ start: NumberedStart, foundSequence: UInt64) {
     var boot = start.boot
     boot.foundSequence = foundSequence
     starts = start.earlier + [boot]
     memory = start.peers
+    (writtenVersions, durableVersions) = (memory.versions, memory.versions)
   }
 
   var nextDeadline: Instant { isWriting ? .never : writeAt }
@@ -118,7 +122,15 @@ final class DiskFencing {
   func writePeerMemoryWhenDue() {
     guard state.nextDeadline != .never, lane.now >= state.writeAt else { return }
     (state.writeAt, state.isWriting) = (.never, true)
+    state.writtenVersions = state.memory.versions
     lane.effects.peerMemory = state.memory.nextWrite
+  }
+
+  /// Changes the directory's versions, and has them written at the end of this turn if they differ.
+  func updateVersions(_ change: (inout DirectoryVersions) -> Void) {
+    let before = state.memory.versions
+    change(&state.memory.versions)
+    if state.memory.versions != before { state.writeAt = lane.now }
   }
 
   /// Brings a pending write of the peer memory forward to the end of this turn.
@@ -127,6 +139,7 @@ final class DiskFencing {
   /// Handles a finished write. After a failure the same slot is rewritten, so that the other slot stays intact.
   func peerMemoryWriteFinished(isDurable: Bool) {
     state.isWriting = false
+    if isDurable { state.durableVersions = state.writtenVersions }
     if isDurable { state.memory.generation += 1 } else { state.writeAt = lane.now + Self.writeDelay }
   }
 

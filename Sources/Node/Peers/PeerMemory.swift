@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSRaft
+import FSTables
 
 /// The state that a data directory had reached when it sent a payload.
 package struct DirectoryMark: Equatable, Sendable {
@@ -22,11 +23,12 @@ package struct DirectoryMark: Equatable, Sendable {
 /// that are written alternately, so a torn write leaves the previous one intact.
 ///
 ///     offset  size  field of a slot
-///          0     8  magic "FSpeers" and the format version, the digit 1
+///          0     8  magic "FSpeers" and the format version, the digit 2
 ///          8     8  generation; even generations are stored in the first slot
 ///         16     4  the node that rejected this directory; 0 for none
 ///         20     4  number of marks
-///         24     …  for each: node u32, incarnation u64, boot u64, nonce u64, sequence u64
+///         24     4  `DirectoryVersions`: finalized u16, promised u16
+///         28     …  for each: node u32, incarnation u64, boot u64, nonce u64, sequence u64
 ///          …     4  CRC-32C of all preceding bytes
 package struct PeerMemory: Equatable, Sendable {
   struct Record: Equatable, Sendable {
@@ -44,12 +46,13 @@ package struct PeerMemory: Equatable, Sendable {
   /// Beyond this count, the directory whose last start was seen longest ago is forgotten.
   static let countMax = 448
   private static let slotBytes = 16 << 10
-  private static let magic = Array("FSpeers1".utf8)
+  private static let magic = Array("FSpeers2".utf8)
 
   /// The generation of the newest durable slot.
   var generation: UInt64 = 0
   /// The node that has seen a later state of this data directory, if any.
   package internal(set) var rejectedBy: NodeID?
+  package internal(set) var versions = DirectoryVersions()
   /// Ordered by when each directory's last start was seen.
   var records: [Record] = []
 
@@ -75,11 +78,12 @@ package struct PeerMemory: Equatable, Sendable {
 
   /// The write that stores the current memory as the next generation.
   var nextWrite: Write {
-    var writer = ByteWriter(capacity: 28 + 36 * records.count)
+    var writer = ByteWriter(capacity: 32 + 36 * records.count)
     writer.writeBytes(Self.magic)
     writer.write(generation + 1)
     writer.write(rejectedBy?.rawValue ?? 0)
     writer.write(UInt32(records.count))
+    versions.encode(into: &writer)
     for record in records {
       writer.write(record.member.node.rawValue)
       writer.write(record.member.incarnation.rawValue)
@@ -96,6 +100,7 @@ package struct PeerMemory: Equatable, Sendable {
     let (rejecter, count): (UInt32, UInt32) = (try reader.read(), try reader.read())
     guard count <= Self.countMax, generation < 1 << 62 else { throw .invalid("the peers file exceeds its limits") }
     rejectedBy = rejecter == 0 ? nil : NodeID(rejecter)
+    versions = try DirectoryVersions(from: &reader)
     for _ in 0..<count {
       let member = Member(node: NodeID(try reader.read()), incarnation: Incarnation(try reader.read()))
       let mark = DirectoryMark(boot: try reader.read(), nonce: try reader.read(), sequence: try reader.read())

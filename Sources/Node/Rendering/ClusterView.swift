@@ -106,6 +106,8 @@ struct ClusterView {
     json.add("name", settings.clusterName)
     json.add("id", settings.clusterID)
     json.add("version", settings.version)
+    json.add("cluster_version", catalog.clusterVersion)
+    json.add(settings.supportedVersions)
     json.add("generation", UInt64(generation.rawValue))
     json.add("health", health)
     json.add("failures_tolerated", UInt64(toleratedFailures))

@@ -107,7 +107,9 @@ final class ReplyRenderer {
       return reply
     case .wrongShard: return .staleRoute
     case .fenced: return Reply(.standby(lane.catalog.link))
-    case .keyMismatch, .superseded, .tooManyKeys, .jobRejected, .joinRejected, .notStaged, .transactionsPending,
+    case .upgradeApplied: return Reply(outcome: .done)
+    case .upgradeOutdated, .keyMismatch, .superseded, .tooManyKeys, .jobRejected, .joinRejected, .notStaged,
+      .transactionsPending,
       .tableNotDefined, .linkChanged:
       guard let rejection = outcome.rejection(table: operation.table) else {
         preconditionFailure("these outcomes are rejections")

@@ -25,6 +25,8 @@ package enum OpenError: Error, Sendable, CustomStringConvertible {
   case anotherNode(found: NodeID, expected: NodeID)
   case anotherCluster(found: String, expected: String)
   case outdated(by: NodeID, me: NodeID)
+  case binaryTooOld(required: ClusterVersion, isFinalized: Bool, supported: VersionRange)
+  case binaryTooNew(found: ClusterVersion, supported: VersionRange)
 
   package var description: String {
     switch self {
@@ -36,6 +38,12 @@ package enum OpenError: Error, Sendable, CustomStringConvertible {
     case .record(let text): "could not read the shard record: \(text)"
     case .anotherNode(let found, let expected): "it belongs to node \(found), not to \(expected)"
     case .anotherCluster(let found, let expected): "it belongs to cluster \(found), not to \(expected)"
+    case .binaryTooOld(let required, let isFinalized, let supported):
+      "the cluster \(isFinalized ? "was" : "is being") finalized at version \(required), but this binary supports "
+        + "\(supported). Install a release that supports version \(required); a finalized upgrade cannot be rolled back"
+    case .binaryTooNew(let found, let supported):
+      "the cluster is at version \(found), but this binary supports \(supported). Upgrade to an earlier release "
+        + "first, and run `fscluster upgrade finalize`"
     case .outdated(let node, let me):
       "\(node) has seen a later state of it, so it is an old copy or a clone, or its disk lost writes. Stop the "
         + "node, move its data directory away, and rejoin it as a learner with `fscluster join --name \(me)`"
@@ -107,7 +115,7 @@ enum Startup {
     let store = try openStore(files, identity, storeLimits)
     var settings = settings
     settings.me = Member(node: settings.me.node, incarnation: identity.incarnation)
-    let stored = try StoredShards(store, files)
+    let stored = try StoredShards(store, files, newestVersion: settings.supportedVersions.newest)
     let journalIdentity = JournalIdentity(directory: identity.directory, lane: identity.lane, boot: start.boot.number)
     let early = EarlyApply(stored.shards, stored.system, settings, store) { missing in
       do throws(OpenError) { try loadPage(missing, store, files) } catch { return false }  // reported by the event loop
@@ -204,7 +212,9 @@ enum Startup {
 
   /// Returns the state machine for a shard's existing state.
   static func machine(of shard: ShardID, _ record: ReplicaRecord, beside system: ShardMachine) -> ShardMachine {
-    guard shard != ShardID.system else { return ShardMachine(shard: shard, totals: record.totals) }
+    guard shard != ShardID.system else {
+      return ShardMachine(shard: shard, totals: record.totals, newestVersion: system.newestVersion)
+    }
     return ShardMachine(
       record.isClosed ? nil : system.catalog.table(of: shard), shard: shard, totals: record.totals, span: record.span,
       beside: system)
@@ -249,7 +259,7 @@ private struct StoredShards {
   /// record in any checkpoint.
   private(set) var incoming: [ShardID] = []
 
-  init(_ store: Store, _ files: some LaneFiles) throws(OpenError) {
+  init(_ store: Store, _ files: some LaneFiles, newestVersion: ClusterVersion) throws(OpenError) {
     let all = try loading(store, files) { () throws(PageMissing) in try store.shards() }
     for shard in all {
       let bytes = try loading(store, files) { () throws(PageMissing) in try store.metadata(shard) } ?? []
@@ -262,7 +272,7 @@ private struct StoredShards {
       }
     }
     guard let record = records[ShardID.system] else { throw .record("shard \(ShardID.system) is missing") }
-    let machine = ShardMachine(shard: ShardID.system, totals: record.totals)
+    let machine = ShardMachine(shard: ShardID.system, totals: record.totals, newestVersion: newestVersion)
     try loading(store, files) { () throws(PageMissing) in try machine.restore(store) }
     system = EarlyShard(machine, record)
     shards[ShardID.system] = system

@@ -12,6 +12,7 @@ private enum Kind: UInt8 {
   case diagnosticRequest = 60
   case diagnosticReply
   case trace = 67
+  case version = 73
 }
 
 extension ForwardOutcome {
@@ -67,6 +68,7 @@ extension PeerMessage {
       writer.write(state.hash)
     case .checkpointing(let time): writer.write(time.rawValue)
     case .alive: break
+    case .version(let message): message.encode(into: &writer)
     case .report(let report): report.encode(into: &writer)
     case .transactions(let message): message.encode(into: &writer)
     case .trace(let message): message.encode(into: &writer)
@@ -93,6 +95,7 @@ extension PeerMessage {
     case .stateHash: .stateHash
     case .checkpointing: .checkpointing
     case .alive: .alive
+    case .version: .version
     case .report: .report
     case .transactions: .transactions
     case .trace: .trace
@@ -167,6 +170,7 @@ extension PeerMessage {
       return .stateHash(shard, StateHash(index: LogIndex(try body.read()), hash: try body.read()))
     case .checkpointing: return .checkpointing(Nanoseconds(try body.read()))
     case .alive: return .alive
+    case .version: return .version(try VersionMessage(from: &body))
     case .report: return .report(try NodeReport(from: &body))
     case .transactions: return .transactions(try TransactionMessage(from: &body))
     case .trace: return .trace(try TraceMessage(from: &body))

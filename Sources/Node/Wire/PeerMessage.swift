@@ -25,6 +25,7 @@ package enum PeerMessage: Equatable, Sendable {
   /// A node heartbeat, sent when there has been no other message for a while.
   case alive
   case fencing(FencingMessage)
+  indirect case version(VersionMessage)
   /// The members of the sender's generation, sent to a node of an earlier generation.
   case recovery(survivors: Configuration)
   indirect case report(NodeReport)

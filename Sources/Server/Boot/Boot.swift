@@ -56,6 +56,7 @@ package enum Boot {
     }
     let listenAddress = try resolveListenAddress(configuration)
     let directory = try DataDirectory(path: configuration.data)
+    try directory.checkVersion(isIn: configuration.supportedVersions)
     let found = try directory.checkIdentity(
       cluster: identity.cluster, clusterID: identity.clusterID, node: configuration.node)
     _ = try Encryption(configuration.encryptionKeyFile, data: configuration.data, identity: found)
@@ -132,6 +133,7 @@ package enum Boot {
     try configuration.tracing.checkAuthorityFile()
     _ = try resolveListenAddress(configuration)
     let directory = try DataDirectory(path: configuration.data)
+    try directory.checkVersion(isIn: configuration.supportedVersions)
     let found = try directory.checkIdentity(
       cluster: identity.cluster, clusterID: identity.clusterID, node: configuration.node)
     _ = try Encryption(configuration.encryptionKeyFile, data: configuration.data, identity: found)
@@ -174,6 +176,7 @@ package enum Boot {
       node: configuration.node, addresses: configuration.peers.map { ($0.node, $0.address) }, version: version,
       seed: Entropy.number())
     (settings.scheme, settings.servesSQLTables) = (configuration.scheme, true)
+    settings.supportedVersions = configuration.supportedVersions
     settings.raft.leases = configuration.leases
     (settings.labels.datacenter, settings.labels.zone) = (configuration.datacenter, configuration.zone)
     (settings.labels.prefersLeading, settings.placement.balances) = (configuration.preferLeading, configuration.balance)
@@ -233,6 +236,7 @@ package enum Boot {
     let linkSettings = LinkSettings(
       context: credentials.client, scratch: scratch, clusterID: identity.clusterID, hello: hello,
       bytesMax: limits.linkBytesMax)
+    linkSettings.versions = { node.versionClaim }
     let resolver = try reading { () throws(SystemError) in try Resolver(ring: ring, token: Token(.lookup).rawValue) }
     let links = LinkTable(
       me: configuration.node, configured: configuration.peers, resolver: resolver, ring: ring, inbox: inbox,

@@ -9,11 +9,13 @@ import FSTransport
 import Glibc
 import Logging
 
+import struct FSTables.VersionRange
+
 /// A node's data directory during startup. Checks its owner, locks it and records the boot.
 ///
 ///     data/LOCK              held while a process uses the directory
 ///     data/boots             the boot history, replaced atomically at each boot
-///     data/peers             the last known progress of the other nodes' directories
+///     data/peers             the last known progress of the other nodes' directories, and the cluster version
 ///     data/keys              the data keys, if encrypted (Encryption.swift)
 ///     data/lane-0/pages      the page file
 ///     data/lane-0/log/       the log segments
@@ -70,6 +72,13 @@ package final class DataDirectory: LaneFiles {
       default: throw StartupError("\(error)")
       }
     }
+  }
+
+  /// Throws if the directory requires a newer binary. Call it first, because any other file may have a newer format.
+  func checkVersion(isIn range: VersionRange) throws(StartupError) {
+    // `acquire` reports a file that exists but cannot be read.
+    let versions = PeerMemory(file: (try? FileSystem.read(peersPath)) ?? []).versions
+    do throws(OpenError) { try versions.check(isSupportedBy: range) } catch { throw startupError(error) }
   }
 
   /// Returns the directory's identity. Throws, without changing anything, if it belongs to another cluster or node.

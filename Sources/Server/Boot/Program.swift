@@ -3,6 +3,8 @@ import FSTransport
 import Glibc
 import Logging
 
+import struct FSTables.VersionRange
+
 /// Runs `filestored` after its arguments have been parsed. Returns the exit code: 0 on success, 1 if the node could not
 /// start or failed, 2 if the configuration is invalid.
 package func runNode(config: String?, flags: [(Setting, String)], checkOnly: Bool) -> Int32 {
@@ -39,7 +41,11 @@ private func readConfiguration(
     throw ConfigurationError(
       "no configuration given: run filestored --config FILE (`fscluster init` generates the file)")
   }
-  return try Configuration(raw)
+  var configuration = try Configuration(raw)
+  if configuration.faults, variables.contains(where: { $0 == (VersionRange.testVariable, "on") }) {
+    configuration.supportedVersions = .nextRelease
+  }
+  return configuration
 }
 
 private func run(_ configuration: Configuration) throws(StartupError) -> Never {

@@ -4,6 +4,7 @@ import FSPrimitives
 import FSRing
 
 import enum FSSchema.TableLimits
+import struct FSTables.VersionRange
 
 /// The effective settings of one node: parsed, validated and completed with defaults.
 package struct Configuration: Sendable {
@@ -55,6 +56,8 @@ package struct Configuration: Sendable {
   package var diskLimit: UInt64?
   package var encryptionKeyFile: String?
   package var faults = false
+  /// The cluster versions that the node supports. Only tests change them, and only together with `faults`.
+  package var supportedVersions = VersionRange.release
   package var insecure = false
   /// The URL scheme that clients use.
   package var scheme: String { insecure ? "http" : "https" }

@@ -6,6 +6,7 @@ import FSRing
 import FSTransport
 
 import struct FSTables.JoinRecord
+import struct FSTables.VersionRange
 
 // `/v1/join`, the only endpoint that accepts a join token (Docs/API.md, section 8; Docs/Decisions/0030). The node
 // tracks whether a token has been used and by whom. This file does the parts that need files, the wall clock or
@@ -58,16 +59,20 @@ extension Clients {
 
   /// Validates an enrollment. Anything that would fail a later step is rejected here, before the token is used up.
   private func enrolment(_ body: UnsafeRawBufferPointer, host allowed: String?) throws(Problem) -> JoinStep {
-    let fields = try FlatObject(body, names: ["name", "address", "incarnation", "public_key", "version", "time"])
+    let fields = try FlatObject(
+      body,
+      names: [
+        "name", "address", "incarnation", "public_key", "version", "time", "oldest_supported_version",
+        "newest_supported_version",
+      ])
     func field<T>(_ name: String, _ meaning: String, _ read: (String) -> T?) throws(Problem) -> T {
       guard let text = fields[name], text.utf8.count <= JoinRecord.textBytesMax, let value = read(text) else {
         throw Problem(.invalidArgument, "`\(name)` must be \(meaning).")
       }
       return value
     }
-    try checkVersionAndClock(
-      version: try field("version", "the node's software version") { $0 },
-      time: try field("time", "the node's current time, in seconds since 1970") { UInt64($0) })
+    try checkVersions(fields, release: try field("version", "the node's software version") { $0 })
+    try checkClock(try field("time", "the node's current time, in seconds since 1970") { UInt64($0) })
     let name =
       fields["name"] == nil
       ? nil
@@ -105,13 +110,27 @@ extension Clients {
       .forbidden, "\(other.node) also runs on \(host). Use a token from `fscluster token --join --host \(host)`.")
   }
 
-  private func checkVersionAndClock(version: String, time: UInt64) throws(Problem) {
-    guard version == node.settings.version else {
+  /// Checks that the joining node supports the cluster version. Unless it names its range, it must run this release.
+  private func checkVersions(_ fields: FlatObject, release: String) throws(Problem) {
+    guard let oldest = try fields.clusterVersion("oldest_supported_version"),
+      let newest = try fields.clusterVersion("newest_supported_version"), oldest <= newest
+    else {
+      guard release != node.settings.version else { return }
       throw Problem(
         .invalidArgument,
-        "The cluster runs version \(node.settings.version), but the node runs \(version.prefix(32)). Install the same version."
+        "The cluster runs version \(node.settings.version), but the node runs \(release.prefix(32)). Install the same version."
       )
     }
+    let (supported, version) = (VersionRange(oldest...newest), node.versionClaim.finalized)
+    guard supported.contains(version) else {
+      throw Problem(
+        .invalidArgument,
+        "The cluster is at version \(version), but the node's binary supports \(supported). "
+          + "Install the release that the other nodes run.")
+    }
+  }
+
+  private func checkClock(_ time: UInt64) throws(Problem) {
     let skew = max(time, wallSeconds) - min(time, wallSeconds)
     guard skew <= Self.clockSkewSecondsMax else {
       throw Problem(

@@ -29,7 +29,8 @@ extension Clients {
         describeIdentity(to: handle, session)
         return true
       case (.post, "standby", let token?):
-        call = .attach(try ReplicationRoutes.link(head, target).peer, token: token.serial)
+        let standby = try ReplicationRoutes.link(head, target)
+        call = .attach(standby.peer, token: token.serial, standbyVersion: standby.version)
       case (.post, "primary", .some): call = try ReplicationRoutes.follow(head, target, hasLinkToken: true)
       default: return false
       }
@@ -47,6 +48,7 @@ extension Clients {
     }
     var json = JSONObjectWriter()
     json.add("cluster_id", node.settings.clusterID)
+    json.add("cluster_version", node.versionClaim.finalized.description)
     json.add("endpoints", responder.addresses.map(\.address).joined(separator: ","))
     for (name, source) in [("nodes_authority", files.nodeAuthority), ("clients_authority", files.clientAuthority)] {
       json.add(name, String(decoding: (try? Certificate.publicPEM(of: source)) ?? [], as: UTF8.self))

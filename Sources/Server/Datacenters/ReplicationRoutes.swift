@@ -44,17 +44,22 @@ enum ReplicationRoutes {
   }
 
   static func follow(_ head: RequestHead, _ target: Target, hasLinkToken: Bool) throws(Problem) -> LinkCall {
-    let (peer, limit) = try link(head, target)
+    let (peer, limit, _) = try link(head, target)
     return .follow(peer, bytesPerSecond: limit, mayReplaceAuthorities: hasLinkToken)
   }
 
   /// Reads the body of both calls that create a link. The primary does not use the limit, but checks it before the token
   /// is used up.
-  static func link(_ head: RequestHead, _ target: Target) throws(Problem) -> (peer: LinkRecord.Peer, limit: UInt64?) {
+  static func link(_ head: RequestHead, _ target: Target) throws(Problem) -> (
+    peer: LinkRecord.Peer, limit: UInt64?, version: ClusterVersion
+  ) {
     if let problem = Router.checkJSONCall(head, target) { throw problem }
     let fields = try FlatObject(
-      head.body, names: ["cluster_id", "endpoints", "nodes_authority", "clients_authority", "bandwidth"])
-    return (try peer(fields), try fields["bandwidth"].map(bandwidth))
+      head.body,
+      names: ["cluster_id", "endpoints", "nodes_authority", "clients_authority", "bandwidth", "cluster_version"])
+    return (
+      try peer(fields), try fields["bandwidth"].map(bandwidth), try fields.clusterVersion("cluster_version") ?? .first
+    )
   }
 
   /// Reads the other cluster's response to `GET /v1/replication/identity`.

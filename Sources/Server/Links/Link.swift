@@ -1,3 +1,4 @@
+import FSAPI
 import FSEncoding
 import FSNode
 import FSPrimitives
@@ -175,6 +176,7 @@ final class Link {
       case .opened:
         var hello = settings.hello
         hello.receiverAddress = candidates.directory
+        hello.versions = settings.versions()
         hello.encoded(to: peer).withUnsafeBytes { connection.sendFrame($0) }
       case .frames: takeFrames(connection, now)
       case .failed(let failure): return fail("\(failure)", now)
@@ -200,6 +202,8 @@ final class Link {
       guard theirs.cluster == settings.hello.cluster, theirs.node == peer, theirs.to == settings.hello.node else {
         return fail("the address belongs to \(theirs.node) of cluster \(Hex.encode(theirs.cluster))", now)
       }
+      inbox.put(.clusterVersionHeard(theirs.versions.finalized))
+      if let conflict = settings.versions().conflict(withPeer: theirs.versions) { return fail(conflict, now) }
       state = .open(connection)
       opens += 1
       backoff = Self.backoffMin
@@ -328,6 +332,8 @@ final class LinkSettings {
   let scratch: TransportScratch
   let clusterID: String
   let hello: Hello
+  /// Returns the versions for a hello, which change while the node runs.
+  var versions = { VersionClaim() }
   let bytesMax: Int
   private let frame = OutputBuffer(capacity: 64 << 10)
 

@@ -1,3 +1,4 @@
+import FSAPI
 import FSPrimitives
 
 import enum FSSchema.TableLimits
@@ -38,10 +39,12 @@ enum LinkFrame {
 ///         26     8  incarnation of the sender's data directory
 ///         34     8  the sender's boot number
 ///         42     8  nonce of that boot
-///         50        the sender's advertised address, sized; earlier releases end the frame before it
+///         50     6  the cluster versions: oldest and newest supported, and finalized
+///         56        the sender's advertised address, sized; the frame may end before it
 ///                   the receiver's address in the sender's node directory, sized; empty in a reply
 package struct Hello: Equatable {
-  static let version: UInt16 = 12
+  /// Nodes of different releases must be able to greet each other, so later changes are gated by the cluster version.
+  static let version: UInt16 = 13
 
   var cluster: [UInt8]
   var node: NodeID
@@ -49,6 +52,7 @@ package struct Hello: Equatable {
   var incarnation: Incarnation
   var boot: UInt64
   var nonce: UInt64
+  var versions = VersionClaim()
   /// Empty if unknown, like `receiverAddress`.
   var address = ""
   var receiverAddress = ""
@@ -63,6 +67,7 @@ package struct Hello: Equatable {
     writer.write(incarnation.rawValue)
     writer.write(boot)
     writer.write(nonce)
+    versions.encode(into: &writer)
     guard !address.isEmpty else { return writer.bytes }
     writer.writeSized(address)
     writer.writeSized(receiverAddress)
@@ -80,6 +85,7 @@ package struct Hello: Equatable {
     incarnation = Incarnation(try reader.read())
     boot = try reader.read()
     nonce = try reader.read()
+    versions = try VersionClaim(from: &reader)
     guard !reader.isAtEnd else { return }
     address = try reader.readText(limit: TableLimits.addressBytesMax)
     receiverAddress = try reader.readText(limit: TableLimits.addressBytesMax)

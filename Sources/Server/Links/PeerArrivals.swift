@@ -1,3 +1,4 @@
+import FSAPI
 import FSEncoding
 import FSNode
 import FSPrimitives
@@ -95,12 +96,19 @@ package final class PeerArrivals {
       throw .invalid("the certificate is for \(id), but the hello is from \(theirs.node)")
     }
     if clients.faults?.drops(from: theirs.node) == true { return }
+    var hello = hello
+    hello.versions = node.versionClaim
+    // A rejected peer also gets the hello, from which it learns the reason.
+    hello.encoded(to: theirs.node).withUnsafeBytes { connection.transport.sendFrame($0) }
+    inbox.put(.clusterVersionHeard(theirs.versions.finalized))
+    if let conflict = hello.versions.conflict(withPeer: theirs.versions) {
+      throw .invalid("\(theirs.node): \(conflict)")
+    }
     connection.isOpened = true
     connection.peer = theirs.node
     if let older = currentConnections.updateValue(connection.number, forKey: theirs.node) {
       clients.endConnection(older)
     }
-    hello.encoded(to: theirs.node).withUnsafeBytes { connection.transport.sendFrame($0) }
     clients.log.info("a peer connected", metadata: ["peer": "\(theirs.node)", "boot": "\(theirs.boot)"])
     greeted(theirs)
   }

@@ -86,6 +86,8 @@ struct NoticeLog {
       log.warning(
         "removing the oldest changes of a shard; a consumer that has not read them must start again from a snapshot",
         metadata: ["shard": "\(shard)", "limit_bytes": "\(bytesMax)"])
+    case .clusterVersionRaised(let version):
+      log.info("the cluster version was raised", metadata: ["cluster_version": "\(version)"])
     case .linkFailed(let reason):
       log.warning("the link to the other datacenter failed", metadata: ["reason": "\(reason)"])
     case .linkCopiesAgain:

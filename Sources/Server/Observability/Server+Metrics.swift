@@ -12,6 +12,7 @@ extension Server {
     addTransactions(&page)
     addDatacenters(&page)
     addAudit(&page)
+    addVersions(&page)
     let replicas = node.ownStatus().replicas
     addHealth(&page, replicas: replicas)
     addReplica(&page, replicas: replicas)

@@ -96,6 +96,12 @@ extension Catalog {
       }
       return changeHorizon = Timestamp(number)
     }
+    if name.elementsEqual(SystemTables.clusterVersionSetting.utf8) {
+      guard let version = ClusterVersion(String(decoding: value, as: UTF8.self)) else {
+        preconditionFailure("a stored cluster version must be a number")
+      }
+      return clusterVersion = version
+    }
     let prefix = SystemTables.firstTableSetting.utf8
     guard name.starts(with: prefix), let number = UInt8(String(decoding: name.dropFirst(prefix.count), as: UTF8.self))
     else { return }

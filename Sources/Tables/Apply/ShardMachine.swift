@@ -25,6 +25,8 @@ package final class ShardMachine {
   @exclusivity(unchecked) package var replay: Replay?
   /// Whether the oracle has marked the entry of the next command. The caller sets it for each entry.
   @exclusivity(unchecked) package var isFenced = false
+  /// The newest cluster version that the system shard's machine supports. Later commands are unknown to it.
+  @exclusivity(unchecked) package private(set) var newestVersion = VersionRange.release.newest
   var isReplaying: Bool { replay != nil }
   let buffers: StagingBuffers
   @exclusivity(unchecked) var cached: CachedTable?
@@ -32,7 +34,10 @@ package final class ShardMachine {
 
   /// Creates the system shard's machine. `totals` are those saved with the applied index. Call `restore` before any
   /// other method.
-  package init(shard: ShardID, totals: ShardTotals = ShardTotals()) {
+  package init(
+    shard: ShardID, totals: ShardTotals = ShardTotals(), newestVersion: ClusterVersion = VersionRange.release.newest
+  ) {
+    self.newestVersion = newestVersion
     self.shard = shard
     self.totals = totals
     (catalog, isShared) = (Catalog(), false)
@@ -168,6 +173,7 @@ package final class ShardMachine {
     case .sharedTable: return try sharedTable(&reader, store)
     case .capture: return try setCapture(&reader, version, store)
     case .subscription: return try subscription(&reader, version, store)
+    case .upgrade: return try upgrade(&reader, version, store)
     case .markTime: return try markTime(&reader, version, store)
     case .link: return try link(&reader, version, store)
     }
@@ -282,6 +288,7 @@ extension Catalog {
     case .closed(let id): close(id)
     case .subscriptionSet(let subscription): set(subscription)
     case .subscriptionRemoved(let name): removeSubscription(named: name)
+    case .clusterVersionSet(let version): clusterVersion = version
     case .changeHorizonSet(let timestamp): changeHorizon = timestamp
     case .linkSet(let record): link = record
     case .spanSet, .tableTotalsSet, .changeTotalsSet: break

@@ -50,6 +50,7 @@ struct Staging {
     indirect case subscriptionSet(Subscription)
     case subscriptionRemoved(String)
     case changeHorizonSet(Timestamp)
+    case clusterVersionSet(ClusterVersion)
     indirect case linkSet(LinkRecord)
     case changeTotalsSet(ChangeTotals)
     // These occur only in user shards.

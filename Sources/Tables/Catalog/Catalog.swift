@@ -25,6 +25,7 @@ package struct Catalog: Sendable {
     var link: LinkRecord?
     var isFenced = false
     var wasLinked = false
+    var clusterVersion = ClusterVersion.first
     var directory = ShardDirectory()
     var nextTable = TableID.firstUserTable
     /// The first table id allocated in each generation after the first, in no particular order.
@@ -47,6 +48,7 @@ package struct Catalog: Sendable {
       (directory, joins, firstTables) = (other.directory, other.joins, other.firstTables)
       (subscriptions, retained, changeHorizon) = (other.subscriptions, other.retained, other.changeHorizon)
       (link, isFenced, wasLinked) = (other.link, other.isFenced, other.wasLinked)
+      clusterVersion = other.clusterVersion
       (nodes, pins, nextTable, generation) = (other.nodes, other.pins, other.nextTable, other.generation)
     }
   }
@@ -111,6 +113,11 @@ package struct Catalog: Sendable {
   package internal(set) var changeHorizon: Timestamp {
     get { parts.changeHorizon }
     set { ensureUnique(); parts.changeHorizon = newValue }
+  }
+  /// The version whose features the cluster may use. Only the system catalog has it.
+  package internal(set) var clusterVersion: ClusterVersion {
+    get { parts.clusterVersion }
+    set { ensureUnique(); parts.clusterVersion = newValue }
   }
   /// Nil if the cluster has never been linked to another.
   package internal(set) var link: LinkRecord? {

@@ -6,7 +6,8 @@
 //                  captured.  A dropped table that is kept for its changes is named fs_dropped_ID
 //     fs_settings  name → value (JSON).  next_table_id: the id of the next table or shard;
 //                  first_table_id_G: the first id allocated in generation G, for G ≥ 1;
-//                  change_horizon: the timestamp before which a table whose changes are gone may have been written
+//                  change_horizon: the timestamp before which a table whose changes are gone may have been written;
+//                  cluster_version: the `ClusterVersion`, unless it is 1
 //     fs_revoked   kind, serial → expires.  kind is "token" or "certificate"; expired rows may be deleted
 //     fs_nodes     node → incarnation (hexadecimal), address (HOST:PORT), state ("member" or "removed")
 //     fs_snapshots snapshot → owner, since, until (milliseconds on the shard's clock).  Pinned snapshots
@@ -80,6 +81,7 @@ package enum SystemTables {
 
   static let nextTableSetting = "next_table_id"
   static let changeHorizonSetting = "change_horizon"
+  static let clusterVersionSetting = "cluster_version"
   /// A prefix, followed by a generation number.
   static let firstTableSetting = "first_table_id_"
 

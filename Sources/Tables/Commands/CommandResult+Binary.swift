@@ -131,6 +131,8 @@ extension CommandResult {
     case .tableNotDefined: writer.write(44 as UInt8)
     case .purged: writer.write(45 as UInt8)
     case .captured: writer.write(46 as UInt8)
+    case .upgradeApplied: writer.write(73 as UInt8)
+    case .upgradeOutdated: writer.write(74 as UInt8)
     case .fenced: writer.write(49 as UInt8)
     case .linkSet: writer.write(50 as UInt8)
     case .linkChanged: writer.write(51 as UInt8)
@@ -206,6 +208,8 @@ extension CommandResult {
     case 44: self = .tableNotDefined
     case 45: self = .purged
     case 46: self = .captured
+    case 73: self = .upgradeApplied
+    case 74: self = .upgradeOutdated
     case 49: self = .fenced
     case 50: self = .linkSet
     case 51: self = .linkChanged

@@ -141,6 +141,9 @@ package enum CommandResult: Hashable, Sendable {
   case linkSet
   /// The link's record is not the one that the command was based on. Nothing was changed.
   case linkChanged
+  case upgradeApplied
+  /// A node was added, or the link changed, after the checks for finalizing. Nothing was changed.
+  case upgradeOutdated
   /// The hold command was applied.
   case held
   /// The recorded reply to an earlier write with the same idempotency key. Nothing was changed.
@@ -183,6 +186,8 @@ package enum CommandResult: Hashable, Sendable {
       .closed, .held, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied, .transaction,
       .recordsExpired, .definitionPending, .purged, .captured, .subscription, .tableRetained, .linkSet:
       nil
+    case .upgradeApplied: nil
+    case .upgradeOutdated: Rejection(.conflict, "The nodes or the link changed while the upgrade was finalized: retry.")
     case .fenced: Rejection(.conflict, "The cluster is not the primary.", table: table)
     case .linkChanged: Rejection(.conflict, "The link changed concurrently: retry.")
     case .tableNotDefined: Rejection(.conflict, "The table is still being created: retry shortly.", table: table)

@@ -379,6 +379,13 @@ package struct CommandWriter {
     addsData = true
   }
 
+  package mutating func upgrade(_ command: UpgradeCommand) {
+    begin(.upgrade)
+    var writer = ByteWriter(continuing: bytes)
+    command.encode(into: &writer)
+    (bytes, operations) = (writer.bytes, 1)
+  }
+
   package mutating func markTime(_ time: DateTime) {
     begin(.markTime)
     bytes.appendLittleEndian(time.microseconds)

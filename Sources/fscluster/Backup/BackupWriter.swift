@@ -32,6 +32,7 @@ final class BackupWriter {
 
   func run() throws {
     let info = try cluster.decode(ClusterInfo.self, "/v1/cluster")
+    try cluster.supportedClusterVersion()
     if archive.keys.isEmpty, try cluster.isEncrypted() { throw BackupError.clusterIsEncrypted }
     try archive.storage.holdLock()
     defer { archive.storage.releaseLock() }

@@ -103,6 +103,7 @@ final class ChangeArchiver {
     guard through != manifest.after else { return }
     try writeFile()
     precondition(manifest.files.allSatisfy { $0.last <= through }, "backup \(finished) ends at a checkpoint")
+    manifest.clusterVersion = try cluster.supportedClusterVersion().rawValue
     try archive.commit(manifest)
     try committed(manifest)
     let path = URLText.subscriptionPath(manifest.cluster.subscription)

@@ -78,6 +78,7 @@ final class FullBackup {
       Self.release(snapshot, cluster)
       throw error
     }
+    copy.manifest.clusterVersion = try cluster.supportedClusterVersion().rawValue
     try archive.commit(copy.manifest)
     Self.release(snapshot, cluster)
     return copy.manifest

@@ -42,6 +42,8 @@ struct RestorePlan: Equatable {
   var tables: [Table]
   /// The files of rows, followed by the files of changes in the order in which they must be applied.
   var files: [Manifest.DataFile]
+  /// The highest cluster version of the backups that are needed.
+  var clusterVersion: UInt16 = 1
 }
 
 /// Decides from manifests what can be restored, and how. It does no I/O.
@@ -153,9 +155,10 @@ struct RestorePlanner {
     let rows = chain.full.files.filter { $0.table.flatMap { tables[Name($0)] }?.after == snapshot }
     let after = tables.values.map(\.after).min() ?? timestamp
     let changes = chain.increments.flatMap(\.files).filter { max(after + 1, $0.first) <= min(timestamp, $0.last) }
+    let needed = [chain.full] + chain.increments.filter { max($0.after ?? 0, snapshot) < timestamp }
     return RestorePlan(
       full: chain.full.id, timestamp: timestamp, tables: tables.values.sorted { $0.name < $1.name },
-      files: rows + changes)
+      files: rows + changes, clusterVersion: needed.compactMap(\.clusterVersion).max() ?? 1)
   }
 
   private func notCovered(_ target: RestoreTarget) -> BackupError {

@@ -3,6 +3,8 @@ import FSSchema
 import FSSealing
 import FileStoreClient
 
+import struct FSTables.ClusterVersion
+
 /// Runs `restore`: creates the tables, loads the rows of a full backup and applies the later changes.
 ///
 /// Applying a file twice has no effect, so a restore resumes at the first file that its marker does not record as written.
@@ -44,6 +46,7 @@ final class Restorer {
     let started = Monotonic.now()
     let earlier = try marker.load()
     let (plan, state) = try plan(resuming: earlier)
+    try cluster.checkRestore(from: ClusterVersion(plan.clusterVersion))
     let tables = try plan.tables.map { table in
       var description = try TableDescription(backedUp: table.description)
       description.name = (request.newName ?? table.name).text

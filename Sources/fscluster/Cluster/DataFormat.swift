@@ -6,6 +6,8 @@ import FSStore
 import FSTransport
 import Foundation
 
+import struct FSTables.VersionRange
+
 /// Formats the data directories of a new cluster, or of a joining node.
 ///
 /// Every directory gets its own random identifiers, so that a wiped or copied directory can be detected. The
@@ -48,6 +50,10 @@ struct DataFormat {
       directory: Entropy.number())
     do throws(SystemError) {
       try write(formatLane(identity: identity, initialVoters: initialVoters), under: path)
+      // The first leader copies the version to the catalog. A node that joins learns it from its peers.
+      if initialVoters.isKnown, VersionRange.installed.newest > .first {
+        try FileSystem.replace(path + "/peers", with: PeerMemory.initialFile(at: VersionRange.installed.newest))
+      }
     } catch { throw .failed("cannot format the data directory of \(member.node): \(error)") }
   }
 

@@ -85,6 +85,11 @@ struct DatacenterCommand: ParsableCommand {
     func run() throws(CommandError) {
       let standby = try options.connect().standby()
       let (before, primary) = (try standby.status(), try standby.other())
+      if let version = try? primary.cluster.clusterVersion(), try version < standby.cluster.clusterVersion() {
+        throw .usage(
+          "the primary is at cluster version \(version), and could not follow the standby",
+          next: "Run `fscluster upgrade finalize` on the primary first.")
+      }
       try confirmation.confirm(
         [
           "The primary (\(before.peerEndpoints.joined(separator: ","))) stops accepting writes.",

@@ -43,6 +43,13 @@ struct LinkClusters: ParsableCommand {
       throw .usage(
         "this cluster is linked to another one", next: "Check --primary, or see `fscluster dc unlink --help`.")
     }
+    if let version = identity["cluster_version"].flatMap({ UInt16($0) }),
+      case let own = try site.cluster.clusterVersion(), own.rawValue < version
+    {
+      throw .usage(
+        "the primary is at cluster version \(version), but this cluster is at version \(own)",
+        next: "Upgrade this cluster's nodes, and run `fscluster upgrade finalize` here.")
+    }
     identity["bandwidth"] = bandwidth
     let follower = try status.peer != nil && token != nil ? asOwner(of: site) : site
     if status.state == "deposed" { try prepareFailback(site, status) }

@@ -74,6 +74,8 @@ struct InspectReport: Codable {
 
   var data: String
   var identity: Identity?
+  /// The cluster version that a binary must support in order to use the directory.
+  var requiredVersion: UInt16 = 1
   var superblocks: [Superblock] = []
   var shards: [Shard] = []
   var pagesReached = 0
@@ -86,6 +88,7 @@ struct InspectReport: Codable {
 extension StoppedData {
   func inspect(listingBlocks: Bool) throws(CommandError) -> InspectReport {
     var report = InspectReport(data: path)
+    report.requiredVersion = versions.promised.rawValue
     var boots: Boots?
     do throws(DecodeError) { boots = try self.boots() } catch { report.damage.append("boots: \(error.message)") }
     let newest = readSuperblocks(&report, boots)
@@ -228,6 +231,7 @@ extension InspectReport {
       lines.append("cluster \(identity.cluster)  node \(identity.node)  incarnation \(identity.incarnation)")
       lines.append("directory \(identity.directory)  boots \(identity.boot)")
     }
+    lines.append("requires cluster version \(requiredVersion)")
     let newest = superblocks.compactMap(\.epoch).max()
     for superblock in superblocks {
       let text = superblock.epoch.map {

@@ -6,6 +6,8 @@ import FSSealing
 import FSStore
 import Foundation
 
+import struct FSTables.VersionRange
+
 /// The data directory of a stopped node, opened for reading.
 final class StoppedData {
   let path: String
@@ -14,6 +16,7 @@ final class StoppedData {
   private var pages: Int32 = -1
   private(set) var segments: [(name: String, file: JournalFile)] = []
   private var sealer: Sealer?
+  private(set) var versions = DirectoryVersions()
   /// The directory ID that log blocks must carry, from the most recently read superblock.
   private var directoryID: UInt64?
   /// The ID of a data key that is in use but missing from the `keys` file.
@@ -32,6 +35,13 @@ final class StoppedData {
     self.path = path
     guard access(path + "/lane-0/pages", F_OK) == 0 else {
       throw .usage("\(path) is not a node's data directory", next: "It must contain lane-0/pages (DIR/n1/data).")
+    }
+    versions = PeerMemory(file: Array(FileManager.default.contents(atPath: path + "/peers") ?? Data())).versions
+    // A newer format would be reported as damage.
+    guard versions.promised <= VersionRange.installed.newest else {
+      throw .usage(
+        "\(path) requires cluster version \(versions.promised), but this release supports \(VersionRange.installed)",
+        next: "Use the fscluster of the release that the node last ran.")
     }
     sealer = try StoppedData.sealer(path, keyFile: keyFile)
     lock = fs_open(path + "/LOCK", O_RDWR | O_CLOEXEC, 0)

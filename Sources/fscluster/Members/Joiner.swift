@@ -29,6 +29,7 @@ struct Joiner {
     members = try Members(directory, avoiding: leaving + (name.map { [$0] } ?? []))
     let view = try members.fetchView()
     let planner = JoinPlanner(directory: directory, view: view, recorded: try members.recordedNodes())
+    try members.cluster.supportedClusterVersion()
     plan = try planner.plan(name: name, address: address, listen: listen)
     if let change = view.change, !change.isDecided, !change.voters.contains(plan.name) { throw Members.busy(change) }
     if plan.state != .elsewhere, directory.process(of: plan.name).running() == nil,

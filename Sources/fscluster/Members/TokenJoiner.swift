@@ -5,6 +5,8 @@ import FSTransport
 import FileStoreClient
 import Foundation
 
+import struct FSTables.VersionRange
+
 /// `fscluster join --via`: adds a node on a machine that has only a join token. Every step is idempotent.
 ///
 ///     checks ─► DIR/making: key, incarnation ─► enrolled ─► certificate, settings, data ─► renamed to DIR/n4 ─► process ─► member
@@ -159,6 +161,8 @@ struct TokenJoiner {
     let fields = [
       "name": name, "address": address.description, "incarnation": try NodeMaker.incarnation(in: making).digits,
       "public_key": try disk { try KeyPair(.file(making + "/node.key")).publicKey }, "version": NodeSettings.release,
+      "oldest_supported_version": VersionRange.installed.oldest.description,
+      "newest_supported_version": VersionRange.installed.newest.description,
       "time": "\(UInt64(Date().timeIntervalSince1970))",
     ]
     let failure: CommandError

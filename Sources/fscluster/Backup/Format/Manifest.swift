@@ -83,6 +83,8 @@ struct Manifest: Equatable, Codable {
   var fullTime: Int64
   var schema: [SchemaChange] = []
   var files: [DataFile] = []
+  /// The cluster version when the backup ended. Nil means 1.
+  var clusterVersion: UInt16?
 
   var isFull: Bool { after == nil }
   var records: Int { files.reduce(0) { $0 + $1.records } }

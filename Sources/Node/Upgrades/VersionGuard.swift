@@ -1,0 +1,67 @@
+import FSAPI
+import FSPrimitives
+import FSTables
+
+/// Keeps the data directory's versions in step with the cluster, and stops the node if its binary is too old.
+///
+/// Invariant: a node that knows of a final version above its binary's range has failed.
+final class VersionGuard {
+  private let lane: Lane
+  private let fencing: DiskFencing
+  private let client: ShardClient
+
+  /// A copy of the directory's value, which every turn compares with the catalog's.
+  private(set) var finalized: ClusterVersion
+  private var isRecording = false
+
+  private static let recordTime = Nanoseconds.seconds(5)
+  private static let retryPause = Nanoseconds.milliseconds(100)
+
+  init(lane: Lane, fencing: DiskFencing, client: ShardClient) {
+    (self.lane, self.fencing, self.client) = (lane, fencing, client)
+    finalized = fencing.state.memory.versions.finalized
+  }
+
+  private var supported: VersionRange { lane.settings.supportedVersions }
+
+  var claim: VersionClaim { VersionClaim(supported: supported, finalized: max(finalized, lane.catalog.clusterVersion)) }
+
+  /// Throws if the binary cannot run the cluster that startup has found.
+  func checkAtStartup() throws(OpenError) {
+    let version = claim.finalized
+    if version > supported.newest { throw .binaryTooOld(required: version, isFinalized: true, supported: supported) }
+    // A node that is about to join does not know the version yet.
+    if version < supported.oldest, lane.system.raft.configuration.isKnown {
+      throw .binaryTooNew(found: version, supported: supported)
+    }
+  }
+
+  /// Starts to make the promise durable if the binary supports the version, and returns this node's report.
+  func report(promising version: ClusterVersion) -> VersionReport {
+    if supported.contains(version) { fencing.updateVersions { $0.promise(version) } }
+    return VersionReport(
+      incarnation: lane.settings.me.incarnation, supported: supported, promised: fencing.state.durableVersions.promised,
+      release: lane.settings.version)
+  }
+
+  /// Records that the cluster has been finalized at `version`.
+  func noteFinalized(_ version: ClusterVersion) {
+    guard version > finalized else { return }
+    finalized = version
+    fencing.updateVersions { $0.noteFinalized(version) }
+    guard version > supported.newest else { return lane.effects.notices.append(.clusterVersionRaised(version)) }
+    lane.fail("\(OpenError.binaryTooOld(required: version, isFinalized: true, supported: supported))")
+  }
+
+  /// Called at the end of each turn in which `finalized` differs from the catalog's version.
+  func reconcile() {
+    let system = lane.system
+    guard finalized > lane.catalog.clusterVersion else { return noteFinalized(lane.catalog.clusterVersion) }
+    // A leader that has applied its whole log lacks the version only in a new cluster, or after a quorum recovery.
+    guard system.isLeader, system.appliedTerm == system.raft.term, !isRecording else { return }
+    isRecording = true
+    client.call(.upgradeCommand(.record(finalized)), until: lane.now + Self.recordTime) { [self] _ in
+      lane.tasks.at(lane.now + Self.retryPause) { self.isRecording = false }
+    }
+  }
+}
