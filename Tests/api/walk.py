@@ -17,7 +17,7 @@ releaseSnapshot createSubscription listSubscriptions getSubscription readChanges
 transferLeadership listShards splitShard mergeShard moveShard dropTable detachTable drainNode listJobs getJob cancelJob listEvents
 getCluster getNodeMetrics recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
-planRecovery recover getCertificates updateCertificates getDiagnostics profileNode getEncryption rotateKeys injectFaults describeAPI alive ready metrics""".split()
+getUpgrade finalizeUpgrade planRecovery recover getCertificates updateCertificates getDiagnostics profileNode getEncryption rotateKeys injectFaults describeAPI alive ready metrics""".split()
 # In order: needs a table of SQL, needs the setting `faults`, needs quorum loss, needs a fourth member.
 EXPECTED_FAILURES = {"changeTable": 501, "injectFaults": 403, "recover": 409, "moveShard": 404}
 # These need a join token and are covered by test_join.py.

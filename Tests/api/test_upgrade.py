@@ -1,0 +1,291 @@
+"""Tests rolling upgrades. With NEW in its environment, a program plays the next release: it supports cluster version 2,
+which adds the command behind `PUT /v1/upgrade/test-note`.
+"""
+
+import hashlib
+import json
+import os
+import pathlib
+import random
+import subprocess
+import threading
+import time
+import unittest
+import unittest.mock
+
+from client import A, B, C, CUTS, NODES, Database, Problem, retrying
+from cluster import FILESTORED, FSCLUSTER, free_ports
+
+OLD, NEW = {}, {"FS_TEST_NEXT_RELEASE": "on", "FILESTORED_FAULTS": "on"}
+TOO_OLD = "the cluster was finalized at version 2, but this binary supports only version 1"
+# The rows that are moved between, and the first key of the receipts.
+ACCOUNTS, RECEIPTS = {A: 100, B: 100, C: 100}, 1000
+
+
+class Transfers:
+    """Runs cross-shard transactions through all nodes, by the retry rules of Docs/Transactions.md.
+
+    Each one moves a unit between two accounts, and inserts a receipt that must not exist yet. A transfer that is lost,
+    partly applied or applied twice therefore shows.
+    """
+
+    def __init__(self, table):
+        self.table, self.balances, self.receipts = table, dict(ACCOUNTS), {}
+        self._stopped, self._error, self._last_problem = threading.Event(), None, None
+        self._thread = threading.Thread(target=self._run)
+
+    def __enter__(self):
+        self.table.write(ACCOUNTS)
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self._stopped.set()
+        self._thread.join()
+        if self._error:
+            raise self._error
+
+    def _run(self):
+        try:
+            while not self._stopped.wait(0.05):
+                (source, target), receipt = random.sample(sorted(ACCOUNTS), 2), RECEIPTS + len(self.receipts)
+                end = time.monotonic() + 60
+                while not self._attempt(source, target, receipt):
+                    assert time.monotonic() < end, f"transfer {receipt} never committed: {self._last_problem}"
+                    time.sleep(0.05)
+                self.balances[source] -= 1
+                self.balances[target] += 1
+                self.receipts[receipt] = source
+        except Exception as error:
+            self._error = error
+
+    def _any_node(self):
+        return self.table.via(random.choice(NODES))
+
+    def _attempt(self, source, target, receipt):
+        """Returns whether the transfer has committed. Raises an error that the rules do not allow to be retried."""
+        transaction = None
+        try:
+            transaction = self._any_node().begin()
+            found = transaction.lookup(source, target, receipt)
+            assert found == [self.balances[source], self.balances[target], None], (found, self.balances, receipt)
+            transaction.write({source: found[0] - 1, target: found[1] + 1, receipt: source})
+            transaction.commit()
+            return True
+        except ConnectionError:
+            pass
+        except Problem as problem:
+            self._last_problem = problem
+            if problem.code in ("serialization-failure", "deadlock", "transaction-expired", "snapshot-too-old"):
+                return False
+            if problem.retry == "never" and problem.code != "transaction-not-found":
+                raise
+        return transaction is not None and retrying(self._has_committed, transaction.id)
+
+    def _has_committed(self, transaction_id):
+        try:
+            self._any_node().join(transaction_id).rollback()
+            return False
+        except Problem as problem:
+            if problem.code != "transaction-finished":
+                raise
+            return True
+
+    def advance(self):
+        """Waits for two more transfers."""
+        wanted = len(self.receipts) + 2
+        self.table.connections.cluster.wait(lambda: self._error or len(self.receipts) >= wanted, "transfers commit", 120)
+        if self._error:
+            raise self._error
+
+    @property
+    def rows(self):
+        return self.balances | self.receipts
+
+
+class Case(unittest.TestCase):
+    maxDiff = 2000
+
+    def site(self, release=OLD):
+        with unittest.mock.patch.dict(os.environ, release):
+            site = Database(self.addCleanup)
+        for node in NODES:
+            site.cluster.settings[node] = {"FILESTORED_BALANCE": "off", **release}
+        return site
+
+    def restart(self, site, release, *nodes, load=None):
+        for node in nodes or NODES:
+            if node in site.cluster.processes:
+                site.cluster.stop(node)
+            site.cluster.settings[node] = {"FILESTORED_BALANCE": "off", **release}
+            site.cluster.start(node)
+            site.cluster.wait_ready(node)
+            if load:
+                load.advance()
+
+    def fscluster(self, code, *arguments, site=None, release=NEW):
+        place = ["--directory", site.cluster.path] if site else []
+        done = subprocess.run(
+            [FSCLUSTER, *arguments, *place], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120,
+            env=os.environ | release, cwd=site and site.cluster.directory)
+        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        return done.stdout + done.stderr
+
+    def finalize(self, site):
+        self.assertIn("cluster version 2", self.fscluster(0, "upgrade", "finalize", "--yes", site=site))
+
+    def status(self, site):
+        return retrying(site.client.call, "GET", "/v1/upgrade").json
+
+    def rejection(self, site, method, path, body=None, node=1):
+        with self.assertRaises(Problem) as caught:
+            retrying(site.client.via(node).call, method, path, body)
+        return f"{caught.exception.code}: {caught.exception.json['detail']}"
+
+    def assert_blocked(self, site, reason):
+        self.assertIn(reason, self.rejection(site, "POST", "/v1/upgrade/finalize"))
+        self.assertIn(reason, self.fscluster(2, "upgrade", "finalize", "--yes", site=site))
+        self.assertIn(reason, self.fscluster(3, "upgrade", "status", site=site))
+
+    def assert_old_binary_declines(self, site, node):
+        site.cluster.stop(node)
+        home = pathlib.Path(site.cluster.path, f"n{node}")
+
+        def contents():
+            return {path: hashlib.sha256(path.read_bytes()).digest() for path in (home / "data").rglob("*") if path.is_file()}
+
+        before = contents()
+        # The test flag has no effect without the setting `faults`.
+        for more in ([], ["--check"]):
+            done = subprocess.run(
+                [FILESTORED, "--config", "config.yaml", *more], cwd=home, capture_output=True, text=True, timeout=60,
+                env=os.environ | {"FS_TEST_NEXT_RELEASE": "on"})
+            self.assertEqual(done.returncode, 1)
+            self.assertIn(TOO_OLD, done.stderr)
+        self.assertIn("requires cluster version 2, but", self.fscluster(2, "inspect", "--data", home / "data", release=OLD))
+        self.assertEqual(contents(), before)
+        self.restart(site, NEW, node)
+
+
+class Upgrade(Case):
+    def test_an_upgrade_with_a_rollback_loses_nothing(self):
+        site = self.site()
+        table, note = site.create("accounts", CUTS), ("PUT", "/v1/upgrade/test-note", {"note": "hello"})
+        with Transfers(table) as load:
+            self.assertEqual(self.status(site)["state"], "finalized")
+            self.restart(site, NEW, 1, 2, load=load)
+            self.assert_blocked(site, "n3 supports only version 1")
+            self.assertIn("not-found", self.rejection(site, *note, node=3))
+            site.cluster.stop(3)
+            self.assertIn("n3 is not responding", self.rejection(site, "POST", "/v1/upgrade/finalize"))
+            self.restart(site, NEW, 3, load=load)
+            self.assertEqual(json.loads(self.fscluster(0, "upgrade", "status", "--json", site=site))["state"], "ready")
+            self.assertIn("requires cluster version 2, but the cluster is at version 1", self.rejection(site, *note))
+            self.fscluster(2, "upgrade", "finalize", site=site)
+
+            self.restart(site, OLD, load=load)
+            self.assertEqual([node["newest_supported_version"] for node in self.status(site)["nodes"]], [1, 1, 1])
+            self.restart(site, NEW, load=load)
+            self.finalize(site)
+            for node in NODES:
+                retrying(site.client.via(node).call, *note)
+            self.assertEqual(site.client.call("GET", "/v1/tables/fs_settings/rows/test_note").json["value"], note[2])
+            self.assertEqual(site.metrics("cluster_version", "oldest_supported_version", "newest_supported_version"), [6, 3, 6])
+            self.assert_old_binary_declines(site, 2)
+            load.advance()
+        self.assertEqual(dict(retrying(table.scan)), load.rows)
+        site.cluster.wait_equal(1)
+
+    def test_a_new_cluster_starts_at_the_newest_version_and_rejects_old_nodes(self):
+        site = self.site(NEW)
+        cluster = site.cluster
+        cluster.wait(lambda: site.client.call("GET", "/v1/cluster").json["cluster_version"] == 2, "the version is recorded")
+        token = self.fscluster(0, "token", "--join", site=site).splitlines()[0]
+        address = f"127.0.0.1:{free_ports(1)[0]}"
+        via = "--via", f"127.0.0.1:{cluster.ports[0]}", "--token", token, "--data", f"{cluster.directory}/far"
+        self.assertIn("the node's binary supports only version 1", self.fscluster(2, "join", *via, "--address", address, release=OLD))
+        self.assertIn("this release supports only version 1", self.fscluster(2, "join", "--address", address, site=site, release=OLD))
+        self.assertEqual(len(self.status(site)["nodes"]), 3)
+
+        with unittest.mock.patch.dict(os.environ, NEW):
+            node = cluster.prepare()
+        cluster.start(node)
+        cluster.wait(lambda: TOO_OLD in cluster.log_end(node, 100), "the old node learns why it cannot join")
+        cluster.wait(lambda: "the binary of the peer supports only version 1" in cluster.log_end(1, 100), "n1 rejects it")
+        self.assertEqual(self.status(site)["nodes"][3]["state"], "down")
+
+    def test_a_backup_is_restored_only_at_its_version_or_later(self):
+        source, target = self.site(NEW), self.site()
+        source.create("accounts").write(ACCOUNTS)
+        backups = f"{source.cluster.directory}/backups"
+        self.assertIn("this release supports only version 1", self.fscluster(2, "backup", "create", backups, site=source, release=OLD))
+        self.fscluster(0, "backup", "create", backups, site=source)
+        self.assertIn("the backup was taken at cluster version 2", self.fscluster(2, "restore", backups, site=target))
+        self.assertEqual(target.stored_tables(), set())
+        self.restart(target, NEW)
+        self.finalize(target)
+        self.fscluster(0, "restore", backups, site=target)
+        self.assertEqual(dict(target.client.on("accounts").scan()), ACCOUNTS)
+
+
+class UpgradeWithStandby(Case):
+    def link(self, code, primary, standby):
+        token = self.fscluster(0, "dc", "token", site=primary).strip()
+        return self.fscluster(code, "dc", "link", "--primary", f"127.0.0.1:{primary.cluster.ports[0]}", "--token", token, site=standby)
+
+    def wait_for_copy(self, standby, rows):
+        standby.cluster.wait(lambda: dict(standby.client.on("accounts").scan()) == rows, "the standby has all rows", 120)
+
+    def wait_for_problem(self, site, text):
+        site.cluster.wait(lambda: text in (site.client.call("GET", "/v1/replication").json.get("problem") or ""), text)
+
+    def test_the_standby_is_finalized_before_its_primary(self):
+        east, west = self.site(), self.site()
+        table = east.create("accounts", CUTS)
+        self.link(0, east, west)
+        with Transfers(table) as load:
+            self.restart(east, NEW, load=load)
+            self.assert_blocked(east, "The standby is at cluster version 1")
+            for release in (NEW, OLD):
+                self.restart(west, release, load=load)
+                self.restart(east, release, 1, load=load)
+            self.restart(east, NEW, 1, load=load)
+            self.restart(west, NEW, load=load)
+            self.assert_blocked(east, "The standby is at cluster version 1")
+            self.finalize(west)
+
+            self.assertIn("could not follow the standby", self.fscluster(2, "dc", "switchover", "--yes", site=west))
+            retrying(west.client.call, "POST", "/v1/replication/switchover")
+            # The primary learns of a switchover from the standby's requests, and from the responses to its own.
+            for site in (west, east):
+                self.wait_for_problem(site, "on the primary before the switchover")
+            load.advance()
+            # Pausing cancels the switchover.
+            for action in ("pause", "resume"):
+                self.fscluster(0, "dc", action, site=west)
+
+            self.finalize(east)
+            retrying(east.client.call, "PUT", "/v1/upgrade/test-note", {"note": "hello"})
+            for site in (east, west):
+                self.assert_old_binary_declines(site, 3)
+            load.advance()
+        self.assertEqual(dict(retrying(table.scan)), load.rows)
+        self.wait_for_copy(west, load.rows)
+        self.fscluster(0, "dc", "switchover", "--yes", site=west)
+
+    def test_a_standby_at_an_older_version_gets_no_changes(self):
+        east, west = self.site(NEW), self.site()
+        east.create("accounts").write(ACCOUNTS)
+        self.assertIn("the primary is at cluster version 2", self.link(2, east, west))
+
+        linking = east.client.using({"authorization": "Bearer " + self.fscluster(0, "dc", "token", site=east).strip()})
+        primary, standby = (site.client.call("GET", "/v1/replication/identity").json for site in (east, west))
+        with self.assertRaisesRegex(Problem, "the standby is at version 1"):
+            linking.call("POST", "/v1/replication/standby", standby)
+        # A false version passes the check at linking, but not the one for each pull.
+        linking.call("POST", "/v1/replication/standby", standby | {"cluster_version": "2"})
+        west.client.call("POST", "/v1/replication/primary", primary)
+        self.wait_for_problem(west, "the standby is at version 1")
+        self.restart(west, NEW)
+        self.finalize(west)
+        self.wait_for_copy(west, ACCOUNTS)
