@@ -45,6 +45,13 @@ package enum SessionCall: Sendable {
   case setAnchor([UInt8])
   /// Writes rows that are locked for update. A nil row is a deletion.
   case write([(key: [UInt8], row: [UInt8]?)])
+  /// Stores the buffered writes as intents. The first of them chooses the shard that decides the commit.
+  case storeWrites
+  /// Stops all other writers of a table, and drops the table if the transaction commits. A rollback to a savepoint cancels
+  /// the drop, but keeps the lock.
+  case lockTable(TableID)
+  /// Reads idempotency records of a locked table. The result is `records`.
+  case readRecords(RecordPosition)
   case savepoint(String)
   case rollBackTo(savepoint: String)
   case release(savepoint: String)
@@ -152,6 +159,7 @@ package enum SessionResult: Sendable {
   /// One element for each range.
   case evaluated([EvaluatedRange])
   case unchanged(Bool)
+  indirect case records(RecordPage)
 }
 
 package struct EvaluatedRange: Sendable {

@@ -117,6 +117,8 @@
     case revocationNotAwaited = "revocation-not-awaited"
     /// An audit record is committed independently of its change.
     case auditOutsideTransaction = "audit-outside-transaction"
+    /// The row API writes to a table that is locked for its conversion.
+    case tableLockIgnored = "table-lock-ignored"
 
     /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?

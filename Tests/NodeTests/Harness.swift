@@ -98,6 +98,7 @@ final class Harness {
     var notices: [Notice] = []
     var spans: [TraceSpan] = []
     var replies: [(id: UInt64, reply: Reply)] = []
+    var sessionReplies: [SessionReply] = []
     var drained = false
     var checkpoints = 0
 
@@ -295,6 +296,7 @@ final class Harness {
     for query in effects.diagnosticQueries {
       deliver(machine, .diagnosticAnswered(query, Reply(outcome: .text, body: Array("\(machine.identity.node)".utf8))))
     }
+    machine.sessionReplies += effects.sessionReplies.map(\.1)
     if effects.drained { machine.drained = true }
     machine.notices += effects.notices
     machine.spans += effects.spans

@@ -102,7 +102,8 @@ final class MemoryHost: SessionHost {
   private struct Transaction {
     var writes: [[UInt8]: [UInt8]?] = [:]
     var locks: Set<[UInt8]> = []
-    var savepoints: [(name: String, writes: [[UInt8]: [UInt8]?])] = []
+    var lockedTables: [TableID] = []
+    var savepoints: [(name: String, writes: [[UInt8]: [UInt8]?], lockedTables: [TableID])] = []
   }
 
   private let node: MemoryNode
@@ -159,21 +160,27 @@ final class MemoryHost: SessionHost {
     case .write(let changes):
       precondition(changes.allSatisfy { transaction.locks.contains($0.key) }, "a row is locked before it is written")
       for (key, row) in changes { transaction.writes[key] = .some(row) }
-    case .savepoint(let name): transaction.savepoints.append((name, transaction.writes))
+    case .savepoint(let name): transaction.savepoints.append((name, transaction.writes, transaction.lockedTables))
     case .rollBackTo(let name):
       while transaction.savepoints.last?.name != name { transaction.savepoints.removeLast() }
       transaction.writes = transaction.savepoints.last?.writes ?? [:]
+      transaction.lockedTables = transaction.savepoints.last?.lockedTables ?? []
+    case .lockTable(let table): transaction.lockedTables.append(table)
+    case .readRecords: return .records(RecordPage(records: [], next: nil))
     case .release(let name): while transaction.savepoints.removeLast().name != name {}
     case .commit:
       let timestamp = node.takeTimestamp()
       for (key, row) in transaction.writes {
         (node.rows[key], node.changedAt[StateKey.table(of: key)]) = (row, timestamp)
       }
+      if case let locked = transaction.lockedTables, !locked.isEmpty {
+        node.setTables(node.directory.tables.filter { !locked.contains($0.id) })
+      }
       transaction = Transaction()
       return .committed(timestamp)
     case .createTable(let description): node.create(description)
     case .dropTable(let name): node.setTables(node.directory.tables.filter { $0.name != name })
-    case .useSnapshot, .refreshDirectory: break
+    case .useSnapshot, .refreshDirectory, .storeWrites: break
     case .perform(.diagnostics(let request)): return .reply(node.answer(request))
     case .join, .setAnchor, .commitOnce, .perform: preconditionFailure("only the row API makes these calls")
     }

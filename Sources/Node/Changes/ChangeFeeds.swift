@@ -254,7 +254,10 @@ final class ChangeFeeds {
     // A round ends at a drop, because a later table may have the same name.
     round.through = tables.compactMap(\.droppedAt).reduce(round.through, min)
     if run.cursor.isForLink { round.through = tables.map(\.createdAt).filter { $0 > after }.reduce(round.through, min) }
-    let spans = lane.catalog.spans(of: tables.filter { $0.createdAt <= round.through }.map(\.table))
+    // A replaced table has a round of its own for the drop, which its shards hold back until the catalog has it.
+    let ending = tables.filter { $0.droppedAt == after + 1 }
+    let spans = lane.catalog.spans(
+      of: tables.filter { $0.createdAt <= round.through && $0.droppedAt != after + 1 }.map(\.table))
     var changed: [(span: ChangeSpan, first: Timestamp)] = []
     run.cover(spans, with: { .resolve(after: after, through: round.through) }) { response in
       round.through = max(after, min(round.through, response.resolved))
@@ -268,6 +271,13 @@ final class ChangeFeeds {
       round.parts = changed.filter { $0.first <= round.through }.map { .init($0.span) }
       round.dropped = tables.first { $0.droppedAt == round.through }?.table
       let isEmpty = round.created.isEmpty && round.parts.isEmpty && round.dropped == nil
+      // The tables that replace them have the same names and the same timestamp, so these drops come first.
+      if round.through > after, !ending.isEmpty, run.cursor.table == nil {
+        let dropped = ending.compactMap { lane.catalog.table($0.table) }
+        guard dropped.count == ending.count else { return run.fail(.droppedChangesAreGone) }
+        run.events += dropped.map { .dropped($0, round.mark(at: round.through)) }
+        round.dropped = nil
+      }
       run.cursor.pollAt = nextPoll(after: round, isEmpty: isEmpty, shards: spans.count, begunAt: begunAt)
       if isEmpty, run.cursor.follows, run.cursor.pollAt < run.cursor.checkpointAt {
         run.cursor.after = round.through

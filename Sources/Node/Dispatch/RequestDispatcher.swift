@@ -57,7 +57,7 @@ final class RequestDispatcher {
     case .follower: return readPath.readHere(replica, handle)
     case .transaction(let call): return transactions.calls.handle(handle, request, call)
     case .scoped(_, .transaction(let call)): return transactions.calls.handle(handle, request, call)
-    case .scoped(.storage, let operation): return router.route(handle, as: operation)
+    case .scoped(.storage, let operation): return router.route(handle, as: operation, .removedStorageScope)
     case .scoped, .alterTable:
       return router.finish(handle, Reply(Problem(.notSupported, "This operation needs a table of SQL.")))
     case .shard(let request): return transactions.participant.execute(replica, handle, request)

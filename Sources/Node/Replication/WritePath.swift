@@ -121,6 +121,12 @@ final class WritePath {
       guard case .changes = request.operation else { return router.finish(handle, Reply(outcome: .done)) }
       router.setStage(.waitingForLeader, of: handle)
       router.route(handle)
+    case .tableDropped(let table) where request.operation.replacesTable:
+      // A client's drop has waited for the transaction, and now concerns the table that has taken the name.
+      for waiting in router.requests.handles(where: { $0.stage == .waitingForRemoval(table) }) {
+        router.finish(waiting, Reply(Problem(.tableNotFound, "The table was replaced concurrently.")))
+      }
+      router.finish(handle, Reply(outcome: .done))
     case .tableDropped(let table) where !request.operation.releasesTable:
       router.setStage(.waitingForRemoval(table), of: handle)
     default: router.finish(handle, renderer.reply(outcome, to: request.operation))
@@ -142,4 +148,6 @@ final class WritePath {
 extension Operation {
   /// Whether the operation only starts the removal of a table that was dropped earlier.
   fileprivate var releasesTable: Bool { if case .subscription = self { true } else { false } }
+
+  fileprivate var replacesTable: Bool { if case .subscription(.replace) = self { true } else { false } }
 }

@@ -220,8 +220,8 @@ final class RequestRouter {
   }
 
   /// Routes a detached request again, as another form of its operation.
-  func route(_ handle: RequestHandle, as operation: Operation) {
-    requests.setOperation(operation, of: handle)
+  func route(_ handle: RequestHandle, as operation: Operation, _ rewrite: PendingRequest.Rewrites) {
+    requests.setOperation(operation, of: handle, rewrite)
     route(handle)
   }
 

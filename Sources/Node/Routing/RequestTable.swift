@@ -99,6 +99,14 @@ enum RequestStage: Equatable {
 }
 
 struct PendingRequest {
+  /// How the operation differs from the one that the client has sent.
+  struct Rewrites: OptionSet {
+    let rawValue: UInt8
+
+    static let addedSnapshot = Self(rawValue: 1)
+    static let removedStorageScope = Self(rawValue: 2)
+  }
+
   var origin: Origin
   var deadline: Instant
   /// The shard whose leader executes the request.
@@ -115,6 +123,7 @@ struct PendingRequest {
   var isResent = false
   /// Whether the client must be redirected instead of the request being forwarded.
   var isDirect = false
+  var rewrites: Rewrites = []
   /// See `Request.responseBytesMax`.
   var responseBytesMax = Int.max
 }
@@ -219,10 +228,11 @@ struct RequestTable {
   }
 
   /// Replaces the operation with one of the same size.
-  mutating func setOperation(_ operation: Operation, of handle: RequestHandle) {
+  mutating func setOperation(_ operation: Operation, of handle: RequestHandle, _ rewrite: PendingRequest.Rewrites) {
     guard holds(handle) else { return }
     precondition(operation.byteCount == self[handle]?.operation.byteCount, "a request's size does not change")
     slots[handle.slot].request?.operation = operation
+    slots[handle.slot].request?.rewrites.insert(rewrite)
   }
 
   mutating func setResent(_ handle: RequestHandle) {

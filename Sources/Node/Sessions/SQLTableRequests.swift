@@ -9,10 +9,13 @@ import FSTables
 final class SQLTableRequests {
   private let lane: Lane
   private let router: RequestRouter
+  private let client: ShardClient
   /// Never iterated.
   private var completions: [RequestID: (Reply) -> Void] = [:]
 
-  init(lane: Lane, router: RequestRouter) { (self.lane, self.router) = (lane, router) }
+  init(lane: Lane, router: RequestRouter, client: ShardClient) {
+    (self.lane, self.router, self.client) = (lane, router, client)
+  }
 
   private var hasSQLTables: Bool { lane.catalog.table(named: KeyValueTable.catalogName) != nil }
 
@@ -38,25 +41,39 @@ final class SQLTableRequests {
     }
   }
 
-  /// Returns whether a batch has failed because a table after its first one may be a table of SQL.
-  func mayConcernSQL(_ reply: Reply) -> Bool {
-    reply.problem?.code == .tableNotFound && reply.problem?.operation != nil && !reply.isReplayed
-      && lane.settings.servesSQLTables && hasSQLTables
+  /// Returns whether a call has failed for a table that SQL may have: a later table of a batch, or one that has just been
+  /// converted.
+  func mayConcernSQL(_ reply: Reply) -> Bool { lacksTable(reply) && hasSQLTables }
+
+  private func lacksTable(_ reply: Reply) -> Bool {
+    reply.problem?.code == .tableNotFound && !reply.isReplayed && lane.settings.servesSQLTables
   }
 
-  /// Passes on a client's request if it has failed only because it concerns SQL. Returns whether it has.
+  /// Passes on a client's request if it may have failed only because it concerns SQL. Returns whether it has.
   @inline(never) func takeOver(_ handle: RequestHandle, after reply: Reply) -> Bool {
-    guard mayConcernSQL(reply), let request = router.requests[handle], case .client = request.origin,
-      request.operation.namesTables
+    guard lacksTable(reply), let request = router.requests[handle], case .client = request.origin,
+      request.operation.namesTables || request.operation.table != nil, !request.rewrites.contains(.removedStorageScope)
     else { return false }
-    run(handle)
+    guard !hasSQLTables else {
+      run(handle)
+      return true
+    }
+    // The conversion may have created SQL's catalog, and this node may not have applied that yet.
+    let known = request.operation.table.flatMap(lane.catalog.table(named:)) ?? lane.catalog.table(of: request.operation)
+    guard known != nil, router.detach(handle) != nil else { return false }
+    client.refreshCatalog(until: request.deadline) { [self] problem in
+      if hasSQLTables { run(handle) } else { router.finish(handle, problem.map(Reply.init) ?? reply, isFinal: true) }
+    }
     return true
   }
 
   /// Passes on a request, and finishes it with the reply.
   func run(_ handle: RequestHandle) {
     guard let request = router.detach(handle) else { return }
-    run(request.operation.unscoped, of: handle, request, in: nil) { self.router.finish(handle, $0, isFinal: true) }
+    var operation = request.operation.unscoped
+    // A timestamp that this node has chosen may be older than the table's conversion.
+    if request.rewrites.contains(.addedSnapshot), case .snapshot(_, let read) = operation { operation = read }
+    run(operation, of: handle, request, in: nil) { self.router.finish(handle, $0, isFinal: true) }
   }
 
   /// `done` is called even if the request has ended, because only then has the driver stopped using the transaction.

@@ -169,6 +169,19 @@ final class SessionCalls {
     case .write(let changes):
       if let problem = statements.buffer(changes, in: transaction) { return finish(problem) }
       coordinator.relieveMemory(transaction, until: deadline, then: finish)
+    case .storeWrites: coordinator.storeBuffer(of: transaction, until: deadline, then: finish)
+    case .lockTable(let table):
+      TableLocker(lane: lane, client: client, transaction: transaction, limits: limits).lock(table) {
+        done($0.map { .failure($0) } ?? .success(.done))
+      }
+    case .readRecords(let position):
+      let request = transaction.request(.readRecords(position))
+      client.send(request, until: readDeadline) { [self] response in
+        guard case .success(.records(let page)) = response else {
+          return finish(client.problem(response, for: request))
+        }
+        done(.success(.records(page)))
+      }
     case .savepoint(let name): finish(coordinator.addSavepoint(name, to: transaction))
     case .rollBackTo(let name): finish(coordinator.rollBack(transaction, toSavepoint: name))
     case .release(let name): finish(coordinator.release(savepoint: name, of: transaction))

@@ -159,7 +159,7 @@ extension SessionCall {
   fileprivate var isInterruptible: Bool {
     switch self {
     case .expect, .get, .inspect, .getLatest, .lock, .scan, .evaluate, .checkUnchanged, .takeSnapshot,
-      .refreshDirectory:
+      .refreshDirectory, .lockTable, .readRecords:
       true
     case .perform(let operation): !operation.isWrite
     default: false

@@ -77,7 +77,7 @@ final class ShardClient {
     if case .changes = operation { return false }
     guard case .shard(let request) = operation else { return true }
     switch request.action {
-    case .decide, .abort, .resolve, .forget: return true
+    case .decide, .abort, .resolve, .forget, .releaseTable: return true
     default: return false
     }
   }
@@ -221,7 +221,7 @@ final class ShardClient {
     takeTimestamp(until: request.deadline) { [self] result in
       switch result {
       case .failure(let problem): router.finish(handle, Reply(problem))
-      case .success(let timestamp): router.route(handle, as: .snapshot(timestamp, request.operation))
+      case .success(let timestamp): router.route(handle, as: .snapshot(timestamp, request.operation), .addedSnapshot)
       }
     }
   }

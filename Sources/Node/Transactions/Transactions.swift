@@ -54,7 +54,7 @@ final class Transactions {
     let rows = TransactionRows(
       lane: lane, renderer: renderer, router: router, readPath: readPath, writePath: writePath, client: client,
       coordinator: coordinator, statements: statements)
-    sqlTables = SQLTableRequests(lane: lane, router: router)
+    sqlTables = SQLTableRequests(lane: lane, router: router, client: client)
     calls = TransactionCalls(
       lane: lane, peerSet: peerSet, router: router, coordinator: coordinator, rows: rows, sqlTables: sqlTables,
       statusSearch: StatusSearch(lane: lane, client: client), monitor: monitor)

@@ -120,7 +120,7 @@ extension ShardMachine {
       try stageDelete(SystemTables.tables, placement.rowKey(of: table), version, store)
       placement.droppedAt = version
     }
-    placement.state = .leaving
+    (placement.state, placement.replacedAt) = (.leaving, nil)
     try stageState(placement, of: table, version, store)
     if !table.description.isParent, !wasPending {
       try raiseChangeHorizon(to: placement.droppedAt ?? version, version, store)
@@ -169,9 +169,12 @@ extension ShardMachine {
   }
 
   /// Closes a user shard. Later commands and reads find no table in it.
-  func close(_ reader: ByteReader) -> CommandResult {
+  func close(_ reader: ByteReader, _ store: Store) throws(PrepareFailure) -> CommandResult {
     guard !catalog.isSystemCatalog, reader.isAtEnd else { return .malformed }
-    guard totals.transactions.participants == 0 else { return .transactionsPending }
+    guard try staging({ () throws(PageMissing) in try participants(store) }).isEmpty else {
+      return .transactionsPending
+    }
+    if let table = catalog.allTables.first, try !closeTableLock(of: table.id, store) { return .transactionsPending }
     for table in catalog.allTables { buffers.staging.catalogChanges.append(.removed(table.id)) }
     return .closed
   }

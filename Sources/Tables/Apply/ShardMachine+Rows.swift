@@ -80,7 +80,13 @@ extension ShardMachine {
 
   @inline(never)
   private func outcomeIfLocked(_ view: OperationView, _ store: Store) throws(PrepareFailure) -> RowOutcome? {
-    try staging { () throws(PageMissing) in try writer(of: view.stateKey, store) }.map { .locked(by: $0.id.begin) }
+    try staging { () throws(PageMissing) -> RowOutcome? in
+      #if PLANTED_BUGS
+        if PlantedBug.tableLockIgnored.isPlanted, try lockHolder(of: view.table, store) != nil { return nil }
+      #endif
+      if try isSealed(view.table, store) { return .tableNotFound }
+      return try writer(of: view.stateKey, store).map { .locked(by: $0.id.begin) }
+    }
   }
 
   /// Checks the batch's size limit before the old row is loaded, using the length stored in the leaf.

@@ -159,7 +159,7 @@ package final class ShardMachine {
     case .expire: return try expire(&reader, store)
     case .job: return try setJob(&reader, version, store)
     case .splitOrMerge: return try splitOrMerge(&reader, store)
-    case .close: return close(reader)
+    case .close: return try close(reader, store)
     case .hold: return hold(&reader, version)
     case .revoke: return try revoke(&reader, version, store)
     case .advance: return try advance(&reader, version, store)

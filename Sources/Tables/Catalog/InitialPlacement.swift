@@ -21,6 +21,8 @@ package struct InitialPlacement: Hashable, Sendable {
   package var createdAt = Timestamp.zero
   /// Set from the state `retained` on.
   package var droppedAt: Timestamp?
+  /// In the state `closing`: the future `droppedAt` of a table that a transaction has replaced. It has the same column.
+  var replacedAt: Timestamp?
   /// Whether a subscription covered all tables at the creation, so that the first shard captures changes from its start.
   package var isCaptured = false
   /// Identifies the table across datacenters: the timestamp of its creation in the cluster where that happened.
@@ -65,7 +67,8 @@ extension InitialPlacement {
   var columns: [Value] {
     [
       Self.column(initialVoters), .string(state.rawValue), .int64(Int64(createdAt.rawValue)),
-      droppedAt.map { .int64(Int64($0.rawValue)) } ?? .null, .bool(isCaptured), .int64(Int64(lineage.rawValue)),
+      (droppedAt ?? replacedAt).map { .int64(Int64($0.rawValue)) } ?? .null, .bool(isCaptured),
+      .int64(Int64(lineage.rawValue)),
     ]
   }
 
@@ -77,6 +80,7 @@ extension InitialPlacement {
     else { return nil }
     self.init(table: table, initialVoters: initialVoters)
     (self.state, self.createdAt, droppedAt) = (state, Timestamp(createdAt), columns[3].count.map { Timestamp($0) })
+    if state == .closing { replacedAt = droppedAt.take() }
     (isCaptured, lineage) = (columns[4] == .bool(true), Timestamp(columns[5].count ?? 0))
     guard !initialVoters.isEmpty, self.columns == columns else { return nil }
   }

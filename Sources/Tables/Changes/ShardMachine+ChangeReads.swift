@@ -62,6 +62,11 @@ extension ShardMachine {
       guard let earliest = participant.committedAt ?? participant.preparedAt else { continue }
       response.resolved = min(response.resolved, Timestamp(earliest.rawValue - 1))
     }
+    // A feed passes a table's replacement only once it knows of the drop, and then no longer asks for that table.
+    for table in request.span.tables {
+      guard let replaced = try replacementTime(of: table, store) else { continue }
+      response.resolved = min(response.resolved, Timestamp(replaced.rawValue - 1))
+    }
     guard totals.changes.bytes > 0 else { return response }
     var (count, last) = (0, after)
     do throws(PageMissing) {
@@ -147,6 +152,7 @@ extension ShardMachine {
   {
     let (table, wanted) = (request.span.tables[0], request.span)
     guard !isShared || hosts(table), canRead(at: timestamp) else { return .tooOld }
+    if let replaced = try replacementTime(of: table, store), replaced <= timestamp { return .tooOld }
     let prefix = StateKey.rowPrefix(table)
     let range = KeyRange(
       lower: prefix + wanted.start, upper: wanted.end.isEmpty ? StateKey.rowsEnd(of: table) : prefix + wanted.end)

@@ -35,6 +35,7 @@ extension ShardMachine {
       try removeSubscriptions(where: { Name($0.name) == Name(name) }, version, store)
       return .subscription(.done)
     case .retain(let table): return try retain(table, version, store)
+    case .replace(let table, let timestamp): return try dropReplacedTable(table, at: timestamp, version, store)
     case .release(let table):
       return catalog.isRetained(table) ? try markDropping(table, version, store) : .tableNotFound
     }
@@ -93,13 +94,13 @@ extension ShardMachine {
   }
 
   /// Frees the name of a table whose shards are closed. This command's timestamp is the time of the drop in the feed,
-  /// because it is later than all of the table's changes.
+  /// because it is later than all of the table's changes. A replaced table is dropped at its replacement's commit.
   private func retain(_ id: TableID, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult {
     guard let table = catalog.table(id), var placement = catalog.placement(id), placement.state == .closing else {
       return .tableNotFound
     }
     try stageDelete(SystemTables.tables, placement.rowKey(of: table), version, store)
-    (placement.state, placement.droppedAt) = (.retained, version)
+    (placement.state, placement.droppedAt, placement.replacedAt) = (.retained, placement.replacedAt ?? version, nil)
     try stageState(placement, of: table, version, store)
     return .tableRetained(id)
   }

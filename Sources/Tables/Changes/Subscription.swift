@@ -82,6 +82,8 @@ package enum SubscriptionCommand: Equatable, Sendable {
   case retain(TableID)
   /// Starts removing such a table.
   case release(TableID)
+  /// Starts dropping a table whose `TableLock` has committed at this timestamp. It can be repeated.
+  case replace(TableID, at: Timestamp)
 
   package func encode(into writer: inout ByteWriter) {
     func write(_ tag: UInt8, _ table: TableID?) {
@@ -106,6 +108,9 @@ package enum SubscriptionCommand: Equatable, Sendable {
       writer.writeSized(name)
     case .retain(let table): write(5, table)
     case .release(let table): write(6, table)
+    case .replace(let table, let timestamp):
+      write(77, table)
+      writer.writeTimestamp(timestamp)
     }
   }
 
@@ -130,6 +135,9 @@ package enum SubscriptionCommand: Equatable, Sendable {
     case 4: self = .drop(name: try name())
     case 5: self = .retain(TableID(try reader.read()))
     case 6: self = .release(TableID(try reader.read()))
+    case 77:
+      guard let table = try table(), let timestamp = try reader.readTimestamp() else { throw .truncated }
+      self = .replace(table, at: timestamp)
     default: throw .invalid("an unknown command for subscriptions")
     }
   }

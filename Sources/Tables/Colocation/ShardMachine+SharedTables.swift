@@ -64,7 +64,7 @@ extension ShardMachine {
   private func closeTable(_ id: TableID, _ store: Store) throws(PrepareFailure) -> CommandResult {
     guard hasDefined(id) else { return .tableNotDefined }
     guard hosts(id) else { return .closed }
-    guard try !hasTransactions(on: id, store) else { return .transactionsPending }
+    guard try !hasTransactions(on: id, store), try closeTableLock(of: id, store) else { return .transactionsPending }
     try stageMetadata(TableKey.closed(id), store) { _ in }
     var next = totals.tables
     next.entries += 1

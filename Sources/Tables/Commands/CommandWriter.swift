@@ -283,7 +283,8 @@ package struct CommandWriter {
     case .commit(let writes, _):
       (operations, addsData) = (writes.count + 1, writes.contains { $0.row != nil })
       hasDeletes = writes.contains { $0.row == nil }
-    case .forget: operations = 1
+    case .forget, .releaseTable: operations = 1
+    case .lockTable: operations = 2
     default: operations = 2 * request.intentsMax
     }
   }

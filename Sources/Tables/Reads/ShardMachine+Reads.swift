@@ -87,8 +87,9 @@ extension ShardMachine {
     guard let table = catalog.table(view.table) else { return .tableNotFound }
     guard table.schema == view.schema else { return .schemaChanged }
     guard let read = TableRead(view, table, shard, store) else { return .malformed }
-    if totals.transactions.participants > 0, let other = try blocker(of: view, store) {
-      return .blocked(by: other.id.begin)
+    if totals.transactions.participants > 0 {
+      if try isSealed(view.table, store) { return .tableNotFound }
+      if let other = try blocker(of: view, store) { return .blocked(by: other.id.begin) }
     }
     switch view.kind {
     case .get: return try read.get(bytesMax: limits.rowBytesMax, &out)

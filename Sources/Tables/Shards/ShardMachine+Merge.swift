@@ -14,7 +14,13 @@ extension ShardMachine {
       return .splitMergeApplied
     }
     var next = span.fenced
+    func isSealed(_ table: TableID) throws(PrepareFailure) -> Bool {
+      try staging { () throws(PageMissing) in try self.isSealed(table, store) }
+    }
     switch request.step {
+    // The drop of a sealed table waits for its jobs, so they are cancelled.
+    case .detach(let id, _) where try isSealed(id): break
+    case .split where try isSealed(table.id), .freeze where try isSealed(table.id): break
     case .detach(let id, _):
       if hosts(id) { return try hasTransactions(on: id, store) ? .transactionsPending : .splitPending }
     case _ where isShared, .fence: break

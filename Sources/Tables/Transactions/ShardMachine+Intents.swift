@@ -47,9 +47,12 @@ extension ShardMachine {
     return participant
   }
 
-  /// Returns the transaction that has an intent on a row.
+  /// Returns the transaction that has an intent on a row, or the lock on its table.
   func writer(of row: some Collection<UInt8>, _ store: Store) throws(PageMissing) -> Participant? {
     guard totals.transactions.participants > 0 else { return nil }
+    if totals.transactions.hasTableLocks, let holder = try lockHolder(of: StateKey.table(of: Array(row)), store) {
+      return holder
+    }
     let (prefix, cursor) = ([TransactionKey.intentKind] + row.dropFirst(), try store.cursor(shard))
     guard try cursor.seek(atOrAfter: prefix), case let key = try cursor.key(),
       key.count == prefix.count + TransactionKey.writerBytes, key.starts(with: prefix)

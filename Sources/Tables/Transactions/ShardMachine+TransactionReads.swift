@@ -10,6 +10,7 @@ extension ShardMachine {
   /// acquires or checks locks. Throws if a page has to be loaded first.
   package func read(_ request: ShardRequest, store: Store) throws(PageMissing) -> ShardResponse {
     if let response = misrouting(of: request) { return response }
+    if totals.transactions.hasTableLocks, let response = try tableLockObstacle(to: request, store) { return response }
     let (id, tooOld) = (request.transaction, ShardResponse.conflict(Conflict(.snapshotTooOld, key: request.key)))
     switch request.action {
     case .get(let keys, let timestamp):
@@ -29,6 +30,7 @@ extension ShardMachine {
       return try checkTable(range, since: since, through: through, store)
     case .checkActive(let key):
       return try recordedStatus(of: id, store) == nil ? .done : .conflict(Conflict(.aborted, key: key))
+    case .readRecords(let position): return .records(try records(from: position, store))
     default: preconditionFailure("writes are applied, not read")
     }
   }
@@ -203,7 +205,7 @@ extension ShardMachine {
 
   /// Returns the response for a read that another transaction's intent may invalidate. Only the older transaction waits,
   /// so two that have read each other's rows cannot deadlock.
-  private func response(toIntentOf other: Participant, on key: [UInt8], _ id: TransactionID) -> ShardResponse {
+  func response(toIntentOf other: Participant, on key: [UInt8], _ id: TransactionID) -> ShardResponse {
     id.begin < other.id.begin || other.isDecided
       ? .blocked(by: other.id, key: key) : .conflict(Conflict(.beingChanged, key: key, other: other.id))
   }

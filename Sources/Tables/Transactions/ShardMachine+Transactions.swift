@@ -20,6 +20,11 @@ extension ShardMachine {
     }
     let id = request.transaction
     if let response = misrouting(of: request) { return .transaction(id, response) }
+    if totals.transactions.hasTableLocks,
+      let response = try staging({ () throws(PageMissing) in try tableLockObstacle(to: request, store) })
+    {
+      return .transaction(id, response)
+    }
     buffers.staging.isBatch = true
     let response: ShardResponse
     switch request.action {
@@ -42,6 +47,12 @@ extension ShardMachine {
     case .resolve(_, let timestamp):
       guard timestamp ?? .zero < version else { return .malformed }
       try resolve(committedAt: timestamp, request, version, store)
+      response = .done
+    case .lockTable(_, let anchor, let generation):
+      guard !catalog.isSystemCatalog else { return .malformed }
+      response = isFenced ? .fenced : try lockTable(request, anchor: anchor, generation: generation, store)
+    case .releaseTable:
+      try releaseTable(request.table, store)
       response = .done
     default:
       if var own = try staging({ () throws(PageMissing) in try participant(id, store) }) {
@@ -226,6 +237,7 @@ extension ShardMachine {
   {
     let (begin, list) = (own.id.begin, TransactionKey.list(own.id.begin))
     var bytes = 0
+    let before = own.intents
     for listed in try firstEntries(from: list, withPrefix: list, max: countMax, store) {
       guard bytes < TableLimits.partBytesMax else { break }
       let (key, generation) = TransactionKey.decodeListed(listed.key)
@@ -240,6 +252,9 @@ extension ShardMachine {
         intent[0] == 2
         ? try writeReplicated(key, intent.dropFirst(), at: timestamp, version, store)
         : try writeLate(key, intent[0] == 0 ? nil : intent.dropFirst(), at: timestamp, version, store)
+    }
+    if own.intents == own.lockedTables.count {
+      try resolveTableLocks(of: &own, countMax - Int(before - own.intents), store)
     }
     try save(own, store)
   }
@@ -328,14 +343,14 @@ extension ShardMachine {
 
   // MARK: Entries
 
-  private func save(_ participant: Participant, _ store: Store) throws(PrepareFailure) {
+  func save(_ participant: Participant, _ store: Store) throws(PrepareFailure) {
     try set(
       TransactionKey.participant(participant.id.begin), to: participant.isFinished ? nil : participant.encoded, store)
   }
 
   /// Stages a change to a transaction entry; nil removes it. Returns the old value.
   @discardableResult
-  private func set(_ key: [UInt8], to value: [UInt8]?, _ store: Store) throws(PrepareFailure) -> [UInt8]? {
+  func set(_ key: [UInt8], to value: [UInt8]?, _ store: Store) throws(PrepareFailure) -> [UInt8]? {
     let old = try entry(key, store)
     if let value {
       try stageMetadata(key, old: old?.hash, store) { $0.append(contentsOf: value) }

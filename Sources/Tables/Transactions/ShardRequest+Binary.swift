@@ -56,6 +56,14 @@ extension ShardRequest {
       writer.writeVarint(UInt64(limit))
       writer.writeTimestamp(timestamp)
     case .checkTable(let range, let since, let through): writer.write(14, range, since: since, through: through)
+    case .lockTable(let key, let anchor, let generation):
+      writer.write(77, key: key)
+      writer.writeSized(anchor)
+      writer.write(generation)
+    case .releaseTable(let key): writer.write(78, key: key)
+    case .readRecords(let position):
+      writer.write(79 as UInt8)
+      position.encode(into: &writer)
     }
   }
 
@@ -107,6 +115,9 @@ extension ShardRequest.Action {
       let (range, program) = (try KeyRange(from: &reader), try ScanProgram(from: &reader))
       self = .evaluate(
         range, program, limit: try reader.readCount(1...ScanResult.countMax), at: try reader.readTimestamp() ?? .zero)
+    case 77: self = .lockTable(try reader.readKey(), anchor: try reader.readKey(), generation: try reader.read())
+    case 78: self = .releaseTable(try reader.readKey())
+    case 79: self = .readRecords(try RecordPosition(from: &reader))
     default: throw .invalid("an unknown shard request")
     }
   }
@@ -253,6 +264,14 @@ extension ShardResponse {
     case .shardLost: writer.write(11 as UInt8)
     case .wrongShard: writer.write(12 as UInt8)
     case .fenced: writer.write(14 as UInt8)
+    case .tableLocked(let shard, let spanEnd):
+      writer.write(77, key: spanEnd)
+      writer.write(shard.rawValue)
+    case .records(let page):
+      writer.write(79 as UInt8)
+      writer.writeList(page.records) { $1.encode(into: &$0) }
+      writer.writeBool(page.next != nil)
+      page.next?.encode(into: &writer)
     case .blocked(let other, let key):
       writer.write(13, key: key)
       other.encode(into: &writer)
@@ -296,6 +315,15 @@ extension ShardResponse {
     case 13:
       let key = try reader.readKey()
       self = .blocked(by: try TransactionID(from: &reader), key: key)
+    case 77:
+      let spanEnd = Array(try reader.readSized(limit: ShardSpan.keyBytesMax))
+      self = .tableLocked(ShardID(try reader.read()), spanEnd: spanEnd)
+    case 79:
+      let records = try reader.readList(0...TransactionLimits.keysMax) { (reader) throws(DecodeError) in
+        try RecordedResult(from: &reader, mayOnlyAsk: false)
+      }
+      self = .records(
+        RecordPage(records: records, next: try reader.readBool() ? try RecordPosition(from: &reader) : nil))
     default: throw .invalid("an unknown shard response")
     }
   }

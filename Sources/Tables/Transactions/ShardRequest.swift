@@ -23,6 +23,8 @@ package struct ShardRequest: Equatable, Sendable {
     case checkTable(KeyRange, since: Timestamp, through: Timestamp)
     /// Confirms that the shard has not recorded the transaction as aborted.
     case checkActive([UInt8])
+    /// Reads the idempotency records of a table that the transaction has locked.
+    case readRecords(RecordPosition)
 
     /// Stores writes as intents.
     case write(WriteRequest)
@@ -36,6 +38,10 @@ package struct ShardRequest: Equatable, Sendable {
     case resolve([UInt8], committedAt: Timestamp?)
     /// Tells the anchor that all other participants have recorded the commit.
     case forget([UInt8])
+    /// Takes the `TableLock` of the key's table in the key's shard, waiting for other transactions' intents.
+    case lockTable([UInt8], anchor: [UInt8], generation: UInt32)
+    /// Tells a shard that the catalog has recorded the drop of its sealed table.
+    case releaseTable([UInt8])
   }
 
   package var transaction: TransactionID
@@ -61,6 +67,8 @@ package struct ShardRequest: Equatable, Sendable {
     case .commit(let writes, _): writes[0].key
     case .decide(let decision): decision.anchor
     case .checkActive(let key), .abort(let key), .resolve(let key, _), .forget(let key): key
+    case .lockTable(let key, _, _), .releaseTable(let key): key
+    case .readRecords(let position): position.shardKey
     }
   }
 
@@ -80,8 +88,8 @@ package struct ShardRequest: Equatable, Sendable {
   /// Whether the request is a command for the shard's log.
   package var isWrite: Bool {
     switch action {
-    case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive: false
-    case .write, .commit, .decide, .abort, .resolve, .forget: true
+    case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords: false
+    case .write, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable: true
     }
   }
 
@@ -206,13 +214,13 @@ package struct CommitDecision: Equatable, Sendable {
 }
 
 /// The idempotency record of a batch that spans shards. The anchor stores it together with the decision.
-package struct RecordedResult: Equatable, Sendable {
+package struct RecordedResult: Hashable, Sendable {
   var key: [UInt8]
-  var sequence: UInt64
+  package internal(set) var sequence: UInt64
   var fingerprint: UInt64
-  var ttlMilliseconds: UInt32
+  package internal(set) var ttlMilliseconds: UInt32
   var bytesMax: UInt64
-  var reply: CommandResult
+  package internal(set) var reply: CommandResult
 
   package func with(_ reply: CommandResult) -> RecordedResult {
     var result = self

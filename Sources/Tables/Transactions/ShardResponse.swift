@@ -16,7 +16,11 @@ package enum ShardResponse: Hashable, Sendable {
   case status(TransactionStatus, spanEnd: [UInt8])
   /// For `decide`: the idempotency key was used before, or cannot be recorded. The transaction is aborted.
   indirect case notExecuted(CommandResult)
-  /// For `resolve`, `forget` and `checkActive`.
+  /// For `lockTable`. `spanEnd` is the key at which the next shard starts, or empty.
+  case tableLocked(ShardID, spanEnd: [UInt8])
+  /// For `readRecords`.
+  indirect case records(RecordPage)
+  /// For `resolve`, `forget`, `checkActive` and `releaseTable`.
   case done
 
   /// The transaction cannot continue.

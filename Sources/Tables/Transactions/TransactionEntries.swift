@@ -10,6 +10,7 @@ import FSSchema
 //     34 | state key without its kind | begin 8 | generation 4   an intent: 00 deletes the row, 01 | row writes it
 //     35 | begin 8 | generation 4 | state key                    nothing; lists a transaction's intents in order
 //     36 | begin 8                                               a `Participant`
+//     37 | table id 4                                            a `TableLock`
 //
 // Numbers in keys are big-endian. All intents on one row belong to one transaction. Records are copied by a split and
 // transferred by a merge. A shard that has participants cannot be split, merged into its neighbour or closed, and a
@@ -67,6 +68,7 @@ enum TransactionKey {
     case intentKind: key.count >= StateKey.rowPrefixBytes + writerBytes && (value.first ?? 3) <= 2
     case listKind: key.count >= 1 + writerBytes + StateKey.rowPrefixBytes && value.isEmpty
     case participantKind: key.count == 9 && Participant(value) != nil
+    case TableLock.kind: TableLock.isEntry(key, value)
     default: false
     }
   }
@@ -74,14 +76,19 @@ enum TransactionKey {
 
 /// The transaction part of a shard's totals.
 package struct TransactionTotals: Equatable, Sendable {
-  /// The number of `Participant` entries. While it is zero, reads and writes do not look for intents.
+  /// The number of `Participant` entries in the low 32 bits, and above them the number of `TableLock`s. While it is zero,
+  /// reads and writes look for neither.
   package var participants: UInt64 = 0
   /// The number of `TransactionRecord` entries.
   package var records: UInt64 = 0
   /// The total size of the keys and values of all kinds.
   package var bytes: UInt64 = 0
 
+  private static let tableLockUnit = 1 << 32
+
   package init() {}
+
+  var hasTableLocks: Bool { participants >= Self.tableLockUnit }
 
   /// Counts an entry that is added, or with `isRemoved` one that is removed.
   mutating func count(key: some Collection<UInt8>, valueBytes: Int, isRemoved: Bool = false) {
@@ -90,6 +97,7 @@ package struct TransactionTotals: Equatable, Sendable {
     }
     change(&bytes, by: key.count + valueBytes)
     if key.first == TransactionKey.participantKind { change(&participants, by: 1) }
+    if key.first == TableLock.kind, valueBytes > TableLock.closedBytes { change(&participants, by: Self.tableLockUnit) }
     if key.first == TransactionKey.recordKind, key.count > 1 { change(&records, by: 1) }
   }
 }
@@ -123,7 +131,7 @@ extension TransactionRecord {
 /// anchor, until all other participants have recorded the commit.
 ///
 ///     id 16 | anchor, lowest, highest: sized | intents 8 | prepared at 8 | decided 1 | committed at 8
-///         | discarded generations | keys of the other participants
+///         | discarded generations | keys of the other participants | if there are any, the locked tables
 package struct Participant: Equatable, Sendable {
   package let id: TransactionID
   /// A key in the shard that decides the outcome.
@@ -131,7 +139,9 @@ package struct Participant: Equatable, Sendable {
   /// The routing prefixes (`StateKey.routingPrefix`) of the lowest and the highest key with an intent.
   package internal(set) var lowest: [UInt8]
   var highest: [UInt8]
+  /// Includes one for each of `lockedTables`.
   package internal(set) var intents: UInt64 = 0
+  var lockedTables: [TableID] = []
   /// The timestamp of the first prepare. The commit timestamp is not lower.
   var preparedAt: Timestamp?
   package internal(set) var isDecided = false
@@ -173,6 +183,15 @@ package struct Participant: Equatable, Sendable {
     intents += 1
   }
 
+  /// Adds a table lock, which covers all keys of the table from `first` on.
+  mutating func addLock(on first: [UInt8]) {
+    addIntent(on: first)
+    lockedTables.append(StateKey.table(of: first))
+    if StateKey.table(of: highest) == StateKey.table(of: first) {
+      highest = Array(first.prefix(StateKey.rowPrefixBytes))
+    }
+  }
+
   var encoded: [UInt8] {
     var writer = ByteWriter(capacity: 128)
     id.encode(into: &writer)
@@ -183,6 +202,7 @@ package struct Participant: Equatable, Sendable {
     writer.writeTimestamp(committedAt)
     writer.writeGenerations(discarded)
     writer.writeKeys(others)
+    if !lockedTables.isEmpty { writer.writeList(lockedTables) { $0.write($1.rawValue) } }
     return writer.bytes
   }
 
@@ -196,6 +216,11 @@ package struct Participant: Equatable, Sendable {
       (isDecided, committedAt) = (try reader.readBool(), try reader.readTimestamp())
       discarded = try reader.readGenerations()
       others = try reader.readKeys(0...TransactionLimits.participantsMax)
+      if !reader.isAtEnd {
+        lockedTables = try reader.readList(1...TableLimits.tablesMax) { (reader) throws(DecodeError) in
+          TableID(try reader.read())
+        }
+      }
     } catch { return nil }
     guard reader.isAtEnd else { return nil }
   }

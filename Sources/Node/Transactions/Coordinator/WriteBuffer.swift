@@ -103,6 +103,13 @@ struct WriteBuffer {
     return rounds
   }
 
+  /// Returns a generation for something that is stored in a shard without being buffered.
+  mutating func takeGeneration() -> UInt32 {
+    generation += 1
+    storedBefore = generation
+    return generation - 1
+  }
+
   // MARK: Savepoints
 
   /// Adds a savepoint. It hides an earlier one of the same name until it is released, as in PostgreSQL.

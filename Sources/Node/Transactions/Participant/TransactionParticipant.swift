@@ -293,6 +293,7 @@ final class TransactionParticipant {
         return router.finish(handle, Reply(.conflict(Conflict(.locked, key: key, other: other))))
       }
     }
+    if case .lockTable = request.action, replica.isLeader { drain(replica) }
     wait(replica, handle, request.transaction, key, .intent(other.begin, other))
   }
 
@@ -347,7 +348,7 @@ final class TransactionParticipant {
     router.finish(handle, Reply(response))
   }
 
-  /// Briefly delays new intents, because a split, merge or drop waits for the existing ones to be resolved.
+  /// Briefly delays new intents, because a split, merge, drop or table lock waits for the existing ones to be resolved.
   func drain(_ replica: Replica) {
     let locks = locks(of: replica)
     guard lane.now >= locks.drainUntil + Self.drainPause else { return }

@@ -1,5 +1,6 @@
 import FSAPI
 import FSPrimitives
+import FSSchema
 import FSStore
 import FSTables
 
@@ -8,13 +9,14 @@ import FSTables
 ///     decided, with intents        resolve them, one command after another
 ///     committed, at the anchor     tell the other participants, then forget them
 ///     undecided and abandoned      abort at the anchor, and discard the intents unless it has committed
+///     committed, with a table lock drop the table in the catalog, then release the lock
 ///
 /// Invariants:
 /// - Everything that it needs is in the shard's tree, so a new leader continues where its predecessor stopped.
-/// - Each of the three steps runs at most once at a time for a transaction and a shard.
+/// - Each of these steps runs at most once at a time for a transaction and a shard.
 final class TransactionResolver {
   private struct Step: Hashable {
-    enum Kind { case resolve, notify, abort }
+    enum Kind { case resolve, notify, abort, drop }
 
     let kind: Kind
     let shard: ShardID
@@ -67,6 +69,7 @@ final class TransactionResolver {
       let found = try replica.machine.participant(id, lane.store)
       if found.map({ $0.isDecided && $0.intents == 0 }) ?? true { participant.finished(id, in: replica) }
       if let found, found.isDecided { complete(found, in: replica) }
+      try dropSealedTables(of: replica)
     } catch {
       pageLoader.load(error, for: .shard(replica.shard))
       lane.tasks.at(lane.now + .milliseconds(1)) { self.examine(replica, id) }
@@ -80,7 +83,10 @@ final class TransactionResolver {
     var silent: [TransactionID: Int] = [:]
     for replica in watched where isServing(replica) {
       let all: [Participant]
-      do throws(PageMissing) { all = try replica.machine.participants(lane.store) } catch {
+      do throws(PageMissing) {
+        all = try replica.machine.participants(lane.store)
+        try dropSealedTables(of: replica)
+      } catch {
         pageLoader.load(error, for: .shard(replica.shard))
         // An incomplete sweep must not restart the count of any transaction.
         silent.merge(silentChecks) { new, _ in new }
@@ -149,6 +155,18 @@ final class TransactionResolver {
         self.send(id, .resolve(key, committedAt: found.committedAt), then: next)
       } then: { problem in
         if let problem { done(problem) } else { self.send(id, .forget(found.lowest), then: done) }
+      }
+    }
+  }
+
+  private func dropSealedTables(of replica: Replica) throws(PageMissing) {
+    for lock in try replica.machine.tableLocks(lane.store) where lock.state == .sealed {
+      let key = StateKey.rowPrefix(lock.table) + replica.machine.span.start
+      run(.drop, lock.holder, in: replica) { done in
+        client.call(.subscription(.replace(lock.table, at: lock.committedAt)), until: lane.now + Self.requestTimeout) {
+          guard $0.problem?.code ?? .tableNotFound == .tableNotFound else { return done($0.problem) }
+          self.send(lock.holder, .releaseTable(key), then: done)
+        }
       }
     }
   }
