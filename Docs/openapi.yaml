@@ -371,7 +371,7 @@ paths:
       responses: {<<: *errors, "200": {description: The table description., content: {application/json: {schema: *Table}}}, "404": *problem}
     patch:
       operationId: changeTable
-      summary: Change a table of SQL in one transaction
+      summary: Change a table in one transaction, converting it to a table of SQL if necessary
       requestBody:
         required: true
         content:

@@ -132,8 +132,8 @@ import Testing
     node.run("insert into n values (\(row.map { "'\($0)'" }.joined(separator: ", ")))")
     #expect(node.run("select * from n where k >= 'k'") == [row.joined(separator: "|")])
     #expect(
-      node.run(["create index on n (c_bool)", "truncate n", "table n", "drop table n"]) == [
-        ["ERROR 0A000"], ["TRUNCATE TABLE"], [], ["DROP TABLE"],
+      node.run(["begin; create index on n (c_bool); table n; rollback", "truncate n", "table n", "drop table n"]) == [
+        ["BEGIN", "CREATE INDEX", row.joined(separator: "|"), "ROLLBACK"], ["TRUNCATE TABLE"], [], ["DROP TABLE"],
       ])
   }
 }

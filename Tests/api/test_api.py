@@ -148,9 +148,6 @@ class A1_Tables(Case):
     def test_unimplemented_features_return_501(self):
         base = {"name": "y", "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]}
         self.expect(501, "not-supported", "POST", "/v1/tables", {**base, "shards": 2})
-        self.expect(201, None, "POST", "/v1/tables", base)
-        self.expect(501, "not-supported", "PATCH", "/v1/tables/y", {})
-        self.expect(204, None, "DELETE", "/v1/tables/y?confirm=y")
 
     def test_a_direct_request_is_redirected_to_the_leader(self):
         direct, path = {"fs-route": "direct"}, "/v1/tables/t/rows/direct"

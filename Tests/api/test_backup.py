@@ -392,6 +392,23 @@ class Backups(BackupCase):
 
 
 @unittest.skipUnless(FULL, "needs --full")
+class WithConversion(BackupCase):
+    def test_the_timestamp_of_a_conversion_has_only_the_new_table(self):
+        table = self.database.create("t", CUTS)
+        table.write({A: 1, B: 2})
+        self.create()
+        self.client.call("PATCH", "/v1/tables/t", {"changes": [{"op": "add_index", "name": "by_v", "columns": ["v"]}]})
+        converted = table.row("GET", A).headers["etag"].strip('"')
+        table.put(A, 3)
+        self.create("--incremental")
+        self.fscluster(*self.restoring("--to", converted))
+        self.assertEqual(self.values(self.target, "t"), {A: 1, B: 2})
+        # The node would serve a native table with this name, and SQL the converted one.
+        self.fscluster("sql", "--directory", self.target, "-c", "update t set v = 4")
+        self.assertEqual(self.values(self.target, "t"), {A: 4, B: 4})
+
+
+@unittest.skipUnless(FULL, "needs --full")
 class WithSQL(BackupCase):
     def test_tables_keep_their_indexes_and_sequences(self):
         def sql(cluster, statement):

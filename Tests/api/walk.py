@@ -10,16 +10,16 @@ import requests
 import schemathesis
 from schemathesis.specs.openapi import checks
 
-ORDER = """createTable listTables getTable changeTable putRow updateRow getRow scan lookup batch executeSQL deleteRow
+ORDER = """createTable listTables getTable putRow updateRow getRow scan lookup batch executeSQL deleteRow
 putRowByPath updateRowByPath getRowByPath deleteRowByPath beginTransaction listTransactions setSavepoint rollbackToSavepoint
 releaseSavepoint getTransaction commitTransaction beginTransaction rollbackTransaction pinSnapshot listSnapshots renewSnapshot
 releaseSnapshot createSubscription listSubscriptions getSubscription readChanges acknowledgeChanges dropSubscription
-transferLeadership listShards splitShard mergeShard moveShard dropTable detachTable drainNode listJobs getJob cancelJob listEvents
+transferLeadership listShards splitShard mergeShard moveShard changeTable dropTable detachTable drainNode listJobs getJob cancelJob listEvents
 getCluster getNodeMetrics recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
 getUpgrade finalizeUpgrade planRecovery recover getCertificates updateCertificates getDiagnostics profileNode getEncryption rotateKeys injectFaults describeAPI alive ready metrics""".split()
-# In order: needs a table of SQL, needs the setting `faults`, needs quorum loss, needs a fourth member.
-EXPECTED_FAILURES = {"changeTable": 501, "injectFaults": 403, "recover": 409, "moveShard": 404}
+# In order: needs the setting `faults`, needs quorum loss, needs a fourth member.
+EXPECTED_FAILURES = {"injectFaults": 403, "recover": 409, "moveShard": 404}
 # These need a join token and are covered by test_join.py.
 EXPECTED_FAILURES |= dict.fromkeys(("enrol", "getJoin", "certify", "enter", "listJobsWhileJoining"), 403)
 # This needs the node CA's key and is covered by test_certificates.py.

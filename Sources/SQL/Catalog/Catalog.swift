@@ -136,7 +136,7 @@ struct Catalog {
   let stored: StoredCatalog
   /// Nil outside the default database.
   let directory: TableDirectory?
-  /// The native tables that the transaction has dropped.
+  /// The native tables that the transaction has dropped or converted.
   let hidden: [String]
   let context: any TypeContext
 
@@ -150,7 +150,7 @@ struct Catalog {
 
   private func isVisible(_ native: Table) -> Bool {
     !StorageName.isStored(native.name) && !Name(native.name).isReserved
-      && !hidden.contains(native.name)
+      && !hidden.contains(native.name) && stored.relation(named: native.name, in: SchemaDescriptor.standard.oid) == nil
   }
 
   private var nativeRelations: [Relation] {

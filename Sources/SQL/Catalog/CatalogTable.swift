@@ -19,7 +19,8 @@ enum CatalogKey: Hashable {
   case advisory(String)
   /// Only ever locked, by a transaction that creates an object with this name.
   case name(schema: OID, String)
-  /// Exists while the stored table or the counter with this id is in use.
+  /// Exists while the stored table or the counter with this id is in use. A value is the time at which that ends, in
+  /// microseconds since 1970.
   case claim(OID)
   /// The last value of a sequence.
   case counter(OID)

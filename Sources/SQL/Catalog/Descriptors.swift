@@ -155,12 +155,14 @@ struct TableDescriptor: Codable, Sendable {
   var comment: String?
   /// Increases when writers must notice a change elsewhere: a new foreign key to the table, or a change of a column's enum type.
   var revision: UInt32 = 0
+  /// Set for a table that was created through the row API, and has been converted.
+  var conversion: Conversion?
   /// Set for a table that was created through the row API. It has no entry in the catalog.
   var native: Table?
 
   private enum CodingKeys: CodingKey {
     case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys, referencedBy,
-      comment, revision
+      comment, revision, conversion
   }
 
   var allIndexes: [IndexDescriptor] { (primaryKey.map { [$0] } ?? []) + indexes }

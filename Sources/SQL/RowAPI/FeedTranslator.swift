@@ -29,6 +29,7 @@ final class FeedTranslator {
       try authorize(stored, isAudited: false)
       return try call.passToNode(.feed(.subscribe(name: name, table: stored, owner: owner)))
     case .open(var options):
+      if let reply = try resumeInNativeTable(options) { return reply }
       options.table = try options.table.map { try storage(of: $0, after: options.after) }
       (feed, name) = (.open(options), options.table)
       if name != nil || options.subscription == nil { try authorize(name, isAudited: false) }
@@ -64,6 +65,17 @@ final class FeedTranslator {
       return try session.access.require(.readAllData, to: "read the changes of a stored table")
     }
     if try isAudited || session.access.unmet(requirements) != nil { try session.access.authorize(requirements) }
+  }
+
+  /// Opens a feed whose cursor precedes the conversion or the drop of a native table. Returns nil for any other.
+  private func resumeInNativeTable(_ options: FeedOptions) throws -> Reply? {
+    guard call.hasNativeTables, options.after != nil, let name = options.table else { return nil }
+    try session.perform(.refreshDirectory)
+    let directory = session.engine.directory
+    guard !StorageName.isStored(name), (directory.tables + directory.retained).contains(where: { $0.name == name })
+    else { return nil }
+    let reply = try call.passToNode(.feed(.open(options)))
+    return reply.problem?.code == .tableNotFound ? nil : reply
   }
 
   /// Returns the name of the stored table in which a feed of this table starts.

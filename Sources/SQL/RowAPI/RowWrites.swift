@@ -69,6 +69,11 @@ struct RowWrites {
           let steps = try lockTables(transaction) {
             write = key.map { [anchor = $0] in IdempotentWrite(key: $0, anchor: anchor, fingerprint: fingerprint) }
           }
+          if let key, let first = steps.first,
+            let earlier = try InheritedRecords(session).result(for: key, row: first.key, of: first.table.descriptor)
+          {
+            return earlier
+          }
           if let write { try transaction.storage.addDeferred(.setAnchor(write.anchor)) }
           return try finish(apply(steps), write, transaction)
         })

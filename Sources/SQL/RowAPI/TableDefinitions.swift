@@ -69,13 +69,17 @@ struct TableDefinitions {
       return Reply(outcome: .done)
     case .createTable(let body): return try create(body)
     case .alterTable(let name, let body):
-      if call.find(name)?.native != nil {
-        throw Problem(
-          .notSupported, "Only a table of SQL can be changed. Create one with \"sql\": true, and copy the rows to it.")
-      }
-      let table = try table(name)
+      var table = try call.find(name) ?? call.table(name).descriptor
       var statements = DefinitionStatements(schema: call.schemaName, table: table.name)
-      try recording("ALTER TABLE", name) { try execute(statements.alter(JSONValue.parse(body)), on: table.oid) }
+      try recording("ALTER TABLE", name) {
+      let texts = try statements.alter(JSONValue.parse(body))
+      if table.native != nil, !texts.isEmpty {
+        let editor = SchemaEditor(session)
+        try editor.begin("ALTER TABLE")
+        table = try editor.lockTable(editor.qualifiedName(.table(table))) ?? table
+      }
+      try execute(texts, on: table.oid)
+      }
       return Reply(outcome: .result, body: Self.describe(call.catalog.table(table.oid) ?? table, view))
     default: preconditionFailure("the operation concerns definitions")
     }

@@ -35,7 +35,11 @@ package final class TableService {
       let call = try RowCall(request, session, tables)
       session.database = call.database
       try session.access.authorize([Requirement(object: Securable(call.database), privileges: .connect)])
-      do { return try reply(to: call) } catch is NoSQLTable { return try call.passToNode(request.operation) }
+      do { return try reply(to: call) } catch is NoSQLTable {}
+      let passed = try call.passToNode(request.operation)
+      guard passed.problem?.code == .tableNotFound else { return passed }
+      // The table may have been converted while the call was waiting for it.
+      do { return try reply(to: call) } catch is NoSQLTable { return passed }
     } catch {
       error.sqlError.map(session.access.audit)
       return Reply(Problem(error, of: request.operation))
@@ -139,6 +143,7 @@ struct RowCall {
   /// Throws `table-not-found`.
   func table(_ name: String) throws -> RowTable {
     guard let table = find(name) else {
+      if request.transaction != nil { try session.transaction.checkForMissedConversion(session) }
       throw Rejection(
         .tableNotFound, "There is no table \(name) in schema \(schemaName). GET /v1/tables lists the tables.",
         table: name)

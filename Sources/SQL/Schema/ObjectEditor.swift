@@ -110,7 +110,8 @@ struct ObjectEditor {
     }
     switch (relation, object.part) {
     case (.table(let table), _) where table.native != nil, (.index(_, let table), _) where table.native != nil:
-      throw SQLError.nativeTable
+      _ = try TableConverter(editor).convert(table)
+      try update(object, change)
     case (.table(var table), .whole):
       (table.name, table.schema, table.owner, table.comment) = try changed(
         table.name, table.schema, table.owner, table.comment, .table)

@@ -111,16 +111,16 @@ struct SchemaEditor {
     return nil
   }
 
-  /// Locks a table that was created through SQL. Returns nil if there is none and `ifExists` is set.
+  /// Locks a table, and converts it if it is native. Returns nil if there is none and `ifExists` is set.
   func lockTable(_ name: Syntax.Name, ifExists: Bool = false, for right: Right = .ownership) throws -> TableDescriptor?
   {
     guard let relation = try lockRelation(name, for: right) else {
+      try transaction.checkForMissedConversion(session)
       try skip(SQLError(.undefinedTable, "relation \"\(name.description)\" does not exist"), if: ifExists)
       return nil
     }
     guard case .table(let table) = relation else { throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a table") }
-    guard table.native == nil else { throw SQLError.nativeTable }
-    return table
+    return try TableConverter(self).convert(table)
   }
 
   /// Locks a table and returns its current descriptor. Throws 40001 if it has been dropped in the meantime.
@@ -284,7 +284,5 @@ extension SessionState {
 }
 
 extension SQLError {
-  static let nativeTable = unsupported(
-    "changing or referencing a table that was created through the row API", hint: "Copy it with CREATE TABLE … AS.")
   static let droppedConcurrently = SQLError(.serializationFailure, "an object was dropped concurrently")
 }

@@ -76,6 +76,7 @@ final class PreparedStatement {
       return plan
     } catch let error as SQLError where binder.usesCatalog && error.mayStemFromOldCatalog {
       try Self.requireCurrent(names.catalog, session, refreshesDirectory: true)
+      if error.state == .undefinedTable { try session.transaction.checkForMissedConversion(session) }
       throw error
     }
   }

@@ -10,6 +10,7 @@ final class Transaction {
     let settings: (current: Settings, committed: Settings)
     let isReadOnly: Bool
     let droppedNative: [String]
+    let convertedNative: [Table]
     let foreignKeys: ForeignKeyChecks.State
     let policyChange: PolicyChange
   }
@@ -49,6 +50,8 @@ final class Transaction {
   var policyChange = PolicyChange()
   /// Includes records that were rolled back to a savepoint.
   var auditRecordCount: UInt64 = 0
+  /// The native tables that the commit replaces.
+  var convertedNative: [Table] = []
   /// The OIDs that have been reserved for new objects, and the database's token.
   var reserved: (oids: Range<OID>, token: String) = (0..<0, "")
 
@@ -97,7 +100,8 @@ final class Transaction {
 
   var catalog: Catalog {
     Catalog(
-      stored: stored, directory: database == .standard ? session.engine.directory : nil, hidden: droppedNative,
+      stored: stored, directory: database == .standard ? session.engine.directory : nil,
+      hidden: convertedNative.isEmpty ? droppedNative : droppedNative + convertedNative.map(\.name),
       context: session)
   }
 
@@ -271,7 +275,7 @@ final class Transaction {
     savepoints.append(
       Savepoint(
         name: name, settings: session.settings, isReadOnly: isReadOnly, droppedNative: droppedNative,
-        foreignKeys: foreignKeys.state, policyChange: policyChange))
+        convertedNative: convertedNative, foreignKeys: foreignKeys.state, policyChange: policyChange))
     try storage.addDeferred(.savepoint(name))
   }
 
@@ -297,6 +301,7 @@ final class Transaction {
     (session.settings, isReadOnly, droppedNative) = (
       savepoints[position].settings, savepoints[position].isReadOnly, savepoints[position].droppedNative
     )
+    convertedNative = savepoints[position].convertedNative
     session.settingsVersion += 1
     (lockedTables, pendingLocks, needsReload) = ([:], [], changesCatalog)
     policyChange = savepoints[position].policyChange
@@ -324,6 +329,7 @@ final class Transaction {
       session.host.requestSweep()
     }
     policyChange.awaitLeases(session)
+    if !convertedNative.isEmpty { awaitConversions(session) }
     for name in droppedNative {
       do { try session.perform(.dropTable(name)) } catch {
         throw SQLError(

@@ -62,11 +62,23 @@ package final class StorageSweeper {
       }
     }
     for case .counter(let id) in rows.map(\.key) where !keys.contains(.claim(id)) { _ = try remove(id, in: table) }
+    try removeExpiredClaims(rows, in: table)
     try removeRetired(rows.map(\.key), token: token, in: table)
     try removeAbandonedIndexes(rows, of: database)
     return try rows.compactMap { row in
       guard case .object = row.key, case .database(let database) = try CatalogEntry(json: row.value) else { return nil }
       return database
+    }
+  }
+
+  /// A later sweep drops their stored tables.
+  private func removeExpiredClaims(_ rows: [(key: CatalogKey, value: [UInt8])], in table: CatalogTable) throws {
+    for case (.claim(let id), let value) in rows where Int64(String(utf8: value)) ?? .max < session.host.wallTime {
+      try session.autonomously { storage in
+        _ = try storage.lock([table.key(.claim(id))], SessionLock(.update))
+        try storage.write([(table.key(.claim(id)), nil)])
+      }
+      session.host.requestSweep()
     }
   }
 
