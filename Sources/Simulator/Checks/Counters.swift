@@ -37,7 +37,7 @@ enum InterestingState: Int, CaseIterable {
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
   case feedResumed, cursorTooOld, dropInFeed
-  case sqlCommitted, indexChecked, cacheChecked, revocationChecked, sqlTableSplit, sqlStandbyChecked
+  case sqlCommitted, indexChecked, cacheChecked, revocationChecked, sqlTableSplit, sqlStandbyChecked, tableConverted
   case linkedBatch, standbyRead, standbyCopiedAgain, switchedOver, promotionChecked, failedBack
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
   case statusFound, statusForgotten, readSkew, writeSkew
@@ -51,7 +51,7 @@ enum InterestingState: Int, CaseIterable {
   /// States that only runs with SQL reach.
   static let ofSQL: [InterestingState] = [
     .sqlCommitted, .indexChecked, .cacheChecked, .revocationChecked, .sqlTableSplit,
-  ]
+  , .tableConverted]
 
   /// States that runs with a standby must reach, and that no others do.
   static let ofStandby: [InterestingState] = [
@@ -74,6 +74,7 @@ enum InterestingState: Int, CaseIterable {
     case .transactionCommitted: "transaction committed"
     case .revocationChecked: "revocation checked in an open session"
     case .cacheChecked: "cached result compared with a new one"
+    case .tableConverted: "native table converted"
     case .sqlTableSplit: "split SQL table checked"
     case .sqlStandbyChecked: "SQL tables checked on a standby"
     case .sqlCommitted: "SQL transfer committed"

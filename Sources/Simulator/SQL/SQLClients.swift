@@ -39,6 +39,7 @@ final class SQLClients: ScriptedClient {
         sleep(.milliseconds(200), coroutine)
       }
       for _ in 0..<Self.clients { spawn(after: .zero, runClient) }
+      callRowAPI()
       while isActive { _ = sweep(coroutine, while: { isActive }) }
     }
   }
@@ -85,6 +86,12 @@ final class SQLClients: ScriptedClient {
     wait(for: "the standby has the SQL tables of the primary", within: .seconds(60)) {
       coroutines.allSatisfy(\.isFinished)
     }
+  }
+
+  private func callRowAPI() {
+    guard isActive else { return }
+    after(.milliseconds(random.below(100)), callRowAPI)
+    if phase == .primary { workload.conversions.callRowAPI() }
   }
 
   /// Moves a stored table or index to a shard of its own, or splits it at a small integer key.

@@ -8,6 +8,8 @@ final class TransferLog {
   fileprivate var outcomes: [Bool?] = []
   /// The rows of all tables in the final check.
   fileprivate var finalRows: [[[String]]] = []
+  fileprivate var finalConversions: [String] = []
+  let conversions = ConversionLog()
   /// Whether a promotion may have lost committed transfers.
   var mayHaveLosses = false
   let access = AccessLog()
@@ -24,12 +26,15 @@ final class TransferLog {
 final class SQLWorkload {
   private unowned let clients: SQLClients
   private let log: TransferLog
+  let conversions: ConversionWorkload
 
   private static let accounts: UInt64 = 5
   private static let items: UInt64 = 24
   private static let tags: UInt64 = 3
 
-  init(_ clients: SQLClients, log: TransferLog) { (self.clients, self.log) = (clients, log) }
+  init(_ clients: SQLClients, log: TransferLog) {
+    (self.clients, self.log, conversions) = (clients, log, ConversionWorkload(clients, log: log.conversions))
+  }
 
   private var world: Simulation { clients.world }
   private func below(_ limit: UInt64) -> UInt64 { clients.random.below(limit) }
@@ -47,12 +52,13 @@ final class SQLWorkload {
 
   func act(_ connection: SQLConnection) throws(SQLError) {
     guard clients.phase == .primary || below(4) == 0 else { return try check(connection) }
-    switch below(20) {
+    switch below(22) {
     case 0..<5: try transfer(connection)
     case 5..<9: try connection.query(change())
     case 9..<14: try changeInBlock(connection)
     case 14, 15: try changeSchema(connection)
     case 16, 17: try checkCache(connection)
+    case 18, 19: try conversions.act(connection)
     default: try check(connection)
     }
   }
@@ -188,7 +194,9 @@ final class SQLWorkload {
 
   func matchesPrimary(_ connection: SQLConnection) throws(SQLError) -> Bool {
     try check(connection)
-    return try allRows(connection) == log.finalRows
+    let (rows, converted) = (try allRows(connection), try conversions.convertedTables(connection))
+    let hasBothForms = try conversions.hasBothForms(connection)
+    return rows == log.finalRows && converted == log.finalConversions && !hasBothForms
   }
 
   /// Requires that the clients have ended and the sweeper has finished.
@@ -208,9 +216,11 @@ final class SQLWorkload {
     )
     require(wrong.isEmpty, "the balances equal the ledger", "\(wrong)")
     log.finalRows = try allRows(connection)
-    // Besides the policy and the audit log, there are the catalog, four tables, and their secondary indexes.
+    try conversions.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
+    log.finalConversions = try conversions.convertedTables(connection)
+    // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
     let expected =
-      try 5 + AccessWorkload.storedTables + connection.query("select from pg_index where not indisprimary").count
+      try 5 + AccessWorkload.storedTables + log.finalConversions.count + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
     require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")
   }
