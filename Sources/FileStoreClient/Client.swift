@@ -66,11 +66,7 @@ package final class Client {
     tls = try ClientTLS(configuration)
     routes = Routes(configuration.endpoints)
     random = SeededRandom(seed: Entropy.number())
-    if case .token(let token) = configuration.identity {
-      authorization = "Bearer " + token
-    } else {
-      authorization = nil
-    }
+    authorization = try configuration.identity.authorization()
   }
 
   /// Waits for the kernel to return all buffers before they are freed.

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSTransport
 
 /// A client's credentials. A client uses only one kind, because a node checks both.
@@ -5,8 +6,23 @@ public enum ClientIdentity: Equatable, Sendable {
   /// No credentials. Only `/healthz`, `/readyz` and `/metrics` are accessible.
   case none
   case token(String)
+  /// The password is sent with every request. The user's name must not contain a colon.
+  case password(user: String, password: String)
   /// Paths of PEM files. They are read again for each new connection.
   case certificate(file: String, key: String)
+
+  /// Returns the value of the header `authorization`, or nil if the identity needs none.
+  func authorization() throws(ClientError) -> String? {
+    switch self {
+    case .none, .certificate: return nil
+    case .token(let token): return "Bearer " + token
+    case .password(let user, let password):
+      guard !user.utf8.contains(UInt8(ascii: ":")) else {
+        throw .configuration("a user whose name contains a colon cannot log in with a password; use a token")
+      }
+      return "Basic " + String(decoding: Base64.standard.encode(Array("\(user):\(password)".utf8)), as: UTF8.self)
+    }
+  }
 }
 
 /// The cluster's endpoints and the client's credentials.

@@ -45,11 +45,18 @@ extension FileStore {
     }
 
     /// Reads the configuration from `FS_ENDPOINTS` (comma-separated), `FS_CA` and `FS_TOKEN`, as `fscluster` does.
-    /// `FS_OTHER_ENDPOINTS` and `FS_OTHER_CA` set ``otherDatacenter``.
+    /// `FS_USER` and `FS_PASSWORD` take precedence over `FS_TOKEN`. `FS_OTHER_ENDPOINTS` and `FS_OTHER_CA` set ``otherDatacenter``.
     public static func fromEnvironment(
       _ environment: [String: String] = ProcessInfo.processInfo.environment
     ) throws(FileStoreError) -> Configuration {
-      guard let listed = environment["FS_ENDPOINTS"], let token = environment["FS_TOKEN"] else {
+      var identity = environment["FS_TOKEN"].map(ClientIdentity.token)
+      if let user = environment["FS_USER"], !user.isEmpty {
+        guard let password = environment["FS_PASSWORD"] else {
+          throw .configuration("FS_USER is set, but FS_PASSWORD is not")
+        }
+        identity = .password(user: user, password: password)
+      }
+      guard let listed = environment["FS_ENDPOINTS"], let identity else {
         throw .configuration("set FS_ENDPOINTS, FS_CA and FS_TOKEN to select a cluster")
       }
       func endpoints(_ list: String, in variable: String) throws(FileStoreError) -> [Endpoint] {
@@ -61,7 +68,7 @@ extension FileStore {
         }
       }
       var made = Configuration(
-        endpoints: try endpoints(listed, in: "FS_ENDPOINTS"), authority: environment["FS_CA"], identity: .token(token))
+        endpoints: try endpoints(listed, in: "FS_ENDPOINTS"), authority: environment["FS_CA"], identity: identity)
       guard let others = environment["FS_OTHER_ENDPOINTS"] else { return made }
       guard let authority = environment["FS_OTHER_CA"] else {
         throw .configuration("FS_OTHER_ENDPOINTS needs FS_OTHER_CA")

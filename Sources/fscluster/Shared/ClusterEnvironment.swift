@@ -10,6 +10,8 @@ struct ClusterEnvironment {
   let endpoints: String?
   let authority: String?
   let token: String?
+  let user: String?
+  let password: String?
 
   init(_ variables: [String: String] = ProcessInfo.processInfo.environment) {
     func value(_ name: String) -> String? { variables[name].flatMap { $0.isEmpty ? nil : $0 } }
@@ -17,6 +19,15 @@ struct ClusterEnvironment {
     endpoints = value("FS_ENDPOINTS")
     authority = value("FS_CA")
     token = value("FS_TOKEN")
+    user = value("FS_USER")
+    password = value("FS_PASSWORD")
+  }
+
+  /// Returns the credentials for `endpoints`, or nil if there are none. A user takes precedence over a token.
+  func identity() throws(CommandError) -> ClientIdentity? {
+    guard let user else { return token.map { .token($0) } }
+    guard let password else { throw .usage("FS_USER is set, but FS_PASSWORD is not") }
+    return .password(user: user, password: password)
   }
 
   /// Returns the directory of the cluster that requests go to, or nil if there is none.

@@ -83,9 +83,13 @@ struct LocationOptions: ParsableArguments {
     if authority == nil, nodes.contains(where: \.isSecure) {
       throw .usage("no CA certificate specified", next: "Pass --ca FILE or set FS_CA (DIR/ca/nodes.pem).")
     }
-    guard let identity = try certificateIdentity(key) ?? (token ?? environment.token).map({ .token($0) }) else {
+    var identity = try certificateIdentity(key) ?? token.map { .token($0) }
+    if identity == nil { identity = try environment.identity() }
+    guard let identity else {
       throw .usage(
-        "no credentials specified", next: "Pass --token or set FS_TOKEN. `fscluster token --user NAME` issues a token.")
+        "no credentials specified",
+        next: "Pass --token, or set FS_TOKEN, or FS_USER and FS_PASSWORD. `fscluster token --user NAME` issues a token."
+      )
     }
     return ClientConfiguration(endpoints: nodes, authority: authority, identity: identity)
   }
