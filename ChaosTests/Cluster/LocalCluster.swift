@@ -56,7 +56,7 @@ final class LocalCluster: Sendable {
       let named = addresses.flatMap { ["--node", $0] }
       _ = try Program.run(fscluster, ["init", "--name", "chaos"] + named + [directory])
       for node in nodes { try set(settings, in: "\(directory)/\(node)/config.yaml") }
-      let token = try Program.run(fscluster, ["token", "--user", "chaos", "--directory", directory])
+      let token = try Program.run(fscluster, ["token", "--user", "admin", "--directory", directory])
       return LocalCluster(
         directory: directory, binaries: binaries, addresses: addresses,
         token: token.trimmingCharacters(in: .whitespacesAndNewlines), network: network)
@@ -221,7 +221,7 @@ final class LocalCluster: Sendable {
 
   /// Creates a token. `expires` is a duration such as `1h`.
   func makeToken(expires: String) throws(ChaosError) -> String {
-    let arguments = ["token", "--user", "chaos", "--expires", expires, "--directory", directory]
+    let arguments = ["token", "--user", "admin", "--expires", expires, "--directory", directory]
     return try Program.run(binaries + "/fscluster", arguments).trimmingCharacters(in: .whitespacesAndNewlines)
   }
 

@@ -43,7 +43,7 @@ class FileStore:
             init += ["--node", f"127.0.0.1:{port}"]
         self.tool(init + ([] if tls else ["--insecure"]) + [self.path])
         self.token = self.tool(
-            [self.fscluster, "token", "--user", "compare", "--expires", "1d", "--directory", self.path]).strip()
+            [self.fscluster, "token", "--user", "admin", "--expires", "1d", "--directory", self.path]).strip()
         self.context = ssl.create_default_context(cafile=f"{self.path}/ca/nodes.pem") if tls else None
 
     @staticmethod

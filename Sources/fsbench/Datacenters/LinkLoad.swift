@@ -15,7 +15,7 @@ final class LinkLoad {
 
   init(_ primary: LocalCluster, _ standby: LocalCluster, rate: Double, seconds: Double) throws(BenchError) {
     (self.primary, self.standby) = (primary, standby)
-    let token = try primary.run(["token", "--user", "bench"])
+    let token = try primary.run(["token", "--user", "admin"])
     address = FileStoreAddress(
       endpoint: primary.endpoints[0], authority: primary.authority, token: token, table: Self.table)
     plan = LoadPlan(

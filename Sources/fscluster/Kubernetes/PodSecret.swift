@@ -38,7 +38,7 @@ struct PodSecret {
   /// Returns an authenticated client for the node at `address`.
   func connect(to address: String) throws(CommandError) -> Members {
     guard let endpoint = Endpoint(address) else { throw .failed("`\(address)` is not a valid node address") }
-    let token = try directory.issueToken(user: "kubernetes-agent", seconds: Self.tokenSeconds).0
+    let token = try directory.issueToken(user: "admin", seconds: Self.tokenSeconds).0
     return try Members(
       ClientConfiguration(endpoints: [endpoint], authority: directory.nodeAuthority, identity: .token(token)))
   }
