@@ -151,7 +151,7 @@ let package = Package(
         "FileStoreClient", "FSNode", "FSAPI", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema", "FSEncoding",
         "FSRing",
         "FSTransport", "FSSealing", "FSPrimitives",
-        "FSCLinux", "FSCZlib", "FSCZstd", "FSCCurl", argumentParser, yams,
+        "FSCLinux", "FSCZlib", "FSCOpenSSL", "FSCZstd", "FSCCurl", argumentParser, yams,
       ]),
     program(
       "fsbench",

@@ -19,7 +19,7 @@ struct Fscluster: ParsableCommand {
     discussion: """
       Commands locate the cluster from, in order: --directory; --endpoints, --ca and --token; FS_ENDPOINTS, \
       FS_CA and FS_TOKEN; FS_DIRECTORY; or ./filestore. Commands that work on the cluster's files, such as start and \
-      stop, need its directory.
+      stop, need its directory. FS_USER and FS_PASSWORD can replace FS_TOKEN.
 
       Exit codes: 0 success, 1 failure, 2 usage or environment error (nothing was changed), 3 the cluster is degraded, \
       4 not found, 5 a condition failed.
@@ -30,6 +30,7 @@ struct Fscluster: ParsableCommand {
       TablesCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, SQLCommand.self,
       Import.self,
       Export.self, BackupCommand.self, RestoreCommand.self, WatchCommand.self,
+      Users.self, Roles.self, Grant.self, Revoke.self, AuditCommand.self, Compliance.self,
       Subscriptions.self, DatacenterCommand.self, Snapshots.self, TransactionsCommand.self, Leader.self,
       Shards.self, Split.self, Detach.self,
       Merge.self,

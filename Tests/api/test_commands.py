@@ -160,7 +160,7 @@ class Init(CommandTest):
         for variables in (local, remote, {**local, **remote}, {**local, "FS_ENDPOINTS": ""}):
             self.assertIn(f":{port}", self.fscluster("status", env=variables).stdout)
         # ./filestore is not the cluster that FS_ENDPOINTS names.
-        for command in (["stop"], ["start"], ["restart"], ["join"], ["token", "--user", "a"]):
+        for command in (["stop"], ["start"], ["restart"], ["join"], ["token", "--join"]):
             self.assertIn("FS_DIRECTORY", self.fscluster(*command, env=remote, code=2).stderr)
         self.assertIn("not running", self.fscluster("stop", env={"FS_ENDPOINTS": "https://127.0.0.1:1"}).stdout)
         self.assertIn("n1  stopped", self.fscluster("stop", env={**local, **remote}).stdout)

@@ -78,6 +78,8 @@ import Testing
     let cluster = try started()
     defer { cluster.destroy() }
     struct Issued: Decodable { var token, user, serial, expires: String }
+    let created = try run(Users.Create.self, "alice", "--role", "pg_monitor", "--directory", cluster.directory)
+    #expect(created.error == nil)
     let made = try run(Token.self, "--user", "alice", "--expires", "1h", "--json", "--directory", cluster.directory)
     let issued = try JSONDecoder().decode(Issued.self, from: Data(made.text.utf8))
     #expect(issued.user == "alice" && issued.token.hasPrefix("fst1."))

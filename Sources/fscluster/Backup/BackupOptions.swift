@@ -13,11 +13,19 @@ struct BackupOptions: ParsableArguments {
   var encryptionKeyFile: String?
 
   func open(environment: [String: String] = ProcessInfo.processInfo.environment) throws -> BackupArchive {
-    let keyFile = encryptionKeyFile ?? environment["FS_BACKUP_KEY_FILE"].flatMap { $0.isEmpty ? nil : $0 }
-    return BackupArchive(try storage(environment), keys: try keyFile.map(Self.keys) ?? [])
+    try Self.open(location, keyFile: encryptionKeyFile, environment: environment)
   }
 
-  private func storage(_ environment: [String: String]) throws(BackupError) -> any BackupStorage {
+  static func open(
+    _ location: String, keyFile: String?, environment: [String: String] = ProcessInfo.processInfo.environment
+  ) throws -> BackupArchive {
+    let keyFile = keyFile ?? environment["FS_BACKUP_KEY_FILE"].flatMap { $0.isEmpty ? nil : $0 }
+    return BackupArchive(try storage(location, environment), keys: try keyFile.map(Self.keys) ?? [])
+  }
+
+  private static func storage(_ location: String, _ environment: [String: String]) throws(BackupError)
+    -> any BackupStorage
+  {
     if location.hasPrefix(S3Bucket.scheme) { return try S3Storage(location, environment: environment) }
     guard !location.isEmpty, !location.contains("://") else {
       throw .invalidLocation("`\(location)` is neither a directory nor s3://bucket/prefix")

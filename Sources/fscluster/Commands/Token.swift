@@ -1,14 +1,19 @@
 import ArgumentParser
+import FSEncoding
+import FSSealing
 import FSTransport
 import FileStoreClient
 import Foundation
 
-/// `fscluster token`: issues a token for a client (`--user`) or a new node (`--join`), or revokes one (`--revoke`).
+/// `fscluster token`: issues a token for a client (`--user`) or a new node (`--join`), lists tokens
+/// (`--list`), or revokes one (`--revoke`).
 struct Token: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Issue or revoke a token for a client or a joining node.",
-    discussion:
-      "Issuing needs the cluster directory (DIR/ca/clients.key signs tokens). Revoking needs a running node.")
+    abstract: "Issue, list or revoke tokens for clients and joining nodes.",
+    discussion: """
+      A token is signed with DIR/ca/clients.key if that key is on this machine. Otherwise the cluster issues it, to a \
+      superuser or to a user who has logged in with a password. The user must exist when the token is used.
+      """)
 
   @Option(help: ArgumentHelp("The user that the token identifies.", valueName: "name")) var user: String?
   @Flag(help: "Issue a token that only lets one node join, with `fscluster join --via`.") var join =
@@ -19,13 +24,18 @@ struct Token: ParsableCommand {
   @Option(help: ArgumentHelp("With --join: restrict the new node to this host.", valueName: "host")) var host: String?
   @Option(help: ArgumentHelp("Revoke a token, given its serial or the token itself.", valueName: "serial"))
   var revoke: String?
+  @Flag(help: "With --user: let the cluster issue the token, even if the CA key is on this machine.")
+  var online = false
+  @Flag(help: "List the tokens that the cluster has issued. Tokens that were signed with the CA key are not recorded.")
+  var list = false
   @Flag(help: "Print the result as JSON.") var json = false
   @OptionGroup var connection: ConnectionOptions
 
   func validate() throws {
-    guard [user != nil, join, revoke != nil].count(where: { $0 }) == 1 else {
-      throw ValidationError("Specify exactly one of --user NAME, --join or --revoke SERIAL.")
+    guard [user != nil, join, list, revoke != nil].count(where: { $0 }) == 1 else {
+      throw ValidationError("Specify exactly one of --user NAME, --join, --list or --revoke SERIAL.")
     }
+    if online, user == nil { throw ValidationError("--online requires --user.") }
     if let host, !join || !isHost(host) {
       throw ValidationError("--host requires --join, and must be a host name or an IP address.")
     }
@@ -36,7 +46,12 @@ struct Token: ParsableCommand {
   }
 
   func run() throws(CommandError) {
-    if let user = join ? "join" : user { try issue(user) }
+    if let user, online || !hasAuthorityKey {
+      try request(for: user)
+    } else if let user = join ? "join" : user {
+      try issue(user)
+    }
+    if list { try listTokens() }
     if let revoke { try revokeToken(revoke) }
   }
 
@@ -47,9 +62,34 @@ struct Token: ParsableCommand {
     var expires: String
   }
 
+  private var seconds: UInt64 { Lifetime.seconds(expires ?? (join ? "12h" : "30d")) ?? 0 }
+
+  private var hasAuthorityKey: Bool {
+    guard connection.place.endpoints == nil, let directory = try? ClusterDirectory.named(connection.place.directory)
+    else { return false }
+    return FileManager.default.isReadableFile(atPath: directory.clientAuthorityKey)
+  }
+
+  private func request(for user: String) throws(CommandError) {
+    struct Body: Encodable {
+      var user: String
+      var lifetimeSeconds: UInt64
+    }
+    let body = Array(Console.json(Body(user: user, lifetimeSeconds: seconds)).utf8)
+    let response = try Cluster(connection.clientConfiguration()).send(ClientRequest(.post, "/v1/tokens", body: body))
+    let issued = try Cluster.decode(Issued.self, response.body, of: "/v1/tokens")
+    Console.out(json ? Console.json(issued) : issued.token)
+  }
+
+  private func listTokens() throws(CommandError) {
+    let tokens = try Cluster(connection.clientConfiguration()).tokens()
+    guard !json else { return Console.out(Console.json(["tokens": tokens])) }
+    let rows = tokens.map { [$0.serial, $0.user, $0.issuer, $0.created, $0.expires] }
+    Pretty.table([["serial", "user", "issuer", "created", "expires"]] + rows).forEach(Console.out)
+  }
+
   private func issue(_ user: String) throws(CommandError) {
     let directory = try ClusterDirectory.named(connection.place.directory)
-    let seconds = Lifetime.seconds(expires ?? (join ? "12h" : "30d")) ?? 0
     let (token, claims) = try directory.issueToken(
       user: user, seconds: seconds, for: join ? .joining : .access, host: host)
     guard json else { return Console.out(token) }
@@ -66,7 +106,7 @@ struct Token: ParsableCommand {
   }
 
   private func revokeToken(_ text: String) throws(CommandError) {
-    let serial = text.hasPrefix("fst1.") ? try Token.serial(of: text) : text
+    let serial = text.hasPrefix("fst") ? try Token.serial(of: text) : text
     guard text != serial || text.count == 16 && text.allSatisfy(\.isHexDigit) else {
       throw .usage(
         "\(text) is not a valid token serial",
@@ -74,15 +114,32 @@ struct Token: ParsableCommand {
     }
     let cluster = try Cluster(connection.clientConfiguration())
     let revocation = Revocation(serial: serial)
-    var request = ClientRequest(
-      .post, "/v1/revocations", body: Array(Console.json(revocation).utf8), isSafeToRetry: true)
-    request.headers = [Header("content-type", "application/json")]
-    _ = try cluster.send(request)
+    let wasIssued = text.hasPrefix("fst1.") ? false : try deleteIssuedToken(serial, on: cluster)
+    if !wasIssued {
+      guard !text.hasPrefix("fst2.") else {
+        throw CommandError(
+          outcome: .notFound, message: "the cluster has no such token",
+          next: "It has expired, was revoked, or belongs to another user.")
+      }
+      var request = ClientRequest(
+        .post, "/v1/revocations", body: Array(Console.json(revocation).utf8), isSafeToRetry: true)
+      request.headers = [Header("content-type", "application/json")]
+      _ = try cluster.send(request)
+    }
     Console.out(json ? Console.json(revocation) : "The token with serial \(serial) is revoked.")
   }
 
-  /// Returns the serial number in a token, without verifying the signature.
+  /// Returns false if the caller sees no token with this serial among those that the cluster has issued.
+  private func deleteIssuedToken(_ serial: String, on cluster: Cluster) throws(CommandError) -> Bool {
+    let request = ClientRequest(.delete, "/v1/tokens/" + serial.lowercased())
+    guard let problem = try cluster.response(to: request).problem else { return true }
+    guard problem.status == 404 else { throw Cluster.error(problem) }
+    return false
+  }
+
+  /// Returns the serial number of a token, without verifying the token.
   static func serial(of token: String) throws(CommandError) -> String {
+    if token.hasPrefix("fst2.") { return Hex.encode(sha256(Array(token.utf8)).prefix(8)) }
     do throws(TokenFailure) { return try TokenClaims(unverified: token).serial } catch {
       throw .usage("malformed token", next: "Pass --revoke the serial, or the whole token (fst1.…).")
     }

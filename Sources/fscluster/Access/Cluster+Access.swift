@@ -1,0 +1,71 @@
+import FileStoreClient
+import Foundation
+
+/// A role, as `fscluster users` and `fscluster roles` list it.
+struct RoleInfo: Codable, Equatable {
+  var name: String
+  var login = false
+  var superuser = false
+  var createdb = false
+  var createrole = false
+  var password = false
+  /// The roles of which it is a direct member, sorted.
+  var roles: [String] = []
+}
+
+/// An entry of `GET /v1/tokens`. The times are in RFC 3339.
+struct TokenInfo: Codable, Equatable {
+  var serial, user, issuer, created, expires: String
+}
+
+extension Cluster {
+  /// Runs one SQL statement, and returns the whole response. `database` is nil for the default one.
+  @discardableResult func execute(_ statement: String, in database: String? = nil) throws(CommandError) -> [UInt8] {
+    let body = Console.json(["statement": statement, "database": database].compactMapValues { $0 })
+    let request = ClientRequest(.post, "/v1/sql", body: Array(body.utf8), isSafeToRetry: statement.hasPrefix("SELECT "))
+    let response = try response(to: request)
+    guard let problem = response.problem else { return response.body }
+    guard let state = problem.sqlState, problem.retry != .unknown else { throw Cluster.error(problem) }
+    var error = CommandError.failed("the statement failed (SQLSTATE \(state))", next: problem.detail)
+    // An undefined object, table, schema or database, and a duplicate object.
+    if ["42704", "42P01", "3F000", "3D000"].contains(state) { error.outcome = .notFound }
+    if state == "42710" { error.outcome = .conditionFailed }
+    throw error
+  }
+
+  /// Runs a query, and decodes each row as an object whose keys are the column names.
+  func query<Row: Decodable>(_ type: Row.Type, _ statement: String, in database: String? = nil) throws(CommandError)
+    -> [Row]
+  {
+    let body = try execute(statement, in: database)
+    do { return try FileStore.SQLResult(json: body).rows(as: type) } catch {
+      throw .failed(
+        "cannot parse the result of a query: \(error)", next: "The server may be running a different version.")
+    }
+  }
+
+  /// Returns all roles, sorted by name.
+  func roles() throws(CommandError) -> [RoleInfo] {
+    try query(
+      RoleInfo.self,
+      """
+      SELECT r.rolname AS name, r.rolcanlogin AS login, r.rolsuper AS superuser, r.rolcreatedb AS createdb,
+        r.rolcreaterole AS createrole, r.rolpassword IS NOT NULL AS password,
+        ARRAY(SELECT g.rolname::text FROM pg_catalog.pg_auth_members m JOIN pg_catalog.pg_roles g ON g.oid = m.roleid
+          WHERE m.member = r.oid ORDER BY 1) AS roles
+      FROM pg_catalog.pg_roles r ORDER BY 1
+      """)
+  }
+
+  /// Returns the names of the databases, sorted.
+  func databases() throws(CommandError) -> [String] {
+    struct Row: Decodable { var datname: String }
+    return try query(Row.self, "SELECT datname FROM pg_catalog.pg_database ORDER BY 1").map(\.datname)
+  }
+
+  /// Returns the tokens that the cluster has issued, and that the caller may see.
+  func tokens() throws(CommandError) -> [TokenInfo] {
+    struct Listing: Decodable { var tokens: [TokenInfo] }
+    return try decode(Listing.self, "/v1/tokens").tokens
+  }
+}
