@@ -7,11 +7,12 @@ info:
     HTTP/2 or HTTP/1.1 over TLS 1.3; any node accepts any request. HEAD works wherever GET is. Unknown parameters, members and `fs-` headers are
     rejected. A client certificate can be used instead of a token. After a recovery from quorum loss, every response has the header
     `fs-generation`. Docs/API.md is the full reference.
-security: [{token: []}]
+security: [{token: []}, {password: []}]
 
 components:
   securitySchemes:
     token: {type: http, scheme: bearer, description: Issued by `fscluster token`.}
+    password: {type: http, scheme: basic, description: Set with `fscluster users passwd`.}
 
   parameters:
     table: {name: table, in: path, required: true, schema: &Name {$ref: "#/components/schemas/Name"}, example: packages}
@@ -338,7 +339,7 @@ paths:
       summary: List all tables except the system tables
       description: In any call that names tables, the headers `fs-database` and `fs-schema` select another database or schema of SQL.
       responses:
-        <<: &errors {"400": &problem {$ref: "#/components/responses/Problem"}, "401": *problem, "413": *problem, "421": *problem,
+        <<: &errors {"400": &problem {$ref: "#/components/responses/Problem"}, "401": *problem, "403": *problem, "413": *problem, "421": *problem,
                      "429": *problem, "500": *problem, "501": *problem, "503": *problem, "504": *problem}
         "200":
           description: The table descriptions.
@@ -1225,6 +1226,98 @@ paths:
       summary: List the running jobs, so that a joining node can wait for rebalancing
       requestBody: *proof
       responses: {<<: *errors, "200": *running, "403": *problem, "415": *problem}
+
+  /v1/identity:
+    get:
+      operationId: getCaller
+      summary: Describe the caller
+      responses:
+        <<: *errors
+        "200":
+          description: The user, and the roles whose privileges it has.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [user, superuser, roles]
+                properties: {user: *text, superuser: {type: boolean}, roles: {type: array, items: *text}}
+
+  /v1/tokens:
+    parameters: [*timeout]
+    post:
+      operationId: issueToken
+      summary: Issue a token
+      description: A superuser can issue any token. A user that sends its password can issue its own, for up to 30 days.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                user: {type: string, minLength: 1, maxLength: 63, description: The default is the caller.}
+                lifetime_seconds: {type: integer, minimum: 1, maximum: 315360000, default: 86400}
+            example: {lifetime_seconds: 3600}
+      responses:
+        <<: *errors
+        "201":
+          description: The token, which cannot be retrieved again.
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - &IssuedToken
+                    type: object
+                    required: [serial, user, issuer, created, expires]
+                    properties: {serial: *text, user: *text, issuer: *text, created: {type: string, format: date-time},
+                                 expires: {type: string, format: date-time}}
+                  - {type: object, required: [token], properties: {token: *text}}
+        "404": *problem
+        "409": *problem
+        "415": *problem
+    get:
+      operationId: listTokens
+      summary: List the caller's issued tokens, or all of them for a superuser
+      responses:
+        <<: *errors
+        "200":
+          description: Those that have not expired, oldest first.
+          content:
+            application/json:
+              schema: {type: object, required: [tokens], properties: {tokens: {type: array, items: *IssuedToken}}}
+
+  /v1/tokens/{serial}:
+    parameters: [{name: serial, in: path, required: true, schema: {type: string, minLength: 1}, example: 5f3a9c0e7b1d2846}, *timeout]
+    delete:
+      operationId: deleteToken
+      summary: Revoke a token that the cluster has issued
+      responses: {<<: *errors, "204": *done, "404": *problem, "409": *problem}
+
+  /v1/audit:
+    parameters: [*timeout]
+    get:
+      operationId: readAuditLog
+      summary: Read the audit log; requires the role fs_audit
+      parameters:
+        - {name: after, in: query, description: The last sequence number to skip., schema: *count}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
+      responses:
+        <<: *errors
+        "200":
+          description: A page of records, and the last record of the log at the same snapshot.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [enabled, head, records, next]
+                properties:
+                  enabled: {type: boolean}
+                  head: {type: object, required: [sequence, hash], properties: {sequence: *count, hash: *text}}
+                  records:
+                    type: array
+                    items: {type: object, required: [sequence, record, hash], properties: {sequence: *count, record: *text, hash: *text}}
+                  next: {type: [integer, "null"], description: The value of `after` for the next page.}
 
   /v1/revocations:
     parameters: *common

@@ -17,7 +17,8 @@ releaseSnapshot createSubscription listSubscriptions getSubscription readChanges
 transferLeadership listShards splitShard mergeShard moveShard changeTable dropTable detachTable drainNode listJobs getJob cancelJob listEvents
 getCluster getNodeMetrics recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
-getUpgrade finalizeUpgrade planRecovery recover getCertificates updateCertificates getDiagnostics profileNode getEncryption rotateKeys injectFaults describeAPI alive ready metrics""".split()
+getUpgrade finalizeUpgrade getCaller issueToken listTokens deleteToken readAuditLog
+planRecovery recover getCertificates updateCertificates getDiagnostics profileNode getEncryption rotateKeys injectFaults describeAPI alive ready metrics""".split()
 # In order: needs the setting `faults`, needs quorum loss, needs a fourth member.
 EXPECTED_FAILURES = {"injectFaults": 403, "recover": 409, "moveShard": 404}
 # These need a join token and are covered by test_join.py.
@@ -63,6 +64,8 @@ for name in ORDER:
     assert response.status_code < 300 or response.status_code == EXPECTED_FAILURES.get(name), (name, response.text)
     if name == "beginTransaction":
         segments["transaction"] = response.json()["id"]
+    if name == "issueToken":
+        segments["serial"] = response.json()["serial"]
     if name == "pinSnapshot":
         segments["snapshot"] = response.json()["snapshot"]
     if name == "listShards":

@@ -50,8 +50,8 @@ enum InterestingState: Int, CaseIterable {
 
   /// States that only runs with SQL reach.
   static let ofSQL: [InterestingState] = [
-    .sqlCommitted, .indexChecked, .cacheChecked, .revocationChecked, .sqlTableSplit,
-  , .tableConverted]
+    .sqlCommitted, .indexChecked, .cacheChecked, .revocationChecked, .sqlTableSplit, .tableConverted,
+  ]
 
   /// States that runs with a standby must reach, and that no others do.
   static let ofStandby: [InterestingState] = [
