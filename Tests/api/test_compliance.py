@@ -26,7 +26,6 @@ class SecurityTest(unittest.TestCase):
     def setUpClass(cls):
         cls.cluster = Cluster("security")
         cls.addClassCleanup(cls.cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
-        cls.cluster.token = cls.cluster.make_token("admin")
         cls.place = pathlib.Path(cls.cluster.directory)
         cls.cluster.start()
         cls.cluster.wait_ready()
