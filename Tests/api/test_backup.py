@@ -426,6 +426,26 @@ class WithSQL(BackupCase):
 
 
 @unittest.skipUnless(FULL, "needs --full")
+class WithAccessControl(BackupCase):
+    def test_roles_privileges_and_the_audit_log_are_restored(self):
+        def sql(cluster, statement):
+            return json.loads(self.fscluster("sql", "--json", "--directory", cluster, "-c", statement).stdout).get("rows")
+
+        self.database.create("native").put(1, 1)
+        for statement in ("alter system set audit_log = on", "create table t (id int primary key)", "create role ada login"):
+            sql(self.source, statement)
+        self.create()
+        sql(self.source, "grant select on t to ada")
+        self.create("--incremental")
+        self.fscluster(*self.restoring())
+        privileges = "select has_table_privilege('ada', 't', 'select'), has_table_privilege('ada', 't', 'insert')"
+        self.assertEqual(sql(self.target, privileges), [[True, False]])
+        self.assertEqual(self.values(self.target, "native"), {1: 1})
+        self.fscluster("audit", "verify", "--directory", self.target)
+        self.assertIn("grant select on t to ada", self.fscluster("audit", "list", "--json", "--directory", self.target).stdout)
+
+
+@unittest.skipUnless(FULL, "needs --full")
 class UnderLoad(BackupCase):
     ACCOUNTS = range(0, 300, 10)
 

@@ -140,7 +140,7 @@ final class BatchWriter {
     append("]}", to: &body)
     var request = ClientRequest(.post, "/v1/batch", body: body)
     (request.table, request.routingKey, request.usesIdempotencyKey) = (batch.table, batch.routingKey, true)
-    request.timeoutMilliseconds = Cluster.backupTimeoutMilliseconds
+    (request.headers, request.timeoutMilliseconds) = ([.storageSchema], Cluster.backupTimeoutMilliseconds)
     inFlight.append(file)
     cluster.client.submit(request) { [self] result in
       if let index = inFlight.firstIndex(of: file) { inFlight.remove(at: index) }

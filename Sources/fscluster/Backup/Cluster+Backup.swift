@@ -33,7 +33,7 @@ extension Cluster {
   /// Returns the next page of a scan, or nil if the table does not exist.
   func page(of table: String, snapshot: UInt64?, cursor: String?) throws(CommandError) -> [UInt8]? {
     let query = "?limit=10000" + (cursor.map { "&cursor=" + URLText.encoded($0) } ?? "")
-    let headers = snapshot.map { [Header("fs-read", "snapshot=\($0)")] } ?? []
+    let headers = [.storageSchema] + (snapshot.map { [Header("fs-read", "snapshot=\($0)")] } ?? [])
     return try call(.get, URLText.tablePath(table) + "/rows" + query, headers: headers, tolerated: ["table-not-found"])?
       .body
   }

@@ -174,7 +174,7 @@ final class Restorer {
     for (index, table) in tables.enumerated() {
       var json: [UInt8] = []
       table.appendJSON(to: &json)
-      try cluster.call(.post, "/v1/tables", body: json, tolerated: ["table-exists"])
+      try cluster.call(.post, "/v1/tables", body: json, headers: [.storageSchema], tolerated: ["table-exists"])
       progress.update(count: index + 1, share: Double(index + 1) / Double(tables.count))
     }
   }

@@ -106,7 +106,7 @@ private struct RowReader {
     while rows.isEmpty, !isAtEnd {
       let query = "?limit=1000" + (cursor.map { "&cursor=" + URLText.encoded($0) } ?? "")
       var request = ClientRequest(.get, URLText.tablePath(table) + "/rows" + query)
-      request.headers = [Header("fs-read", "snapshot=\(snapshot)")]
+      request.headers = [.storageSchema, Header("fs-read", "snapshot=\(snapshot)")]
       try cluster.send(request).body.withBytes { (body) throws(CommandError) in
         let page = try RowPage(body)
         (rows, cursor, isAtEnd) = (page.rows.map { Array($0.text) }[...], page.cursor, page.cursor == nil)
