@@ -62,12 +62,12 @@ package enum JournalFormat {
     block.count >= headerBytes ? read64(block, 16) : nil
   }
 
-  /// Returns `count` rounded up to whole pages.
   /// Returns the sequence in a block's header, which is readable even if the block is encrypted.
   package static func sequence(of block: UnsafeRawBufferPointer) -> UInt64? {
     block.count >= headerBytes ? read64(block, 48) : nil
   }
 
+  /// Returns `count` rounded up to whole pages.
   static func roundUp(_ count: Int) -> Int { (count + pageBytes - 1) / pageBytes * pageBytes }
 }
 

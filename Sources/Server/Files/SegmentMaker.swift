@@ -15,6 +15,8 @@ final class SegmentMaker {
   private let path: String
   private let directory: Int32
   private let file: OpenFile
+  /// Whether a file of this name exists, as it does during re-encryption.
+  private let isReplacing: Bool
   private var step = Step.reserving
   private var filled: UInt64 = 0
   private var fill: Transfer
@@ -25,6 +27,7 @@ final class SegmentMaker {
     self.request = request
     self.path = path
     self.directory = directory
+    isReplacing = access(path, F_OK) == 0
     zeros = IOBuffer(count: SegmentMaker.chunkBytes)
     file = try OpenFile(path + ".new", [.write, .create, .truncate, .direct])
     fill = Transfer(writing: zeros.memory.readOnly, to: file.descriptor, at: 0)
@@ -58,7 +61,9 @@ final class SegmentMaker {
 
   private func simple(_ result: Int32) -> Transfer.Outcome {
     if result == -EINTR || result == -EAGAIN { return .inProgress }
-    return result < 0 ? .failed(errno: -result) : .complete
+    guard result < 0 else { return .complete }
+    // After the rename, an old file of this name is gone. A full disk would be reported as if it were still in place.
+    return .failed(errno: step == .naming && isReplacing ? EIO : -result)
   }
 
   private var isNamed = false
