@@ -93,16 +93,16 @@ import Testing
     let (harness, cutoff) = try makeStore()
     var (walk, key) = (OldPageWalk(), numbered(199))
     for row in 0..<199 { try harness.put(numbered(row), filled(1000, row), in: other) }
-    try harness.replace(key, by: [1], retainingOldAs: key + [0], in: other)
-    key += [0]
+    try harness.replace(key, by: [1], retainingOldAs: [0xFF], in: other)
+    key = [0xFF]
     try checkpoint(harness)
     for round: UInt8 in 0..<2 {
       while walk.shard != other { try step(harness, &walk) }
       try step(harness, &walk)
-      try harness.replace(key, by: nil, retainingOldAs: numbered(0) + [round], in: other)
+      try harness.replace(key, by: nil, retainingOldAs: [0, round], in: other)
       while walk.shard == other { try step(harness, &walk) }
-      key = numbered(199) + [round]
-      try harness.replace(numbered(0) + [round], by: nil, retainingOldAs: key, in: other)
+      key = [0xFF, round]
+      try harness.replace([0, round], by: nil, retainingOldAs: key, in: other)
     }
     try finish(harness, walk, cutoff)
     #expect(try harness.get(key, in: other) == filled(40_000, 199))
@@ -122,17 +122,19 @@ import Testing
 
   @Test func aPageThatIsAllocatedWhileItIsErasedKeepsItsNewContents() throws {
     let (harness, _) = try makeStore()
+    for row in 0..<200 { try harness.put(numbered(row), filled(1000, row), in: other) }
+    for _ in 0..<2 { try checkpoint(harness) }
     harness.store.beginErasing()
-    harness.store.eraseInNextCheckpoint(100)
-    try harness.setMetadata([1])
-    var row = 0
-    try harness.checkpoint { _ in
-      if row < 20 { try harness.put(numbered(row), filled(15_000, row)) }
-      row += 1
-      return true
-    }
+    harness.store.eraseInNextCheckpoint(1000)
+    try harness.setMetadata([0xFF])
+    var effects: [CheckpointEffect] = []
+    harness.store.beginCheckpoint(into: &effects)
+    for row in 0..<20 { try harness.put(numbered(row), filled(15_000, row)) }
+    #expect(harness.store.erasure.pages.contains { harness.store.space.pointee.isLive($0.rawValue) })
+    _ = try harness.run(effects)
     try checkpoint(harness)
     try harness.reopen()
-    #expect(try harness.rows().count == 20 && harness.verify().findings == [])
+    #expect(try harness.rows().count == 20)
+    #expect(harness.verify().findings == [])
   }
 }

@@ -54,8 +54,10 @@ struct EncryptionClient {
   private static func contact(
     _ node: NodeList.Node, _ configuration: ClientConfiguration
   ) throws(CommandError) -> (EncryptionClient, EncryptionStatus) {
-    let scheme = configuration.endpoints.contains(where: \.isSecure) ? "https" : "http"
-    guard let endpoint = Endpoint("\(scheme)://\(node.address)") else { throw .failed("its address is unknown") }
+    guard let address = Endpoint(node.address) else { throw .failed("`\(node.address)` is not a valid address") }
+    // The scheme comes from the configuration, so that no response can make the client send its token in plain text.
+    let isSecure = configuration.endpoints.contains(where: \.isSecure)
+    let endpoint = Endpoint(isSecure: isSecure, host: address.host, port: address.port)
     let client = try EncryptionClient(configuration, at: endpoint)
     let status = try client.status()
     guard status.node == node.id else { throw .failed("\(status.node) responds at \(endpoint)") }
