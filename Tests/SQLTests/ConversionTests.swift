@@ -21,7 +21,7 @@ import Testing
   private var isNative: Bool { node.directory.table(named: "n") != nil }
 
   @Test(arguments: [
-    "alter table n add check (v > 0)", "create index on n (v)", "create unique index concurrently on n (w)",
+    "alter table n add check (v > 0)", "create index on n (v)", "create unique index concurrently on n (v)",
     "create table child (k text references n)", "comment on table n is 'c'", "alter table n rename column v to u",
     "alter index n_pkey rename to key", "alter table n alter column v type integer",
   ])

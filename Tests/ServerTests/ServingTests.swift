@@ -52,7 +52,7 @@ private let table =
       (.put, "/v1/tables/t/rows/a", "{", 400, "invalid-json"),
       (.put, "/v1/tables/t/rows/a", #"{"v":"x"}"#, 400, "type-mismatch"),
       (.get, "/v1/tables/t/rows?limit=0", "", 400, "invalid-argument"),
-      (.patch, "/v1/tables/t", "{}", 501, "not-supported"),
+      (.patch, "/v1/tables/t", "{}", 400, "invalid-argument"),
       (.delete, "/v1/tables/fs_tables?confirm=fs_tables", "", 403, "forbidden"),
       (.post, "/v1/tables", table, 409, "table-exists"),
       (.put, "/v1/tables/t/rows/\(String(repeating: "k", count: 5000))", #"{"v":1}"#, 413, "too-large"),

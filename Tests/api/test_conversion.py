@@ -163,7 +163,8 @@ class Conversion(unittest.TestCase):
             return [json.loads(line) for line in table.call("GET", f"/v1/changes?follow=false&{query}").body.splitlines()]
 
         def events(query):
-            return [line for line in feed(f"{query}after={after}") if line.get("table") == "followed"]
+            # `time` is an estimate, which may differ between two feeds.
+            return [{**line, "time": None} for line in feed(f"{query}after={after}") if line.get("table") == "followed"]
 
         table = database.create("followed")
         after = feed("")[-1]["resolved"]

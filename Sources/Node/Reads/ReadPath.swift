@@ -56,13 +56,14 @@ final class ReadPath {
   var changeReader: ChangeReader { ChangeReader(lane: lane, replicaSet: replicaSet) }
 
   /// Serves a read without entering it in the request table. Returns false if a page is missing, a staged batch is
-  /// partly written, a transaction is in the way, or the rows are in another shard.
+  /// partly written, a transaction is in the way, the rows are in another shard, or the table is gone. It may then
+  /// have become a table of SQL.
   private func serveNow(_ replica: Replica, _ request: PendingRequest) -> Bool {
     guard !replica.apply.isInBatch else { return false }
     var partial = PartialRead()
     do throws(PageMissing) {
       let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)
-      guard !reply.isStaleRoute else {
+      guard !reply.isStaleRoute, reply.outcome != .failed || reply.problem?.code != .tableNotFound else {
         blocker = nil
         return false
       }

@@ -16,12 +16,13 @@ struct Conversion: Codable, Sendable {
 /// They are rows of a stored table, so the conversion's commit covers them and a standby has them too.
 ///
 ///     key     `IdempotencyKey.name` | for a single-use key, a hash of the first row's key in SQL
-///     value   sequence 8 | result
+///     value   sequence 8 | expiry 8, in microseconds since 1970 | result
 struct InheritedRecords {
   private let session: SessionState
   private var storage: StorageTransaction { session.transaction.storage }
 
-  /// The records outlive their expiry by an hour, so that differences between clocks do not matter.
+  /// A record outlives its expiry by a minute, and their table by an hour, so that differences between clocks do not matter.
+  private static let clockMarginMicroseconds: Int64 = 60_000_000
   private static let marginMicroseconds: Int64 = 3_600_000_000
 
   init(_ session: SessionState) { self.session = session }
@@ -65,6 +66,7 @@ struct InheritedRecords {
         guard try old.map({ try decode($0).sequence < new.record.sequence }) ?? true else { return nil }
         var writer = ByteWriter()
         writer.write(new.record.sequence)
+        writer.write(session.host.wallTime + 1_000 * Int64(new.record.ttlMilliseconds) + Self.clockMarginMicroseconds)
         writer.writeBytes(Self.asBatch(new.record.reply).encoded())
         return (new.key, KeyValueTable.row(writer.bytes))
       })
@@ -75,7 +77,7 @@ struct InheritedRecords {
   func result(for key: IdempotencyKey, row: [UInt8], of table: TableDescriptor) throws -> CommandResult? {
     guard let conversion = table.conversion, let name = conversion.records, session.host.wallTime < conversion.expiry,
       let found = try storage.get([self.key(key.name, row: key.sequence == 0 ? row : nil, in: try stored(name))])[0],
-      case let (sequence, result) = try decode(found), key.sequence <= sequence
+      case let (sequence, expiry, result) = try decode(found), session.host.wallTime < expiry, key.sequence <= sequence
     else { return nil }
     return key.sequence == sequence ? .replayed(result) : .superseded
   }
@@ -101,11 +103,11 @@ struct InheritedRecords {
     return key + KeyValueTable.keyTerminator
   }
 
-  private func decode(_ row: [UInt8]) throws -> (sequence: UInt64, result: CommandResult) {
+  private func decode(_ row: [UInt8]) throws -> (sequence: UInt64, expiry: Int64, result: CommandResult) {
     let value = Array(KeyValueTable.value(in: row))
     do {
       return try FSPrimitives.decode(value) { (reader) throws(DecodeError) in
-        (try reader.read(UInt64.self), try CommandResult(from: &reader))
+        (try reader.read(UInt64.self), try reader.read(Int64.self), try CommandResult(from: &reader))
       }
     } catch { throw SQLError(.dataCorrupted, "an idempotency record is invalid") }
   }

@@ -19,12 +19,15 @@ struct TableConverter {
   /// Throws 22021, 23505 or 54000 with the key of a row that SQL cannot store.
   func convert(_ old: TableDescriptor) throws -> TableDescriptor {
     guard let native = old.native else { return old }
+    try session.access.requireOwnership(of: session.securable(.table(old)))
     transaction.convertedNative.append(native)
     var table = try descriptor(replacing: old)
     try redirectDependents(of: old, to: table)
-    // Storing this write first makes the catalog's shard decide the commit. The native table's records are soon gone.
+    // The catalog's shard must decide the commit, because the native table's records are soon gone.
     try editor.write(.statistics(old.oid), nil)
-    try transaction.storage.execute([.storeWrites, .lockTable(native.id)])
+    try transaction.storage.execute([
+      .setAnchor(transaction.catalogTable().key(.statistics(old.oid))), .storeWrites, .lockTable(native.id),
+    ])
     // A feed whose cursor is older than this storage may lack changes of the native table, and fails.
     table.storage = try editor.createStorage(for: table.name)
     try editor.refresh()
@@ -54,6 +57,8 @@ struct TableConverter {
     table.primaryKey?.name = try editor.claimName(name, of: old, [], "pkey")
     table.primaryKey?.oid = index
     table.primaryKey?.constraint = constraint
+    table.owner = try ObjectAccess(session).move(
+      from: session.securable(.table(old)), to: session.securable(.table(table)))
     return table
   }
 
