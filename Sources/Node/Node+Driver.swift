@@ -1,5 +1,5 @@
-import FSEncoding
 import FSAPI
+import FSEncoding
 import FSJournal
 import FSPrimitives
 import FSRaft
@@ -46,6 +46,7 @@ extension Node {
   package var isOpen: Bool { lane.isOpen }
   /// Whether `.closeRequested` has finished: the log is sealed, and everything that fit into it is durable.
   package var isClosed: Bool { lane.isClosed }
+  package var transactionActivity: TransactionActivity { TransactionActivity(of: transactions, lane) }
   package var statistics: NodeStatistics { lane.statistics }
   /// The nodes and their addresses, as of this node's applied state.
   package var nodeDirectory: NodeDirectory { peerSet.nodeDirectory }

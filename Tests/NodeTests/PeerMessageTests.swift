@@ -278,7 +278,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
 
   /// Covers the kinds of message that have no golden test of their own.
   @Test func allSamplesHaveTheirGoldenChecksum() {
-    #expect(crc32c(encoded(PeerSamples.all)) == 0x8521_A187)
+    #expect(crc32c(encoded(PeerSamples.all)) == 0x673F_C033)
   }
 
   @Test func aTruncatedPayloadIsRejectedAtEveryLength() {

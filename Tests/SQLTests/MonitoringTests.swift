@@ -72,7 +72,7 @@ import Testing
     node.run(["insert into t values (1), (5)", "select sum(a) from t", "select sum(a) from t"])
     #expect(
       statistics("query, node, database, user_name, calls, errors, rows", like: "insert%") == [
-        "insert into t values ($1), ($2)|n1|filestore|u|3|1|4"
+        "insert into t values ($1), ($2)|n1|filestore|admin|3|1|4"
       ])
     #expect(
       statistics("calls, rows, cache_hits, last_call", like: "select sum%") == ["2|2|1|2026-01-15 12:00:00+00"])
@@ -84,8 +84,8 @@ import Testing
   }
 
   @Test func durationsAreSummarized() {
-    node.run(Array(repeating: "select pg_sleep(0.01)", count: 199) + ["select pg_sleep(2.01)"])
-    #expect(statistics("total_ms, mean_ms, p99_ms, max_ms", like: "select pg_sleep%") == ["4000|20|10.24|2010"])
+    node.run(Array(repeating: "select pg_sleep(0.01)", count: 199) + ["select pg_sleep(2.25)"])
+    #expect(statistics("total_ms, mean_ms, p99_ms, max_ms", like: "select pg_sleep%") == ["4240|21.2|10.24|2250"])
   }
 
   @Test func evictionKeepsFrequentStatements() {
@@ -136,19 +136,19 @@ import Testing
   }
 
   @Test func onlyAMonitorSeesOtherUsersAndResets() {
-    node.run("select 1 as mine")
+    node.run(["create role other login", "select 1 as mine"])
     node.user = "other"
     #expect(statistics("user_name", like: "%mine") == [])
     #expect(node.run("select fs_reset_statement_statistics()") == ["ERROR 42501"])
     node.user = "admin"
-    #expect(statistics("user_name", like: "%mine") == ["u"])
+    #expect(statistics("user_name", like: "%mine") == ["admin"])
     node.run("select fs_reset_statement_statistics()")
     #expect(statistics("user_name", like: "%mine") == [])
   }
 
   @Test func aSessionIsListedUntilItEnds() {
     let query = "select pid, usename, application_name, state, xact_start = now(), client_addr from pg_stat_activity"
-    #expect(node.run(["set application_name = 'shop'", query]).last == ["1|u|shop|active|t|NULL"])
+    #expect(node.run(["set application_name = 'shop'", query]).last == ["1|admin|shop|active|t|NULL"])
     #expect(node.engine.monitor.sessionRows.isEmpty)
     #expect(node.run("select pg_cancel_backend(7), pg_blocking_pids(1)") == ["f|{}"])
   }

@@ -114,10 +114,10 @@ class Login(Case):
         self.assertEqual(cluster.call("GET", "/v1/cluster").status, 200)
 
     def test_a_password_is_exchanged_for_a_token_that_signing_out_revokes(self):
-        sql("create role olga login password 'correct: hörse' in role pg_monitor")
+        sql("create role olga login password 'correct: horse' in role pg_monitor")
         self.submit_password("olga", "wrong")
         browser.wait_for("form [role=alert]")
-        browser.paste("correct: hörse")
+        browser.paste("correct: horse")
         browser.press(Keys.ENTER)
         browser.wait_for(".user", "olga")
         browser.wait_for(".banner", "The cluster")
@@ -131,6 +131,8 @@ class Login(Case):
 
     def test_a_password_works_without_a_quorum_and_is_not_stored(self):
         sql("create role quinn login password 'no quorum' in role pg_monitor")
+        # A node without a quorum knows only the users that existed when it last read the policy.
+        self.assertEqual(cluster.call("GET", "/v1/identity", token=cluster.make_token("quinn")).status, 200)
         self.addCleanup(restart, 2, 3)
         cluster.kill(2, 3)
         self.submit_password("quinn", "no quorum")

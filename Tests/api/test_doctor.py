@@ -165,7 +165,7 @@ class Doctor(Case):
         waiting = [self.blocked(second, third.put, B, 2), self.blocked(first, second.put, A, 2)]
         [finding] = self.until(lambda found: len(found) == 1 and "2 requests" in found[0]["cause"], "--keys")
         self.assertEqual((finding["kind"], finding["table"], finding["key"]), ("lock-contention", "orders", str(A)))
-        self.assertRegex(finding["cause"], rf"^Transaction {first.id} \(user tester, idle.* has blocked transaction {second.id} ")
+        self.assertRegex(finding["cause"], rf"^Transaction {first.id} \(user admin, idle.* has blocked transaction {second.id} ")
         self.assertIn(f"/v1/transactions/{first.id}/rollback", finding["remedy"])
         first.rollback()
         waiting[1].result()
@@ -188,7 +188,7 @@ class Doctor(Case):
         transaction = self.table.via(2).begin()
         snapshot = self.table.call("POST", "/v1/snapshots", {"keep": "1h"}).json["snapshot"]
         old_transaction, old_pin = self.finds(["old-snapshot"] * 2, "--snapshot-age", "2s")
-        self.assertIn(f"Transaction {transaction.id} of user tester", old_transaction["cause"])
+        self.assertIn(f"Transaction {transaction.id} of user admin", old_transaction["cause"])
         self.assertIn(f"fscluster snapshots release {snapshot}", old_pin["remedy"])
         transaction.rollback()
         self.fscluster("snapshots", "release", snapshot)
@@ -257,7 +257,7 @@ class Tools(Case):
             running = self.threads.submit(waiter.execute, "update t\n  set id = 2")
             self.cluster.wait(lambda: "update t set id" in self.fscluster("top", "--once").stdout, "top shows the statement")
             [statement] = json.loads(self.fscluster("top", "--once", "--json").stdout)["statements"]
-            self.assertEqual((statement["node"], statement["user"]), ("n3", "tester"))
+            self.assertEqual((statement["node"], statement["user"]), ("n3", "admin"))
             holder.execute("rollback")
             running.result()
 

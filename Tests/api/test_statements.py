@@ -21,6 +21,8 @@ class Monitoring(unittest.TestCase):
         cls.cluster.settings = {1: {"FILESTORED_LOG": "error"}, 2: {"FILESTORED_SLOW_STATEMENT": "200ms"}}
         cls.cluster.start()
         cls.cluster.wait_ready()
+        with postgres.connect(cls.cluster) as admin:
+            admin.execute("create role tester login; create role other login; grant create on schema public to tester")
 
     def setUp(self):
         self.threads = concurrent.futures.ThreadPoolExecutor(2)

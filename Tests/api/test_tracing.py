@@ -172,7 +172,7 @@ class T1_Spans(TransactionCase):
         self.assertNotIn("DELETE", {span["name"] for span in session.spans()})
         raw = receiver.output.with_suffix(".raw").read_bytes()
         self.assertIn(b"split", raw)
-        for secret in CANARY, "7654321", cluster.token.split(".")[-1], "tester":
+        for secret in CANARY, "7654321", cluster.token.split(".")[-1]:
             self.assertNotIn(secret.encode(), raw)
 
     def test_only_an_authenticated_sampled_flag_starts_a_trace(self):

@@ -32,15 +32,15 @@ package struct TransactionActivity {
   /// Each list ends after this many elements.
   private static let countMax = 10_000
 
-  package init(of node: Node) {
-    let (lane, owners) = (node.lane, node.transactions.sessions.owners)
-    transactions = node.transactions.coordinator.transactions.prefix(Self.countMax).map {
+  init(of source: Transactions, _ lane: Lane) {
+    let owners = source.sessions.owners
+    transactions = source.coordinator.transactions.prefix(Self.countMax).map {
       Active(
         id: $0.id, session: owners[$0.id], user: $0.user, isolation: $0.isolation,
         state: $0.isCommitting ? "committing" : $0.isBusy ? "running" : "idle", age: lane.now - $0.beganAt,
         locks: $0.buffer.count, writtenBytes: $0.writtenBytes)
     }
-    waits = node.transactions.participant.waits.prefix(Self.countMax).map {
+    waits = source.participant.waits.prefix(Self.countMax).map {
       Wait(
         transaction: $0.transaction, table: lane.catalog.table(StateKey.table(of: $0.key))?.name, holders: $0.holders,
         time: lane.now - $0.since)

@@ -49,14 +49,14 @@ extension ShardRequest.Action {
   fileprivate var spanName: String {
     switch self {
     case .get: "get"
-    case .scan, .evaluate: "scan"
-    case .lock: "lock"
+    case .scan, .evaluate, .readRecords: "scan"
+    case .lock, .lockTable: "lock"
     case .check, .checkRange, .checkTable, .checkActive: "validate"
     case .write(let write): write.prepares ? "prepare" : "write"
     case .commit: "commit"
     case .decide: "decide"
     case .abort: "abort"
-    case .resolve, .forget: "resolve"
+    case .resolve, .forget, .releaseTable: "resolve"
     }
   }
 }

@@ -11,7 +11,7 @@ extension FunctionTable {
       return activity.blockingProcessIDs(activity.waits(of: call[0].int))
     }
     add("fs_reset_statement_statistics", [], .void, .volatile) { call in
-      guard call.session.canMonitor else {
+      guard try call.session.access.allows({ $0.has(.administration) }) else {
         throw SQLError(.insufficientPrivilege, "permission denied for function fs_reset_statement_statistics")
       }
       _ = try ClusterReport(.resetStatementStatistics, call.session)
@@ -26,7 +26,7 @@ extension FunctionTable {
       session.notify("PID \(processID) is not a FileStore backend process", .warning, severity: .warning)
       return .bool(false)
     }
-    guard session.canSignal(target.text("usename") ?? "") else {
+    guard try session.canSignal(target.text("usename") ?? "") else {
       let action = kind == .cancelStatement ? "cancel query" : "terminate process"
       throw SQLError(
         .insufficientPrivilege, "permission denied to \(action)", detail: "The session belongs to another user.")

@@ -77,13 +77,14 @@ final class StatementNormalizer: Sendable {
   /// The symbols are numbered after the statement's own parameters. Text that cannot be scanned yields only a placeholder.
   static func normalize(_ slice: ArraySlice<UInt8>) -> [UInt8] {
     let text = Array(slice)
-    guard let scanned = scan(text) else { return Array("<unknown>".utf8) }
-    let tokens = scanned.filter { $0.kind != PG_QUERY__TOKEN__SQL_COMMENT && $0.kind != PG_QUERY__TOKEN__C_COMMENT }
+    let tokens = Tokens(text).list
+    guard !tokens.isEmpty || text.isEmpty else { return Array("<unknown>".utf8) }
     let parameters = tokens.filter { $0.kind == PG_QUERY__TOKEN__PARAM }
     var number = parameters.compactMap { UInt16(String(utf8: text[$0.range].dropFirst())) }.max().map(Int.init) ?? 0
     var (out, isAfterSign) = ([UInt8](), false)
     for (index, token) in tokens.enumerated() {
-      if token.isAfterSpace, !out.isEmpty, !isAfterSign { out.append(UInt8(ascii: " ")) }
+      let isAfterSpace = index > 0 && tokens[index - 1].range.upperBound < token.range.lowerBound
+      if isAfterSpace, !isAfterSign { out.append(UInt8(ascii: " ")) }
       isAfterSign = isSign(at: index, in: tokens)
       if isConstant(at: index, in: tokens) {
         number += 1
@@ -95,30 +96,10 @@ final class StatementNormalizer: Sendable {
     return out
   }
 
-  private struct Token {
-    let kind: PgQuery__Token
-    /// The end is not reliable for a constant.
-    let range: Range<Int>
-    /// Whether white space or a comment precedes the token.
-    let isAfterSpace: Bool
+  private typealias Token = (range: Range<Int>, kind: PgQuery__Token)
 
-    var isNumber: Bool { kind == PG_QUERY__TOKEN__ICONST || kind == PG_QUERY__TOKEN__FCONST }
-  }
-
-  private static func scan(_ text: [UInt8]) -> [Token]? {
-    let result = pg_query_scan(String(utf8: text))
-    defer { pg_query_free_scan_result(result) }
-    let bytes = UnsafeRawPointer(result.pbuf.data)?.assumingMemoryBound(to: UInt8.self)
-    guard result.error == nil, let list = pg_query__scan_result__unpack(nil, result.pbuf.len, bytes) else { return nil }
-    defer { pg_query__scan_result__free_unpacked(list, nil) }
-    let raw = (0..<list.pointee.n_tokens).compactMap { list.pointee.tokens[$0]?.pointee }
-    return raw.indices.map { index in
-      let limit = index + 1 < raw.count ? Int(raw[index + 1].start) : text.count
-      let range = Int(raw[index].start)..<Int(max(raw[index].start, raw[index].end))
-      let isAfterSpace =
-        index > 0 && (text[range.lowerBound - 1].isSpace || raw[index - 1].token == PG_QUERY__TOKEN__C_COMMENT)
-      return Token(kind: raw[index].token, range: range.clamped(to: 0..<limit), isAfterSpace: isAfterSpace)
-    }
+  private static func isNumber(_ token: Token) -> Bool {
+    token.kind == PG_QUERY__TOKEN__ICONST || token.kind == PG_QUERY__TOKEN__FCONST
   }
 
   private static func isConstant(at index: Int, in tokens: [Token]) -> Bool {
@@ -127,14 +108,14 @@ final class StatementNormalizer: Sendable {
     // IS TRUE and IS NOT TRUE are operators.
     case PG_QUERY__TOKEN__TRUE_P, PG_QUERY__TOKEN__FALSE_P:
       tokens[..<index].last { $0.kind != PG_QUERY__TOKEN__NOT }?.kind != PG_QUERY__TOKEN__IS
-    default: tokens[index].isNumber
+    default: isNumber(tokens[index])
     }
   }
 
   /// Returns whether a token is the minus sign of a number that follows an operator, a comma or an opening bracket.
   private static func isSign(at index: Int, in tokens: [Token]) -> Bool {
     guard tokens[index].kind == PG_QUERY__TOKEN__ASCII_45, index > 0, index + 1 < tokens.count,
-      tokens[index + 1].isNumber
+      isNumber(tokens[index + 1])
     else { return false }
     switch tokens[index - 1].kind {
     case PG_QUERY__TOKEN__LESS_EQUALS, PG_QUERY__TOKEN__GREATER_EQUALS, PG_QUERY__TOKEN__NOT_EQUALS: return true

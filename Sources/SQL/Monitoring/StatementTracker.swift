@@ -68,6 +68,7 @@ final class StatementTracker {
   init(_ session: SessionState, blocks: TransactionBlocks) {
     (self.session, self.blocks, monitor) = (session, blocks, session.engine.monitor)
     activity = SessionActivity(processID: session.processID, startedAt: session.host.wallTime)
+    activity.state.withLock { $0.user = session.loginUser }
     registration = monitor.register(activity)
   }
 
@@ -110,7 +111,7 @@ final class StatementTracker {
   private var transactionStart: Int64? { session.currentTransaction.map { $0.startTime + Microseconds.unixEpoch } }
 
   private func publish(at time: Int64) {
-    let (status, database, user) = (blocks.status, session.database.name, session.user)
+    let (status, database, user) = (blocks.status, session.database.name, session.loginUser)
     let transactionStart = status == .idle ? nil : transactionStart
     let application =
       published?.settings == session.settingsVersion

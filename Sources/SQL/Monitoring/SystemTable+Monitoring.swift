@@ -99,11 +99,13 @@ extension SystemTable {
   private static func table(of wait: ClusterReport.Record) -> String? {
     guard let stored = wait.text("table_name"), StorageName.isStored(stored) else { return wait.text("table_name") }
     guard StorageName.parse(stored)?.id != nil else { return nil }
-    return stored.utf8.split(separator: UInt8(ascii: "."), maxSplits: 3).dropFirst(3).first.map { String(utf8: $0) }
+    return stored.utf8.split(separator: UInt8(ascii: "."), maxSplits: 4).dropFirst(4).first.map { String(utf8: $0) }
   }
 }
 
 extension SessionState {
   /// Returns whether the session sees a row that belongs to this user, or to no user if it is nil.
-  fileprivate func sees(_ owner: String?) -> Bool { canMonitor || owner?.utf8.elementsEqual(user.utf8) == true }
+  fileprivate func sees(_ owner: String?) -> Bool {
+    canMonitor || [user, loginUser].contains { owner?.utf8.elementsEqual($0.utf8) == true }
+  }
 }

@@ -92,9 +92,10 @@ extension Notice {
     case .becameLeader, .leaderChanged, .steppedDown, .transferringLeadership: .leader
     case .removed, .becamePlaceholder, .split: .shard
     case .job: .job
-    case .undecodable, .peerOutdated: .peer
+    case .undecodable, .peerOutdated, .clusterVersionRaised: .peer
     case .recoveryBegan, .transactionDamaged: .quorum
-    case .shortage, .checkpointFailed, .snapshotLacksSpace, .pinnedSnapshotReleased, .changesEvicted: .disk
+    case .shortage, .checkpointFailed, .snapshotLacksSpace, .pinnedSnapshotReleased, .changesEvicted, .reencrypted:
+      .disk
     case .linkFailed, .linkCopiesAgain: .replication
     case .snapshotMade, .snapshotAbandoned, .snapshotOffered, .snapshotInstalled, .snapshotRejected, .stateDiverged,
       .replicaCorrupt, .salvage, .replicaRestored, .statesDiffer, .scrubDamage:

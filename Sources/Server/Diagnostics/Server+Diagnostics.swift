@@ -18,7 +18,7 @@ extension Server {
     case .slowStatements: json.add("rows", monitor.slowStatementRows)
     case .events: json.add("rows", eventLog.rows)
     case .activity:
-      let activity = TransactionActivity(of: node)
+      let activity = node.transactionActivity
       json.add("sessions", monitor.sessionRows)
       json.add("transactions", activity.transactions.map { $0.row(processID: $0.session.flatMap(sessions.processID)) })
       json.add("lock_waits", activity.waits.map(\.row))

@@ -141,10 +141,10 @@ extension Pretty {
 
   static func milliseconds(_ time: UInt64) -> String { microseconds(time * 1000) }
 
-  /// Returns the name by which users know a stored table. SQL stores a table or an index as `sql.TOKEN.OID.NAME`.
+  /// Returns the name by which users know a stored table. SQL stores a table or an index as `sql.TOKEN.ID.NONCE.NAME`.
   static func tableName(_ stored: String?) -> String {
     guard let stored else { return "(dropped)" }
-    let parts = stored.split(separator: ".", maxSplits: 3, omittingEmptySubsequences: false)
-    return parts.count == 4 && parts[0] == "sql" ? String(parts[3]) : stored
+    let parts = stored.split(separator: ".", maxSplits: 4, omittingEmptySubsequences: false)
+    return parts.count == 5 && parts[0] == "sql" ? String(parts[4]) : stored
   }
 }

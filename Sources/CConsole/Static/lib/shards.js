@@ -1,9 +1,12 @@
 // Combines the shard list with the replicas that the nodes report.
 
 const catalog = /^sql\.(\w+\.)?catalog$/;
+const services = new Map([["sql.access", "Roles and privileges"], ["sql.audit", "Audit log"]]);
+const isInternal = (table) => catalog.test(table) || services.has(table);
 
-/** SQL stores a table or an index as `sql.TOKEN.ID.NAME` (Docs/Formats-sql.md). */
-const displayName = (table) => (catalog.test(table) ? "SQL catalog" : table.replace(/^sql\.\w+\.\d+\./, ""));
+/** SQL stores a table or an index as `sql.TOKEN.ID.NONCE.NAME` (Docs/Formats-sql.md). */
+const displayName = (table) =>
+  catalog.test(table) ? "SQL catalog" : services.get(table) ?? table.replace(/^sql\.\w+\.\d+\.\w+\./, "");
 
 /**
  * Returns one `{ id, label, tables, names, leader, bytes, load, rows, note, replicas }` for each shard. `list` is the
@@ -19,7 +22,7 @@ export function describeShards(list, nodes) {
   return [...Map.groupBy([system, ...list.shards], (entry) => entry.id)].map(([id, entries]) => {
     const live = reported.get(id) ?? [];
     const leader = live.filter((replica) => replica.role === "leader").sort((a, b) => b.term - a.term)[0];
-    const tables = entries.map((entry) => entry.table).sort((a, b) => catalog.test(a) - catalog.test(b));
+    const tables = entries.map((entry) => entry.table).sort((a, b) => isInternal(a) - isInternal(b));
     const names = tables.map(displayName);
     return {
       id,
