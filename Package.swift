@@ -128,7 +128,8 @@ let package = Package(
       [
         "FSPrimitives", "FSNode", "FSAPI", "FSPlacement", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
         "FSRing",
-        "FSTransport", "FSSealing", "FileStoreClient", "FSSQL", "FSPGWire", "FSCZlib", "FSCZstd", "FSCConsole", "FSCCurl", deque,
+        "FSTransport", "FSSealing", "FileStoreClient", "FSSQL", "FSPGWire", "FSCZlib", "FSCZstd", "FSCConsole",
+        "FSCCurl", deque,
         "FSCProfiler",
         yams,
         logging,

@@ -32,6 +32,8 @@ package struct SQLTableRequest: Sendable {
   package var scope: TableScope
   package var operation: Operation
   package var transaction: Transaction?
+  /// The request of this node's client, unless the call came from another node.
+  package var client: RequestID?
   package var timeout: Nanoseconds
   /// See `Request.responseBytesMax`.
   package var responseBytesMax = Int.max

@@ -337,7 +337,8 @@ package final class Node {
   }
 
   /// Whether `/readyz` succeeds: the system shard has a leader, and the node has not failed and is not draining.
-  package var isReady: Bool { lane.fault == nil && !lane.isDraining && lane.system.leader != nil }
+  package var isReady: Bool { lane.fault == nil && !lane.isDraining && knowsSystemLeader }
+  package var knowsSystemLeader: Bool { lane.system.leader != nil }
   package var failure: NodeFault? { lane.fault }
   /// The number of spans that were not recorded because too many were open.
   package var droppedSpans: UInt64 { lane.tracer.droppedCount }

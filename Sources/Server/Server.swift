@@ -30,8 +30,9 @@
 // - Links/: connections between nodes, and the addresses of nodes.
 // - Datacenters/: the requests to and from a linked cluster, and the trust in its credentials.
 // - Observability/: logging and metrics.
-// - Diagnostics/: the reports that this node produces for any node that asks, and its recent events.
-// - Diagnostics/ and Profiling/: what `fscluster doctor`, `top`, `debug-bundle` and `profile` read from a node.
+// - Diagnostics/: the reports that this node produces for other nodes and for `fscluster doctor`, and its recent events.
+// - Profiling/: CPU profiles of the running process.
+// - Upgrades/: the routes of the cluster version.
 // - Tracing/: the sampling of requests, and the export of their spans.
 // - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
 //
@@ -406,7 +407,7 @@ package final class Server {
     if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
     for (id, reply) in effects.sessionReplies { clients.sql.deliver(reply, to: id) }
-    for (id, request) in effects.sqlTableRequests { clients.sqlTables.run(request, id: id) }
+    for (id, request) in effects.sqlTableRequests { clients.run(request, id: id) }
     for query in effects.diagnosticQueries { answer(query) }
     if !effects.spans.isEmpty { clients.tracing?.export(ofTurn: effects.spans) }
     for notice in effects.notices { notices.report(notice, at: now) }

@@ -4,7 +4,7 @@ import Glibc
 @usableFromInline package enum KnownHeader: Int, CaseIterable, Sendable {
   case te, accept, expect, fsRead, ifMatch, fsRoute, userAgent, traceparent, contentType, requestID, grpcTimeout,
     authorization, ifNoneMatch, fsTimeout, grpcEncoding, contentLength, fsTransaction, idempotencyKey, acceptEncoding,
-    grpcAcceptEncoding, fsSequence, fsLock, fsDatabase, fsSchema
+    grpcAcceptEncoding, fsSequence, fsLock, fsDatabase, fsSchema, secFetchSite
 
   package var name: StaticString {
     switch self {
@@ -30,6 +30,7 @@ import Glibc
     case .fsLock: "fs-lock"
     case .fsDatabase: "fs-database"
     case .fsSchema: "fs-schema"
+    case .secFetchSite: "sec-fetch-site"
     case .acceptEncoding: "accept-encoding"
     case .grpcAcceptEncoding: "grpc-accept-encoding"
     }
@@ -55,7 +56,7 @@ import Glibc
       case 11: first(.traceparent, .fsSequence, .fsDatabase)
       case 12: first(.contentType, .requestID, .grpcTimeout)
       case 13: first(.authorization, .fsTimeout, .ifNoneMatch)
-      case 14: first(.contentLength, .fsTransaction)
+      case 14: first(.contentLength, .fsTransaction, .secFetchSite)
       case 15: first(.idempotencyKey, .acceptEncoding)
       case 20: first(.grpcAcceptEncoding)
       default: nil

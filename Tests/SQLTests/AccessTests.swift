@@ -42,6 +42,16 @@ import Testing
     #expect(attempts == [["ERROR 42501"], ["ERROR 42501"], ["ERROR 42501"]])
   }
 
+  @Test func createroleDoesNotReachMoreThroughAnotherRole() {
+    node.run("create role ann login createrole; create role root superuser; create role plain")
+    node.run("create role deputy in role root; create role operator in role fs_admin")
+    for role in ["deputy", "operator"] {
+      let results = run(as: "ann", "grant \(role) to ann", "alter role \(role) login password 'x'")
+      #expect(results == [["ERROR 42501"], ["ERROR 42501"]])
+    }
+    #expect(run(as: "ann", "grant plain to ann") == [["GRANT ROLE"]])
+  }
+
   @Test func createroleDoesNotReachThePredefinedRoles() {
     node.run("create role ann login createrole")
     #expect(

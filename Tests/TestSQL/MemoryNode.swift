@@ -180,9 +180,9 @@ final class MemoryHost: SessionHost {
       return .committed(timestamp)
     case .createTable(let description): node.create(description)
     case .dropTable(let name): node.setTables(node.directory.tables.filter { $0.name != name })
-    case .useSnapshot, .refreshDirectory, .storeWrites: break
+    case .useSnapshot, .refreshDirectory, .storeWrites, .setAnchor: break
     case .perform(.diagnostics(let request)): return .reply(node.answer(request))
-    case .join, .setAnchor, .commitOnce, .perform: preconditionFailure("only the row API makes these calls")
+    case .join, .commitOnce, .perform: preconditionFailure("only the row API makes these calls")
     }
     return .done
   }

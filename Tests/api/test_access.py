@@ -71,7 +71,7 @@ ROUTES = {
     "DELETE /v1/subscriptions/{subscription}": (SUBSCRIBERS | OPERATORS,),
     "GET /v1/cluster": (OBSERVERS,), "GET /v1/nodes": (OBSERVERS,), "GET /v1/shards": (OBSERVERS,),
     "GET /v1/events": (MONITORS,), "GET /v1/jobs": (MONITORS,), "GET /v1/jobs/{job}": (MONITORS,), "DELETE /v1/jobs/{job}": (OPERATORS,),
-    "POST /v1/shards/{shard}/leader": (OPERATORS, {"to": "n1"}), "POST /v1/shards/{shard}/split": (OPERATORS, {"key": "1"}),
+    "POST /v1/shards/{shard}/leader": (OPERATORS, {"to": "n1"}), "POST /v1/shards/{shard}/split": (OPERATORS, {"at": "1"}),
     "POST /v1/shards/{shard}/detach": (OPERATORS, {"table": "missing"}), "POST /v1/shards/{shard}/merge": (OPERATORS,),
     "POST /v1/shards/{shard}/move": (OPERATORS, {"from": "n1", "to": "n9"}),
     "POST /v1/nodes/{node}/drain": (OPERATORS,), "DELETE /v1/nodes/{node}": (OPERATORS,),
@@ -80,6 +80,9 @@ ROUTES = {
     "GET /v1/recovery": (OPERATORS,), "POST /v1/recovery": (OPERATORS, {"lost": "n8"}),
     "POST /v1/revocations": (OPERATORS, {"kind": "token", "serial": "00"}),
     "GET /v1/certificates": (MONITORS,), "PUT /v1/certificates": (OPERATORS, {}), "PUT /v1/faults": (OPERATORS, {"disk_delay": "0ms"}),
+    "GET /v1/nodes/{node}/metrics": (MONITORS,), "GET /v1/diagnostics": (MONITORS,), "POST /v1/profile": (OPERATORS, "seconds=1"),
+    "GET /v1/encryption": (MONITORS,), "POST /v1/encryption/rotate": (OPERATORS,),
+    "GET /v1/upgrade": (MONITORS,), "POST /v1/upgrade/finalize": (OPERATORS,),
     "GET /v1/replication": (MONITORS,), "GET /v1/replication/identity": (MONITORS,), "DELETE /v1/replication": (SUPERUSER,),
     "POST /v1/replication/primary": (SUPERUSER, "identity"),
     **{f"POST /v1/replication/{action}": (OPERATORS,) for action in ("pause", "resume", "switchover", "promote", "reclaim")},
@@ -158,7 +161,7 @@ def role(user):
 
 def setUpModule():
     global database, cluster, admin
-    database = Database(unittest.addModuleCleanup)
+    database = Database(unittest.addModuleCleanup, {node: {"FILESTORED_FAULTS": "on"} for node in NODES})
     cluster = test_grpc.cluster = database.cluster
     database.create("native").put(1, 1)
     admin = postgres.connect(cluster)
@@ -340,6 +343,8 @@ class Detours(unittest.TestCase):
             self.assertEqual([status(caller, "GET", path) for caller in callers], [403, 403, 200], table)
             self.assertEqual(status(callers[2], "DELETE", path + "/AA"), 403)
             self.assertEqual(status(as_user("changes"), "GET", f"/v1/changes?table={table}&snapshot=true&follow=false"), 403, table)
+        # Without the header, even a user who may follow all tables gets no stored rows, such as password verifiers.
+        self.assertNotIn(b'"op"', as_user("backup").call("GET", "/v1/changes?table=sql.access&snapshot=true&follow=false").body)
         self.assertEqual(status(as_user("create"), "POST", "/v1/tables", {"name": "sql.mine", "columns": COLUMNS, "primary_key": ["k"]}), 403)
 
     def test_batches_transactions_and_feeds_check_every_table(self):
@@ -357,7 +362,22 @@ class Detours(unittest.TestCase):
         secret.put(1, 2)
         for query in ("", "&subscription=others"):
             self.assertEqual(status(as_user("consumer"), "GET", "/v1/changes?follow=false" + query), 403)
+        cursor = database.client.call("GET", "/v1/subscriptions/others").json["cursor"]
+        for user in ("none", "consumer"):
+            self.assertEqual(status(as_user(user), "GET", f"/v1/changes?follow=false&table=secret&after={cursor}"), 403)
         self.assertEqual(status(as_user("consumer"), "DELETE", "/v1/subscriptions/others"), 403)
+
+    def test_a_converted_table_keeps_its_owner_and_its_grants(self):
+        owner = as_user("create").on("grown")
+        owner.call("POST", "/v1/tables", {"name": "grown", "columns": COLUMNS, "primary_key": ["k"]})
+        owner.call("POST", "/v1/sql", {"statement": f"grant select on grown to {role('select')}"})
+        owner.call("PATCH", "/v1/tables/grown", {"changes": [{"op": "add_index", "name": "grown_v", "columns": ["v"]}]})
+        owner.put(1, 1)
+        self.assertEqual([status(as_user(user), "GET", "/v1/tables/grown/rows/1") for user in ("select", "none")], [200, 403])
+
+    def test_diagnostics_show_keys_only_to_superusers(self):
+        self.assertEqual([status(as_user("operator"), "GET", f"/v1/diagnostics?{part}=true") for part in ("details", "keys")], [200, 403])
+        self.assertEqual(status(as_user("monitor"), "GET", "/v1/diagnostics?details=true"), 403)
 
     def test_a_new_table_does_not_inherit_the_grants_of_a_dropped_one(self):
         database.create("reused")
@@ -399,8 +419,28 @@ class Revocation(unittest.TestCase):
 
             database.wait(has_ended, "the dropped role's session ends")
 
+    def test_an_open_transaction_neither_delays_a_revocation_nor_escapes_it(self):
+        admin.execute("create role idler login; grant select on items to idler")
+        with postgres.connect(cluster, 2, user="idler", password=cluster.make_token("idler")) as session:
+            session.execute("begin; alter role idler password 'x'; select * from items")
+            admin.execute("set lock_timeout = '30s'; revoke select on items from idler; reset lock_timeout")
+            self.assertRaises(psycopg.errors.InsufficientPrivilege, session.execute, "select * from items")
+
+    def test_concurrent_grants_on_one_table_are_not_lost(self):
+        admin.execute("create table shared (id integer)")
+        with postgres.connect(cluster, 2) as other:
+            other.execute(f"begin; grant select on shared to {role('none')}")
+            admin.execute(f"grant insert on shared to {role('none')}")
+            self.assertRaises(psycopg.errors.SerializationFailure, other.execute, "commit")
+
 
 class Logins(unittest.TestCase):
+    def test_a_certificate_is_not_accepted_from_another_site(self):
+        certificate = cluster.make_certificate("browser")[:2]
+        responses = [cluster.call("GET", "/v1/identity", token=None, certificate=certificate, headers={"sec-fetch-site": site})
+                     for site in ("same-origin", "cross-site", "same-site")]
+        self.assertEqual([response.status for response in responses], [200, 401, 401])
+
     def test_passwords_and_issued_tokens(self):
         admin.execute(f"create role dora login password '{PASSWORD}'; grant select on native to dora")
         with postgres.connect(cluster, 2, user="dora", password=PASSWORD) as session:
@@ -478,6 +518,14 @@ class Auditing(unittest.TestCase):
         self.wait_for(event="denied", user="erin", action="permission denied for table watched")
         self.wait_for(event="login-failed", user="intruder")
         self.wait_for(event="cluster-operation", statement='{"kind": "token", "serial": "e1"}')
+
+    def test_the_action_of_a_foreign_key_is_recorded(self):
+        admin.execute("""
+            create table parent (k int primary key); insert into parent values (1);
+            create table child (k int references parent on delete cascade); insert into child values (1);
+            grant delete on child to fs_audited""")
+        admin.execute("delete from parent")
+        self.wait_for(event="table-access", object="child", statement="action of foreign key child_k_fkey")
 
     def test_without_a_quorum_the_administrator_is_admitted_and_audited(self):
         global admin

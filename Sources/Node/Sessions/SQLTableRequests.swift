@@ -87,6 +87,9 @@ final class SQLTableRequests {
     var passed = SQLTableRequest(
       operation, in: request.operation.scope ?? TableScope(), timeout: Nanoseconds(left - min(left / 8, 100_000_000)))
     (passed.transaction, passed.responseBytesMax) = (transaction, request.responseBytesMax)
+    // The server may have authorized the call only for a table of the row API that had this name.
+    if case .transaction(let call) = request.operation.unscoped { passed.scope.user = call.user }
+    if case .client(let id) = request.origin { passed.client = id }
     passed.trace = lane.tracer.context(of: handle)
     completions[RequestID(handle.rawValue)] = done
     lane.effects.sqlTableRequests.append((RequestID(handle.rawValue), passed))

@@ -9,8 +9,7 @@ struct GrantEditor {
 
   func run(_ grant: Syntax.Grant) throws {
     let objects = try lock(grant.target)
-    for object in objects where !session.access.isAdministrator {
-      // Only a role that has some right to an object may wait for the lock on the policy.
+    for object in objects {
       try session.access.require("permission denied for \(object.description)") {
         $0.owns(object) || !$0.privileges(on: object).isEmpty
       }

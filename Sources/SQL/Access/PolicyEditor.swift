@@ -1,12 +1,54 @@
 import FSPrimitives
 import FSSchema
 
-/// What a transaction has done to the policy.
+/// What a transaction has done to the policy. It takes no lock before its commit, so an idle transaction cannot hold up a
+/// revocation.
 struct PolicyChange {
-  /// The policy with the changes. It is set while the transaction holds the lock on the policy's version.
-  var policy: AccessPolicy?
+  /// The committed policy on which the changes rely, and that policy with the changes.
+  fileprivate var base = AccessPolicy()
+  fileprivate(set) var edited: AccessPolicy?
+  /// The keys that have been written. Iterated only if followed by a sort, or where the order does not matter.
+  fileprivate var keys: Set<Name> = []
   /// Whether a node with the earlier policy would allow, or fail to audit, something that this one does not.
   var isRestrictive = false
+
+  /// Returns a committed policy with the changes.
+  func applied(to committed: AccessPolicy) -> AccessPolicy {
+    guard let edited, !keys.isEmpty else { return committed }
+    guard committed.version != base.version else { return edited }
+    var policy = committed
+    for key in keys { policy.entries[key] = edited.entries[key] }
+    policy.version = (committed.version ?? []) + (edited.version ?? [])
+    return policy
+  }
+
+  /// Called before the commit. Throws 40001 if another transaction has changed an entry that this one has written or relied on.
+  func write(_ session: SessionState) throws {
+    guard let edited, !keys.isEmpty else { return }
+    let (table, storage) = (try ServiceTable(creating: AccessPolicy.tableName, session), session.transaction.storage)
+    storage.beginStatement()
+    if try table.lock([AccessPolicy.versionKey], in: storage)[0] != base.version,
+      try conflicts(with: session.access.read())
+    {
+      throw SQLError(
+        .serializationFailure, "could not serialize access due to a concurrent change of roles or privileges")
+    }
+    let rows = keys.sorted().map { ($0.text, edited.entries[$0]?.json) }
+    let version = Array("\(storage.beginTimestamp ?? .zero)/\(session.host.random())".utf8)
+    for start in stride(from: 0, to: rows.count, by: Batch.sizeMax) {
+      try table.write(Array(rows[start...].prefix(Batch.sizeMax)), in: storage)
+    }
+    try table.write([(AccessPolicy.versionKey, version)], in: storage)
+  }
+
+  /// Every change relies on the roles that exist. Dropping a role also relies on all access lists and tokens.
+  private func conflicts(with latest: AccessPolicy) -> Bool {
+    let dropsRole = keys.contains { base.entries[$0]?.entry.role != nil && edited?.entries[$0] == nil }
+    return Set(base.entries.keys).union(latest.entries.keys).contains { key in
+      base.entries[key]?.json != latest.entries[key]?.json
+        && (dropsRole || keys.contains(key) || base.entries[key]?.entry.role != nil)
+    }
+  }
 
   /// Called after the commit. Returns once no node can use the earlier policy.
   func awaitLeases(_ session: SessionState) {
@@ -21,31 +63,35 @@ struct PolicyChange {
   }
 }
 
-/// Changes the policy within the session's transaction. One transaction at a time can do so.
+/// Changes the policy within the session's transaction.
 struct PolicyEditor {
   let session: SessionState
-  private let table: ServiceTable
 
-  var policy: AccessPolicy { session.transaction.policyChange.policy ?? AccessPolicy() }
+  var policy: AccessPolicy { session.transaction.policyChange.edited ?? AccessPolicy() }
   var principal: Principal { session.access.principal(in: policy) }
 
-  /// Waits for the lock on the policy.
   init(_ session: SessionState) throws {
-    (self.session, table) = (session, try ServiceTable(creating: AccessPolicy.tableName, session))
-    guard session.transaction.policyChange.policy == nil else { return }
-    try table.lock([AccessPolicy.versionKey], in: session.transaction.storage)
-    session.transaction.policyChange.policy = try session.access.read()
+    self.session = session
+    guard session.transaction.policyChange.keys.isEmpty else { return }
+    let latest = try session.access.read()
+    (session.transaction.policyChange.base, session.transaction.policyChange.edited) = (latest, latest)
   }
+
+  /// Makes the commit wait for the nodes' leases. A statement does so even if it changes nothing, because it may repeat one
+  /// whose wait was interrupted.
+  func restrict() { session.transaction.policyChange.isRestrictive = true }
 
   /// A nil entry is a deletion.
   func write(_ key: String, _ entry: AccessPolicy.Entry?, isRestrictive: Bool) throws {
     let (transaction, json) = (session.transaction, entry?.json)
+    if isRestrictive { restrict() }
     guard json != policy.entries[Name(key)]?.json else { return }
-    let version = Array("\(transaction.storage.beginTimestamp ?? .zero)/\(session.host.random())".utf8)
-    try table.write([(key, json), (AccessPolicy.versionKey, version)], in: transaction.storage)
-    transaction.policyChange.policy?.entries[Name(key)] = entry.map { (json ?? [], $0) }
-    transaction.policyChange.policy?.version = version
-    if isRestrictive { transaction.policyChange.isRestrictive = true }
+    guard json?.count ?? 0 <= KeyValueTable.valueBytesMax else {
+      throw SQLError(.programLimitExceeded, "the role or the access list is too large")
+    }
+    transaction.policyChange.keys.insert(Name(key))
+    transaction.policyChange.edited?.entries[Name(key)] = entry.map { (json ?? [], $0) }
+    transaction.policyChange.edited?.version = Array("\(session.host.random())".utf8)
   }
 
   func save(_ role: Role, isRestrictive: Bool) throws {
@@ -55,6 +101,7 @@ struct PolicyEditor {
   func update(_ object: Securable, isRestrictive: Bool, _ change: (inout AccessList) throws -> Void) throws {
     var list = policy.list(of: object)
     try change(&list)
+    if isRestrictive { restrict() }
     guard list != policy.list(of: object) else { return }
     let isRemoved = object.defaultsSchema != nil && list == AccessList(initialFor: object, owner: list.owner)
     try write(object.key, isRemoved ? nil : .init(list: list), isRestrictive: isRestrictive)
@@ -73,8 +120,7 @@ struct PolicyEditor {
   }
 }
 
-/// Keeps the access lists in step with the creation, the owners and the removal of objects. It locks the policy only if a
-/// list is affected.
+/// Keeps the access lists in step with the creation, the owners and the removal of objects.
 struct ObjectAccess {
   private let session: SessionState
 
@@ -101,6 +147,16 @@ struct ObjectAccess {
   func transfer(_ object: Securable, to owner: String) throws {
     guard try object.owner == nil || session.access.currentPolicy()[object.key] != nil else { return }
     try PolicyEditor(session).update(object, isRestrictive: true) { $0.transfer(to: owner) }
+  }
+
+  /// Gives the access list of a table of the row API to the table of SQL that replaces it. Returns their owner.
+  func move(from old: Securable, to new: Securable) throws -> String {
+    guard try session.access.currentPolicy()[old.key] != nil else { return Role.administratorName }
+    let editor = try PolicyEditor(session)
+    let list = editor.policy.list(of: old)
+    try editor.write(new.key, .init(list: list), isRestrictive: false)
+    try editor.write(old.key, nil, isRestrictive: true)
+    return list.owner
   }
 
   /// Also removes the lists of what a database contained, and the default privileges of a schema.

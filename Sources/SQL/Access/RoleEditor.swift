@@ -50,7 +50,7 @@ struct RoleEditor {
       $0.isSuperuser || !role.isSuperuser && !setsSuperuser
     }
     try require("permission denied") {
-      $0.isSuperuser || $0.role?.createsRoles == true || setsOnlyPassword && $0.name == name
+      $0.isSuperuser || $0.manages(name) || setsOnlyPassword && $0.name == name
     }
     try apply(options, to: &role)
     guard name != Role.administratorName || role.isSuperuser && role.canLogIn else {
@@ -102,7 +102,7 @@ struct RoleEditor {
     let role = try editor.role(named: name)
     try require("must be superuser to alter superusers") { $0.isSuperuser || !role.isSuperuser }
     try require("must have admin option on role \"\(name)\"") { principal in
-      principal.isSuperuser || principal.role?.createsRoles == true && !role.isPredefined
+      principal.isSuperuser || principal.manages(name) && !role.isPredefined
         || principal.policy.roles(of: principal.name, onlyInherited: false).contains { member in
           principal.policy.role(named: member)?.memberships.contains { $0.role == name && $0.isAdministrator } == true
         }
@@ -138,6 +138,7 @@ struct RoleEditor {
   }
 
   func revoke(_ roles: [String], from members: [String], onlyOption: Bool) throws {
+    editor.restrict()
     for role in try roles.map(administered) {
       for name in members {
         var member = try member(name)
@@ -159,6 +160,7 @@ struct RoleEditor {
 
   func drop(_ name: String, ifExists: Bool) throws {
     try require("permission denied to drop role") { $0.isSuperuser || $0.role?.createsRoles == true }
+    editor.restrict()
     guard let role = editor.policy.role(named: name) else {
       return try SchemaEditor(session).skip(.noRole(name), if: ifExists)
     }
@@ -201,5 +203,16 @@ struct RoleEditor {
       return catalog.relations.contains { $0.owner == role } || catalog.schemas.contains { $0.owner == role }
         || catalog.enums.contains { $0.descriptor.owner == role }
     }?.name
+  }
+}
+
+extension Principal {
+  /// Returns whether CREATEROLE lets this role change or grant another. It does not if that would lead to a superuser or to a
+  /// predefined role of which this role is not a member.
+  fileprivate func manages(_ other: String) -> Bool {
+    role?.createsRoles == true
+      && policy.roles(of: other, onlyInherited: false).compactMap(policy.role(named:)).allSatisfy {
+        !$0.isSuperuser && !$0.isPredefined || isMember(of: $0.name)
+      }
   }
 }

@@ -25,14 +25,17 @@ final class SessionAccess {
 
   /// Returns a policy whose lease is valid, with the transaction's own changes.
   func policy() throws -> AccessPolicy {
-    if let edited = session.currentTransaction?.policyChange.policy { return edited }
-    guard !isAdministrator || ServiceTable(AccessPolicy.tableName, session) != nil else { return AccessPolicy() }
-    return try session.engine.policies.policy(at: session.host.now) ?? read()
+    guard !isAdministrator || ServiceTable(AccessPolicy.tableName, session) != nil else {
+      return withChanges(AccessPolicy())
+    }
+    return withChanges(try session.engine.policies.policy(at: session.host.now) ?? read())
   }
 
   /// Returns a policy that has every change that was committed before the statement began.
-  func currentPolicy() throws -> AccessPolicy {
-    try isConfirmed || session.currentTransaction?.policyChange.policy != nil ? policy() : read()
+  func currentPolicy() throws -> AccessPolicy { try isConfirmed ? policy() : withChanges(read()) }
+
+  private func withChanges(_ committed: AccessPolicy) -> AccessPolicy {
+    session.currentTransaction?.policyChange.applied(to: committed) ?? committed
   }
 
   /// Reads the latest committed policy.
@@ -80,7 +83,7 @@ final class SessionAccess {
 
   /// Whether the current role is a superuser, as far as the node knows without a request.
   var isKnownSuperuser: Bool {
-    principal(in: session.currentTransaction?.policyChange.policy ?? session.engine.policies.latest).isSuperuser
+    principal(in: withChanges(session.engine.policies.latest)).isSuperuser
   }
 
   // MARK: - Checks
@@ -140,6 +143,11 @@ final class SessionAccess {
   /// Checks requirements, and records the accesses that are audited. `statement` has no constants.
   func authorize(_ requirements: [Requirement], statement: @autoclosure () -> String? = nil) throws {
     if let unmet = try unmet(requirements) { throw denial(unmet) }
+    try recordAccess(requirements, statement: statement())
+  }
+
+  /// Records the accesses that are audited, without checking them.
+  func recordAccess(_ requirements: [Requirement], statement: @autoclosure () -> String? = nil) throws {
     guard !requirements.isEmpty, case let policy = try policy(), policy.isAuditing else { return }
     var recorded: [(key: String, privileges: Privileges)] = []
     for requirement in requirements {

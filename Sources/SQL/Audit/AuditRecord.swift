@@ -89,9 +89,10 @@ extension PreparedStatement {
       PG_QUERY__TOKEN__SCONST, PG_QUERY__TOKEN__USCONST, PG_QUERY__TOKEN__BCONST, PG_QUERY__TOKEN__XCONST,
       PG_QUERY__TOKEN__ICONST, PG_QUERY__TOKEN__FCONST,
     ]
+    let text = Array(source)
     let statements = Tokens(text).list.split { $0.kind == PG_QUERY__TOKEN__ASCII_59 }
     var (output, previous) = ([UInt8](), (range: 0..<0, kind: PG_QUERY__TOKEN__NUL))
-    for token in statements.dropFirst(position).first ?? [] where output.count < AuditRecord.textBytesMax {
+    for token in statements.first ?? [] where output.count < AuditRecord.textBytesMax {
       if !output.isEmpty, previous.range.upperBound < token.range.lowerBound { output.append(" ") }
       let isHidden = constants.contains(token.kind) && (hidesConstants || previous.kind == PG_QUERY__TOKEN__PASSWORD)
       output += isHidden ? [UInt8(ascii: "?")] : text[token.range].prefix(AuditRecord.textBytesMax)

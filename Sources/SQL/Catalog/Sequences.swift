@@ -32,8 +32,8 @@ final class Sequences {
   func next(_ oid: OID, expecting expected: Int, _ session: SessionState) throws -> Int64 {
     try session.checkWritable("nextval()")
     let sequence = try descriptor(oid, session)
+    try authorizeNext(sequence, session)
     if cached[sequence.counter, default: []].isEmpty {
-      try authorizeNext(sequence, session)
       let count = max(min(sequence.cache, Self.cachedMax), Int64(expected) + 1)
       var values: [Int64] = []
       try update(sequence, session) { counter in
@@ -65,13 +65,17 @@ final class Sequences {
   }
 
   func current(_ oid: OID, _ session: SessionState) throws -> Int64 {
-    let name = try descriptor(oid, session).name
+    let sequence = try descriptor(oid, session)
+    try session.access.require(anyOf: [.usage, .select], on: session.securable(.sequence(sequence)))
     guard let value = latest[oid] else {
       throw SQLError(
-        .objectNotInPrerequisiteState, "currval of sequence \"\(name)\" is not yet defined in this session")
+        .objectNotInPrerequisiteState, "currval of sequence \"\(sequence.name)\" is not yet defined in this session")
     }
     return value
   }
+
+  /// Forgets the values that `currval` and `lastval` return.
+  func forgetLatest() { (latest, lastValue) = ([:], nil) }
 
   func last() throws -> Int64 {
     guard let lastValue else {

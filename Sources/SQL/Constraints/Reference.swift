@@ -48,13 +48,22 @@ struct Reference {
         event.values.compactMap(parentKey).map(layout.keyShareLock), SessionLock(.update))
     }
     let columns = key.columns.map { Quoting.identifier(child.column($0).name) }
+    // An action needs no privilege, but it is audited.
+    func record(_ privileges: Privileges) throws {
+      try session.access.recordAccess(
+        [Requirement(object: session.securable(.table(child)), privileges: privileges)],
+        statement: "action of foreign key \(Quoting.identifier(key.name))")
+    }
     func assign(_ value: (Int) -> String) throws {
+      try record(.update)
       let assignments = columns.enumerated().map { "\($1) = \(value($0))" }.joined(separator: ", ")
       _ = try run("UPDATE \(table) c SET \(assignments) FROM", event.values, replacements: event.replacements)
     }
     let action = event.kind == .deleted ? key.options.onDelete : key.options.onUpdate
     switch action {
-    case .cascade where event.kind == .deleted: _ = try run("DELETE FROM \(table) c USING", event.values)
+    case .cascade where event.kind == .deleted:
+      try record(.delete)
+      _ = try run("DELETE FROM \(table) c USING", event.values)
     case .cascade: try assign { "k.v\(columns.count + $0)" }
     case .setNull: try assign { _ in "NULL" }
     case .setDefault, .noAction, .restrict:

@@ -22,20 +22,21 @@ final class FeedTranslator {
   init(_ call: RowCall) { self.call = call }
 
   func run(_ feed: FeedCall) throws -> Reply {
-    var (feed, name, id) = (feed, String?.none, TableID?.none)
+    var (feed, name, id, resumed) = (feed, String?.none, TableID?.none, Reply?.none)
     switch feed {
     case .subscribe(let name, let table, let owner):
       let stored = try table.map { try storage(of: $0, after: nil) }
       try authorize(stored, isAudited: false)
       return try call.passToNode(.feed(.subscribe(name: name, table: stored, owner: owner)))
     case .open(var options):
-      if let reply = try resumeInNativeTable(options) { return reply }
+      resumed = try resumeInNativeTable(options)
+      guard resumed == nil else { break }
       options.table = try options.table.map { try storage(of: $0, after: options.after) }
       (feed, name) = (.open(options), options.table)
       if name != nil || options.subscription == nil { try authorize(name, isAudited: false) }
     case .next(let cursor): id = cursor.table
     }
-    var reply = try call.passToNode(.feed(feed))
+    var reply = try resumed ?? call.passToNode(.feed(feed))
     guard let page = reply.page else { return reply }
     // The page may have changes that are later than a revocation, so it is checked once it has been read.
     let tables = page.events.compactMap(\.tableWithRow)
@@ -57,14 +58,25 @@ final class FeedTranslator {
   private func authorize(_ storage: String?, isAudited: Bool) throws {
     try session.access.require(.changes, to: "read changes")
     guard let storage else { return try session.access.require(.readAllData, to: "read the changes of all tables") }
-    let native = [
-      Requirement(object: Securable(SchemaDescriptor.standard, in: .standard), privileges: .usage),
-      Requirement(object: Securable(nativeTable: storage), privileges: .select),
-    ]
-    guard let requirements = try StorageName.isStored(storage) ? source(storage)?.requirements : native else {
+    guard
+      let requirements = try StorageName.isStored(storage)
+        ? source(storage)?.requirements : requirements(native: storage)
+    else {
       return try session.access.require(.readAllData, to: "read the changes of a stored table")
     }
     if try isAudited || session.access.unmet(requirements) != nil { try session.access.authorize(requirements) }
+  }
+
+  /// The access list of a converted table has moved to its successor.
+  private func requirements(native name: String) throws -> [Requirement] {
+    let own = [
+      Requirement(object: Securable(SchemaDescriptor.standard, in: .standard), privileges: .usage),
+      Requirement(object: Securable(nativeTable: name), privileges: .select),
+    ]
+    guard try session.access.unmet(own) != nil, call.hasNativeTables else { return own }
+    return try call.transaction { _ in
+      call.find(name).flatMap { $0.conversion == nil ? nil : call.requirements(.select, on: $0) } ?? own
+    }
   }
 
   /// Opens a feed whose cursor precedes the conversion or the drop of a native table. Returns nil for any other.
@@ -74,6 +86,7 @@ final class FeedTranslator {
     let directory = session.engine.directory
     guard !StorageName.isStored(name), (directory.tables + directory.retained).contains(where: { $0.name == name })
     else { return nil }
+    try authorize(name, isAudited: false)
     let reply = try call.passToNode(.feed(.open(options)))
     return reply.problem?.code == .tableNotFound ? nil : reply
   }

@@ -72,13 +72,13 @@ struct TableDefinitions {
       var table = try call.find(name) ?? call.table(name).descriptor
       var statements = DefinitionStatements(schema: call.schemaName, table: table.name)
       try recording("ALTER TABLE", name) {
-      let texts = try statements.alter(JSONValue.parse(body))
-      if table.native != nil, !texts.isEmpty {
-        let editor = SchemaEditor(session)
-        try editor.begin("ALTER TABLE")
-        table = try editor.lockTable(editor.qualifiedName(.table(table))) ?? table
-      }
-      try execute(texts, on: table.oid)
+        let texts = try statements.alter(JSONValue.parse(body))
+        if table.native != nil, !texts.isEmpty {
+          let editor = SchemaEditor(session)
+          try editor.begin("ALTER TABLE")
+          table = try editor.lockTable(editor.qualifiedName(.table(table))) ?? table
+        }
+        try execute(texts, on: table.oid)
       }
       return Reply(outcome: .result, body: Self.describe(call.catalog.table(table.oid) ?? table, view))
     default: preconditionFailure("the operation concerns definitions")

@@ -25,6 +25,7 @@ package final class TableService {
     (session.loginUser, session.settings) = (
       request.scope.user.take() ?? Role.administratorName, (Settings(), Settings())
     )
+    session.sequences.forgetLatest()
     session.startStatementTimer(timeout: request.timeout)
     defer {
       session.stopStatementTimer()

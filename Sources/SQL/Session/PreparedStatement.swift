@@ -4,7 +4,7 @@ final class PreparedStatement {
   /// The number of statements that precede this one in the text.
   let position: Int
   /// The part of the text that has this statement.
-  private let source: ArraySlice<UInt8>
+  let source: ArraySlice<UInt8>
   private var cachedSummary: StatementSummary?
   /// Nil if the text has no statement.
   let syntax: Syntax.Statement?

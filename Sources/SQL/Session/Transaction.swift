@@ -317,6 +317,7 @@ final class Transaction {
   func commit(by end: (StorageTransaction) throws -> Void) throws {
     try foreignKeys.checkPending()
     try session.advisoryLocks.verify()
+    try policyChange.write(session)
     if changesCatalog {
       storage.beginStatement()
       _ = try storage.lock([catalogTable().key(.version)], SessionLock(.update))

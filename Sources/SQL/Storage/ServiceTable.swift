@@ -51,9 +51,6 @@ struct ServiceTable {
 
   /// Locks and writes rows. A nil value is a deletion.
   func write(_ rows: [(key: String, value: [UInt8]?)], in storage: StorageTransaction) throws {
-    guard rows.allSatisfy({ $0.value?.count ?? 0 <= KeyValueTable.valueBytesMax }) else {
-      throw SQLError(.programLimitExceeded, "the role or the access list is too large")
-    }
     try lock(rows.map(\.key), in: storage)
     try storage.write(rows.map { (key($0.key), $0.value.map(KeyValueTable.row)) })
   }

@@ -12,7 +12,8 @@ final class SystemTable: Sendable {
   private let makeRows: @Sendable (SystemView) throws -> [Row]
 
   static let all =
-    relationTables + typeTables + clusterTables + accessTables + emptyTables + views + informationSchema + monitoringTables
+    relationTables + typeTables + clusterTables + accessTables + emptyTables + views + informationSchema
+    + monitoringTables
   /// The owner of the built-in objects.
   static let owner = SystemView.roleOID(Role.administratorName)
 

@@ -28,6 +28,7 @@ final class AccessControl {
   private var waiting: [() -> Void] = []
   /// When the waiting requests are processed again, so that they notice their deadlines.
   private(set) var nextRetry = Instant.never
+  private var seenGeneration: UInt64 = 0
   private var catalogGeneration: UInt64?
   /// The table that `isNative` has found last.
   private var lastNative: (name: Name, generation: UInt64?)?
@@ -38,7 +39,7 @@ final class AccessControl {
     (self.node, lease) = (node, PolicyLease(sessions: sessions))
     passwords = Passwords(sessions: sessions, lease: lease)
     auditor = Auditor(queue: sessions.auditQueue, sessions: sessions, node: "\(node.settings.me.node)")
-    let retrySoon: () -> Void = { [unowned self] in if !waiting.isEmpty { nextRetry = .zero } }
+    let retrySoon: () -> Void = { [unowned self] in nextRetry = .zero }
     (lease.finished, passwords.finished, auditor.flushed) = (retrySoon, retrySoon, retrySoon)
   }
 
@@ -65,6 +66,9 @@ final class AccessControl {
     nextRetry = .never
     for retry in exchange(&waiting, with: []) { retry() }
   }
+
+  /// Returns whether the policy has changed since the last call.
+  func takePolicyChange() -> Bool { exchange(&seenGeneration, with: lease.generation) != lease.generation }
 
   // MARK: - Decisions
 
@@ -131,7 +135,7 @@ final class AccessControl {
           + "`fscluster grant \(roles[0].rawValue) --to \(principal.name)`.")
     }
     switch rule {
-    case .login, .tables: return nil
+    case .login, .identity, .tables: return nil
     case .roles(let roles): return require(roles)
     case .shards(let table):
       return table.map { principal.hasAnyPrivilege(onNativeTable: $0) } == true ? nil : require([.monitor, .backup])

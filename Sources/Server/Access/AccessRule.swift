@@ -7,6 +7,8 @@ import FSTables
 enum AccessRule: Equatable {
   /// Any role that can log in. If more is needed, whoever serves the request checks it.
   case login
+  /// Like `login`, for a request that shows only who the caller is. It works without a quorum, so that the console does.
+  case identity
   /// Privileges on the tables that it names. `AccessControl` checks them if it can, and otherwise passes the user on to
   /// `TableService`.
   case tables
@@ -32,44 +34,56 @@ extension Route {
       (transaction?.call(.scan(query)) ?? .scan(query)).rule(in: scope)
     case .feed(let options): Operation.feed(.open(options)).rule(in: scope)
     case .watchShards(let table): .shards(of: table)
+    case .access(.identity): .identity
     case .sql, .access, .probe, .openAPI, .rejected: .login
-    case .certificates: isRead ? .monitoring : .administration
+    case .certificates, .encryption: isRead ? .monitoring : .administration
+    case .diagnostics(let query):
+      query.includesKeys ? .superuser : query.includesDetails ? .administration : .monitoring
     case .linkIdentity: .monitoring
-    case .faults: .administration
+    case .faults, .profile: .administration
     }
   }
 }
 
 extension Operation {
+  private var namesOnlySystemTables: Bool {
+    func isSystemTable(_ name: String) -> Bool { SystemTables.all.contains { $0.name == name } }
+    switch self {
+    case .dropTable(let name), .describeTable(let name): return isSystemTable(name)
+    default: return allSatisfyTables { name, _ in isSystemTable(name) }
+    }
+  }
+
   func rule(in scope: TableScope?) -> AccessRule {
     switch self {
     case .get, .scan, .lookup, .lookups, .read, .snapshot, .follower:
       if scope == .storage { return .backup }
-      let readsSystemTables =
-        scope == nil && allSatisfyTables { name, _ in SystemTables.all.contains { $0.name == name } }
-      return readsSystemTables ? .roles([.monitor, .backup]) : .tables
+      return scope == nil && namesOnlySystemTables ? .roles([.monitor, .backup]) : .tables
+    // The node rejects these for its system tables, which SQL does not know.
     case .put, .patch, .delete, .batch, .write, .idempotent, .createTable, .alterTable, .dropTable:
-      return scope == .storage ? .superuser : .tables
+      return scope == .storage || scope == nil && namesOnlySystemTables ? .superuser : .tables
+    case .describeTable where scope == nil && namesOnlySystemTables: return .roles([.monitor, .backup])
     case .listTables, .describeTable, .feed: return scope == .storage ? .backup : .tables
     case .transaction(let call):
       if call.action == .list { return .monitoring }
       return call.statement == nil ? .login : scope == .storage ? .superuser : .tables
     case .listShards(let table): return .shards(of: table)
     case .clusterStatus, .nodesStatus: return .roles([.monitor, .backup])
-    case .listJobs, .link(.status): return .monitoring
+    case .listJobs, .link(.status), .upgrade(.status): return .monitoring
+    case .diagnostics(let request): return request.kind == .metrics ? .monitoring : .superuser
     case .listSnapshots: return .roles([.monitor, .backup])
     case .pinSnapshot, .renewSnapshot: return .backup
     case .releaseSnapshot: return .roles([.backup, .administration])
     case .listSubscriptions: return .roles([.changes, .monitor])
     case .subscription(.acknowledge(let name, _)), .subscription(.drop(let name)): return .subscription(name)
     case .revoke, .setNode, .removeNode, .changeMembers, .job, .transferLeadership, .recover, .link(.pause),
-      .link(.switchOver), .link(.promote):
+      .link(.switchOver), .link(.promote), .upgrade:
       return .administration
     // Whoever chooses the other cluster can read or replace all data.
     case .link(.follow), .link(.unlink): return .superuser
     // Only nodes, and the holders of join tokens and link tokens, make these requests.
     case .link(.attach), .link(.peer), .join, .scoped, .shard, .changes, .subscription, .linkCommand, .linkActivity,
-      .latestVersion, .takeTimestamps, .shardAdmin:
+      .latestVersion, .takeTimestamps, .shardAdmin, .upgradeCommand:
       return .superuser
     }
   }

@@ -20,11 +20,13 @@ extension Clients {
       isAdministrator: connection.cachedToken.isAdministrator)
   }
 
+  private var cannotReadPolicy: Bool { access.lease.isCutOff(at: now) || !node.knowsSystemLeader }
+
   /// Processes a request again later, unless its deadline has passed.
   func postpone(_ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(RequestHead(view)) ?? Router.timeoutDefault)
     guard now < view.startedAt + timeout else {
-      return respond(access.lease.isCutOff(at: now) ? .noQuorum : .deadlinePassed(executed: false), to: handle, session)
+      return respond(cannotReadPolicy ? .noQuorum : .deadlinePassed(executed: false), to: handle, session)
     }
     let isWaiting = access.wait(at: now) { [unowned self] in
       guard !connection.isEnding, session.request(handle)?.hasResponse == false else {
@@ -56,17 +58,17 @@ extension Clients {
     _ route: Route, typed: TypedRead?, _ scope: inout TableScope?, _ view: RequestView, _ handle: StreamHandle,
     _ connection: Connection, _ session: ServerSession
   ) -> Bool {
-    if case .probe = route { return true }
+    guard Router.probe(view.path) == nil else { return true }
     let (caller, isRead) = (caller(view, connection), view.method == .get || view.method == .head)
     let (rule, operation) = (route.rule(in: scope, isRead: isRead), route.firstOperation(typed: typed))
     // The administrator waits only to learn what has to be audited, and only while the node can read the policy.
-    if caller.isAdministrator, rule == .tables || !isRead, !access.lease.isValid(at: now),
-      !access.lease.isCutOff(at: now)
+    if caller.isAdministrator, rule == .tables || scope == .storage || !isRead, !access.lease.isValid(at: now),
+      !cannotReadPolicy
     {
       postpone(view, handle, connection, session)
       return false
     }
-    var action: String { "\(String(describing: view.method).uppercased()) \(Self.auditedPath(view))" }
+    var action: String { "\(view.method.name) \(Self.auditedPath(view))" }
     switch access.decide(rule, operation, of: caller, in: scope, since: view.startedAt, at: now) {
     case .waiting: postpone(view, handle, connection, session)
     case .denied(let problem):
@@ -124,18 +126,47 @@ extension Clients {
   }
 
   /// Returns why a stream that has begun must end: its credentials or its role are no longer valid, or it has lost a role
-  /// that `rule` requires.
+  /// that `rule` requires. The result is `awaitsPolicy` if that is not known yet.
   func revocation(of rule: AccessRule, _ view: RequestView, _ connection: Connection) -> Problem? {
-    if let problem = identityProblem(view, connection) {
-      // The password's result is no longer cached.
-      return problem == .awaitsPolicy ? .overloaded("the credentials must be checked again") : problem
-    }
+    if let problem = identityProblem(view, connection) { return problem }
     guard !connection.cachedToken.isAdministrator else { return nil }
-    guard access.lease.isValid(at: now) || !access.lease.isCutOff(at: now) || access.lease.isInGracePeriod(at: now)
-    else {
-      return .noQuorum
+    guard access.lease.isValid(at: now) || rule != .tables && access.lease.isInGracePeriod(at: now) else {
+      return access.lease.isCutOff(at: now) ? .noQuorum : .awaitsPolicy
     }
     return access.denial(by: rule, of: access.lease.principal(caller(view, connection).user))
+  }
+
+  /// Calls `resume` later if a stream's problem is `awaitsPolicy`. Returns whether it will.
+  func postponeStream(after problem: Problem, _ connection: Connection, _ resume: @escaping () -> Void) -> Bool {
+    problem == .awaitsPolicy
+      && access.wait(at: now) { [unowned self] in
+        guard !connection.isEnding else { return }
+        resume()
+        markDirty(connection)
+      }
+  }
+
+  /// Processes the waiting requests again, and after a change of the policy checks the open sessions.
+  func followAccess() {
+    access.retryWaiting()
+    guard access.takePolicyChange() else { return }
+    for case let connection? in connections { connection.postgreSQL.map { checkCredentials($0, connection) } }
+  }
+
+  /// Passes a call of the row API to SQL's threads, with its user. The user is missing if the call was authorized for a table of
+  /// the row API, which has been converted or replaced since.
+  func run(_ call: SQLTableRequest, id: RequestID) {
+    guard call.scope.user == nil, let request = call.client.flatMap({ pending[$0] }), !request.isUnrestricted
+    else { return sqlTables.run(call, id: id) }
+    guard let connection = connections[Int(request.slot)], connection.number == request.connection,
+      let view = connection.transport.session?.request(request.stream), identityProblem(view, connection) == nil
+    else {
+      return inbox.put(
+        .sqlTableReplied(id, Reply(Problem(.conflict, "The table has changed, and nothing was executed: retry."))))
+    }
+    var checked = call
+    checked.scope.user = caller(view, connection).user
+    sqlTables.run(checked, id: id)
   }
 
   /// Serves a call about the caller, tokens or the audit log.
@@ -182,7 +213,7 @@ extension Route {
     case .operation(.renewSnapshot), .operation(.subscription(.acknowledge)), .operation(.recover(lost: nil)): false
     case .operation(.feed(.subscribe)), .operation(.recover): true
     case .operation(let operation): operation.isWrite && ![.tables, .login].contains(operation.rule(in: nil))
-    case .certificates, .faults: !isRead
+    case .certificates, .encryption, .faults: !isRead
     default: false
     }
   }

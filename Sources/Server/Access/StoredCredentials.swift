@@ -72,7 +72,7 @@ struct StoredCredentials {
 }
 
 extension Problem {
-  /// Never sent: the request waits instead.
+  /// The request waits instead, unless too many do.
   static let awaitsPolicy = Problem(.notReady, "The credentials have not been checked yet.")
   static let throttledLogin = Problem(
     .unauthenticated, "Too many logins have failed. Wait up to a minute, and try again.")

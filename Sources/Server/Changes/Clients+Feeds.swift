@@ -61,6 +61,9 @@ extension Clients {
       }
       body = try self.body(of: reply.page?.events ?? [], feed.call)
     } catch {
+      if postponeStream(after: error, connection, { self.handleFeedPage(reply, handle, connection, session) }) {
+        return connection.feeds[handle.rawValue] = feed
+      }
       guard feed.hasBegun, feed.call == nil else { return respond(error, to: handle, session) }
       return abortLines(error, cursor: nil, handle, session)
     }

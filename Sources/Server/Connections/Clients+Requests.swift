@@ -228,7 +228,12 @@ extension Clients {
   }
 
   func identityProblem(_ view: RequestView, _ connection: Connection) -> Problem? {
-    let problem = identityProblem(view.header(.authorization), connection, since: view.startedAt)
+    let header = view.header(.authorization)
+    // A browser presents its certificate also for the requests that other sites make.
+    if header == nil, let site = view.header(.secFetchSite), !site.equals("same-origin"), !site.equals("none") {
+      return Problem(.unauthenticated, "A client certificate is not accepted for a request from another site.")
+    }
+    let problem = identityProblem(header, connection, since: view.startedAt)
     if connection.cachedToken.hasFailedCheck {
       connection.cachedToken.hasFailedCheck = false
       connection.transport.session?.throttle.charge(perSecond: limits.failedTokenChecksPerSecond, at: now)
@@ -250,7 +255,8 @@ extension Clients {
     let id = pending.insert(
       PendingRequest(
         connection: connection.number, slot: Int32(connection.slot), kind: kind, isStream: false,
-        isConditionalRead: kind == .read && head.ifNoneMatch != nil, stream: handle, startedAt: startedAt))
+        isConditionalRead: kind == .read && head.ifNoneMatch != nil,
+        isUnrestricted: connection.cachedToken.isAdministrator, stream: handle, startedAt: startedAt))
     passToNode(
       Request(
         id: id, deadline: now + .milliseconds(milliseconds), operation: operation, isDirect: head.route != nil,

@@ -16,6 +16,7 @@ extension Clients {
     let rule = read.rule(in: stream.scope)
     // A stream can stay open for long, so each page is authorized.
     if stream.hasBegun, let problem = revocation(of: rule, view, connection) {
+      if postponeStream(after: problem, connection, { self.fetch(handle, connection, session) }) { return }
       return failStream(stream, problem, handle, connection, session)
     }
     stream.isFetching = true

@@ -75,6 +75,7 @@ extension Clients {
     }
     let isDue = watch.generation != node.routesGeneration || now - watch.wroteAt >= watch.silenceMax
     if let problem = endOfService ?? (isDue ? revocation(of: .shards(of: watch.table), view, connection) : nil) {
+      guard problem != .awaitsPolicy else { return true }
       abortLines(problem, cursor: nil, watch.handle, session)
       markDirty(connection)
       return false

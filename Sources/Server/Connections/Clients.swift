@@ -320,7 +320,7 @@ package final class Clients {
     if now >= watches.nextCheck { serveWatches() }
     if now >= wakeUps.next { wakeUps.takeDue(at: now).forEach(wake) }
     if now >= admission.nextDeadline { expireQueuedReads() }
-    if now >= access.nextRetry { access.retryWaiting() }
+    if now >= access.nextRetry { followAccess() }
     if now >= acceptsAt { resumeAccepting() }
     guard now >= nextSweep else { return }
     nextSweep = now + .seconds(1)

@@ -132,6 +132,8 @@ struct PendingRequest {
   var isStream: Bool
   /// Whether this is a single-row read with `if-none-match`.
   var isConditionalRead = false
+  /// Whether the request is known to need no privileges.
+  var isUnrestricted = false
   var stream: StreamHandle
   var startedAt: Instant
 }

@@ -220,7 +220,8 @@ final class SQLWorkload {
     log.finalConversions = try conversions.convertedTables(connection)
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
     let expected =
-      try 5 + AccessWorkload.storedTables + log.finalConversions.count + connection.query("select from pg_index where not indisprimary").count
+      try 5 + AccessWorkload.storedTables + log.finalConversions.count
+      + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
     require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")
   }
