@@ -234,7 +234,7 @@ class Tools(Case):
             view = json.loads(self.fscluster("top", "--once", "--json").stdout)
             busiest = [(one["table"], one["leader"]) for one in view["shards"][:1]]
             writes = view["nodes"][0].get("activity", {}).get("writes", {})
-            return busiest == [("orders", "n2")] and view["tables"][0]["table"] == "orders" and writes.get("median_us")
+            return busiest == [("orders", "n2")] and [one["table"] for one in view["tables"][:1]] == ["orders"] and writes.get("median_us")
 
         with repeating(lambda number: self.table.put(B, number), pause=0.05):
             self.cluster.wait(is_complete, "top shows the writes")
