@@ -138,6 +138,23 @@ class Standby(Case):
         self.assertEqual(retrying(self.copy.using(once).put, A, 4).headers["fs-replayed"], "true")
         self.assertEqual((self.copy.get(A), "orders" in self.west.stored_tables()), (5, False))
 
+    @unittest.skipUnless(FULL, "needs --full")
+    def test_grants_and_revocations_reach_the_standby(self):
+        self.passes(self.west, *self.link_options(self.east))
+        token = self.west.cluster.make_token("ada")
+
+        def status(table):
+            return self.west.cluster.call("GET", f"/v1/tables/{table}/rows/{A}", token=token).status
+
+        with postgres.connect(self.east.cluster) as primary:
+            primary.execute(f"create table items (k bigint primary key); insert into items values ({A})")
+            primary.execute("create role ada login; grant select on orders, items to ada")
+            self.west.wait(lambda: (status("orders"), status("items")) == (200, 200), "the standby has the grants")
+            primary.execute("revoke select on orders from ada")
+            self.west.wait(lambda: (status("orders"), status("items")) == (403, 200), "the standby has the revocation")
+            primary.execute("revoke select on items from ada")
+            self.west.wait(lambda: status("items") == 403, "the standby has the second revocation")
+
     def test_a_standby_reports_its_role_and_rejects_what_belongs_to_the_primary(self):
         self.assertEqual(self.west.client.call("GET", "/v1/cluster").json["role"], "primary")
         self.passes(self.west, *self.link_options(self.east))
