@@ -312,23 +312,23 @@ class Matrices(unittest.TestCase):
                     self.assertIsNone(attempt(admin, f"{right}; set local role x", statement))
 
     def test_databases_have_owners_and_can_be_closed(self):
-        admin.execute("create role founder login createdb")
-        with postgres.connect(cluster, 2, user="founder", password=cluster.make_token("founder")) as founder, \
+        admin.execute("create role creator login createdb")
+        with postgres.connect(cluster, 2, user="creator", password=cluster.make_token("creator")) as creator, \
                 postgres.connect(cluster, 3, user=role("none"), password=tokens["none"]) as stranger:
-            founder.execute("create database shop")
+            creator.execute("create database shop")
             for statement in ("create database other", "drop database shop"):
                 self.assertRaises(psycopg.errors.InsufficientPrivilege, stranger.execute, statement)
-            with postgres.connect(cluster, user="founder", password=cluster.make_token("founder"), dbname="shop") as inside:
+            with postgres.connect(cluster, user="creator", password=cluster.make_token("creator"), dbname="shop") as inside:
                 inside.execute("create table goods (id integer primary key); grant select on goods to public")
             in_shop = as_user("none").using({"fs-database": "shop"})
             self.assertEqual(status(in_shop, "GET", "/v1/tables/goods/rows"), 200)
-            founder.execute("revoke connect on database shop from public")
+            creator.execute("revoke connect on database shop from public")
             self.assertEqual(status(in_shop, "GET", "/v1/tables/goods/rows"), 403)
             with self.assertRaisesRegex(psycopg.OperationalError, "permission denied for database"):
                 postgres.connect(cluster, user=role("none"), password=tokens["none"], dbname="shop")
-            self.assertRaises(psycopg.errors.DependentObjectsStillExist, admin.execute, "drop role founder")
-            founder.execute("drop database shop")
-        admin.execute("drop role founder")
+            self.assertRaises(psycopg.errors.DependentObjectsStillExist, admin.execute, "drop role creator")
+            creator.execute("drop database shop")
+        admin.execute("drop role creator")
 
 
 class Detours(unittest.TestCase):

@@ -108,7 +108,7 @@ package final class AccessService {
       "must be superuser to issue a token for another role, for more than 30 days, or without a password"
     ) { $0.isSuperuser || hasPassword && user == session.user && lifetime <= Self.ownLifetimeSecondsMax }
     let text = IssuedToken.prefix + String(utf8: Base64.url.encode(Digest.secret(24)))
-    // Whoever finds a leaked token can compute its serial, and so revoke it.
+    // A person who finds a leaked token can compute its serial, and so revoke it.
     let serial = Hex.encode(Digest.sha256(Array(text.utf8)).prefix(8))
     let token = IssuedToken(
       serial: serial, user: user, issuer: session.user, created: now, expires: now + lifetime)

@@ -5,7 +5,7 @@ import FSTables
 /// What a request requires of its user. The switches have no default, so a new route or operation does not compile without
 /// a rule.
 enum AccessRule: Equatable {
-  /// Any role that can log in. If more is needed, whoever serves the request checks it.
+  /// Any role that can log in. The handler of the request checks any further privileges.
   case login
   /// Like `login`, for a request that shows only who the caller is. It works without a quorum, so that the console does.
   case identity
@@ -79,7 +79,7 @@ extension Operation {
     case .revoke, .setNode, .removeNode, .changeMembers, .job, .transferLeadership, .recover, .link(.pause),
       .link(.switchOver), .link(.promote), .upgrade:
       return .administration
-    // Whoever chooses the other cluster can read or replace all data.
+    // A user who chooses the other cluster can read or replace all data.
     case .link(.follow), .link(.unlink): return .superuser
     // Only nodes, and the holders of join tokens and link tokens, make these requests.
     case .link(.attach), .link(.peer), .join, .scoped, .shard, .changes, .subscription, .linkCommand, .linkActivity,

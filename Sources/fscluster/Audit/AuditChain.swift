@@ -32,8 +32,8 @@ struct AuditTampering: Error, Encodable, Equatable {
 
 /// Verifies the hash chain of the audit log (Docs/Operating/Audit.md), one record at a time.
 ///
-/// A record's hash is SHA-256 of the previous hash and the record's text. The hash has no key, so whoever can write to
-/// the log can also compute a new chain. Only a checkpoint that was stored elsewhere reveals that.
+/// A record's hash is SHA-256 of the previous hash and the record's text. The hash has no key, so a user who can write to
+/// the log can compute a new chain. Only a checkpoint that was stored elsewhere reveals that.
 struct AuditChain {
   private struct Numbered: Decodable { var sequence: UInt64 }
 

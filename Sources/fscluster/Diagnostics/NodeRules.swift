@@ -1,6 +1,6 @@
 /// Finds the problems that one node's own reports show.
 struct NodeRules {
-  /// The mean wait at which a leader gives up its shards because of its disk.
+  /// The mean disk wait at which a node transfers leadership of its shards.
   private static let slowWriteMicroseconds: UInt64 = 50_000
   private static let hangingWriteMilliseconds: UInt64 = 5000
   private static let nearlyFullPercent: UInt64 = 80
