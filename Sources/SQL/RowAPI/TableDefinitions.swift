@@ -120,8 +120,12 @@ struct TableDefinitions {
       reply.resource = .table(statements.table)
       return reply
     }
+    // The node would accept the request if the table were converted in the meantime.
+    guard call.find(name)?.native == nil else {
+      throw Rejection(.tableExists, "Choose another name, or drop the table first with DELETE.", table: name)
+    }
     // The lock on the name keeps SQL from taking it in the meantime.
-    if CatalogTable(.standard, in: session.engine.directory) != nil, call.find(name)?.native == nil {
+    if CatalogTable(.standard, in: session.engine.directory) != nil {
       _ = try SchemaEditor(session).claim(Syntax.Name(schema: call.schemaName, name: name))
     }
     let reply = try call.passToNode(.createTable(body: body))
