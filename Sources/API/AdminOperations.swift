@@ -8,6 +8,9 @@ package enum NodesChange: Equatable, Sendable {
   case nodes(add: [NodeID], remove: [NodeID])
   /// Cancels the change in progress.
   case cancel
+  /// Sets the lanes of a node, apart from lane 0. If they are set already, it succeeds once no shard needs another lane of
+  /// that node. Only the node itself sends this.
+  indirect case lanes(of: Member, [Member])
 }
 
 /// A step that the holder of a join token requests.

@@ -252,6 +252,11 @@ extension NodesChange {
         writer.writeVarint(UInt64(list.count))
         for node in list { writer.writeVarint(UInt64(node.rawValue)) }
       }
+    case .lanes(let host, let lanes):
+      writer.write(UInt8(3))
+      writer.write(host)
+      writer.writeVarint(UInt64(lanes.count))
+      for lane in lanes { writer.write(lane) }
     }
   }
 
@@ -261,6 +266,10 @@ extension NodesChange {
     case 2:
       let add = try NodesChange.readNodes(&reader)
       self = .nodes(add: add, remove: try NodesChange.readNodes(&reader))
+    case 3:
+      let (host, count) = (try reader.readMember(), try reader.readVarint())
+      guard count < LaneID.countMax else { throw .invalid("too many lanes in membership change") }
+      self = .lanes(of: host, try (0..<count).map { (_) throws(DecodeError) in try reader.readMember() })
     default: throw .invalid("unknown membership change")
     }
   }

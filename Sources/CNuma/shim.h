@@ -25,3 +25,8 @@ static inline long fs_numa_locate(const unsigned long *addresses, unsigned long 
 static inline long fs_numa_run_on(const unsigned long *processors, unsigned long words) {
   return syscall(__NR_sched_setaffinity, 0L, words * sizeof *processors, processors);
 }
+
+/// sched_getaffinity(2) for the calling thread, into a bit mask of `words` words: a positive number, or -1 and errno.
+static inline long fs_numa_allowed(unsigned long *processors, unsigned long words) {
+  return syscall(__NR_sched_getaffinity, 0L, words * sizeof *processors, processors);
+}

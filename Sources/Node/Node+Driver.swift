@@ -104,6 +104,10 @@ extension Node {
   /// Returns a table's description, as of this node's applied state.
   package func table(named name: String) -> Table? { lane.catalog.table(named: name) }
 
+  /// Whether this lane has applied its own admission to the cluster, and so has a catalog that can serve clients.
+  package var isMember: Bool { lane.system.raft.appliedConfiguration.configuration.contains(lane.settings.me) }
+  /// This lane's part of the body of `GET /v1/transactions`.
+  package var transactionListJSON: [UInt8] { transactions.monitor.listJSON }
   package var leader: NodeID? { lane.system.leader }
   package var isLeader: Bool { lane.system.isLeader }
   package var waitingRequests: Int { router.requests.count }

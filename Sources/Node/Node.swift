@@ -1,5 +1,5 @@
-// A node: one lane's journal and store, its replicas, the pending requests and the links to other nodes. It has one
-// entry point:
+// One lane of a node: its journal and store, its replicas, the pending requests and the links to other nodes. The other
+// lanes of the same node are peers like any others (Docs/Decisions/0068). It has one entry point:
 //
 //     node.step(event, at: now, into: &effects)
 //
@@ -117,6 +117,7 @@ package final class Node {
   let tableDropper: TableDropper
   let reporter: ShardReporter
   let membership: Membership
+  let laneRegistration: LaneRegistration
   let quorumRecovery: QuorumRecovery
   let statusCollector: StatusCollector
   let diagnostics: DiagnosticRelay
@@ -228,12 +229,13 @@ package final class Node {
     membership = Membership(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, router: router, raftDriver: raftDriver,
       leadership: leadership, proposer: proposer, placementAdvisor: placementAdvisor)
+    laneRegistration = LaneRegistration(lane: lane, client: transactions.client)
     quorumRecovery = QuorumRecovery(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, raftDriver: raftDriver, lifecycle: lifecycle)
     statusCollector = StatusCollector(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
       scrubber: scrubber, placementAdvisor: placementAdvisor, jobRunner: jobRunner, quorumRecovery: quorumRecovery,
-      linkRunner: linkRunner)
+      linkRunner: linkRunner, laneRegistration: laneRegistration)
     diagnostics = DiagnosticRelay(lane: lane, peerSet: peerSet, router: router)
     requestDispatcher = RequestDispatcher(
       lane: lane, router: router, leadership: leadership, readPath: readPath, proposer: proposer, writePath: writePath,
@@ -275,6 +277,9 @@ package final class Node {
     case .linkClosed(let node): peerDispatcher.linkClosed(node)
     case .leftBehind(let node, let generation): quorumRecovery.leftBehind(by: node, in: generation)
     case .clusterVersionHeard(let version): versionGuard.noteFinalized(version)
+    case .lanesStarted(let lanes, let active): laneRegistration.start(lanes, active: active)
+    case .directoryChanged(let directory): peerDispatcher.adopt(directory)
+    case .siblingFailed(let fault): lane.fail(fault.text)
     case .requested(let request): router.accept(request)
     case .session(let id, let event): transactions.sessions.handle(event, of: id)
     case .sqlTableReplied(let id, let reply): sqlTables.replied(id, reply)
@@ -395,6 +400,7 @@ package final class Node {
     changeRetention.work()
     if lane.catalog.wasLinked, let link = lane.catalog.link { linkRunner.work(link) }
     leadSystem()
+    laneRegistration.work()
     if lane.now >= router.routing.dueAt { router.retryRouting() }
     if !router.routing.forwardWindows.isEmpty { router.resumeForwards() }
     if lane.now >= lane.tasks.dueAt { lane.tasks.run(at: lane.now) }

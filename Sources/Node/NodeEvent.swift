@@ -20,6 +20,12 @@ package enum NodeEvent {
   case leftBehind(by: NodeID, Generation)
   /// A peer's hello says that the cluster has been finalized at this version.
   case clusterVersionHeard(ClusterVersion)
+  /// For lane 0, once: the node's other lanes, in order. Only the first `active` of them are within the setting `cores`.
+  indirect case lanesStarted([Member], active: Int)
+  /// For the other lanes: lane 0's node directory has changed.
+  indirect case directoryChanged(NodeDirectory)
+  /// Another lane of this node has failed, which takes the whole node out of service.
+  case siblingFailed(NodeFault)
   case requested(Request)
   case session(SessionID, SessionEvent)
   /// The driver has performed one of `NodeEffects.sqlTableRequests`.
@@ -99,6 +105,9 @@ package enum Notice: Equatable, Sendable {
   case steppedDown(ShardID, Term)
   /// The configuration committed at this index removed this node from the shard.
   case removed(ShardID, LogIndex)
+  /// The number of this node's lanes that may have replicas has changed. The driver must record it. It may delete the other
+  /// lanes at the next start.
+  case lanesInUse(Int)
   /// This node dropped its rows of the shard, because other nodes store them.
   case becamePlaceholder(ShardID)
   /// Compaction has moved this many tree paths and overflow pages away from the end of the page file.

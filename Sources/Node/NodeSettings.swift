@@ -13,7 +13,7 @@ package struct NodeSettings: Sendable {
   package var clusterName: String
   /// The cluster's identity: 16 random bytes in hex.
   package var clusterID: String
-  /// This node. Its incarnation is that of the data directory and is set when the directory is opened.
+  /// This lane. Its incarnation is that of the data directory and is set when the directory is opened.
   package internal(set) var me: Member
   /// The node addresses from the configuration file. `Node.nodeDirectory` is authoritative.
   package var addresses: [(node: NodeID, address: String)]
@@ -22,7 +22,7 @@ package struct NodeSettings: Sendable {
   package var supportedVersions = VersionRange.release
   /// The URL scheme for clients: `https`, or `http` if the setting `insecure` allows plain text.
   package var scheme = "https"
-  /// The settings of all Raft groups, except that the system shard never quiesces.
+  /// The settings of all Raft groups, except that the system shard never quiesces and only nodes vote in it.
   package var raft: RaftSettings { didSet { share() } }
   private(set) var tableRaft: SharedRaftSettings
   private(set) var systemRaft: SharedRaftSettings
@@ -68,7 +68,7 @@ package struct NodeSettings: Sendable {
 
   private mutating func share() {
     var system = raft
-    system.quiesceAfter = nil
+    (system.quiesceAfter, system.hasLanesAsLearners) = (nil, true)
     (tableRaft, systemRaft) = (SharedRaftSettings(raft), SharedRaftSettings(system))
   }
 }

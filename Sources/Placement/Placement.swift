@@ -1,7 +1,9 @@
 // Placement decides where shards belong. It is a pure function from the reports of nodes and leaders to decisions, each
 // with a reason:
 //
-//     Scheduler(nodes:shards:settings:).decisions()
+//     LaneScheduler(nodes:shards:settings:).decisions()
+//
+// `Scheduler` chooses the nodes, and `LaneScheduler` wraps it to choose the lanes within each node.
 //
 // It makes at most one decision per shard, in this order of priority: repair (replica count, removed or dead nodes,
 // datacenter and zone diversity), moving leaders off drained nodes, splits, merges, moving leaders to preferred nodes,
@@ -107,6 +109,14 @@ package struct DiskUse: Equatable, Sendable {
     let onePercent = max(1, (used + free) / 100)
     self.init(percent: UInt8(min(100, used / onePercent)), scale: UInt8(63 - onePercent.leadingZeroBitCount))
   }
+
+  /// Combines the equal shares of a node's lanes. Returns nil if there are none.
+  package init?(shares: [DiskUse]) {
+    guard let scale = shares.map(\.scale).min() else { return nil }
+    let doublings = UInt8(63 - UInt64(shares.count).leadingZeroBitCount)
+    self.init(
+      percent: UInt8(shares.reduce(0) { $0 + Int($1.percent) } / shares.count), scale: min(57, scale + doublings))
+  }
 }
 
 /// A member of the cluster.
@@ -126,9 +136,37 @@ package struct NodeView: Equatable, Sendable {
   package var labels: NodeLabels
   /// The disk usage; nil if not reported.
   package var disk: DiskUse?
+  /// The node's lanes, starting with lane 0.
+  package var lanes: [LaneView]
 
   package init(_ member: Member, _ state: State = .up, labels: NodeLabels = NodeLabels(), disk: DiskUse? = nil) {
     (self.member, self.state, self.labels, self.disk) = (member, state, labels, disk)
+    lanes = [LaneView(member)]
+  }
+
+  /// Returns whether `replica` is the node or one of its lanes.
+  package func has(_ replica: Member) -> Bool { lanes.contains { $0.member == replica } }
+}
+
+/// A lane that may have replicas.
+package struct LaneView: Equatable, Sendable {
+  package var member: Member
+  /// Whether it can take another replica now.
+  package var isAvailable: Bool
+
+  package init(_ member: Member, isAvailable: Bool = true) { (self.member, self.isAvailable) = (member, isAvailable) }
+}
+
+extension [NodeView] {
+  /// Returns the node on which a replica is. A lane that no longer belongs to the cluster still counts as being on its
+  /// node, where another lane can take its place.
+  package func host(of replica: Member) -> NodeView? {
+    first { replica.node.isHost ? $0.member == replica : $0.member.node == replica.node.host }
+  }
+
+  /// Replaces each lane with its node. The result is sorted and has no duplicates.
+  package func hosts(of replicas: [Member]) -> [Member] {
+    replicas.allSatisfy(\.node.isHost) ? replicas : Set(replicas.map { host(of: $0)?.member ?? $0 }).sorted()
   }
 }
 

@@ -65,17 +65,6 @@ package struct Scheduler {
     return taken
   }
 
-  /// Returns whether no replica or leader would move, now or after the cool-down. Splits and merges are ignored.
-  package static func isBalanced(_ shards: [ShardView], among nodes: [NodeView], settings: PlacementSettings) -> Bool {
-    let cooledDown = shards.map { shard in
-      var shard = shard
-      (shard.sinceJob, shard.splitKey, shard.plannedKey, shard.mayMerge) = (settings.coolDown, [], [], false)
-      return shard
-    }
-    // A swap takes two decisions.
-    return Scheduler(nodes: nodes, shards: cooledDown, settings: settings).decisions(countMax: 2).isEmpty
-  }
-
   /// Returns the voters for a new table. `turn` rotates the starting node, so that tables created together are spread
   /// out too.
   package static func initialVoters(_ count: Int, among nodes: [NodeView], turn: Int) -> [Member] {
@@ -87,6 +76,7 @@ package struct Scheduler {
   /// Returns whether the `voters` that are not in `nodes` can be removed now, either because other nodes have space to
   /// replace them or because the cluster is so small that the shard should have fewer replicas.
   package static func hasPlace(for voters: [Member], wanted: Int, among nodes: [NodeView]) -> Bool {
+    let voters = nodes.hosts(of: voters)
     let able = nodes.count { voters.contains($0.member) || $0.state <= .suspect || $0.state == .drained }
     return able >= min(wanted, nodes.count, voters.count)
   }

@@ -40,17 +40,41 @@
   @inlinable package var description: String { "i\(rawValue)" }
 }
 
-/// The id of a node, displayed as its name: `n1`, `n2`, …
+/// The id of a node, or of one of its lanes (Docs/Decisions/0068). A node has the id of its lane 0.
+///
+/// It is displayed as its name: `n1`, `n2`, … for nodes, and `n2.3` for lane 3 of n2.
 @usableFromInline package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
+  /// The lane in the highest 8 bits, and the node's number in the others.
   @usableFromInline package var rawValue: UInt32
   @inlinable package init(_ rawValue: UInt32) { self.rawValue = rawValue }
   @inlinable package static func < (a: NodeID, b: NodeID) -> Bool { a.rawValue < b.rawValue }
-  @inlinable package var description: String { "n\(rawValue)" }
+  @inlinable package var description: String { isHost ? "n\(rawValue)" : "n\(host.rawValue).\(lane.rawValue)" }
 
-  /// Parses a name in the format of `description`. Returns nil for any other text.
+  @inlinable package static var numberMax: UInt32 { 0xFF_FFFF }
+
+  /// The node to which this lane belongs.
+  @inlinable package var host: NodeID { NodeID(rawValue & Self.numberMax) }
+  @inlinable package var isHost: Bool { rawValue <= Self.numberMax }
+  @inlinable package var lane: LaneID { LaneID(UInt16(rawValue >> 24)) }
+
+  /// Returns the id of another lane of the same node.
+  @inlinable package func with(_ lane: LaneID) -> NodeID { NodeID(UInt32(lane.rawValue) << 24 | host.rawValue) }
+
+  /// Parses the name of a node. Returns nil for any other text.
   package init?(name: some StringProtocol) {
-    guard name.first == "n", let value = UInt32(name.dropFirst()), value > 0, "n\(value)" == name else { return nil }
+    guard name.first == "n", let value = UInt32(name.dropFirst()), (1...Self.numberMax).contains(value),
+      "n\(value)" == name
+    else { return nil }
     rawValue = value
+  }
+
+  /// Parses the name of a node or of a lane, which may be lane 0. Returns nil for any other text.
+  package init?(laneName name: some StringProtocol) {
+    let parts = name.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
+    let suffix = parts.count == 2 ? String(parts[1]) : "0"
+    guard let host = NodeID(name: parts[0]), let lane = UInt16(suffix), lane < LaneID.countMax, "\(lane)" == suffix
+    else { return nil }
+    self = host.with(LaneID(lane))
   }
 }
 
@@ -62,10 +86,15 @@
   @inlinable package var description: String { "s\(rawValue)" }
 }
 
-/// A lane: one journal and one store of a node.
+/// A lane: one journal and one store of a node, and the thread that runs them.
 @usableFromInline package struct LaneID: Hashable, Sendable {
   @usableFromInline package var rawValue: UInt16
   @inlinable package init(_ rawValue: UInt16) { self.rawValue = rawValue }
+  @inlinable package init(index: Int) { rawValue = UInt16(index) }
+  @inlinable package var index: Int { Int(rawValue) }
+
+  /// The lanes of one node.
+  @inlinable package static var countMax: Int { 32 }
 }
 
 /// A random number assigned to a data directory when it is formatted. It identifies a wiped or copied directory.

@@ -119,6 +119,8 @@
     case auditOutsideTransaction = "audit-outside-transaction"
     /// The row API writes to a table that is locked for its conversion.
     case tableLockIgnored = "table-lock-ignored"
+    /// A lane beyond `cores` may be deleted as soon as it has left the system shard.
+    case laneReleasedEarly = "lane-released-early"
 
     /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?

@@ -51,6 +51,9 @@ package struct Configuration: Equatable, Sendable {
   package func isVoter(_ member: Member) -> Bool { voters.contains(member) || outgoing.contains(member) }
   package func contains(_ member: Member) -> Bool { isVoter(member) || learners.contains(member) }
 
+  /// Returns the learners that are lanes of `node`.
+  package func lanes(of node: NodeID) -> [Member] { learners.filter { $0.node.host == node && !$0.node.isHost } }
+
   /// All members, sorted and without duplicates.
   package var members: [Member] {
     var members: [Member] = []
@@ -65,17 +68,24 @@ package struct Configuration: Equatable, Sendable {
 // MARK: Encoding of a configuration entry's payload
 
 extension Configuration {
-  /// The maximum number of members in each list.
+  /// The maximum number of voters.
   package static let membersMax = 64
-  package static let encodedBytesMax = 5 + 12 * 4 * membersMax
+  /// The maximum number of learners that are lanes, and not whole nodes.
+  package static let lanesMax = 128
+  /// The maximum length of one list, and of all lists together. The latter keeps a replica's record within its limit.
+  static let listCountMax = membersMax + lanesMax
+  static let totalCountMax = 224
+  package static let encodedBytesMax = 5 + 12 * 4 * listCountMax
+
+  var totalCount: Int { voters.count + outgoing.count + learners.count + goal.count }
 
   /// Returns the encoding in format 2: u8 = 2, then for each of voters, outgoing, learners and goal a u8 count,
   /// followed by u32 node and u64 incarnation per member. Format 1 ends before the goal.
   package func encoded() -> [UInt8] {
-    var writer = ByteWriter(capacity: 5 + 12 * (voters.count + outgoing.count + learners.count + goal.count))
+    var writer = ByteWriter(capacity: 5 + 12 * totalCount)
     writer.write(UInt8(2))
     for list in [voters, outgoing, learners, goal] {
-      precondition(list.count <= Configuration.membersMax, "too many members in a configuration")
+      precondition(list.count <= Configuration.listCountMax, "too many members in a configuration")
       writer.write(UInt8(list.count))
       for member in list {
         writer.write(member.node.rawValue)
@@ -110,7 +120,7 @@ extension Configuration {
 
   private static func readMembers(_ reader: inout ByteReader) throws(DecodeError) -> [Member] {
     let count = Int(try reader.read(UInt8.self))
-    guard count <= membersMax else { throw .invalid("configuration has too many members") }
+    guard count <= listCountMax else { throw .invalid("configuration has too many members") }
     var members: [Member] = []
     for _ in 0..<count {
       let member = Member(node: NodeID(try reader.read()), incarnation: Incarnation(try reader.read()))

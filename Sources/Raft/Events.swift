@@ -124,6 +124,8 @@ package enum MemberChange: Equatable, Sendable {
   /// Add a member that receives the log but does not vote. An existing voter is not demoted.
   case addLearner(Member)
   case removeLearner(Member)
+  /// Replace all learners at once.
+  case learners([Member])
   /// Cancel the change in progress and keep the previous voters.
   case cancel
 }
@@ -138,7 +140,7 @@ package enum MemberChangeError: Error, Equatable, Sendable {
   case changing
   /// The configuration already matches the request.
   case unchanged
-  /// A group needs at least one voter, and has at most `Configuration.membersMax` members of each kind.
+  /// A group needs at least one voter, and has a limited number of members (`Configuration.membersMax`).
   case outOfRange
   /// The new voters would have no quorum: only `heard` of them have the log and are responsive.
   case quorumAtRisk(heard: Int, of: Int)

@@ -241,7 +241,7 @@ extension RaftGroup {
     refreshQuorumSentAt()
     effects.changes.append(.becameLeader(term))
     if configurationIndex == .zero || isRecovering {
-      appendOwn(.configuration, electorate.encoded())
+      appendOwn(.configuration, (isRecovering ? recoveredConfiguration : electorate).encoded())
     } else {
       appendOwn(.noop, [])
     }

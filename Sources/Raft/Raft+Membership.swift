@@ -55,7 +55,11 @@ extension RaftGroup {
   }
 
   private func jointConfiguration(_ current: Configuration) -> Configuration {
-    let learners = current.learners.filter { !current.goal.contains($0) }
+    var learners = current.learners.filter { !current.goal.contains($0) }
+    if settings.hasLanesAsLearners {
+      let leaving = current.voters.filter { !current.goal.contains($0) }.flatMap { current.lanes(of: $0.node) }
+      learners.removeAll(where: leaving.contains)
+    }
     #if PLANTED_BUGS
       if PlantedBug.singleStepChange.isPlanted { return Configuration(voters: current.goal, learners: learners) }
     #endif
@@ -95,6 +99,11 @@ extension RaftGroup {
     case .removeLearner(let member):
       guard current.learners.contains(member) else { throw .unchanged }
       return Configuration(voters: current.voters, learners: current.learners.filter { $0 != member })
+    case .learners(let wanted):
+      let next = Configuration(voters: current.voters, learners: Set(wanted).filter { !current.isVoter($0) })
+      guard next != current else { throw .unchanged }
+      guard next.learners.count <= Configuration.lanesMax else { throw .outOfRange }
+      return next
     case .cancel: preconditionFailure("handled above")
     }
   }
@@ -112,7 +121,8 @@ extension RaftGroup {
     let goal = Array(Set(wanted)).sorted()
     let new = goal.filter { !current.contains($0) }
     guard !goal.isEmpty, Set(goal.map(\.node)).count == goal.count, goal.count <= Configuration.membersMax,
-      current.learners.count + new.count <= Configuration.membersMax
+      current.learners.count(where: \.node.isHost) + new.count <= Configuration.membersMax,
+      current.totalCount + new.count + goal.count <= Configuration.totalCountMax
     else { throw .outOfRange }
     guard goal != current.voters else { throw .unchanged }
     // Future learners count as responsive. If they are not, the change stalls and can be cancelled.
@@ -181,7 +191,9 @@ extension RaftGroup {
   private func leave(into effects: inout RaftEffects) {
     let voters = progresses.filter { configuration.voters.contains($0.member) }
     let heard = voters.filter { isResponsive($0.member) }
-    guard let best = (heard.isEmpty ? voters : heard).max(by: { $0.match < $1.match }) else { return }
+    // A move between lanes keeps the leadership on the node.
+    let sibling = heard.first { $0.member.node.host == me.node.host && $0.member.node != me.node }
+    guard let best = sibling ?? (heard.isEmpty ? voters : heard).max(by: { $0.match < $1.match }) else { return }
     leadership?.transfer = Transfer(target: best.member, deadline: clock + settings.transferTimeout)
     maybeSendTimeoutNow(into: &effects)
   }

@@ -4,7 +4,7 @@
 //     each survivor enters the next generation's term ──► unanimous election ──► first entry makes them the voters
 //
 // Every survivor must vote, so the most up-to-date log wins and no entry that a survivor knows to be committed is
-// truncated. A replica that has the first entry is an ordinary voter again. Any majority of the survivors intersects
+// truncated. A replica that has the first entry is an ordinary voter again. Any majority of the voters intersects
 // the full set, so a term still has at most one leader.
 //
 // The list of survivors is not durable before that entry. A replica that has the term but not the list votes and
@@ -18,6 +18,17 @@ extension RaftGroup {
 
   /// The members whose votes are requested and counted.
   var electorate: Configuration { isRecovering ? Configuration(voters: survivors) : configuration }
+
+  /// The configuration in the first entry of a generation.
+  ///
+  /// All lanes of the surviving nodes vote in the election, because any of them may have the longest log. Afterwards a
+  /// node needs only the lanes that may have the state, or else its lane 0.
+  var recoveredConfiguration: Configuration {
+    let (hosts, lanes) = (survivors.filter(\.node.isHost), survivors.filter { !$0.node.isHost })
+    if settings.hasLanesAsLearners { return Configuration(voters: hosts, learners: lanes) }
+    let holders = survivors.filter { $0 == me || mayCount($0) }
+    return Configuration(voters: holders + hosts.filter { host in !holders.contains { $0.node.host == host.node } })
+  }
 
   func tally(_ candidacy: Candidacy) -> VoteOutcome {
     guard isRecovering else { return configuration.outcome(granted: candidacy.granted, rejected: candidacy.rejected) }

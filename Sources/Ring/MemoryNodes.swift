@@ -17,13 +17,15 @@ package enum MemoryNodes {
   /// Binds the calling thread, and the threads it starts, to the CPUs of a NUMA node. Returns false on failure.
   @discardableResult
   package static func stay(on node: Int) -> Bool {
-    guard count > 1 else { return true }
-    let processors = numbers(after: "cpu", in: "\(topology)/node\(node)")
-    guard let last = processors.max() else { return false }
-    var mask = [UInt](repeating: 0, count: last / UInt.bitWidth + 1)
-    for processor in processors { mask[processor / UInt.bitWidth] |= 1 << UInt(processor % UInt.bitWidth) }
-    return fs_numa_run_on(mask, UInt(mask.count)) == 0
+    count == 1 || Processors.run(on: processors(of: node))
   }
+
+  /// Returns the CPUs of the NUMA node to which a CPU belongs.
+  static func neighbors(of processor: Int) -> [Int] {
+    numbers(after: "node", in: topology).map(processors).first { $0.contains(processor) } ?? [processor]
+  }
+
+  private static func processors(of node: Int) -> [Int] { numbers(after: "cpu", in: "\(topology)/node\(node)") }
 
   /// Prefers `node` for the untouched pages of `bytes`, which must consist of whole pages. If the node is full, other
   /// nodes are used. Returns false on failure.

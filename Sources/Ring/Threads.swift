@@ -20,6 +20,7 @@ package final class DetachedThread: Sendable {
     if let stackBytes { pthread_attr_setstacksize(&attributes, stackBytes) }
     let retained = Unmanaged.passRetained(
       DetachedThread {
+        Processors.unbind()
         // On Linux, this applies only to the calling thread.
         if niceness != 0 { _ = nice(niceness) }
         body()

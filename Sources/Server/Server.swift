@@ -1,4 +1,4 @@
-// Server is the I/O layer of one node. It passes network and disk events to the node and performs the node's effects.
+// Server is the I/O layer of one lane of a node. It passes network and disk events to the node and performs the node's effects.
 // It makes no decisions about data.
 //
 // # One turn of the event loop
@@ -16,6 +16,7 @@
 //
 // - Configuration/: settings from the file, the environment and flags. Errors include their location.
 // - Boot/: startup, including io_uring, the data directory, recovery and certificates.
+// - Lanes/: the threads of the other lanes, their directories, and the messages between lanes.
 // - Certificates/: the TLS contexts and the token verifier, reloading, and expiry warnings.
 // - Encryption/: key rotation, and the destruction of old keys.
 // - Memory/: the division of the memory budget, and the measurement that enforces it.
@@ -46,7 +47,7 @@
 //
 // # Limitations
 //
-// There is one event loop and one lane. Peer names are resolved on other threads, and only while a link is down. A host name
+// Peer names are resolved on other threads, and only while a link is down. A host name
 // in `listen` is resolved once, at startup, and only its first address is used. A removed node logs an error and keeps
 // running, and the other nodes ignore it.
 
@@ -61,24 +62,26 @@ import FSTransport
 import Glibc
 import Logging
 
-/// A running node and its event loop.
+/// One lane of a running node, and its event loop. Lane 0 also does the work that concerns the whole process.
 package final class Server {
   let configuration: Configuration
   let ring: Ring
   let log: Logger
-  let eventLog: EventLog
+  let lanes: Lanes
   let node: Node
   private let memory: ResidentMemory
   let inbox: Inbox
   let clients: Clients
   let links: LinkTable
   private let publisher: AddressPublisher
-  private let listenAddress: SocketAddress
+  /// Nil in all lanes but lane 0.
+  let process: ProcessParts?
+  /// Why another lane has failed to start.
+  var startupError: StartupError?
   let logFiles: LogFiles
   let pageFile: PageFile
   private let peersFile: PeersFile
   let arrivals: PeerArrivals
-  private let signals: SignalReader
   /// Holds the directory's lock for the lifetime of the server.
   private let directory: DataDirectory
   let encryption: Encryption?
@@ -94,7 +97,7 @@ package final class Server {
   var effects = NodeEffects()
   private var events: [NodeEvent] = []
   private var now: Instant
-  private let lifecycle: Lifecycle
+  let lifecycle: Lifecycle
   private var phase: Lifecycle.Phase { lifecycle.phase }
   /// Until this time the loop polls before it sleeps, because a turn with client work is usually followed by another.
   private var busyUntil = Instant.zero
@@ -117,10 +120,10 @@ package final class Server {
 
   init(_ parts: ServerParts) {
     configuration = parts.configuration
-    memoryMonitor = MemoryMonitor(MemoryBudget(parts.configuration))
+    memoryMonitor = MemoryMonitor(MemoryBudget(parts.configuration, lanes: parts.lanes.count))
     ring = parts.ring
     log = parts.log
-    eventLog = parts.eventLog
+    lanes = parts.lanes
     notices = NoticeLog(log: parts.log, ring: parts.ring)
     node = parts.node
     memory = parts.memory
@@ -129,15 +132,15 @@ package final class Server {
     limitMonitor = LimitMonitor(limits: parts.clients.limits)
     links = parts.links
     lifecycle = Lifecycle(
-      node: parts.node, inbox: parts.inbox, clients: parts.clients, links: parts.links, log: parts.log)
+      node: parts.node, inbox: parts.inbox, clients: parts.clients, links: parts.links, lanes: parts.lanes,
+      log: parts.log)
     publisher = AddressPublisher(
       address: parts.configuration.advertise, node: parts.node, inbox: parts.inbox, log: parts.log)
-    listenAddress = parts.listenAddress
+    process = parts.process
     logFiles = parts.logFiles
     pageFile = parts.pageFile
     peersFile = PeersFile(path: parts.directory.peersPath, ring: parts.ring)
     arrivals = parts.arrivals
-    signals = parts.signals
     directory = parts.directory
     encryption = parts.encryption
     keys = KeyRotator(parts.encryption, node: parts.node, ring: parts.ring, log: parts.log)
@@ -147,14 +150,9 @@ package final class Server {
       certificates: parts.certificates)
     now = parts.ring.now()
     startedAt = now
-    clients.keys = keys
-    clients.metrics = { [unowned self] in self.metricsText() }
-    clients.diagnostics = diagnostics
+    (clients.lanes, lanes.server) = (lanes, self)
     diagnostics.availableDiskBytes = { [unowned self] in self.availableDiskBytes }
-    arrivals.greeted = { [unowned self] hello in
-      self.links.greeted(by: hello, self.now)
-      self.publisher.greeted(by: hello, self.now)
-    }
+    arrivals.greeted = { [lanes] hello in lanes.runInAll { $0.greeted(by: hello) } }
     guard configuration.faults else { return }
     clients.faults = InjectedFaults()
     ring.faults = clients.faults
@@ -162,7 +160,7 @@ package final class Server {
 
   /// Runs until a signal stops the node, and returns the exit code.
   package func run() throws(StartupError) -> Int32 {
-    signals.poll(ring)
+    process?.signals.poll(ring)
     turn()
     while phase != .stopped {
       let polling = now < busyUntil ? configuration.busyPoll : .zero
@@ -182,9 +180,12 @@ package final class Server {
       if phase == .opening, let failure = node.failure {
         throw StartupError("the node failed to start: \(failure.text)")
       }
+      if let startupError { throw startupError }
     }
-    logSlowStatements()
     clients.tracing?.exporter.stop()
+    guard let process else { return 0 }
+    process.threads.waitForEnd(atMost: .seconds(6))
+    logSlowStatements()
     log.info("stopped")
     return 0
   }
@@ -229,10 +230,24 @@ package final class Server {
     // Flush the links first, because responses wait for the followers to persist these entries.
     links.flush()
     clients.flush()
+    if lanes.count > 1 { publishConnections() }
   }
 
+  func publishConnections() {
+    let takesMore = phase == .serving && node.isReady && node.isMember
+    lanes.publish(connections: clients.clientCount, bytes: clients.clientBytes, takesMore: takesMore)
+  }
+
+  private func greeted(by hello: Hello) {
+    links.greeted(by: hello, now)
+    if lanes.isFirst { publisher.greeted(by: hello, now) }
+  }
+
+  /// This lane's part of the free space in the file system.
+  var freeFileSystemBytes: UInt64? { (try? FileSystem.freeBytes(directory.path)).map { $0 / UInt64(lanes.count) } }
+
   /// For tests that run several servers in one process, whose size then says nothing about any one of them.
-  package func ignoreMemoryUse() { memoryMonitor.isEnforced = false }
+  package func ignoreMemoryUse() { lanes.runInAll { $0.memoryMonitor.isEnforced = false } }
 
   private func monitorMemory() {
     let traffic = clients.counters.bytesReceived &+ clients.counters.bytesSent
@@ -245,20 +260,19 @@ package final class Server {
   private func measureResources() {
     nextMeasurement = now + .seconds(1)
     step(.memoryMeasured(MemoryStatus(resident: memoryMonitor.resident, budget: memoryMonitor.budget.total)))
-    if let free = try? FileSystem.freeBytes(directory.path) { step(.fileSystemMeasured(freeBytes: free)) }
+    if let free = freeFileSystemBytes { step(.fileSystemMeasured(freeBytes: free)) }
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
-    certificates.check()
     keys.maintain()
     clients.sqlTables.releaseIdleThreads()
-    if phase == .serving { clients.access.auditor.tick(at: now, isWritable: node.isReady && !node.catalog.isFenced) }
-    logSlowStatements()
-    if phase == .serving, node.leader == configuration.node, node.catalog.table(named: StorageName.catalog) != nil {
-      clients.sql.sweepIfDue(at: now)
+    if phase == .serving {
+      clients.access.auditor.tick(at: now, isWritable: lanes.isFirst && node.isReady && !node.catalog.isFenced)
     }
     observeHealth()
-    let problems = links.problems + limitMonitor.problems + memoryMonitor.problems
-    step(.problemsObserved(certificates.problems + problems))
-    diagnostics.observe(clients.counters, problems: problems, at: now)
+    let problems =
+      lanes.isFirst ? links.problems + limitMonitor.problems + memoryMonitor.problems : limitMonitor.problems
+    step(.problemsObserved((lanes.isFirst ? certificates.problems : []) + problems))
+    diagnostics.observe(problems: problems)
+    if lanes.isFirst { maintainProcess() }
     memory.expect(node.bytesToCopy)
     let counts = node.statistics
     let work =
@@ -267,13 +281,25 @@ package final class Server {
     if idleDetector.hasBeenIdle(work: work, at: now) { Allocator.trim() }
   }
 
+  /// Does the periodic work that concerns all lanes.
+  private func maintainProcess() {
+    certificates.check()
+    logSlowStatements()
+    if phase == .serving, node.isLeader, node.catalog.table(named: StorageName.catalog) != nil {
+      clients.sql.sweepIfDue(at: now)
+    }
+    lanes.gather({ ($0.diagnostics.totals($0.clients.counters), $0.node.lockWaiters) }) { [unowned self] in
+      diagnostics.observe($0, at: now)
+    }
+  }
+
   private func observeHealth() {
     let rejections: [Limit: UInt64] = [
-      .queues: node.statistics.overloaded, .peerBuffer: links.all.reduce(0) { $0 + $1.dropped },
+      .queues: node.statistics.overloaded, .peerBuffer: links.all.reduce(lanes.dropped) { $0 + $1.dropped },
     ]
     limitMonitor.observe(
       reached: clients.takeLimitsReached(), rejections: rejections, at: now, log: log.recording(.limit))
-    guard phase != .opening else { return }
+    guard phase != .opening, lanes.isFirst else { return }
     if node.failure == nil, !hasLoggedRemoval {
       quorumMonitor.observe(leader: node.leader, at: now, log: log.recording(.quorum))
     }
@@ -293,9 +319,11 @@ package final class Server {
     let directory = node.nodeDirectory
     let peers = directory.addresses.map(\.node).filter { $0 != configuration.node }
     links.follow(node, now)
-    publisher.check(at: now)
     arrivals.follow(peers, clients)
     clients.responder.addresses = directory.addresses.map { ("\($0.node)", "\(configuration.scheme)://\($0.address)") }
+    guard lanes.isFirst else { return }
+    publisher.check(at: now)
+    lanes.runInOthers { $0.inbox.put(.directoryChanged(directory)) }
     guard directory.isSelfRemoved, !hasLoggedRemoval else { return }
     hasLoggedRemoval = true
     log.error(
@@ -305,10 +333,11 @@ package final class Server {
 
   private func followLink() {
     linkEpoch = node.linkEpoch
+    if case let peer = node.catalog.link?.peer, peer != clients.linkedCluster { clients.trust(peer) }
+    guard lanes.isFirst else { return }
     log.recording(.replication).info(
       "the link to the other datacenter has a new state",
       metadata: ["epoch": "\(linkEpoch)", "accepts_writes": "\(!node.catalog.isFenced)"])
-    if case let peer = node.catalog.link?.peer, peer != clients.linkedCluster { clients.trust(peer) }
   }
 
   func step(_ event: NodeEvent) { node.step(event, at: now, into: &effects) }
@@ -340,8 +369,9 @@ package final class Server {
     case .certificates: handleCertificateTask(certificates.taskFinished(result))
     case .datacenter: for event in linkTransport?.complete(result) ?? [] { step(event) }
     case .profile:
-      if let done = diagnostics.profiler.taskFinished(result) { clients.respond(done.reply, to: done.request) }
+      if let done = diagnostics.profiler.taskFinished(result) { lanes.respond(done.reply, to: done.request) }
     case .sessions: clients.sql.complete(result)
+    case .lanes: lanes.receive(result)
     case .signal: handleSignal(result)
     case nil: preconditionFailure("a completion carries a known token")
     }
@@ -384,12 +414,17 @@ package final class Server {
   }
 
   private func handleCertificateTask(_ task: Certificates.Effects) {
-    if let finished = task.reply { clients.respond(finished.reply, to: finished.request) }
+    if let finished = task.reply { lanes.respond(finished.reply, to: finished.request) }
     if let credentials = task.credentials {
-      clients.adopt(credentials)
-      if let context = credentials.client { links.adopt(context, now) }
+      adopt(credentials)
+      lanes.runInOthers { [files = credentials.files] in $0.certificates.follow(files).map($0.adopt) }
     }
     if task.hasFinishedReloading, phase == .serving { serviceManager?.reportReady() }
+  }
+
+  private func adopt(_ credentials: NodeCredentials) {
+    clients.adopt(credentials)
+    if let context = credentials.client { links.adopt(context, now) }
   }
 
   // MARK: - Effects
@@ -402,7 +437,13 @@ package final class Server {
     for request in effects.pageReads { pageFile.read(request) }
     for read in effects.scrubReads { perform(read) }
     if let request = effects.peerMemory { handlePeersWrite(peersFile.write(request)) }
-    for (peer, payload) in effects.sends { links.link(to: peer)?.send(payload) }
+    for (peer, payload) in effects.sends {
+      if peer.host == configuration.node {
+        lanes.send(payload, from: peer.with(lanes.own), to: peer.lane)
+      } else {
+        links.link(to: peer.host)?.send(payload, to: peer.lane)
+      }
+    }
     for send in effects.linkSends { perform(send) }
     if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
@@ -410,13 +451,28 @@ package final class Server {
     for (id, request) in effects.sqlTableRequests { clients.run(request, id: id) }
     for query in effects.diagnosticQueries { answer(query) }
     if !effects.spans.isEmpty { clients.tracing?.export(ofTurn: effects.spans) }
-    for notice in effects.notices { notices.report(notice, at: now) }
+    for notice in effects.notices { report(notice) }
     if let failure = effects.failed {
-      log.error("the node has failed and stopped serving", metadata: ["reason": "\(failure.text)"])
+      lanes.runInOthers { $0.inbox.put(.siblingFailed(failure)) }
+      if lanes.isFirst { log.error("the node has failed and stopped serving", metadata: ["reason": "\(failure.text)"]) }
     }
     let drained = effects.drained
     effects.clear()
     if drained { lifecycle.nodeDrained(at: now) }
+  }
+
+  private func report(_ notice: Notice) {
+    switch notice {
+    case .lanesInUse(let count):
+      do throws(SystemError) { try LaneDirectories.record(count, in: configuration.data) } catch {
+        return log.error("could not update the `lanes` file", metadata: ["reason": "\(error)"])
+      }
+    // Lane 0 reports these too.
+    case .leaderChanged(Node.systemShard, _, _), .clusterVersionRaised, .recoveryBegan:
+      guard lanes.isFirst else { return }
+    default: break
+    }
+    notices.report(notice, at: now)
   }
 
   private func perform(_ effect: JournalEffect) {
@@ -477,10 +533,12 @@ package final class Server {
 
   private func beginServing() throws(StartupError) {
     if let start = node.openedStart { try directory.noteOpened(start) }
-    do throws(SystemError) { clients.listen(try ListenerBox(listenAddress)) } catch {
-      throw StartupError(error.isAddressInUse ? "\(configuration.listen) is in use\(holder())" : "\(error)")
-    }
+    lanes.open(as: configuration.node)
     lifecycle.beginServing()
+    guard let address = process?.listenAddress else { return }
+    do throws(SystemError) { clients.listen(try ListenerBox(address)) } catch {
+      throw StartupError(error.isAddressInUse ? "\(configuration.listen) is in use\(holder(of: address))" : "\(error)")
+    }
     serviceManager?.report(status: serviceStatus)
     serviceManager?.reportReady()
     log.info(
@@ -491,14 +549,14 @@ package final class Server {
       ])
   }
 
-  private func holder() -> String {
-    guard let holder = PortHolder.find(port: listenAddress.port) else { return " by another process" }
+  private func holder(of address: SocketAddress) -> String {
+    guard let holder = PortHolder.find(port: address.port) else { return " by another process" }
     return " by \(holder)"
   }
 
   private func handleSignal(_ result: Int32) {
-    let number = signals.take(result)
-    signals.poll(ring)
+    let number = process?.signals.take(result)
+    process?.signals.poll(ring)
     guard let number else { return }
     if number == Signals.reload { return reload() }
     lifecycle.stop(signal: number, at: now)
@@ -517,7 +575,7 @@ package final class Server {
     log.info(isLogRotation ? "reloading; reopened the log" : "reloading")
     certificates.reload()
     // Each key rotation rewrites all data, so a daily log rotation must not cause one. A failure has been logged.
-    try? keys.rotate(onlyIfChanged: isLogRotation)
+    lanes.runInAll { [isLogRotation] in try? $0.keys.rotate(onlyIfChanged: isLogRotation) }
   }
 }
 

@@ -20,6 +20,8 @@
 // - In a fifth, there are five nodes.
 // - In two fifths, there are two spare machines, and the operator keeps adding, removing and replacing members. A
 //   machine that knows it was removed may get an empty disk.
+// - In half, each node has two or four lanes. Each lane is a `Machine`, and those of one node crash together. In a third of
+//   these seeds, `cores` changes at restarts.
 // - In half, shards are split, merged and moved.
 // - In a third, further clients run transactions (Transactions/).
 // - In a third, a client rebuilds the tables from a change feed (Changes/).
@@ -68,6 +70,8 @@ package struct SimulationOptions: Sendable {
   package var colocation: Bool?
   /// Whether a client follows a change feed. If nil, one does in a third of the seeds.
   package var changes: Bool?
+  /// The lanes of each node. If nil, there are 2 in a quarter of the seeds, 4 in another quarter, and otherwise 1.
+  package var lanes: Int?
   /// Whether further clients run SQL.
   package var sql = false
   /// Whether to run two linked clusters.
@@ -95,6 +99,7 @@ final class Simulation {
   var queue = EventQueue()
   var now = Instant.zero
   var network: Network
+  /// The lanes of all nodes: first lane 0 of each node, then lane 1, and so on.
   var machines: [Machine] = []
   var clients: [Client] = []
   var history = History()
@@ -161,7 +166,18 @@ final class Simulation {
     for index in 0..<count {
       let drift = Int64(random.below(20_000)) - 10_000
       machines.append(
-        Machine(index: index, nodes: count, driftPerMillion: drift, clockOffset: 1 << 44 + random.below(1 << 44)))
+        Machine(
+          index: index, nodes: count, lanes: traits.lanes, driftPerMillion: drift,
+          clockOffset: 1 << 44 + random.below(1 << 44)))
+    }
+    for index in count..<count * traits.lanes {
+      let host = machines[index % count]
+      machines.append(
+        Machine(
+          index: index, nodes: count, lanes: traits.lanes, driftPerMillion: host.driftPerMillion,
+          clockOffset: host.clockOffset))
+      // The lane gets its real identity when it is created.
+      cluster.identities.append(cluster.identities[host.index])
     }
     for index in 0..<options.clients {
       clients.append(
@@ -182,13 +198,13 @@ final class Simulation {
 
   /// Formats and starts the cluster, and returns its fault plan.
   func bootstrap(createsTable: Bool = true) -> FaultPlan {
-    for machine in machines { format(machine) }
-    for machine in machines { start(machine) }
+    for host in hosts { format(host) }
+    for host in hosts { startProcess(on: host) }
     if createsTable { createTable() }
     if options.killsLeaders { return FaultPlan(killingLeadersFor: options.duration, random: &random) }
     if let scenario = options.scenario { return FaultPlan(scenario, random: &random, duration: options.duration) }
     return FaultPlan(
-      random: &random, nodes: machines.count, duration: options.duration, changesMembers: hasChurn,
+      random: &random, nodes: hosts.count, duration: options.duration, changesMembers: hasChurn,
       runsShardCommands: traits.hasPlacement)
   }
 
@@ -253,8 +269,8 @@ final class Simulation {
     case .deliver(let to, let from, let payload): deliver(payload, from: from, to: machines[to])
     case .arrived(let at, let generation, let from, let payload):
       arrived(payload, from: from, at: machines[at], generation)
-    case .linkOpened(let at, let to): linkChanged(machines[at], to: to, isOpen: true)
-    case .linkClosed(let at, let to): linkChanged(machines[at], to: to, isOpen: false)
+    case .linkOpened(let at, let to): linkChanged(at: at, to: to, isOpen: true)
+    case .linkClosed(let at, let to): linkChanged(at: at, to: to, isOpen: false)
     case .disk(let index, let generation, let completion): diskCompleted(machines[index], generation, completion)
     case .clientActs(let index): clientActs(index)
     case .requestArrives(let request): requestArrives(request)

@@ -56,7 +56,8 @@ package enum SimulatorProgram {
     let (missing, label) = (
       total.missing(
         in: options.scenario, hasPlacement: options.placement != false, hasTransactions: options.transactions != false,
-        hasFeed: options.changes != false, hasStandby: options.standby, hasSQL: options.sql),
+        hasFeed: options.changes != false, hasStandby: options.standby, hasSQL: options.sql,
+        hasLanes: options.lanes != 1),
       name.map { "\($0): " } ?? ""
     )
     if needsCoverage, count >= options.scenario?.seeds ?? seedsForCoverage, !missing.isEmpty {
@@ -79,6 +80,7 @@ extension SimulationOptions {
     if sql { words.append("--sql") }
     if standby { words.append("--standby") }
     if let colocation { words.append(colocation ? "--colocation" : "--no-colocation") }
+    if let lanes { words.append("--lanes \(lanes)") }
     if let scenario { words.append("--scenario \(scenario.name)") }
     if duration != usual.duration { words.append("--seconds \(duration.rawValue / 1_000_000_000)") }
     if operationsMin != usual.operationsMin { words.append("--operations \(operationsMin)") }

@@ -7,6 +7,9 @@ struct Traits {
   var initialVoters: Int
   /// Whether there are two spare machines and membership changes.
   var hasChurn: Bool
+  /// The most lanes that a node has, and whether it may restart with another number.
+  var lanes = 1
+  var changesCores = false
   var hasLeases: Bool
   /// Whether the clients' table has three replicas regardless of cluster size, and its shards are split, merged and
   /// moved. With `autoSplits`, shards are also split by size.
@@ -79,6 +82,8 @@ struct Traits {
     let seed = options.seed
     initialVoters = seed % 5 == 4 ? 5 : 3
     hasChurn = seed % 5 == 0 || seed % 5 == 3
+    lanes = options.lanes ?? (options.killsLeaders || options.scenario != nil ? 1 : [1, 2, 1, 4][Int(seed % 73 % 4)])
+    changesCores = lanes > 1 && seed % 79 % 3 == 0 && options.scenario == nil
     hasLeases = seed % 13 != 12
     hasPlacement = (options.placement ?? (seed % 17 % 2 == 1)) && !options.killsLeaders && options.scenario == nil
     hasLabels = hasPlacement && seed % 31 < 8

@@ -29,8 +29,7 @@ struct Filestored: ParsableCommand {
   @Option(help: "This node's certificate.") var certificate: String?
   @Option(help: "This node's private key.") var key: String?
   @Option(help: "All nodes: n1=HOST:PORT,n2=HOST:PORT,…") var peers: String?
-  @Option(help: "Number of threads.") var cores: String?
-  @Option(help: "Number of lanes in the data directory.") var lanes: String?
+  @Option(help: "Number of event loop threads. The default is the number of available CPUs.") var cores: String?
   @Option(help: "Pin threads to cores: on or off.") var pin: String?
   @Option(help: "Memory budget of the whole process, such as 4GiB.") var memory: String?
   @Option(help: "Maximum number of client connections.") var connections: String?
@@ -74,7 +73,7 @@ struct Filestored: ParsableCommand {
   private var flags: [(Setting, String)] {
     let given: [(Setting, String?)] = [
       (.cluster, cluster), (.node, node), (.address, address), (.data, data), (.ca, ca), (.certificate, certificate),
-      (.key, key), (.peers, peers), (.cores, cores), (.lanes, lanes), (.pin, pin), (.memory, memory),
+      (.key, key), (.peers, peers), (.cores, cores), (.pin, pin), (.memory, memory),
       (.leases, leases), (.busyPoll, busyPoll), (.historyRetention, historyRetention), (.scrubEvery, scrubEvery),
       (.changeRetention, changeRetention), (.changeRetentionSize, changeRetentionSize),
       (.diskLimit, diskLimit), (.encryptionKeyFile, encryptionKeyFile), (.faults, faults), (.insecure, insecure),

@@ -27,6 +27,8 @@ struct Simulate: ParsableCommand {
   var transactions: Bool?
   @Flag(inversion: .prefixedNo, help: "Colocate the tables in every seed or in none (default: in a third).")
   var colocation: Bool?
+  @Option(help: "Lanes per node, from 1 to 4 (default: 2 in a quarter of the seeds, 4 in another, otherwise 1).")
+  var lanes: Int?
   @Flag(inversion: .prefixedNo, help: "Follow a change feed in every seed or in none (default: in a third).")
   var changes: Bool?
   @Flag(help: "Also run SQL transactions and schema changes.") var sql = false
@@ -75,6 +77,8 @@ struct Simulate: ParsableCommand {
     var options = SimulationOptions(seed: seed ?? firstSeed)
     (options.duration, options.operationsMin, options.recordsTrace) = (.seconds(seconds), operations, trace)
     options.faults = try faults.map(numbers)
+    guard (1...4).contains(lanes ?? 1) else { throw usageError("--lanes must be between 1 and 4") }
+    options.lanes = lanes
     (options.placement, options.transactions, options.colocation) = (placement, transactions, colocation)
     (options.changes, options.standby, options.sql) = (changes, standby, sql)
     options.scenario = Scenario.all.first { $0.name == scenario }

@@ -68,7 +68,7 @@ private struct World {
 
   @Test func isBalancedIgnoresCoolDownsAndSplits() {
     var world = World(nodes: 4, shards: 4)
-    var isBalanced: Bool { Scheduler.isBalanced(world.shards, among: world.nodes, settings: world.settings) }
+    var isBalanced: Bool { LaneScheduler.isBalanced(world.shards, among: world.nodes, settings: world.settings) }
     for i in world.shards.indices { world.shards[i].sinceJob = .zero }
     #expect(world.decisions.isEmpty && !isBalanced)
     for i in world.shards.indices { world.shards[i].sinceJob = .seconds(10) }

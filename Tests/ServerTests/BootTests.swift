@@ -164,7 +164,7 @@ import Testing
     try FileSystem.replace(yaml, with: Array(try cluster.configuration(1).text.utf8))
     #expect(runNode(config: yaml, flags: [], checkOnly: true) == 0)
     #expect(runNode(config: yaml, flags: [(.data, "/nowhere")], checkOnly: true) == 1)
-    #expect(runNode(config: yaml, flags: [(.cores, "2")], checkOnly: true) == 2)
+    #expect(runNode(config: yaml, flags: [(.cores, "0")], checkOnly: true) == 2)
     #expect(runNode(config: cluster.path(1, "none.yaml"), flags: [], checkOnly: true) == 2)
     #expect(try contents() == before)
   }

@@ -24,7 +24,7 @@ private func read(
     try raw.readYAML(yaml, path: "/etc/fs/n1/config.yaml")
     raw.readEnvironment(environment.map { (name: $0.0, value: $0.1) })
     for (setting, text) in flags { raw.readFlag(setting, text) }
-    return .success(try Configuration(raw))
+    return .success(try Configuration(raw, processors: 1))
   } catch { return .failure(error) }
 }
 
@@ -106,13 +106,25 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(found.filter { $0.hasSuffix("is not set") }.count == 4)
   }
 
-  @Test func anUnimplementedSettingAcceptsOnlyItsDefault() {
-    for line in ["cores: 2", "lanes: 2", "pin: on"] {
-      let found = lines(good + "\n" + line)
-      #expect(found.count == 1 && found[0].contains("not supported"), "\(line): \(found)")
+  @Test func coresDefaultsToTheProcessorsThatMemoryAndDiskAllow() throws {
+    func cores(_ settings: String, processors: Int) throws -> Int {
+      var raw = RawSettings()
+      try raw.readYAML(good + "\n" + settings, path: "/config.yaml")
+      return try Configuration(raw, processors: processors).cores
     }
-    let defaults = "\ncores: 1\nlanes: 1\npin: off\ndisk-limit: none\nencryption-key-file: none\nfaults: off"
-    #expect(lines(good + defaults).isEmpty)
+    #expect(try cores("memory: 64GiB", processors: 8) == 8)
+    #expect(try cores("memory: 64GiB", processors: 200) == 32)
+    #expect(try cores("memory: 1GiB", processors: 8) == 4)
+    #expect(try cores("memory: 128MiB", processors: 8) == 1)
+    #expect(try cores("memory: 64GiB\ndisk-limit: 2GiB", processors: 8) == 2)
+    #expect(try cores("memory: 1GiB\ncores: 6", processors: 2) == 6)
+  }
+
+  @Test func eachCoreNeedsMemoryAndDiskSpace() {
+    for (line, least) in [("memory: 256MiB", "320MiB"), ("memory: 1GiB\ndisk-limit: 512MiB", "1GiB")] {
+      let found = lines(good + "\ncores: 4\n" + line)
+      #expect(found.count == 1 && found[0].contains("at least \(least) for 4 cores"), "\(found)")
+    }
   }
 
   @Test func aDiskLimitHasToHoldLogMemoryAndReserves() throws {

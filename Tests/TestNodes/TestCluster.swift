@@ -79,7 +79,7 @@ package final class TestCluster {
       (.cluster, name), (.node, "n\(node)"), (.address, "127.0.0.1:\(ports[node - 1])"),
       (.data, path(node, data[node - 1])), (.ca, directory + "/ca"), (.certificate, path(node, "node.pem")),
       (.key, path(node, "node.key")), (.peers, peers),
-      (.insecure, isInsecure ? "on" : "off"),
+      (.insecure, isInsecure ? "on" : "off"), (.cores, "1"),
     ]
     for (setting, text) in values + changes { raw.readFlag(setting, text) }
     return try EffectiveSettings(raw)

@@ -729,8 +729,8 @@ class A6_Settings(Case):
         self.assertIn("# flag --memory", done.stdout)
 
     def test_invalid_settings_are_reported_with_their_line(self):
-        for line, word in (("memori: 1GiB", "memory"), ("memory: lots", "256MiB"), ("cores: 2", "not supported"),
-                           ("pin: on", "not supported")):
+        for line, word in (("memori: 1GiB", "memory"), ("memory: lots", "256MiB"), ("cores: 99", "32"),
+                           ("pin: maybe", "off")):
             name = line.split(":")[0] + ":"
             path = self.variant(lambda lines: [one for one in lines if not one.startswith(name)] + [line])
             with open(path) as file:

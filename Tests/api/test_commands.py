@@ -72,12 +72,12 @@ class Init(CommandTest):
         self.assertEqual(created["nodes"], {f"n{n}": f"127.0.0.1:710{n}" for n in (1, 2, 3)})
         self.assertEqual(self.settings("n2")["memory"], "1GiB")
 
-    def test_only_nodes_that_share_a_host_get_a_memory_setting(self):
+    def test_only_nodes_that_share_a_host_get_memory_and_cores_settings(self):
         created = self.init("a:1", "b:1", "b:2", "localhost:1", "[::1]:2")
         self.assertEqual(created.stderr, "")
         self.assertIn("to its machine", created.stdout)
         self.assertEqual([self.settings(f"n{n}").get("memory") for n in range(1, 6)], [None] + ["1GiB"] * 4)
-        self.assertFalse({"cores", "lanes"} & set(self.settings("n2")))
+        self.assertEqual([self.settings(f"n{n}").get("cores") for n in range(1, 6)], [None] + ["1"] * 4)
 
     def test_even_numbers_get_a_warning_and_too_many_nodes_an_error(self):
         self.assertIn("no more failures than one of 3", self.init("a:1", "b:1", "c:1", "d:1").stderr)

@@ -195,10 +195,10 @@ final class JobRunner {
     }
     if job.state == .cancelling { return .end(.cancelled, why: nil) }
     for member in members {
-      guard let node = nodes.first(where: { $0.member == member }) else {
+      let isWaitedFor = job.kind == .move && report?.configuration.isVoter(member) == false
+      guard let node = nodes.host(of: member), node.has(member) || !isWaitedFor else {
         return .end(.cancelled, why: "\(member) has left the cluster")
       }
-      let isWaitedFor = job.kind == .move && report?.configuration.isVoter(member) == false
       let isLate = jobs.progress[job.id].map { lane.now - $0.begunAt >= lane.settings.placement.deadAfter } ?? false
       if isWaitedFor, isLate, node.state == .degraded {
         return .end(.cancelled, why: "\(member) is low on disk space or slow")
@@ -233,7 +233,7 @@ final class JobRunner {
       // A freeze cannot be undone, so the left shard must be able to take the rows.
       let isReady =
         left.epoch == lane.catalog.shard(job.shard)?.span.epoch
-        && !nodes.contains { $0.state == .degraded && left.configuration.contains($0.member) }
+        && !left.configuration.members.contains { nodes.host(of: $0)?.state == .degraded }
       return splitOrMerge(job.other, isReady ? .freeze : .fence)
     case (.drain, _):
       guard job.members == [lane.settings.me.initialVoter] else { return nil }
@@ -316,7 +316,7 @@ final class JobRunner {
       rules.balances && lane.system.raft.configuration.isSettled
       && lane.now - placementAdvisor.leadingSince >= rules.coolDown
     // Reserve some job slots for operators.
-    let decisions = Scheduler(nodes: nodes, shards: views, settings: rules).decisions(
+    let decisions = LaneScheduler(nodes: nodes, shards: views, settings: rules).decisions(
       countMax: TableLimits.runningJobsMax - 32 - running.count)
     guard !decisions.isEmpty else { return }
     var splitsAndMerges = running.count(where: \.changesSpans)

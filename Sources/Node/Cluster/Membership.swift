@@ -54,6 +54,7 @@ final class Membership {
 
   func changeMembers(_ replica: Replica, _ handle: RequestHandle, _ change: NodesChange) {
     do throws(Problem) {
+      if case .lanes(let host, let lanes) = change { return try setLanes(of: host, to: lanes, for: handle) }
       let (before, wanted) = (replica.raft.configuration.voters, try memberChange(replica, change))
       if case .voters(let goal) = wanted {
         let leaving = before.filter { !goal.contains($0) }
@@ -76,6 +77,30 @@ final class Membership {
       throw Problem(error)
     }
     raftDriver.performRaftEffects(replica)
+  }
+
+  /// Makes `lanes` the node's learners. Replies `done` if they are already, and no shard needs another of its lanes.
+  private func setLanes(of host: Member, to lanes: [Member], for handle: RequestHandle) throws(Problem) {
+    let (raft, configuration) = (lane.system.raft, lane.system.raft.configuration)
+    guard configuration.voters.contains(host), lanes.allSatisfy({ $0.node.host == host.node && !$0.node.isHost }) else {
+      throw Problem(.conflict, "\(host) is not a voter, or these are not its lanes.")
+    }
+    let registered = configuration.lanes(of: host.node)
+    let others = configuration.learners.filter { !registered.contains($0) }
+    let admitted = Array(lanes.prefix(max(0, Configuration.lanesMax - others.count)))
+    guard admitted == registered else { return try append(lane.system, .learners(others + admitted), for: handle) }
+    guard admitted == lanes else {
+      throw Problem(
+        .tooLarge,
+        "only \(1 + admitted.count) lanes are in use, because a cluster has at most \(Configuration.lanesMax) beyond one "
+          + "for each node; lower `cores`")
+    }
+    guard raft.configurationIndex <= lane.system.appliedIndex else { throw Problem(MemberChangeError.changing) }
+    var use = replicaUse { $0.node.host == host.node && !configuration.contains($0) }
+    #if PLANTED_BUGS
+      if PlantedBug.laneReleasedEarly.isPlanted { use = nil }
+    #endif
+    router.finish(handle, use.map { Reply(Problem(.conflict, "\(host) \($0).")) } ?? Reply(outcome: .done))
   }
 
   // MARK: User shards
@@ -102,7 +127,7 @@ final class Membership {
     replica.raft.isInUse = true
     guard lane.now >= replica.membership.membersAt else { return }
     replica.membership.membersAt = lane.now + Self.membersInterval
-    if !move.voters.contains(lane.settings.me), !move.hasOffered {
+    if !move.voters.contains(where: { $0.node.host == lane.settings.me.node.host }), !move.hasOffered {
       // Clients may reject a node that is leaving, and it may be far from the timestamp oracle. A voter that stays
       // should lead the move.
       replica.membership.move?.hasOffered = true
@@ -205,30 +230,29 @@ final class Membership {
 
   /// Returns the reason why `node` cannot be removed from the node directory, or nil if it can.
   func removalProblem(_ replica: Replica, of node: NodeID) -> Problem? {
-    if replica.raft.configuration.members.contains(where: { $0.node == node }) {
+    if replica.raft.configuration.members.contains(where: { $0.node.host == node }) {
       return Problem(.conflict, "\(node) is still a member. Remove it first with POST /v1/members.")
     }
-    let left = replicaSet.replicas.count {
-      !$0.hasSettledMembers(in: lane.system.raft.configuration) && $0.mayHave(node)
-    }
-    if left > 0 {
-      return Problem(
-        .conflict, "\(node) still has replicas of \(left) shards, which are being moved. Retry shortly.")
-    }
-    // A move can complete without being reported, so a shard without a leader may already be on the node.
-    let moves = lane.catalog.jobs.filter { $0.kind == .move && $0.state != .done }
-    let unheard = moves.first { (job: Job) in
-      guard job.members.map(\.node).contains(node), replicaSet.replica(job.shard) != nil else { return false }
-      return router.liveLeader(of: job.shard) == nil
-    }
-    if let unheard {
-      return Problem(
-        .conflict,
-        "Job \(unheard.id) may have moved shard \(unheard.shard.rawValue) to \(node). Retry when the shard has a leader."
-      )
-    }
+    if let use = replicaUse(where: { $0.node.host == node }) { return Problem(.conflict, "\(node) \(use).") }
     if knownRecord(of: node) != nil { return nil }
     return Problem(.nodeNotFound, "\(node) is not in the node directory.")
+  }
+
+  /// Describes the shards that may still need some former members of the cluster. Returns nil if there are none.
+  private func replicaUse(where isFormer: (Member) -> Bool) -> String? {
+    let left = replicaSet.replicas.count {
+      !$0.hasSettledMembers(in: lane.system.raft.configuration) && $0.mayHave(isFormer)
+    }
+    if left > 0 { return "still has replicas of \(left) shards, which are being moved. Retry shortly" }
+    if replicaSet.catalogSeen != lane.catalog.generation { return "may have replicas of a new shard. Retry shortly" }
+    // A move can complete without being reported, so a shard without a leader may already be there.
+    let unheard = lane.catalog.jobs.first { (job: Job) in
+      job.kind == .move && job.state != .done && job.members.map(Member.init).contains(where: isFormer)
+        && replicaSet.replica(job.shard) != nil && router.liveLeader(of: job.shard) == nil
+    }
+    return unheard.map {
+      "may have received shard \($0.shard.rawValue) from job \($0.id). Retry when the shard has a leader"
+    }
   }
 
   // MARK: - Joining
@@ -260,7 +284,7 @@ final class Membership {
   private func unusedNumber(_ wanted: NodeID?) throws(Problem) -> NodeID {
     let used =
       peerSet.nodeDirectory.addresses.map(\.node) + lane.catalog.nodes.map(\.node)
-      + lane.system.raft.configuration.members.map(\.node)
+      + lane.system.raft.configuration.members.map(\.node.host)
     let node = wanted ?? NodeID(UInt32(clamping: UInt64(used.max()?.rawValue ?? 0) + 1))
     guard !used.contains(node) else {
       throw Problem(.nodeInUse, "The name \(node) is or was in use and cannot be reused. Choose another or omit it.")
@@ -294,9 +318,9 @@ extension Replica {
       || place.report.map { $0.isCommitted && $0.configuration.members.allSatisfy(cluster.contains) } == true
   }
 
-  /// Returns whether `node` may be a member. An uncommitted configuration can still revert to the previous one.
-  fileprivate func mayHave(_ node: NodeID) -> Bool {
-    place.report?.isCommitted != true || members.membership(of: node) != nil
+  /// Returns whether such a replica may be a member. An uncommitted configuration can still revert to the previous one.
+  fileprivate func mayHave(_ isWanted: (Member) -> Bool) -> Bool {
+    place.report?.isCommitted != true || members.members.contains(where: isWanted)
   }
 }
 

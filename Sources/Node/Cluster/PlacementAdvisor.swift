@@ -84,15 +84,7 @@ final class PlacementAdvisor {
     -> Decision.Action
   {
     if case .move(_, let from, let to) = request {
-      let target = try view(of: to)
-      guard voters.contains(where: { $0.node == from }), !voters.contains(where: { $0.node == to }) else {
-        throw Problem(
-          .invalidArgument, "The shard's replicas are on \(voters). Move from one of these to a node without one.")
-      }
-      guard target.state <= .suspect else {
-        throw Problem(.conflict, "\(to) cannot take a replica now: it is \(target.state.text).")
-      }
-      return .move(voters: voters.map { $0.node == from ? target.member : $0 }.sorted())
+      return .move(voters: try self.voters(voters, movingFrom: from, to: to))
     }
     guard areStaying(voters) else {
       throw Problem(.conflict, "The shard still has a replica on a removed node. Retry when it has moved.")
@@ -121,6 +113,24 @@ final class PlacementAdvisor {
       )
     }
     return .merge(right: right)
+  }
+
+  /// Returns the voters after a move. `from` may name the node of any lane, and `to` stands for lane 0.
+  private func voters(_ voters: [Member], movingFrom from: NodeID, to: NodeID) throws(Problem) -> [Member] {
+    let target = try view(of: to.host)
+    guard let old = voters.first(where: { $0.node == from }) ?? voters.first(where: { $0.node.host == from }),
+      old.node != to, !voters.contains(where: { $0 != old && $0.node.host == to.host })
+    else {
+      throw Problem(
+        .invalidArgument, "The shard's replicas are on \(voters). Move from one of these to a node without one.")
+    }
+    guard let new = target.lanes.first(where: { $0.member.node == to }) else {
+      throw Problem(.nodeNotFound, "\(to.host) has no lane \(to.lane.rawValue). It uses \(target.lanes.count) lanes.")
+    }
+    guard target.state <= .suspect else {
+      throw Problem(.conflict, "\(to) cannot take a replica now: it is \(target.state.text).")
+    }
+    return voters.map { $0 == old ? new.member : $0 }.sorted()
   }
 
   func view(of node: NodeID) throws(Problem) -> NodeView {
@@ -168,17 +178,28 @@ final class PlacementAdvisor {
     let drained = lane.catalog.jobs.filter { $0.kind == .drain && !$0.isOver }.flatMap(\.members)
     let configuration = lane.system.raft.appliedConfiguration.configuration
     return (configuration.outgoing.isEmpty ? configuration.voters : configuration.outgoing).map { member in
-      let (isMe, peer) = (member == lane.settings.me, peerSet.peers.first { $0.node == member.node })
+      let (isMe, peer) = (member == lane.settings.me, peerSet.peer(member.node))
+      let lanes = ([member] + configuration.lanes(of: member.node)).map { (member: $0, report: report(of: $0)) }
       let silence = lane.now - max(peer?.heardAt ?? .zero, leadingSince)
+      let isDegraded = peer?.isDegraded == true || lanes.contains { $0.report?.isDegraded == true }
       let state: NodeView.State =
         if !isMe, !peerSet.isHeard(member.node) {
           silence >= lane.settings.placement.deadAfter ? .dead : .down
         } else if drained.contains(member.initialVoter) { .drained } else {
-          peer?.isDegraded ?? leadership.isDegraded ? .degraded : silences.isSuspect(member) ? .suspect : .up
+          isDegraded ? .degraded : silences.isSuspect(member) ? .suspect : .up
         }
-      return NodeView(
-        member, state, labels: peer?.labels ?? lane.settings.labels, disk: isMe ? spaceBudget.diskUse : peer?.disk)
+      let disk = DiskUse(shares: lanes.compactMap(\.report?.disk)) ?? peer?.disk
+      var view = NodeView(member, state, labels: peer?.labels ?? lane.settings.labels, disk: disk)
+      view.lanes = lanes.map { LaneView($0.member, isAvailable: $0.report?.isDegraded == false) }
+      return view
     }
+  }
+
+  /// Returns what a lane has reported about itself, or nil if it has not, or is silent.
+  private func report(of member: Member) -> (isDegraded: Bool, disk: DiskUse)? {
+    if member == lane.settings.me { return (leadership.isDegraded, spaceBudget.diskUse) }
+    guard peerSet.isHeard(member.node), let peer = peerSet.peer(member.node) else { return nil }
+    return peer.disk.map { (peer.isDegraded, $0) }
   }
 
   /// Returns whether no replica move or leadership transfer is running or pending.
@@ -194,7 +215,7 @@ final class PlacementAdvisor {
     // A new leader waits for reports. After the cool-down, a shard without a leader counts as one that cannot move.
     let isInformed =
       lane.now - leadingSince >= lane.settings.placement.coolDown || views.allSatisfy { $0.leader != nil }
-    let isBalanced = isInformed && Scheduler.isBalanced(views, among: nodes, settings: lane.settings.placement)
+    let isBalanced = isInformed && LaneScheduler.isBalanced(views, among: nodes, settings: lane.settings.placement)
     verdict = (
       isBalanced, nodes, lane.now + Nanoseconds(JobWork.balanceCacheTimePerShard.rawValue * UInt64(views.count))
     )
@@ -258,10 +279,11 @@ final class PlacementAdvisor {
     guard !hasPendingPlacement else {
       throw Problem(.conflict, "A table or shard is being created, possibly on \(leaving). Retry shortly.")
     }
+    let nodes = nodeViews
     let stuck = lane.catalog.shards.filter { record in
       let report = replicaSet.replica(record.id)?.place.report
       let voters = report?.configuration.voters ?? record.initialVoters.map(Member.init)
-      return voters.contains(where: leaving.contains)
+      return nodes.hosts(of: voters).contains(where: leaving.contains)
         && (record.isPending || report == nil || router.liveLeader(of: record.id) == nil)
     }
     guard !stuck.isEmpty else { return }
@@ -282,7 +304,7 @@ final class PlacementAdvisor {
     let staying = goal.map { member in views.first { $0.member == member } ?? NodeView(member) }
     // Without a majority, Raft rejects the change with a more specific error.
     guard staying.count(where: { $0.state < .down }) > goal.count / 2,
-      let lack = placementProblem(among: staying, for: responsive.contains)
+      let lack = placementProblem(among: staying, for: { views.hosts(of: [$0]).allSatisfy(responsive.contains) })
     else { return }
     throw Problem(.conflict, "\(lack). Nothing was changed. Fix that, remove a down node first, or add a node.")
   }
@@ -327,7 +349,7 @@ final class PlacementAdvisor {
     }
     tablesPlaced += 1
     hasPendingPlacement = true
-    return Scheduler.initialVoters(count, among: staying, turn: tablesPlaced)
+    return LaneScheduler.initialVoters(count, among: staying, turn: tablesPlaced)
   }
 
   func checkInvariants() {

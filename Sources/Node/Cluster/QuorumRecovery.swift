@@ -52,7 +52,7 @@ final class QuorumRecovery {
   }
 
   func beginRecovery(_ generation: Generation, _ survivors: [Member]) {
-    lane.effects.notices.append(.recoveryBegan(generation, survivors: survivors.map(\.node)))
+    lane.effects.notices.append(.recoveryBegan(generation, survivors: survivors.map(\.node).filter(\.isHost)))
     recovery = Recovery(survivors: survivors, hasPendingShards: true)
     enter(generation)
     raftDriver.stepRaft(lane.system, .majorityLost(generation, survivors: survivors))

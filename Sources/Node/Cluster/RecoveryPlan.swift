@@ -29,13 +29,20 @@ struct RecoveryPlan {
   /// Computes the plan. Throws if another node has more recent knowledge of the membership.
   init(lane: Lane, replicaSet: ReplicaSet, heard: [NodeStatus]) throws(Problem) {
     try Self.checkIsFurthest(lane, of: heard)
-    let statuses = heard.filter { $0.survives(beside: lane.system.raft) }.sorted { $0.node < $1.node }
+    let candidates = heard.filter { $0.survives(beside: lane.system.raft) }.sorted { $0.node < $1.node }
+    let statuses = candidates.filter { status in candidates.contains { $0.node == status.node.host } }
     let survivors = statuses.map(\.member)
     guard survivors.contains(lane.settings.me) else { throw .removed }
     (self.statuses, self.survivors) = (statuses, survivors)
     generation = Generation(min(lane.generation, .last).rawValue + 1)
     let all = Set(replicaSet.replicas.flatMap(\.members.members))
-    lost = Set(all.subtracting(survivors).map(\.node)).subtracting(survivors.map(\.node)).sorted()
+    lost = Set(all.subtracting(survivors).map(\.node.host)).subtracting(survivors.map(\.node)).sorted()
+    let silent = survivors.flatMap { lane.system.raft.configuration.lanes(of: $0.node) }.first { lane in
+      !heard.contains { $0.node == lane.node }
+    }
+    if let silent {
+      throw Problem(.notReady, "Lane \(silent) has not responded. Retry, or restart \(silent.node.host).")
+    }
     let copies = Dictionary(grouping: statuses.flatMap(\.replicas), by: \.shard)
     shards = Set(copies.keys).union(replicaSet.replicas.map(\.shard)).sorted().compactMap { id in
       let copies = copies[id] ?? []
@@ -47,14 +54,19 @@ struct RecoveryPlan {
 
   private static func checkIsFurthest(_ lane: Lane, of heard: [NodeStatus]) throws(Problem) {
     // With a leader, the log is still advancing and this node will catch up shortly.
-    let own = (lane.generation, lane.system.leader == nil ? lane.system.raft.commitIndex : LogIndex(.max))
+    var own = (lane.generation, lane.system.leader == nil ? lane.system.raft.commitIndex : LogIndex(.max))
+    // A client cannot choose the lane, so only whole nodes are compared.
+    for system in heard.filter({ $0.node.host == lane.settings.me.node.host }).compactMap(\.replicas.first)
+    where (Generation(of: system.term), system.commitIndex) > own {
+      own = (Generation(of: system.term), system.commitIndex)
+    }
     for status in heard where status.state == "up" {
       guard let system = status.replicas.first, (Generation(of: system.term), system.commitIndex) > own else {
         continue
       }
       var problem = Problem(
-        .notReady, "\(status.node) has a newer catalog. Send the request to that node.", retry: .elsewhere)
-      problem.leader = status.node.description
+        .notReady, "\(status.node.host) has a newer catalog. Send the request to that node.", retry: .elsewhere)
+      problem.leader = status.node.host.description
       throw problem
     }
   }
@@ -69,7 +81,7 @@ struct RecoveryPlan {
         .conflict, "The unavailable members are now \(lost), not \(confirmed). Review the plan again.")
     }
     for status in statuses {
-      guard let leader = status.replicas.compactMap(\.leader).first(where: lost.contains) else { continue }
+      guard let leader = status.replicas.compactMap(\.leader?.host).first(where: lost.contains) else { continue }
       throw Problem(.conflict, "\(status.node) was just in contact with \(leader). Stop \(leader) permanently first.")
     }
     guard generation <= .last else {
@@ -81,7 +93,7 @@ struct RecoveryPlan {
   var json: [UInt8] {
     var json = JSONObjectWriter()
     json.add("generation", UInt64(generation.rawValue))
-    json.add("survivors", survivors.map(\.node.description))
+    json.add("survivors", survivors.filter(\.node.isHost).map(\.node.description))
     json.add("lost", lost.map(\.description))
     json.add("shards", shards.map(\.json))
     return json.finish()

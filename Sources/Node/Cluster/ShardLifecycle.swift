@@ -119,7 +119,7 @@ final class ShardLifecycle {
       $0.isPending ? replicaSet.replica(catalog.shard(of: $0.table, .at($0.span.start))) : nil
     }
     let voters = new.raft.configuration.voters.map(\.node)
-    return voters.first { $0 == (parent ?? system).leader } ?? voters.first
+    return voters.first { $0.host == (parent ?? system).leader?.host } ?? voters.first
   }
 
   /// Creates the replica of a shard. Returns nil if the attempt has to be retried.

@@ -189,7 +189,8 @@ final class Replica {
     }
     return place.leader
   }
-  var leaderName: String? { leader?.description }
+  /// The name of the leader's node, for clients.
+  var leaderName: String? { leader?.host.description }
   /// Whether this replica was removed from the shard and knows no leader.
   var isRemovedWithoutLeader: Bool { raft.removedAt != nil && raft.leader == nil }
 

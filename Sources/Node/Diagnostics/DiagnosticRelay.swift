@@ -13,7 +13,7 @@ package struct DiagnosticQuery: Equatable, Sendable {
 /// Passes diagnostic requests to the drivers of this node and its peers, and collects their replies.
 ///
 /// It uses neither Raft nor the disk, so it works without a quorum and on a node that has failed. Only the requesting node
-/// keeps state.
+/// keeps state. Lane 0 answers for the whole node.
 ///
 /// Invariant: each round still waits for a node.
 final class DiagnosticRelay {
@@ -54,7 +54,7 @@ final class DiagnosticRelay {
     // A handle differs between boots, so a late reply to an earlier process matches no round.
     var round = Round(id: handle.rawValue, handle: handle, isForAllNodes: request.node == nil)
     let deadline = round.isForAllNodes ? min(deadline, lane.now + Self.gatherWait) : deadline
-    for node in request.node.map({ [$0] }) ?? [me] + peerSet.peers.map(\.node) {
+    for node in request.node.map({ [$0] }) ?? ([me] + peerSet.peers.map(\.node)).filter(\.isHost) {
       if node == me {
         query(id: round.id, request.kind, request.argument, from: me)
         round.waiting.append((node, deadline))

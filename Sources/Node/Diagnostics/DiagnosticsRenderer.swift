@@ -17,18 +17,22 @@ struct DiagnosticsRenderer {
   let load: KeySampler.Measurement
 
   func add(to json: inout JSONObjectWriter, includesKeys: Bool) {
+    // What concerns the whole node comes from one lane.
+    let isFirstLane = lane.settings.me.node.isHost
     let waits = Array(transactions.participant.waits.sorted { $0.since < $1.since }.prefix(Self.listMax))
     json.add("state", lane.fault != nil ? "failed" : lane.isDraining ? "draining" : "up")
     json.add("failure", lane.fault?.text)
-    json.add("leader", lane.system.leader?.description)
-    json.add("members", members)
+    json.add("leader", lane.system.leaderName)
+    json.add("members", isFirstLane ? members : [])
     json.add("shards", busiestShards)
     json.add("load", json: loadJSON)
     json.add("transactions", oldestTransactions)
     json.add("lock_waits", waits.map(self.json))
-    json.add("snapshots", lane.catalog.pins.prefix(Self.listMax).map(self.json))
+    json.add("snapshots", lane.catalog.pins.prefix(isFirstLane ? Self.listMax : 0).map(self.json))
     json.add("retained_bytes", replicaSet.retained.versionBytes)
-    if let record = lane.catalog.link, record.phase.isStandby { json.add("standby", json: standbyJSON(record)) }
+    if isFirstLane, let record = lane.catalog.link, record.phase.isStandby {
+      json.add("standby", json: standbyJSON(record))
+    }
     guard includesKeys else { return }
     var keys = JSONObjectWriter()
     keys.add("rows", load.rows.map { lane.catalog.describe(StateKey.rowPrefix($0.table) + $0.key).key ?? "" })

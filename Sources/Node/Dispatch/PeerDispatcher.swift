@@ -78,7 +78,7 @@ final class PeerDispatcher {
   }
 
   func received(_ payload: [UInt8], from node: NodeID) {
-    guard lane.isOpen, peerSet.isPeer(node) else { return }
+    guard lane.isOpen, peerSet.admits(node) else { return }
     do throws(DecodeError) {
       let envelope = try PayloadEnvelope(payload)
       var messages = try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount)
@@ -148,10 +148,19 @@ final class PeerDispatcher {
   func followCatalog() {
     guard lane.catalog.generation != peerSet.nodeDirectory.catalogSeen else { return }
     lane.routesGeneration += 1
-    guard peerSet.updateDirectory() else { return }
-    let known = peerSet.nodeDirectory.addresses.map(\.node).filter { $0 != lane.settings.me.node }
-    for peer in peerSet.peers where !known.contains(peer.node) { removePeer(peer.node) }
-    for node in known where !peerSet.peers.contains(where: { $0.node == node }) { peerSet.addPeer(node) }
+    if peerSet.updateDirectory() { updatePeers() }
+  }
+
+  func adopt(_ directory: NodeDirectory) {
+    lane.routesGeneration += 1
+    peerSet.adoptDirectory(directory)
+    updatePeers()
+  }
+
+  private func updatePeers() {
+    let (known, host) = (peerSet.nodeDirectory.addresses.map(\.node), lane.settings.me.node.host)
+    for peer in peerSet.peers where peer.node.host != host && !known.contains(peer.node.host) { removePeer(peer.node) }
+    for node in known where node != host && !peerSet.isPeer(node) { peerSet.addPeer(node) }
   }
 
   /// Removes a peer. Its outbox is flushed first, because it may contain the reply to a removal request that this peer

@@ -76,7 +76,9 @@ final class TimestampClient {
 
   func restartCensus() { census = WriteCensus(at: lane.now) }
   func countOwnDemand(_ count: Int) { census.own &+= UInt64(count) }
-  func countDemand(_ count: UInt64, at node: NodeID) { census.count(count, at: node) }
+  func countDemand(_ count: UInt64, at node: NodeID) {
+    if node.host == lane.settings.me.node { census.own &+= count } else { census.count(count, at: node.host) }
+  }
 
   /// Returns the node that should run the oracle instead of this one, if there is one.
   func successor(among nodes: [NodeView]) -> NodeView? {

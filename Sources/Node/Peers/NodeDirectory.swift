@@ -18,6 +18,9 @@ package struct NodeDirectory: Sendable {
   /// The catalog generation from which the directory was built.
   private(set) var catalogSeen: UInt64 = NodeDirectory.nothingSeen
 
+  /// Whether this is a copy of lane 0's directory, and the catalog is ignored.
+  private var isAdopted = false
+
   /// A generation that no catalog reaches.
   private static let nothingSeen = UInt64.max
 
@@ -27,6 +30,7 @@ package struct NodeDirectory: Sendable {
   @discardableResult
   mutating func follow(_ settings: NodeSettings, _ catalog: Catalog) -> Bool {
     catalogSeen = catalog.generation
+    guard !isAdopted else { return false }
     let found = NodeDirectory.overlaid(settings.addresses, by: catalog.nodes)
     let own = catalog.node(settings.me.node)
     let isRemoved = own.map { $0.isRemoved && $0.incarnation == settings.me.incarnation } ?? false
@@ -34,6 +38,13 @@ package struct NodeDirectory: Sendable {
     (addresses, isSelfRemoved) = (found, isRemoved)
     generation += 1
     return true
+  }
+
+  /// Takes over lane 0's directory. Another lane cannot rely on its own catalog, which it may receive only from a node that
+  /// it does not know yet.
+  mutating func adopt(_ other: NodeDirectory) {
+    (addresses, isSelfRemoved, isAdopted) = (other.addresses, other.isSelfRemoved, true)
+    generation += 1
   }
 
   /// Forces a rebuild after the catalog was replaced, because the new catalog counts its own generations.

@@ -5,6 +5,8 @@ import FSTables
 
 /// The other nodes of the cluster: their addresses, the state of their links, and the messages that wait for them.
 ///
+/// The other lanes of this node and of the others are peers too. Such a lane is added when it is first heard of.
+///
 /// Invariants:
 /// - Peers are sorted by node. This node and former peers are not among them.
 /// - A closed link has an empty outbox.
@@ -22,11 +24,21 @@ final class PeerSet {
   init(lane: Lane, boot: Boots.Boot) {
     self.lane = lane
     nodeDirectory = NodeDirectory(lane.settings, lane.catalog)
-    peers = nodeDirectory.addresses.map { Peer(node: $0.node) }.filter { $0.node != lane.settings.me.node }
+    peers = nodeDirectory.addresses.map { Peer(node: $0.node) }.filter { $0.node != lane.settings.me.node.host }
     ownMark = DirectoryMark(boot: boot.number, nonce: boot.nonce, sequence: 0)
   }
 
-  private func peerIndex(_ node: NodeID) -> Int? { peers.firstIndex { $0.node == node } }
+  private func peerIndex(_ node: NodeID) -> Int? {
+    var (low, high) = (0, peers.count)
+    while low < high {
+      let middle = (low + high) / 2
+      if peers[middle].node == node { return middle }
+      if peers[middle].node < node { low = middle + 1 } else { high = middle }
+    }
+    return nil
+  }
+
+  func peer(_ node: NodeID) -> Peer? { peerIndex(node).map { peers[$0] } }
 
   func isLinkOpen(_ node: NodeID) -> Bool { peerIndex(node).map { peers[$0].isOpen } ?? false }
 
@@ -79,6 +91,15 @@ final class PeerSet {
 
   func isPeer(_ node: NodeID) -> Bool { peerIndex(node) != nil }
 
+  /// Returns whether `node` is a peer, after adding it if it is a lane of this node or of a peer.
+  func admits(_ node: NodeID) -> Bool {
+    if isPeer(node) { return true }
+    let me = lane.settings.me.node
+    guard node != me, node.lane.index < LaneID.countMax, node.host == me.host || isPeer(node.host) else { return false }
+    addPeer(node)
+    return true
+  }
+
   /// Records a received payload. Returns false if it may be a duplicate.
   func acceptPayload(_ envelope: PayloadEnvelope, from node: NodeID) -> Bool {
     guard let index = peerIndex(node) else { return false }
@@ -87,7 +108,7 @@ final class PeerSet {
 
   /// Stores what a peer has reported about itself.
   func noteReport(_ report: NodeReport, of node: NodeID) {
-    if let index = peers.firstIndex(where: { $0.node == node }) {
+    if let index = peerIndex(node) {
       (peers[index].labels, peers[index].isDegraded, peers[index].disk) = (
         report.labels, report.isDegraded, report.disk
       )
@@ -96,7 +117,7 @@ final class PeerSet {
 
   /// Starts a new session with a peer. Returns false if the node is not a peer.
   func markOpen(_ node: NodeID) -> Bool {
-    guard let index = peerIndex(node) else { return false }
+    guard admits(node), let index = peerIndex(node) else { return false }
     peers[index].isOpen = true
     peers[index].opened += 1
     peers[index].sent = 0
@@ -135,6 +156,8 @@ final class PeerSet {
 
   /// Rebuilds the node directory from the catalog. Returns true if it changed.
   func updateDirectory() -> Bool { nodeDirectory.follow(lane.settings, lane.catalog) }
+
+  func adoptDirectory(_ directory: NodeDirectory) { nodeDirectory.adopt(directory) }
 
   /// Makes the next turn rebuild the node directory, because a snapshot has replaced the catalog.
   func forgetCatalog() { nodeDirectory.forgetCatalog() }

@@ -56,7 +56,7 @@ struct ClusterView {
   private var toleratedFailures: Int {
     let up = heard.filter { $0.state == "up" }.map(\.node)
     let spare = replicaSet.replicas.map(\.members.voters).map { voters in
-      voters.count { up.contains($0.node) } - (voters.count / 2 + 1)
+      voters.count { up.contains($0.node.host) } - (voters.count / 2 + 1)
     }
     return leader == nil ? 0 : max(0, spare.min() ?? 0)
   }
@@ -80,7 +80,7 @@ struct ClusterView {
   private func repair(of silent: NodeID) -> String {
     let up = heard.filter { $0.state == "up" && voters.contains($0.node) }.map(\.node)
     let count = replicaSet.replicas.count { replica in
-      let holders = replica.members.voters.map(\.node)
+      let holders = replica.members.voters.map(\.node.host)
       return holders.contains(silent) && !up.allSatisfy(holders.contains)
         && holders.count(where: up.contains) > holders.count / 2
     }
@@ -155,6 +155,7 @@ struct ClusterView {
     }
     json.add("version", status.version)
     json.add("state", status.state)
+    json.add("lanes", UInt64(status.laneCount))
     json.add("replicas", status.replicas.map(replicaJSON))
     json.add("disk", json: diskJSON(status.disk))
     json.add("scrub", json: scrubJSON(status.scrub))
@@ -198,9 +199,10 @@ struct ClusterView {
     var json = JSONObjectWriter()
     json.add("shard", replica.shard.rawValue)
     json.add("table", catalog.table(of: replica.shard)?.name)
+    json.add("lane", UInt64(replica.lane.rawValue))
     json.add("role", replica.role)
     json.add("term", replica.term.rawValue)
-    json.add("leader", replica.leader?.description)
+    json.add("leader", replica.leader?.host.description)
     json.add("commit_index", replica.commitIndex.rawValue)
     json.add("applied_index", replica.appliedIndex.rawValue)
     json.add("last_index", replica.lastIndex.rawValue)

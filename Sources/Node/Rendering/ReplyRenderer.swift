@@ -79,7 +79,11 @@ final class ReplyRenderer {
     json.add("end", ShardSpan.text(span.end))
     json.add("leader", replicaSet.replica(shard)?.leaderName)
     if let members = knownMembers(of: shard) {
-      json.add("replicas", members.members.map { replicaJSON($0, members) })
+      json.add(
+        "replicas",
+        members.members.filter { $0.node.isHost || shard != .system }.sorted(by: Self.isOrdered).map {
+          replicaJSON($0, members)
+        })
     } else {
       json.add("replicas", String?.none)
     }
@@ -88,9 +92,12 @@ final class ReplyRenderer {
     return json.finish()
   }
 
+  private static func isOrdered(_ a: Member, _ b: Member) -> Bool { (a.node.host, a.node) < (b.node.host, b.node) }
+
   private func replicaJSON(_ member: Member, _ configuration: Configuration?) -> [UInt8] {
     var json = JSONObjectWriter()
-    json.add("node", member.node.description)
+    json.add("node", member.node.host.description)
+    if !member.node.isHost { json.add("lane", UInt64(member.node.lane.rawValue)) }
     json.add("role", configuration?.isVoter(member) == true ? "voter" : "learner")
     return json.finish()
   }

@@ -33,6 +33,7 @@ final class StatusCollector {
   private let jobRunner: JobRunner
   private let quorumRecovery: QuorumRecovery
   private let linkRunner: LinkRunner
+  private let laneRegistration: LaneRegistration
 
   private(set) var statusRounds: [StatusRound] = []
   private var statusSequence: UInt64 = 0
@@ -42,9 +43,10 @@ final class StatusCollector {
   init(
     lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, router: RequestRouter,
     scrubber: Scrubber, placementAdvisor: PlacementAdvisor, jobRunner: JobRunner, quorumRecovery: QuorumRecovery,
-    linkRunner: LinkRunner
+    linkRunner: LinkRunner, laneRegistration: LaneRegistration
   ) {
     self.linkRunner = linkRunner
+    self.laneRegistration = laneRegistration
     self.lane = lane
     self.replicaSet = replicaSet
     self.spaceBudget = spaceBudget
@@ -102,7 +104,7 @@ final class StatusCollector {
       }
       let view = ClusterView(
         lane: lane, replicaSet: replicaSet, directory: peerSet.nodeDirectory, placementAdvisor: placementAdvisor,
-        heard: round.heard)
+        heard: NodeStatus.merging(lanes: round.heard, in: lane.system.raft.configuration))
       let body = request.operation == .nodesStatus ? view.nodesJSON() : view.clusterJSON()
       router.finish(round.handle, Reply(outcome: .result, body: body))
     }
@@ -137,13 +139,14 @@ final class StatusCollector {
 
   /// Describes the problems that currently affect this node.
   private func currentProblems() -> [String] {
-    var limits = driverProblems.map { "\(lane.settings.me.node): \($0)" }
-    if let fault = lane.fault { limits.append("\(lane.settings.me.node) is out of service: \(fault.text)") }
+    let host = lane.settings.me.node.host
+    var limits = (driverProblems + [laneRegistration.problem].compactMap { $0 }).map { "\(host): \($0)" }
+    if let fault = lane.fault { limits.append("\(host) is out of service: \(fault.text)") }
     switch spaceBudget.shortage {
     case .cap:
       limits.append(
         "\(lane.settings.me.node): the log is full (\(lane.journal.liveBytes) bytes); writes are rejected (disk-full)")
-    case .disk: limits.append("\(lane.settings.me.node): the disk is full; writes are rejected (disk-full)")
+    case .disk: limits.append("\(host): the disk is full; writes are rejected (disk-full)")
     case .pages:
       limits.append("\(lane.settings.me.node): the data has reached disk-limit; writes are rejected (disk-full)")
     case nil: break
@@ -171,7 +174,9 @@ final class StatusCollector {
       limits.append("\(shard): \(lane.settings.me.node) is rebuilding its replica because \(lost.text)")
     }
     // A learner that is still receiving a snapshot does not reduce availability, so it is not a problem.
-    if let incoming = replica.receiving.incoming, replica === lane.system || replica.members.isVoter(lane.settings.me) {
+    if let incoming = replica.receiving.incoming,
+      replica === lane.system && lane.settings.me.node.isHost || replica.members.isVoter(lane.settings.me)
+    {
       limits.append(
         "\(shard): receiving a snapshot from \(incoming.from): \(incoming.bytes) of \(incoming.offer.bytes) bytes")
     }
@@ -231,7 +236,7 @@ final class StatusCollector {
     json.add("kind", job.kind.rawValue)
     json.add("state", job.state.rawValue)
     json.add("shards", job.shards.map { Array("\($0.rawValue)".utf8) })
-    json.add("nodes", job.members.map(\.node.description))
+    json.add("nodes", job.members.map(\.node.host).sorted().map(\.description))
     if let table = job.detachedTable.flatMap(lane.catalog.table) { json.add("table", table.name) }
     json.add("reason", job.reason)
     if !job.isOver { json.add("waits_for", obstacle(of: job)) }
@@ -247,13 +252,13 @@ final class StatusCollector {
     }
     switch job.kind {
     case .drain:
-      let led = replicaSet.replicas.count { $0.leader == job.members[0].node }
+      let led = replicaSet.replicas.count { $0.leader?.host == job.members[0].node }
       return led > 0
         ? "the leadership of \(led) shards to move off the node"
         : "nothing: the node leads no shard until this job is cancelled"
     case .move:
       let learners = replicaSet.replica(job.shard)?.members.learners ?? []
-      let views = placementAdvisor.nodeViews.filter { learners.contains($0.member) }.map {
+      let views = placementAdvisor.nodeViews.filter { learners.contains(where: $0.has) }.map {
         "\($0.member) (\($0.state.text))"
       }
       return views.isEmpty

@@ -36,7 +36,7 @@ final class LeadershipTransfer {
   /// Handles `POST /v1/shards/1/leader`. Replies when the transfer has succeeded or failed.
   func transfer(_ replica: Replica, _ handle: RequestHandle, to node: NodeID) {
     let voters = replica.raft.configuration.voters
-    guard let target = voters.first(where: { $0.node == node }) else {
+    guard let target = voters.first(where: { $0.node == node }) ?? voters.first(where: { $0.node.host == node }) else {
       return router.finish(handle, Reply(Problem(.nodeNotFound, "\(node) has no voting replica of this shard.")))
     }
     if target == lane.settings.me { return router.finish(handle, Reply(outcome: .done)) }
@@ -75,7 +75,7 @@ final class LeadershipTransfer {
   /// drain.
   private func transferToNext(_ replica: Replica, after node: NodeID) {
     guard lane.fault == nil, replica.isLeader else { return }
-    let linked = replica.raft.configuration.voters.filter { $0 != lane.settings.me && peerSet.isLinkOpen($0.node) }
+    let linked = replica.raft.configuration.voters.filter(isLinkedOnOtherNode)
     let current = linked.filter { !replica.raft.isCatchingUp($0) && $0.node != node }
     let others = current.isEmpty ? linked : current
     guard let target = others.first(where: { $0.node > node }) ?? others.first else { return }
@@ -89,7 +89,11 @@ final class LeadershipTransfer {
       return false
     }
     let voters = replica.raft.configuration.voters
-    return voters.count { $0 != lane.settings.me && peerSet.isLinkOpen($0.node) } > voters.count / 2
+    return voters.count(where: isLinkedOnOtherNode) > voters.count / 2
+  }
+
+  private func isLinkedOnOtherNode(_ member: Member) -> Bool {
+    member.node.host != lane.settings.me.node.host && peerSet.isLinkOpen(member.node)
   }
 
   /// Reports the end of a drain once no request is pending and no leadership is worth transferring. Status requests do

@@ -207,7 +207,9 @@ final class RequestRouter {
     guard let leader = relay ?? replica.leader, leader != lane.settings.me.node, peerSet.isLinkOpen(leader) else {
       return setStage(.waitingForLeader, of: handle)
     }
-    if request.isDirect { return redirect(handle, request.operation, to: leader) }
+    if request.isDirect, leader.host != lane.settings.me.node.host {
+      return redirect(handle, request.operation, to: leader.host)
+    }
     forward(handle, request, to: leader)
   }
 

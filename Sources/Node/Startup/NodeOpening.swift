@@ -45,8 +45,8 @@ package enum OpenError: Error, Sendable, CustomStringConvertible {
       "the cluster is at version \(found), but this binary supports \(supported). Upgrade to an earlier release "
         + "first, and run `fscluster upgrade finalize`"
     case .outdated(let node, let me):
-      "\(node) has seen a later state of it, so it is an old copy or a clone, or its disk lost writes. Stop the "
-        + "node, move its data directory away, and rejoin it as a learner with `fscluster join --name \(me)`"
+      "\(node.host) has seen a later state of it, so it is an old copy or a clone, or its disk lost writes. Stop the "
+        + "node, move its data directory away, and rejoin it as a learner with `fscluster join --name \(me.host)`"
     }
   }
 }

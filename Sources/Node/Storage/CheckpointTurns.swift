@@ -27,7 +27,7 @@ struct CheckpointTurns {
   /// Returns whether the node with this seat may begin its due checkpoint.
   mutating func isTurn(of seat: VoterSeat, among voters: [Member], at now: Instant) -> Bool {
     writers.removeAll { $0.until <= now }
-    let busy = writers.count { writer in voters.contains { $0.node == writer.node } }
+    let busy = writers.count { writer in voters.contains { $0.node == writer.node.host } }
     guard busy < seat.writersMax else {
       freeSince = nil
       return false
@@ -43,9 +43,11 @@ struct VoterSeat: Equatable {
   var number: Int
   var voters: Int
 
-  /// Returns nil if `me` is not a voter.
+  /// Returns nil if `me` is neither a voter nor a lane of one.
   init?(_ me: Member, _ voters: [Member]) {
-    guard let number = voters.firstIndex(of: me) else { return nil }
+    guard let number = voters.firstIndex(where: { me.node.isHost ? $0 == me : $0.node == me.node.host }) else {
+      return nil
+    }
     self.number = number
     self.voters = voters.count
   }

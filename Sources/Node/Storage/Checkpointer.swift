@@ -116,7 +116,10 @@ final class Checkpointer {
 
   /// Notifies the peers that this node is checkpointing for at most `time`. Zero means that the checkpoint has ended.
   private func announceCheckpoint(_ time: Nanoseconds) {
-    for peer in peerSet.peers { peerSet.send(.checkpointing(time), to: peer.node) }
+    // Shards tend to be in the same lane on all nodes, and all lanes together would never find a turn.
+    for peer in peerSet.peers where peer.node.lane == lane.settings.me.node.lane {
+      peerSet.send(.checkpointing(time), to: peer.node)
+    }
   }
 
   /// Records that a peer is writing a checkpoint for at most `time`. Zero means that the checkpoint has ended.

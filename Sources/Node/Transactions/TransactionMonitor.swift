@@ -113,7 +113,7 @@ final class TransactionMonitor {
   /// The body of `GET /v1/transactions`.
   var listJSON: [UInt8] {
     var json = JSONObjectWriter()
-    json.add("node", lane.settings.me.node.description)
+    json.add("node", lane.settings.me.node.host.description)
     json.add("oldest_snapshot", oldestBegin?.description)
     json.add("transactions", coordinator.transactions.map(self.json))
     json.add("lock_waits", participant.waits.map(self.json))

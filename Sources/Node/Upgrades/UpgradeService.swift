@@ -64,7 +64,7 @@ final class UpgradeService {
 
   private func survey(_ run: FeedRun, then done: @escaping (UpgradeSurvey) -> Void) {
     let (catalog, members) = (lane.catalog, lane.system.raft.configuration.members)
-    let nodes = Set(peerSet.nodeDirectory.addresses.map(\.node) + members.map(\.node)).sorted()
+    let nodes = Set(peerSet.nodeDirectory.addresses.map(\.node) + members.map(\.node.host)).sorted()
     var survey = UpgradeSurvey(
       current: catalog.clusterVersion, linkEpoch: catalog.link?.epoch ?? 0,
       entries: nodes.map { .init(node: $0, incarnation: catalog.node($0)?.incarnation) })

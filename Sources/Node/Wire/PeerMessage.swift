@@ -71,6 +71,8 @@ package struct NodeStatus: Equatable, Sendable {
   package var incarnation = Incarnation(0)
   /// Set by the system shard's leader in a standby. See `LinkActivity.position`.
   package var replicated: TimeMark?
+  /// The lanes in use. Only `merging` sets this and the lane of each replica.
+  var laneCount = 1
   package init(
     node: NodeID, version: String, state: String, limits: [String], replicas: [ReplicaStatus],
     disk: DiskStatus = DiskStatus(), scrub: ScrubStatus = ScrubStatus(), memory: MemoryStatus = MemoryStatus()
@@ -128,4 +130,5 @@ package struct ReplicaStatus: Equatable, Sendable {
   package var logBytesMax: UInt64
   /// The version of the last applied command; zero while the replica lacks its state.
   package var latestVersion = Timestamp.zero
+  var lane = LaneID(0)
 }

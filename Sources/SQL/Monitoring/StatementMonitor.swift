@@ -43,7 +43,7 @@ package final class StatementMonitor: Sendable {
 
   static let slowStatementsMax = 500
 
-  init(observer: Observer?) { self.observer = observer }
+  package init(observer: Observer?) { self.observer = observer }
 
   /// Makes every statement that takes at least this long a slow statement. Nil leaves the decision to each session.
   package func setSlowThreshold(_ threshold: Nanoseconds?) {

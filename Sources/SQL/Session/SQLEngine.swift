@@ -30,9 +30,9 @@ package final class SQLEngine: Sendable {
   /// `memoryBytes` limits what all statements hold together, and they can spill 64 times as much. The nonce must be random.
   package init(
     version: String, memoryBytes: Int, resultCacheBytes: Int, nonce: UInt32, spillDirectory: String? = nil,
-    audit: AuditSink = AuditSink(), statementObserver: StatementMonitor.Observer? = nil
+    audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil)
   ) {
-    (self.audit, monitor) = (audit, StatementMonitor(observer: statementObserver))
+    (self.audit, self.monitor) = (audit, monitor)
     (self.spillDirectory, spillSpace) = (spillDirectory, MemoryPool(limit: 64 * memoryBytes))
     (serverVersion, self.nonce) = ("\(Self.postgresVersion.text) (FileStore \(version))", Int64(nonce))
     (memory, resultCache) = (MemoryPool(limit: memoryBytes), ResultCache(capacity: resultCacheBytes))

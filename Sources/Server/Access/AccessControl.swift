@@ -38,7 +38,7 @@ final class AccessControl {
   init(node: Node, sessions: SQLSessions) {
     (self.node, lease) = (node, PolicyLease(sessions: sessions))
     passwords = Passwords(sessions: sessions, lease: lease)
-    auditor = Auditor(queue: sessions.auditQueue, sessions: sessions, node: "\(node.settings.me.node)")
+    auditor = Auditor(queue: sessions.auditQueue, sessions: sessions, node: "\(node.settings.me.node.host)")
     let retrySoon: () -> Void = { [unowned self] in nextRetry = .zero }
     (lease.finished, passwords.finished, auditor.flushed) = (retrySoon, retrySoon, retrySoon)
   }

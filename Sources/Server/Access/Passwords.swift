@@ -1,4 +1,5 @@
 import FSPrimitives
+import FSRing
 import FSSQL
 import FSTransport
 
@@ -14,9 +15,8 @@ final class Passwords {
 
   private let sessions: SQLSessions
   private let lease: PolicyLease
-  private var throttle = LoginThrottle()
-  /// Keys the digests below, and the salts of missing users.
-  private let secret = Entropy.bytes(32)
+  private var logins: SharedLogins { sessions.shared.logins }
+  private var secret: [UInt8] { logins.secret }
   /// The results by a digest of the user and the password. Never iterated.
   private var results: [[UInt8]: (verifier: ScramVerifier, matches: Bool)] = [:]
   private var running: Set<[UInt8]> = []
@@ -41,7 +41,7 @@ final class Passwords {
     let (verifier, key) = (
       verifier(of: user, now: wallSeconds), (secret + user.utf8 + [0] + password).withUnsafeBytes(Entropy.digest)
     )
-    guard !throttle.isBlocked(user: user, address: address, at: now) else { return .throttled }
+    guard !logins.withThrottle({ $0.isBlocked(user: user, address: address, at: now) }) else { return .throttled }
     if let result = results[key], result.verifier == verifier {
       return conclude(result.matches, user, from: address, at: now)
     }
@@ -59,12 +59,24 @@ final class Passwords {
 
   /// Counts an attempt whose password is known to be right or wrong. A throttled attempt does not reveal which.
   func conclude(_ matches: Bool, _ user: String, from address: String, at now: Instant) -> Outcome {
-    guard !throttle.isBlocked(user: user, address: address, at: now) else { return .throttled }
-    if matches {
-      throttle.noteSuccess(user: user, address: address)
-    } else {
-      throttle.noteFailure(user: user, address: address, at: now)
+    logins.withThrottle { throttle in
+      guard !throttle.isBlocked(user: user, address: address, at: now) else { return .throttled }
+      if matches {
+        throttle.noteSuccess(user: user, address: address)
+      } else {
+        throttle.noteFailure(user: user, address: address, at: now)
+      }
+      return matches ? .accepted : .rejected
     }
-    return matches ? .accepted : .rejected
   }
+}
+
+/// The part of `Passwords` that must be the same in all lanes, so that a client gains nothing by reconnecting.
+final class SharedLogins: @unchecked Sendable {
+  /// Keys the digests of passwords, and the salts of missing users.
+  let secret = Entropy.bytes(32)
+  private let lock = Condition()
+  private var throttle = LoginThrottle()
+
+  func withThrottle<Result>(_ body: (inout LoginThrottle) -> Result) -> Result { lock.withLock { body(&throttle) } }
 }

@@ -61,7 +61,7 @@ final class Auditor {
     }
   }
 
-  /// Called once a second. A standby keeps its records until it becomes the primary.
+  /// Called once a second. A standby keeps its records until it becomes the primary, and only lane 0 moves them.
   func tick(at now: Instant, isWritable: Bool) {
     rejectionsLeft = Self.rejectionsPerSecond
     if now >= recentUntil { (recent, recentUntil) = ([], now + .seconds(60)) }

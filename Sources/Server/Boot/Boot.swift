@@ -18,22 +18,48 @@ struct ServerParts {
   let inbox: Inbox
   let clients: Clients
   let links: LinkTable
-  let eventLog: EventLog
-  let listenAddress: SocketAddress
+  let lanes: Lanes
+  let process: ProcessParts?
   let logFiles: LogFiles
   let pageFile: PageFile
   let arrivals: PeerArrivals
-  let signals: SignalReader
   let directory: DataDirectory
   let encryption: Encryption?
   let certificates: Certificates
+}
+
+/// What only lane 0 has.
+struct ProcessParts {
+  let listenAddress: SocketAddress
+  let signals: SignalReader
+  let threads = LaneThreads()
+}
+
+/// A lane whose directory has been checked and locked.
+private struct AcquiredLane {
+  let id: NodeID
+  let ring: Ring
+  let certificates: Certificates
+  let directory: DataDirectory
+  let identity: StoreIdentity
+  let start: NumberedStart
+  let encryption: Encryption?
+}
+
+/// What all lanes start with.
+private struct LanePlan: Sendable {
+  let configuration: Configuration
+  let group: LaneGroup
+  let limits: EdgeLimits
+  /// Identifies the node by its lane 0.
+  let hello: Hello
 }
 
 /// Builds a server from a configuration.
 ///
 /// The steps are ordered so that a failed start changes nothing. First come the checks of the certificates, io_uring
 /// and the owner of the data directory. Then the directory is locked and recovered, which only reads. Finally the boot
-/// is recorded.
+/// is recorded. The other lanes then take the same steps, in parallel.
 package enum Boot {
   package static let version = NodeSettings.release
 
@@ -43,64 +69,94 @@ package enum Boot {
     let eventLog = EventLog()
     let log = eventLog.attach(to: log)
     let signals = try reading { () throws(SystemError) in try SignalReader() }
-    let credentials = try CertificateStore.loadAtStartup(configuration)
-    let identity = credentials.identity
-    let ring = try makeRing()
-    let certificates = try reading { () throws(SystemError) in
-      try Certificates(credentials, configuration, ring: ring, log: log.recording(.certificate))
-    }
-    if let setupError = ring.setupError {
-      log.warning(
-        "io_uring is unavailable; falling back to slower system calls",
-        metadata: ["reason": "\(systemText(setupError.code))", "hint": "\(setupError.remedy)"])
-    }
-    let listenAddress = try resolveListenAddress(configuration)
-    let directory = try DataDirectory(path: configuration.data)
-    try directory.checkVersion(isIn: configuration.supportedVersions)
-    let found = try directory.checkIdentity(
-      cluster: identity.cluster, clusterID: identity.clusterID, node: configuration.node)
-    _ = try Encryption(configuration.encryptionKeyFile, data: configuration.data, identity: found)
-    let start = try directory.acquire(found)
-    let boot = start.boot
-    // Read the keys again, now that the lock keeps other processes from changing them.
-    let encryption = try Encryption(configuration.encryptionKeyFile, data: configuration.data, identity: found)
-    directory.sealer = encryption?.sealer
+    let process = ProcessParts(listenAddress: try resolveListenAddress(configuration), signals: signals)
+    let first = try acquire(LaneID(0), configuration, log)
+    var directories = try LaneDirectories(data: configuration.data)
     log.info(
       "starting node",
       metadata: [
         "version": "\(version)", "cluster": "\(configuration.cluster)", "node": "\(configuration.node)",
-        "boot": "\(boot.number)", "data": "\(configuration.data)",
+        "boot": "\(first.start.boot.number)", "data": "\(configuration.data)", "cores": "\(configuration.cores)",
       ])
-    warn(configuration, log)
-    let began = ring.now()
-    let (node, memory) = try open(configuration, identity, found, start, directory, log, now: began)
-    if let lost = directory.missingKeyError { throw lost }
-    try directory.recordBoot(found: node.durableSequence)
-    try encryption?.begin(epoch: node.durableEpoch, sequence: node.durableSequence)
-    directory.clean()
-    directory.endRecovery()
-    log.info(
-      "recovered",
-      metadata: [
-        "applied": "\(node.appliedIndex)", "milliseconds": "\((ring.now() - began).rawValue / 1_000_000)",
-      ])
-    if let encryption { log.info("encryption", metadata: encryption.metadata) }
-    let budget = MemoryBudget(configuration)
+    warn(configuration, first.ring, log)
+    let count = max(configuration.cores, directories.count)
+    let plan = try plan(configuration, first, laneCount: count, limits, eventLog, log)
+    let server = try recover(first, plan, process, log)
+    try reading { () throws(SystemError) in try directories.prepare(atLeast: count, like: first.identity) }
+    let others = try process.threads.start(server.lanes.others) { lane in
+      var log = log
+      log[metadataKey: "lane"] = "\(lane.rawValue)"
+      return Result { () throws(StartupError) in try recover(try acquire(lane, configuration, log), plan, nil, log) }
+    }
+    server.inbox.put(.lanesStarted(others, active: configuration.cores - 1))
+    return server
+  }
+
+  /// Must run on the lane's thread.
+  private static func acquire(_ lane: LaneID, _ configuration: Configuration, _ log: Logger) throws(StartupError)
+    -> AcquiredLane
+  {
+    // Memory comes from the NUMA node of the thread that allocates it.
+    if configuration.pin || configuration.cores > 1, !Processors.bind(toCPUAt: lane.index, isPinned: configuration.pin)
+    {
+      log.warning("could not bind the thread to its CPU", metadata: ["reason": "\(systemText(errno))"])
+    }
+    let credentials = try CertificateStore.loadAtStartup(configuration)
+    let ring = try makeRing()
+    let certificates = try reading { () throws(SystemError) in
+      try Certificates(credentials, configuration, ring: ring, log: log.recording(.certificate))
+    }
+    let (directory, found) = try check(lane, configuration, credentials.identity)
+    let start = try directory.acquire(found)
+    // Read the keys again, now that the lock keeps other processes from changing them.
+    let encryption = try Encryption(configuration.encryptionKeyFile, data: directory.path, identity: found)
+    directory.sealer = encryption?.sealer
+    return AcquiredLane(
+      id: configuration.node.with(lane), ring: ring, certificates: certificates, directory: directory, identity: found,
+      start: start, encryption: encryption)
+  }
+
+  private static func plan(
+    _ configuration: Configuration, _ first: AcquiredLane, laneCount: Int, _ limits: EdgeLimits?, _ eventLog: EventLog,
+    _ log: Logger
+  ) throws(StartupError) -> LanePlan {
+    let budget = MemoryBudget(configuration, lanes: laneCount)
     log.info("memory budget", metadata: budget.metadata)
     warnIfOverLimit(budget, log)
     var edge = EdgeLimits()
     budget.apply(to: &edge)
     edge = limits ?? edge
-    edge.spillDirectory = directory.path
+    (edge.spillDirectory, edge.laneCount) = (configuration.data, laneCount)
     limitConnections(&edge, log)
     var hello = Hello(
-      cluster: identity.cluster, node: configuration.node, to: configuration.node, incarnation: found.incarnation,
-      boot: boot.number, nonce: boot.nonce)
-    hello.address = configuration.advertise
-    return try assemble(
-      configuration, identity, certificates, ring, directory, encryption, node, memory, hello, listenAddress, signals,
-      log, eventLog,
-      edge)
+      cluster: first.identity.cluster, node: configuration.node, to: configuration.node,
+      incarnation: first.identity.incarnation, boot: first.start.boot.number, nonce: first.start.boot.nonce)
+    (hello.address, hello.laneCount) = (configuration.advertise, laneCount)
+    let sessions = SharedSessionState(directory: configuration.data)
+    sessions.monitor.setSlowThreshold(configuration.slowStatement)
+    let group = try reading { () throws(SystemError) in
+      try LaneGroup(count: laneCount, activeCount: configuration.cores, eventLog: eventLog, sessions: sessions)
+    }
+    return LanePlan(configuration: configuration, group: group, limits: edge, hello: hello)
+  }
+
+  private static func recover(_ lane: AcquiredLane, _ plan: LanePlan, _ process: ProcessParts?, _ log: Logger)
+    throws(StartupError) -> Server
+  {
+    let (directory, began) = (lane.directory, lane.ring.now())
+    let (node, memory) = try open(lane, plan, log, now: began)
+    if let lost = directory.missingKeyError { throw lost }
+    try directory.recordBoot(found: node.durableSequence)
+    try lane.encryption?.begin(epoch: node.durableEpoch, sequence: node.durableSequence)
+    directory.clean()
+    directory.endRecovery()
+    log.info(
+      "recovered",
+      metadata: [
+        "applied": "\(node.appliedIndex)", "milliseconds": "\((lane.ring.now() - began).rawValue / 1_000_000)",
+      ])
+    if let encryption = lane.encryption { log.info("encryption", metadata: encryption.metadata) }
+    return try assemble(lane, plan, process, node, memory, log)
   }
 
   private static func warnIfOverLimit(_ budget: MemoryBudget, _ log: Logger) {
@@ -112,13 +168,13 @@ package enum Boot {
       metadata: ["memory": "\(budget.total)", "available": "\(available)"])
   }
 
-  /// File descriptors reserved for the log, the page file and peers. The node fails if it cannot open a log segment.
+  /// File descriptors reserved for one lane's log, page file and peers. The node fails if it cannot open a log segment.
   private static let reservedDescriptors = 272
 
   private static func limitConnections(_ edge: inout EdgeLimits, _ log: Logger) {
     let limit = OpenFiles.raiseLimit()
     edge.reserveConnections = min(edge.reserveConnections, max(8, limit / 8))
-    let allowed = max(16, limit - reservedDescriptors - edge.reserveConnections)
+    let allowed = max(16, limit - reservedDescriptors * edge.laneCount - edge.reserveConnections)
     guard edge.connectionsMax > allowed else { return }
     log.warning(
       "reducing `connections` to fit the open file limit (ulimit -n)",
@@ -132,11 +188,26 @@ package enum Boot {
     _ = try makeRing()
     try configuration.tracing.checkAuthorityFile()
     _ = try resolveListenAddress(configuration)
-    let directory = try DataDirectory(path: configuration.data)
+    _ = try check(LaneID(0), configuration, identity)
+    for index in 1..<(try LaneDirectories(data: configuration.data).count) {
+      _ = try check(LaneID(index: index), configuration, identity)
+    }
+  }
+
+  private static func check(_ lane: LaneID, _ configuration: Configuration, _ identity: NodeIdentity)
+    throws(StartupError)
+    -> (DataDirectory, StoreIdentity)
+  {
+    let directory = try DataDirectory(path: configuration.data, lane: lane)
     try directory.checkVersion(isIn: configuration.supportedVersions)
     let found = try directory.checkIdentity(
       cluster: identity.cluster, clusterID: identity.clusterID, node: configuration.node)
-    _ = try Encryption(configuration.encryptionKeyFile, data: configuration.data, identity: found)
+    guard found.lane == lane else {
+      throw StartupError(
+        "data directory \(configuration.data): lane-\(lane.rawValue) has the files of lane \(found.lane.rawValue)")
+    }
+    _ = try Encryption(configuration.encryptionKeyFile, data: directory.path, identity: found)
+    return (directory, found)
   }
 
   // MARK: - Steps
@@ -149,7 +220,12 @@ package enum Boot {
     do throws(SystemError) { return try body() } catch { throw StartupError("\(error)") }
   }
 
-  private static func warn(_ configuration: Configuration, _ log: Logger) {
+  private static func warn(_ configuration: Configuration, _ ring: Ring, _ log: Logger) {
+    if let setupError = ring.setupError {
+      log.warning(
+        "io_uring is unavailable; falling back to slower system calls",
+        metadata: ["reason": "\(systemText(setupError.code))", "hint": "\(setupError.remedy)"])
+    }
     if configuration.insecure { log.warning("insecure mode: traffic is not encrypted and peers are not authenticated") }
     do throws(SystemError) {
       if try FileSystem.mode(configuration.key) & 0o007 != 0 {
@@ -168,12 +244,12 @@ package enum Boot {
   }
 
   private static func open(
-    _ configuration: Configuration, _ identity: NodeIdentity, _ found: StoreIdentity, _ start: NumberedStart,
-    _ directory: DataDirectory, _ log: Logger, now: Instant
+    _ lane: AcquiredLane, _ plan: LanePlan, _ log: Logger, now: Instant
   ) throws(StartupError) -> (Node, ResidentMemory) {
+    let (configuration, identity, directory) = (plan.configuration, lane.certificates.current.identity, lane.directory)
     var settings = NodeSettings(
       clusterName: configuration.cluster, clusterID: identity.clusterID,
-      node: configuration.node, addresses: configuration.peers.map { ($0.node, $0.address) }, version: version,
+      node: lane.id, addresses: configuration.peers.map { ($0.node, $0.address) }, version: version,
       seed: Entropy.number())
     (settings.scheme, settings.servesSQLTables) = (configuration.scheme, true)
     settings.supportedVersions = configuration.supportedVersions
@@ -185,15 +261,15 @@ package enum Boot {
     (settings.transactions, settings.changes) = (configuration.transactions, configuration.changes)
     settings.scrubEvery = configuration.scrubEvery
     settings.limits.setCatchUpRate(configuration.catchUpRate)
-    let memoryBudget = MemoryBudget(configuration)
+    let memoryBudget = MemoryBudget(configuration, lanes: plan.group.count)
     memoryBudget.apply(to: &settings)
-    let budget = DiskBudget(limit: configuration.diskLimit)
+    let budget = DiskBudget(limit: configuration.laneDiskLimit)
     var journalSettings = budget.journal
     memoryBudget.apply(to: &journalSettings)
     settings.limits.checkpointLogBytes = min(settings.limits.checkpointLogBytes, budget.logBytesMax / 4)
     settings.limits.logRetainedBytesMax = budget.logBytesMax / 2
-    settings.limits.diskBytesMax = configuration.diskLimit
-    let frames = Int(memoryBudget.pages) / Store.pageBytes
+    settings.limits.diskBytesMax = configuration.laneDiskLimit
+    let frames = Int(memoryBudget.lanePages) / Store.pageBytes
     var limits = StoreLimits(framesMax: frames, pagesMax: budget.pages)
     limits.growPages = DiskBudget.growPages
     let spareBytes = StoreLimits.framesBeyondMax * Store.pageBytes
@@ -204,7 +280,7 @@ package enum Boot {
     limits.memory = memory.forPages
     do throws(OpenError) {
       let node = try Node.open(
-        settings, identity: found, start: start, files: directory, storeLimits: limits,
+        settings, identity: lane.identity, start: lane.start, files: directory, storeLimits: limits,
         journalSettings: journalSettings, now: now)
       for damage in node.losses {
         log.error("starting without a corrupt part of the log", metadata: ["damage": "\(directory.describe(damage))"])
@@ -214,25 +290,29 @@ package enum Boot {
   }
 
   private static func assemble(
-    _ configuration: Configuration, _ identity: NodeIdentity, _ certificates: Certificates, _ ring: Ring,
-    _ directory: DataDirectory, _ encryption: Encryption?, _ node: Node, _ memory: ResidentMemory, _ hello: Hello,
-    _ listenAddress: SocketAddress, _ signals: SignalReader, _ log: Logger, _ eventLog: EventLog,
-    _ limits: EdgeLimits
+    _ lane: AcquiredLane, _ plan: LanePlan, _ process: ProcessParts?, _ node: Node, _ memory: ResidentMemory,
+    _ log: Logger
   ) throws(StartupError) -> Server {
+    let (configuration, limits, ring, directory) = (plan.configuration, plan.limits, lane.ring, lane.directory)
+    let (certificates, encryption, identity) = (lane.certificates, lane.encryption, lane.certificates.current.identity)
+    var hello = plan.hello
     let inbox = Inbox()
     let scratch = TransportScratch()
     // The peers and their addresses are filled in from the node directory in the first turn.
     let arrivals = PeerArrivals(hello: hello, clusterID: identity.clusterID, peers: [], node: node, inbox: inbox)
-    let responder = Responder(prefix: "\(configuration.node)-\(hello.boot)", addresses: [])
+    let responder = Responder(prefix: "\(lane.id)-\(hello.boot)", addresses: [])
     let credentials = certificates.current
     let clients = Clients(
       ring: ring, node: node, inbox: inbox, log: log.recording(nil), limits: limits, context: credentials.server,
       scratch: scratch, responder: responder, authenticator: Authenticator(credentials.verifier, node: node),
-      arrivals: arrivals)
+      arrivals: arrivals, shared: plan.group.sessions)
     clients.authorities = configuration.ca
     clients.certificates = certificates
-    clients.sql.engine.monitor.setSlowThreshold(configuration.slowStatement)
     clients.tracing = try Tracing(configuration, log: log)
+    hello.node = lane.id
+    var peerLog = log.recording(lane.id.isHost ? .peer : nil)
+    // The links of the other lanes open and close together with those of lane 0.
+    if !lane.id.isHost { peerLog.logLevel = log.logLevel == .debug ? .debug : .error }
     let linkSettings = LinkSettings(
       context: credentials.client, scratch: scratch, clusterID: identity.clusterID, hello: hello,
       bytesMax: limits.linkBytesMax)
@@ -240,7 +320,7 @@ package enum Boot {
     let resolver = try reading { () throws(SystemError) in try Resolver(ring: ring, token: Token(.lookup).rawValue) }
     let links = LinkTable(
       me: configuration.node, configured: configuration.peers, resolver: resolver, ring: ring, inbox: inbox,
-      log: log.recording(.peer), settings: linkSettings)
+      log: peerLog, settings: linkSettings)
     let (logFiles, pageFile) = try reading { () throws(SystemError) in
       (
         try LogFiles(directory: directory.logPath, ring: ring, sealer: encryption?.sealer),
@@ -248,12 +328,11 @@ package enum Boot {
           path: directory.pagesPath, ring: ring, sealer: encryption?.sealer, frames: node.lendFrames(PageFile.readsMax))
       )
     }
+    let lanes = Lanes(lane.id.lane, in: plan.group, ring: ring, inbox: inbox, queuedBytesMax: 2 * limits.linkBytesMax)
     return Server(
       ServerParts(
         configuration: configuration, ring: ring, log: log, node: node, memory: memory, inbox: inbox, clients: clients,
-        links: links, eventLog: eventLog, listenAddress: listenAddress, logFiles: logFiles, pageFile: pageFile,
-        arrivals: arrivals, signals: signals,
-        directory: directory,
-        encryption: encryption, certificates: certificates))
+        links: links, lanes: lanes, process: process, logFiles: logFiles, pageFile: pageFile,
+        arrivals: arrivals, directory: directory, encryption: encryption, certificates: certificates))
   }
 }

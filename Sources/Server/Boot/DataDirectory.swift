@@ -19,12 +19,16 @@ import struct FSTables.VersionRange
 ///     data/keys              the data keys, if encrypted (Encryption.swift)
 ///     data/lane-0/pages      the page file
 ///     data/lane-0/log/       the log segments
+///     data/lanes             the number of lanes, if there have been several (LaneDirectories.swift)
+///     data/lane-1/           like lane-0, and with its own `LOCK`, `boots`, `peers` and `keys`
 ///
 /// Nothing is modified before `recordBoot`, which is called after recovery has succeeded. A corrupt directory or
 /// another node's directory is therefore left untouched, except that `acquire` creates an empty `LOCK` if there is
 /// none.
 package final class DataDirectory: LaneFiles {
+  /// The directory of the lane's small files, and that of its page file and log.
   let path: String
+  private let lanePath: String
   package let pagesBytes: UInt64
   package private(set) var files: [JournalFile] = []
   private let pages: OpenFile
@@ -43,14 +47,15 @@ package final class DataDirectory: LaneFiles {
 
   private var bootsPath: String { path + "/boots" }
   var peersPath: String { path + "/peers" }
-  var pagesPath: String { path + "/lane-0/pages" }
-  package var logPath: String { path + "/lane-0/log" }
+  var pagesPath: String { lanePath + "/pages" }
+  package var logPath: String { lanePath + "/log" }
 
-  package init(path: String) throws(StartupError) {
-    self.path = path
+  package init(path: String, lane: LaneID = LaneID(0)) throws(StartupError) {
+    lanePath = "\(path)/lane-\(lane.rawValue)"
+    self.path = lane.rawValue == 0 ? path : lanePath
     try Self.checkIsFormatted(path)
     do throws(SystemError) {
-      pages = try OpenFile(path + "/lane-0/pages", [.read, .direct])
+      pages = try OpenFile(lanePath + "/pages", [.read, .direct])
       pagesBytes = try pages.file.size()
     } catch { throw StartupError("\(error)") }
   }

@@ -108,6 +108,15 @@ final class Certificates {
     }
   }
 
+  /// Switches another lane to the files that lane 0 has loaded. Each lane needs TLS contexts of its own, and watches no files.
+  func follow(_ files: CertificateFiles) -> NodeCredentials? {
+    switch store.load(.success(files)) {
+    case .success(let loaded): current = loaded
+    case .failure(let error): report(error)
+    }
+    return current.files == files ? current : nil
+  }
+
   // MARK: - Finishing tasks
 
   /// Handles a completion with the token `certificates`.

@@ -23,12 +23,13 @@ extension Clients {
   func serveCertificates(
     _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
   ) {
-    guard let certificates else { preconditionFailure("a serving node has certificates") }
     let head = RequestHead(view)
-    do throws(Problem) {
-      guard head.method == .put else {
-        return respond(Reply(outcome: .result, body: try certificates.describe()), to: handle, session)
+    guard head.method == .put else {
+      return serveInFirstLane(handle, connection) { (server, _) throws(Problem) in
+        Reply(outcome: .result, body: try server.certificates.describe())
       }
+    }
+    do throws(Problem) {
       let fields = try FlatObject(
         head.body, names: ["certificate", "nodes_authority", "clients_authority", "signature"])
       guard let signature = fields["signature"] else { throw Problem(.invalidArgument, "`signature` is required.") }
@@ -36,10 +37,10 @@ extension Clients {
       let update = CertificateUpdate(
         certificate: bytes("certificate"), nodeAuthority: bytes("nodes_authority"),
         clientAuthority: bytes("clients_authority"))
-      let request = PendingRequest(
-        connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: handle,
-        startedAt: view.startedAt)
-      try certificates.install(update, signature: signature, for: request)
+      serveInFirstLane(handle, connection) { (server, request) throws(Problem) in
+        try server.certificates.install(update, signature: signature, for: request)
+        return nil
+      }
     } catch { respond(error, to: handle, session) }
   }
 }

@@ -23,8 +23,8 @@ package struct Configuration: Sendable {
   package var key = ""
   /// All nodes of the cluster, including this one, sorted by node ID.
   package var peers: [Peer] = []
+  /// The number of lanes that serve clients and have replicas.
   package var cores = 1
-  package var lanes = 1
   package var pin = false
   /// The memory budget of the whole process, in bytes.
   package var memory = MemoryBudget.minimum
@@ -88,8 +88,10 @@ package struct Configuration: Sendable {
   static let scrubEveryRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(8760 * 3600)
 
   /// Validates everything that can be checked without opening a file, and reports all errors together. The
-  /// default of `memory` follows from `memoryLimit`.
-  package init(_ raw: RawSettings, memoryLimit: MemoryLimit = .current) throws(ConfigurationError) {
+  /// default of `memory` follows from `memoryLimit`, and that of `cores` from `processors`.
+  package init(_ raw: RawSettings, memoryLimit: MemoryLimit = .current, processors: Int = Processors.count)
+    throws(ConfigurationError)
+  {
     var errors = raw.errors
     for setting in Setting.allCases {
       guard let given = raw[setting] else {
@@ -106,13 +108,21 @@ package struct Configuration: Sendable {
       errors.append("`address` is not set; set it, or both `listen` and `advertise`")
     }
     completeAddresses()
-    if raw[.lanes] == nil { lanes = cores }
     if raw[.memory] == nil { memory = MemoryBudget.defaultTotal(memoryLimit) }
+    if raw[.cores] == nil { cores = defaultCores(processors: processors) }
     if raw[.connections] == nil { connections = MemoryBudget.defaultConnections(total: memory) }
     if errors.isEmpty { errors += inconsistencies() }
-    errors += unsupportedSettings()
     guard errors.isEmpty else { throw ConfigurationError(errors) }
   }
+
+  /// Uses every CPU for which there is ample memory and disk space.
+  private func defaultCores(processors: Int) -> Int {
+    let affordable = min(memory / (4 * MemoryBudget.laneBytes), (diskLimit ?? .max) / (4 * DiskBudget.minimumLimit))
+    return max(1, min(processors, LaneID.countMax, Int(affordable)))
+  }
+
+  /// One lane's part of `disk-limit`.
+  var laneDiskLimit: UInt64? { diskLimit.map { $0 / UInt64(cores) } }
 
   /// Fills in the addresses that are not set. Nobody can connect to a wildcard `address`, so the node then advertises
   /// its entry in `peers`.
@@ -152,8 +162,7 @@ package struct Configuration: Sendable {
     case .certificate: certificate = text
     case .key: key = text
     case .peers: peers = try parsePeers(text)
-    case .cores: cores = try parseCount(text, in: 1...1024)
-    case .lanes: lanes = try parseCount(text, in: 1...1024)
+    case .cores: cores = try parseCount(text, in: 1...LaneID.countMax)
     case .pin: pin = try parseSwitch(text)
     case .memory: memory = try parseMemory(text)
     case .connections: connections = try parseCount(text, in: 16...65_536)
@@ -331,8 +340,12 @@ extension Configuration {
     if !peers.contains(where: { $0.node == node }) {
       found.append("\(place(.peers)): this node, \(node), is not listed")
     }
-    if let diskLimit, diskLimit < DiskBudget.minimumLimit {
-      found.append("\(place(.diskLimit)): must be at least \(formatSize(DiskBudget.minimumLimit))")
+    let forCores = cores == 1 ? "" : " for \(cores) cores; raise it, or lower `cores`"
+    if let diskLimit, case let least = DiskBudget.minimumLimit * UInt64(cores), diskLimit < least {
+      found.append("\(place(.diskLimit)): must be at least \(formatSize(least))\(forCores)")
+    }
+    if case let least = MemoryBudget.minimum + MemoryBudget.laneBytes * UInt64(cores - 1), memory < least {
+      found.append("\(place(.memory)): must be at least \(formatSize(least))\(forCores)")
     }
     found += tracing.inconsistencies.map { "\(place($0)): \($1)" }
     let own = listen == advertise ? [listen] : [listen, advertise]
@@ -348,15 +361,6 @@ extension Configuration {
 
   private func isLoopback(_ address: String) -> Bool {
     do throws(SocketAddress.ParseError) { return try SocketAddress(address).isLoopback } catch { return false }
-  }
-
-  /// Returns errors for settings whose feature is not implemented, so that they are not silently ignored.
-  private func unsupportedSettings() -> [String] {
-    var found: [Setting] = []
-    if cores != 1 { found.append(.cores) }
-    if lanes != 1 && sources[.lanes] != .builtIn { found.append(.lanes) }
-    if pin { found.append(.pin) }
-    return found.map { "\(place($0)): not supported by this version; remove it" }
   }
 
   /// The effective settings in the format of a configuration file, each annotated with its source.
@@ -383,7 +387,6 @@ extension Configuration {
       case .key: formatText(key)
       case .peers: "{" + peers.map { "\($0.node): \(formatQuoted($0.address))" }.joined(separator: ", ") + "}"
       case .cores: String(cores)
-      case .lanes: String(lanes)
       case .pin: pin ? "on" : "off"
       case .memory: formatSize(memory)
       case .connections: String(connections)

@@ -1,6 +1,6 @@
 /// A node's settings, under the names used in the file, the environment and the flags.
 package enum Setting: String, CaseIterable, Sendable {
-  case cluster, node, address, listen, advertise, data, ca, certificate, key, peers, cores, lanes, pin, memory,
+  case cluster, node, address, listen, advertise, data, ca, certificate, key, peers, cores, pin, memory,
     connections, leases
   case busyPoll = "busy-poll"
   case historyRetention = "history-retention"

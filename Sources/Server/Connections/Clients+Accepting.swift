@@ -40,8 +40,10 @@ extension Clients {
   /// A connection that has stayed silent in the backlog has had its turn, and gets no place in the reserve. However many
   /// of them there are, they then delay the others only once.
   private func take(_ descriptor: Int32) {
-    guard reachedConnectionLimit != nil, Sockets.silence(of: descriptor) >= ConnectionReserve.silentTime else {
-      return open(descriptor)
+    let limit = reachedConnectionLimit
+    if limit == nil, !isDraining, lanes?.passOn(descriptor, ownCount: clientCount) == true { return }
+    guard limit != nil, Sockets.silence(of: descriptor) >= ConnectionReserve.silentTime else {
+      return open(descriptor, limit: limit)
     }
     counters.accepted += 1
     counters.rejected += 1
@@ -91,12 +93,15 @@ extension Clients {
     connections.compactMap { $0 }.filter { !$0.isEnding && $0.peer == nil }
   }
 
+  var clientCount: Int { count - arrivals.count - reserve.count }
+
   private var hasCapacity: Bool { reachedConnectionLimit == nil || !reserve.isFull }
 
   /// The limit that keeps another client connection from being admitted, if any. Peers and the reserve do not count.
   var reachedConnectionLimit: Limit? {
-    if clientBytes > limits.connectionBytesMax { return .connectionMemory }
-    guard count - arrivals.count - reserve.count >= limits.connectionsMax else { return nil }
+    let others = lanes?.otherConnections ?? (count: 0, bytes: 0)
+    if clientBytes + others.bytes > limits.connectionBytesMax { return .connectionMemory }
+    guard clientCount + others.count >= limits.connectionsMax else { return nil }
     return limits.isLimitedByDescriptors ? .descriptors : .connections
   }
 
@@ -104,7 +109,7 @@ extension Clients {
   func takeLimitsReached() -> Set<Limit> {
     var reached = limitsReached.union(admission.takeLimitsReached())
     limitsReached = []
-    if let limit = reachedConnectionLimit { reached.insert(limit) }
+    if listener != nil, let limit = reachedConnectionLimit { reached.insert(limit) }
     if watches.all.count >= limits.watchesMax { reached.insert(.watches) }
     return reached
   }

@@ -161,6 +161,7 @@ extension Clients {
       key.user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
       submit(Operation.idempotent(key, write).scoped(scope), head, view.startedAt, handle, connection, session)
     case .operation(.transaction(var call)):
+      if call.action == .list, limits.laneCount > 1 { return listTransactions(handle, connection) }
       call.user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
       if case .begin(let isolation, let isReadOnly, _) = call.action {
         call.action = .begin(
@@ -200,13 +201,12 @@ extension Clients {
     case .linkIdentity: describeIdentity(to: handle, session)
     case .certificates: serveCertificates(view, handle, connection, session)
     case .diagnostics(let query): serveDiagnostics(query, handle, connection, session)
-    case .profile(let seconds): startProfile(seconds: seconds, handle, connection, session)
-    case .encryption(let request): serve(request, handle, session)
+    case .profile(let seconds): startProfile(seconds: seconds, handle, connection)
+    case .encryption(let request): serve(request, handle, connection)
     case .faults(let change):
-      guard let faults else { return respond(.faultsAreOff, to: handle, session) }
-      faults.apply(change)
+      guard faults != nil else { return respond(.faultsAreOff, to: handle, session) }
       logThrottled(.warning, "fault injection changed", change.fields)
-      respond(Reply(outcome: .done), to: handle, session)
+      respond(to: handle, connection, gathering: { $0.clients.faults?.apply(change) }) { _ in Reply(outcome: .done) }
     case .rejected(let problem, let allow): respond(problem, allow: allow, to: handle, session)
     }
   }
@@ -342,6 +342,33 @@ extension Clients {
     }
   }
 
+  /// Responds with a reply that is made from the results of all lanes.
+  func respond<Value: Sendable>(
+    to handle: StreamHandle, _ connection: Connection, gathering body: @escaping @Sendable (Server) -> Value,
+    _ combine: @escaping ([Value]) -> Reply
+  ) {
+    let request = PendingRequest(handle, of: connection, at: now)
+    lanes?.gather(body) { [self] in respond(combine($0), to: request) }
+  }
+
+  /// Lets lane 0 serve a request. If `body` returns nil, it responds later through `Lanes.respond`.
+  func serveInFirstLane(
+    _ handle: StreamHandle, _ connection: Connection,
+    _ body: @escaping @Sendable (Server, PendingRequest) throws(Problem) -> Reply?
+  ) {
+    lanes?.run(in: LaneID(0)) { [request = PendingRequest(handle, of: connection, at: now)] server in
+      let reply: Reply?
+      do throws(Problem) { reply = try body(server, request) } catch { reply = Reply(error) }
+      if let reply { server.lanes.respond(reply, to: request) }
+    }
+  }
+
+  @inline(never) private func listTransactions(_ handle: StreamHandle, _ connection: Connection) {
+    respond(to: handle, connection, gathering: { $0.node.transactionListJSON }) {
+      Reply(outcome: .result, body: LaneReports.merge($0))
+    }
+  }
+
   // MARK: - Probes
 
   var endOfService: Problem? {
@@ -361,7 +388,12 @@ extension Clients {
     case .ready:
       if let problem = readiness { return respond(problem, to: handle, session) }
       responder.sendText(200, Array("ready\n".utf8), to: handle, of: session)
-    case .metrics: responder.sendText(200, metrics(), to: handle, of: session)
+    case .metrics:
+      lanes?.gatherMetrics { [self] text in
+        guard !connection.isEnding else { return }
+        responder.sendText(200, text, to: handle, of: session)
+        markDirty(connection)
+      }
     case .console: serveConsole(handle, connection, session)
     }
   }

@@ -32,7 +32,7 @@ package final class Clients {
   private let bodies: BodyBudget
   var connections: [Connection?] = []
   private var freeSlots: [Int] = []
-  private var nextNumber: UInt64 = 1
+  private var nextNumber: UInt64
   private var dirty: [Connection] = []
   private var wakeUps = WakeUps()
   var pending = PendingTable()
@@ -66,16 +66,12 @@ package final class Clients {
   var authorities = ""
   /// The other datacenter, whose credentials are accepted too.
   var linkedCluster: LinkRecord.Peer?
-  /// Serves `/v1/certificates`. Set at startup.
+  /// The credentials in use. Set at startup.
   var certificates: Certificates?
-  /// Serves `/v1/diagnostics` and `/v1/profile`. Set by the server.
-  var diagnostics: Diagnostics?
   /// Nil unless the setting `otlp-endpoint` is given. Set at startup.
   var tracing: Tracing? { didSet { sql.tracing = tracing } }
-  /// Serves `/v1/encryption`. Set at startup.
-  var keys: KeyRotator?
-  /// Renders `/metrics`. Set by the server.
-  var metrics: () -> [UInt8] = { [] }
+  /// Serves the routes that concern the whole node. Set by the server.
+  var lanes: Lanes?
   /// The time of the current turn.
   var now = Instant.zero
   /// The wall-clock time of the current turn, in seconds since 1970.
@@ -83,8 +79,10 @@ package final class Clients {
 
   package init(
     ring: Ring, node: Node, inbox: Inbox, log: Logger, limits: EdgeLimits, context: TLSContext?,
-    scratch: TransportScratch, responder: Responder, authenticator: Authenticator, arrivals: PeerArrivals
+    scratch: TransportScratch, responder: Responder, authenticator: Authenticator, arrivals: PeerArrivals,
+    shared: SharedSessionState = SharedSessionState()
   ) {
+    nextNumber = Connection.firstNumber(in: node.settings.me.node.lane)
     self.ring = ring
     self.node = node
     self.inbox = inbox
@@ -97,9 +95,7 @@ package final class Clients {
     self.arrivals = arrivals
     bodies = BodyBudget(limitBytes: limits.bodyBytesMax, reserveBytes: limits.smallBodyReserveBytes)
     reserve = ConnectionReserve(capacity: limits.reserveConnections)
-    sql = SQLSessions(
-      ring: ring, inbox: inbox, node: node.settings.me.node, memoryBytes: limits.sqlBytesMax,
-      directory: limits.spillDirectory)
+    sql = SQLSessions(ring: ring, inbox: inbox, node: node.settings.me.node, shared: shared, limits: limits)
     access = AccessControl(node: node, sessions: sql)
     sqlTables = SQLTableWorkers(sessions: sql, inbox: inbox, threadsMax: limits.sqlRequestsMax)
     admission = AdmissionController(limits: limits.admission, connectionsMax: limits.connectionsMax)
@@ -131,10 +127,9 @@ package final class Clients {
     }
   }
 
-  /// Takes over an accepted socket.
-  func open(_ descriptor: Int32) {
+  /// Takes over an accepted socket. If a limit has been reached, the connection goes to the reserve.
+  func open(_ descriptor: Int32, limit: Limit?) {
     counters.accepted += 1
-    let limit = reachedConnectionLimit
     let slot = freeSlots.popLast() ?? connections.count
     if slot == connections.count { connections.append(nil) }
     let socket = SocketPump(

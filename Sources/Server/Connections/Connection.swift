@@ -75,6 +75,10 @@ final class Connection {
     lastReceived = now
   }
 
+  /// The highest byte of a connection's number is its lane.
+  static func firstNumber(in lane: LaneID) -> UInt64 { UInt64(lane.rawValue) << 56 + 1 }
+  static func lane(of number: UInt64) -> LaneID { LaneID(UInt16(number >> 56)) }
+
   /// An SQL session counts as one.
   var openStreams: Int { transport.session?.openStreams ?? (postgreSQL?.thread == nil ? 0 : 1) }
 }
@@ -125,7 +129,7 @@ struct RowStream {
 }
 
 /// A client request that waits for the node's reply.
-struct PendingRequest {
+struct PendingRequest: Sendable {
   var connection: UInt64
   var slot: Int32
   var kind: RequestKind
@@ -136,6 +140,15 @@ struct PendingRequest {
   var isUnrestricted = false
   var stream: StreamHandle
   var startedAt: Instant
+}
+
+extension PendingRequest {
+  /// A request that the server answers by itself, in a later turn.
+  init(_ stream: StreamHandle, of connection: Connection, at time: Instant) {
+    self.init(
+      connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: stream,
+      startedAt: time)
+  }
 }
 
 /// The request classes that have separate latency histograms.

@@ -3,6 +3,9 @@ import FSTransport
 
 /// The resource limits of a node's network edge. Reaching a limit produces a typed error, never unbounded growth.
 package struct EdgeLimits: Sendable {
+  /// The lanes of the node. The limits on the number and the memory of connections apply to all of them together, and the
+  /// others to each.
+  package var laneCount = 1
   package var connectionsMax = 1024
   /// Whether `connectionsMax` was lowered to fit the open file limit.
   package var isLimitedByDescriptors = false

@@ -15,6 +15,13 @@ struct ActivityHistory {
     var reads = Histogram()
     var writes = Histogram()
     var logWrites = Histogram()
+
+    mutating func add(_ lane: Totals) {
+      (requests, commits, aborts) = (requests + lane.requests, commits + lane.commits, aborts + lane.aborts)
+      reads.add(lane.reads)
+      writes.add(lane.writes)
+      logWrites.add(lane.logWrites)
+    }
   }
 
   static let interval = Nanoseconds.seconds(5)

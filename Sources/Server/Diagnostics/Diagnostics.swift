@@ -5,7 +5,7 @@ import FSRing
 import FSTransport
 
 /// The optional parts of `GET /v1/diagnostics`.
-package struct DiagnosticsQuery: Equatable {
+package struct DiagnosticsQuery: Equatable, Sendable {
   /// The keys of busy and locked rows, which are row data.
   var includesKeys = false
   /// The settings and the recent log lines.
@@ -39,19 +39,33 @@ final class Diagnostics {
     profiler = Profiler(node: configuration.node, ring: ring)
   }
 
-  /// Call about once a second. `problems` are those that no other part of the report shows.
-  func observe(_ counters: EdgeCounters, problems: [String], at now: Instant) {
-    self.problems = problems
-    history.observe(lockWaiters: node.lockWaiters, at: now) {
-      let statistics = node.statistics
-      return ActivityHistory.Totals(
-        requests: statistics.requests, commits: statistics.transactionsCommitted,
-        aborts: statistics.transactionsAborted, cpuNanoseconds: ProcessUsage.cpuNanoseconds(),
-        reads: counters.latencies[Int(RequestKind.read.rawValue)],
-        writes: counters.latencies[Int(RequestKind.write.rawValue)], logWrites: logFiles.writeTimes)
+  /// Sets the problems that no other part of the report shows.
+  func observe(problems: [String]) { self.problems = problems }
+
+  /// Returns this lane's part of the node's history.
+  func totals(_ counters: EdgeCounters) -> ActivityHistory.Totals {
+    let statistics = node.statistics
+    return ActivityHistory.Totals(
+      requests: statistics.requests, commits: statistics.transactionsCommitted, aborts: statistics.transactionsAborted,
+      reads: counters.latencies[Int(RequestKind.read.rawValue)],
+      writes: counters.latencies[Int(RequestKind.write.rawValue)],
+      logWrites: logFiles.writeTimes)
+  }
+
+  /// Call about once a second in lane 0, with the totals and the lock waiters of each lane.
+  func observe(_ lanes: [(totals: ActivityHistory.Totals, lockWaiters: Int)], at now: Instant) {
+    history.observe(lockWaiters: lanes.reduce(0) { $0 + $1.lockWaiters }, at: now) {
+      lanes.reduce(into: ActivityHistory.Totals(cpuNanoseconds: ProcessUsage.cpuNanoseconds())) { $0.add($1.totals) }
     }
   }
 
+  static func merge(_ reports: [[UInt8]]) -> [UInt8] {
+    LaneReports.merge(
+      reports, sums: ["data_bytes", "available_bytes", "retained_bytes", "requests_per_second"],
+      maxima: ["pending_write_ms"])
+  }
+
+  /// Returns this lane's part of the report.
   func report(_ query: DiagnosticsQuery) -> [UInt8] {
     let now = ring.now()
     var json = JSONObjectWriter()
@@ -61,8 +75,9 @@ final class Diagnostics {
     json.add("resident_bytes", ProcessUsage.residentBytes())
     json.add("problems", problems + (node.corruptReplicas > 0 ? ["it has corrupt replicas that await repair"] : []))
     json.add("disk", json: disk(at: now))
-    json.add("certificates", certificates.current.firstToExpire.map { self.json($0.kind, $0.certificate) })
     node.addDiagnostics(to: &json, includesKeys: query.includesKeys)
+    guard node.settings.me.node.isHost else { return json.finish() }
+    json.add("certificates", certificates.current.firstToExpire.map { self.json($0.kind, $0.certificate) })
     json.add("history", Array(history.intervals))
     if query.includesDetails {
       json.add("settings", configuration.text)

@@ -21,22 +21,20 @@ extension Clients {
   func serveDiagnostics(
     _ query: DiagnosticsQuery, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
   ) {
-    guard let diagnostics else { preconditionFailure("a serving node has diagnostics") }
     // Only this connection's unread responses count, because an overloaded node needs a diagnosis most.
     guard session.waitingBytes <= limits.admission.connectionBufferedBytesMax else {
       return respond(.overloaded("this connection has too many unread responses"), to: handle, session)
     }
-    respond(Reply(outcome: .result, body: diagnostics.report(query)), to: handle, session)
+    respond(to: handle, connection, gathering: { $0.diagnostics.report(query) }) {
+      Reply(outcome: .result, body: Diagnostics.merge($0))
+    }
   }
 
   @inline(never)
-  func startProfile(seconds: Int, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
-    guard let diagnostics else { preconditionFailure("a serving node has diagnostics") }
-    let request = PendingRequest(
-      connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: handle,
-      startedAt: now)
-    do throws(Problem) { try diagnostics.profiler.start(seconds: seconds, for: request) } catch {
-      respond(error, to: handle, session)
+  func startProfile(seconds: Int, _ handle: StreamHandle, _ connection: Connection) {
+    serveInFirstLane(handle, connection) { (server, request) throws(Problem) in
+      try server.diagnostics.profiler.start(seconds: seconds, for: request)
+      return nil
     }
   }
 }

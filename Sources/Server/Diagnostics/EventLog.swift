@@ -90,7 +90,7 @@ extension Notice {
     switch self {
     case .checkpointBegan, .checkpointFinished, .compacted, .scrubFinished: nil
     case .becameLeader, .leaderChanged, .steppedDown, .transferringLeadership: .leader
-    case .removed, .becamePlaceholder, .split: .shard
+    case .removed, .becamePlaceholder, .split, .lanesInUse: .shard
     case .job: .job
     case .undecodable, .peerOutdated, .clusterVersionRaised: .peer
     case .recoveryBegan, .transactionDamaged: .quorum

@@ -7,27 +7,37 @@ import Logging
 extension Server {
   /// Produces the report that this node or a peer has requested. It runs on the event loop, so a report that takes long must
   /// be produced elsewhere, and put into the inbox when it is ready.
-  @inline(never) func answer(_ query: DiagnosticQuery) { inbox.put(.diagnosticAnswered(query, report(for: query))) }
+  @inline(never) func answer(_ query: DiagnosticQuery) {
+    func finish(_ reply: Reply) { inbox.put(.diagnosticAnswered(query, reply)) }
+    switch query.kind {
+    case .metrics: lanes.gatherMetrics { finish(Reply(outcome: .text, body: $0)) }
+    case .activity: lanes.gather({ $0.activity }) { finish(Reply(outcome: .result, body: LaneReports.merge($0))) }
+    default: finish(report(for: query))
+    }
+  }
+
+  private var activity: [UInt8] {
+    let activity = node.transactionActivity
+    var json = JSONObjectWriter()
+    json.add("sessions", lanes.isFirst ? clients.sql.engine.monitor.sessionRows : [])
+    json.add("transactions", activity.transactions.map { $0.row(processID: $0.session.flatMap(clients.sql.processID)) })
+    json.add("lock_waits", activity.waits.map(\.row))
+    return json.finish()
+  }
 
   private func report(for query: DiagnosticQuery) -> Reply {
-    let (sessions, monitor) = (clients.sql, clients.sql.engine.monitor)
+    let monitor = clients.sql.engine.monitor
     var json = JSONObjectWriter()
     switch query.kind {
-    case .metrics: return Reply(outcome: .text, body: metricsText())
     case .statementStatistics: json.add("rows", monitor.statisticsRows)
     case .slowStatements: json.add("rows", monitor.slowStatementRows)
-    case .events: json.add("rows", eventLog.rows)
-    case .activity:
-      let activity = node.transactionActivity
-      json.add("sessions", monitor.sessionRows)
-      json.add("transactions", activity.transactions.map { $0.row(processID: $0.session.flatMap(sessions.processID)) })
-      json.add("lock_waits", activity.waits.map(\.row))
+    case .events: json.add("rows", lanes.group.eventLog.rows)
     case .resetStatementStatistics: monitor.resetStatistics()
     case .cancelStatement, .terminateSession:
       guard let processID = Int32(String(decoding: query.argument, as: UTF8.self)) else {
         return Reply(Problem(.invalidArgument, "The argument must be the pid of a session."))
       }
-      sessions.signal(processID: processID, terminates: query.kind == .terminateSession)
+      lanes.runInAll { $0.clients.sql.signal(processID: processID, terminates: query.kind == .terminateSession) }
     default: return Reply(Problem(.notSupported, "Node \(configuration.node) does not have this report. Upgrade it."))
     }
     return Reply(outcome: .result, body: json.finish())

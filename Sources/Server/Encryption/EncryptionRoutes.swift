@@ -26,17 +26,12 @@ enum EncryptionRoutes {
 
 extension Clients {
   @inline(never)
-  func serve(_ request: EncryptionRequest, _ handle: StreamHandle, _ session: ServerSession) {
-    guard let keys else { preconditionFailure("a serving node has a key rotator") }
-    if request == .rotate {
-      guard keys.hasKeys else {
-        let detail = "This node does not encrypt its data. Set `encryption-key-file` and restart it."
-        return respond(Problem(.conflict, detail), to: handle, session)
-      }
-      do throws(KeyError) { try keys.rotate() } catch {
-        return respond(Problem(.conflict, "The keys are unchanged: \(error)."), to: handle, session)
-      }
+  func serve(_ request: EncryptionRequest, _ handle: StreamHandle, _ connection: Connection) {
+    respond(to: handle, connection, gathering: { $0.keys.serve(request) }) { [node] results in
+      do throws(Problem) {
+        let statuses = try results.map { (result) throws(Problem) in try result.get() }
+        return Reply(outcome: .result, body: KeyStatus.json(of: statuses, on: node.settings.me.node.host))
+      } catch { return Reply(error) }
     }
-    respond(Reply(outcome: .result, body: keys.describe()), to: handle, session)
   }
 }

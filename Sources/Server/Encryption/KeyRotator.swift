@@ -1,4 +1,4 @@
-import FSEncoding
+import FSAPI
 import FSNode
 import FSPrimitives
 import FSRing
@@ -72,7 +72,6 @@ final class KeyRotator {
   // MARK: Status
 
   var isEnabled: Bool { encryption?.isSealing ?? false }
-  var hasKeys: Bool { encryption != nil }
   private var activeKey: KeyTable.Wrapped? { isEnabled ? table?.keys.last : nil }
   private var oldKeys: UInt64 { (encryption?.keyCount ?? 0) - (isEnabled ? 1 : 0) }
   private var hasPlaintext: Bool { table?.hasPlaintext ?? true }
@@ -82,19 +81,21 @@ final class KeyRotator {
   /// It reaches 100 only when the `keys` file has been updated, and is 0 without encryption.
   private var percent: UInt64 { pass.map { min(99, $0.percent) } ?? (isEnabled ? 100 : 0) }
 
-  /// Returns the body of `GET /v1/encryption`.
-  func describe() -> [UInt8] {
-    var json = JSONObjectWriter()
-    json.add("node", node.settings.me.node.description)
-    json.add("enabled", json: Array("\(isEnabled)".utf8))
-    json.add("key", activeKey.map { keyName($0.id) })
-    json.add("key_created", activeKey.map { Self.text(seconds: $0.created) })
-    json.add("old_keys", oldKeys)
-    json.add("has_plaintext", json: Array("\(hasPlaintext)".utf8))
-    json.add("progress", json: Array("\(Double(percent) / 100)".utf8))
-    json.add("stage", pass?.stage.rawValue)
-    json.add("waiting_for", obstacle)
-    return json.finish()
+  /// Serves this lane's part of a request.
+  func serve(_ request: EncryptionRequest) -> Result<KeyStatus, Problem> {
+    if request == .rotate {
+      guard encryption != nil else {
+        return .failure(
+          Problem(.conflict, "This node does not encrypt its data. Set `encryption-key-file` and restart it."))
+      }
+      do throws(KeyError) { try rotate() } catch {
+        return .failure(Problem(.conflict, "The keys are unchanged: \(error)."))
+      }
+    }
+    return .success(
+      KeyStatus(
+        key: activeKey.map { ($0.id, $0.created) }, oldKeys: oldKeys, hasPlaintext: hasPlaintext, percent: percent,
+        stage: pass?.stage.rawValue, obstacle: obstacle))
   }
 
   private var obstacle: String? {
@@ -103,22 +104,18 @@ final class KeyRotator {
     return pass.obstacle?.rawValue ?? failure.map { "a write of the `keys` file (\($0))" }
   }
 
-  private static func text(seconds: UInt64) -> String {
-    var bytes: [UInt8] = []
-    let latest = UInt64(DateTime.latest.microseconds / 1_000_000)
-    DateTime(microseconds: Int64(min(seconds, latest)) * 1_000_000).appendText(to: &bytes)
-    return String(decoding: bytes, as: UTF8.self)
-  }
-
   func addMetrics(to page: inout Exposition) {
     page.gauge(
       "data_key_created_timestamp_seconds", "When the active data key was created; 0 without encryption.",
-      activeKey?.created ?? 0)
+      activeKey?.created ?? 0, across: .min)
     page.gauge(
       "oldest_data_key_created_timestamp_seconds", "When the oldest data key was created; 0 if there is none.",
-      table?.keys.first?.created ?? 0)
-    page.gauge("plaintext_on_disk", "1 if the page file or the log may contain unencrypted data.", hasPlaintext ? 1 : 0)
+      table?.keys.first?.created ?? 0, across: .min)
     page.gauge(
-      "reencryption_progress_percent", "Progress of re-encryption: 100 when finished, 0 without encryption.", percent)
+      "plaintext_on_disk", "1 if the page file or the log may contain unencrypted data.", hasPlaintext ? 1 : 0,
+      across: .max)
+    page.gauge(
+      "reencryption_progress_percent", "Progress of re-encryption: 100 when finished, 0 without encryption.", percent,
+      across: .min)
   }
 }

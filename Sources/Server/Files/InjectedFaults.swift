@@ -4,7 +4,7 @@ import Glibc
 import Logging
 
 /// The body of `PUT /v1/faults`. Faults that are nil are left unchanged.
-package struct FaultChange: Equatable {
+package struct FaultChange: Equatable, Sendable {
   var diskDelay: Nanoseconds?
   var isDiskBroken: Bool?
   var isDiskFull: Bool?
@@ -68,7 +68,7 @@ final class InjectedFaults: FaultLayer {
 
   /// Returns whether to silently drop a hello, ping or payload from `peer`.
   func drops(from peer: NodeID) -> Bool {
-    guard dropFrom.contains(peer) else { return false }
+    guard dropFrom.contains(peer.host) else { return false }
     injected += 1
     return true
   }

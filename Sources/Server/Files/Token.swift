@@ -18,6 +18,8 @@ package enum TokenKind: UInt8 {
   case lookup, certificates, datacenter, profile
   /// The threads of SQL sessions have sent messages.
   case sessions
+  /// Other lanes have sent messages.
+  case lanes
 }
 
 package struct Token {

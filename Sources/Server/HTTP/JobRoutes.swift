@@ -18,7 +18,7 @@ enum JobRoutes {
       switch verb {
       case "leader": return .transferLeadership(shard, to: try node(fields?["to"], "`to`"))
       case "move":
-        return .job(.move(shard, from: try node(fields?["from"], "`from`"), to: try node(fields?["to"], "`to`")))
+        return .job(.move(shard, from: try lane(fields?["from"], "`from`"), to: try lane(fields?["to"], "`to`")))
       case "detach":
         guard let table = fields?["table"], table.utf8.count <= 4096 else {
           throw Problem(.invalidArgument, "`table` must name the table that leaves the shard: {\"table\":\"orders\"}.")
@@ -59,6 +59,13 @@ enum JobRoutes {
       if let problem = Router.checkJSONCall(head, target) { return .rejected(problem) }
       return .operation(try operation(try FlatObject(head.body, names: names)))
     } catch { return .rejected(error) }
+  }
+
+  private static func lane(_ name: String?, _ place: String) throws(Problem) -> NodeID {
+    guard let name, let lane = NodeID(laneName: name) else {
+      throw Problem(.invalidArgument, "\(place) must name a node, such as n2, or one of its lanes, such as n2.1.")
+    }
+    return lane
   }
 
   private static func node(_ name: String?, _ place: String) throws(Problem) -> NodeID {

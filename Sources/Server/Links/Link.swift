@@ -7,7 +7,7 @@ import FSTransport
 import Glibc
 import Logging
 
-/// An outgoing connection to a peer, which carries this node's payloads. It reconnects whenever it breaks.
+/// An outgoing connection to a peer, which carries this lane's payloads to all of the peer's lanes. It reconnects whenever it breaks.
 ///
 ///     waiting ─► connecting ─► greeting (TLS, hello both ways) ─► open
 ///        ▲            └────────────┴──── any failure ──────────────┘
@@ -47,6 +47,9 @@ final class Link {
   private var address: SocketAddress?
   /// The incarnation at the other end of the open link.
   private var incarnation: Incarnation?
+  /// The peer's lanes, as of its last hello, and the one to which it is passing this link's payloads.
+  private var lanes: [NodeID] = []
+  private var currentLane = LaneID(0)
   private let ring: Ring
   private let inbox: Inbox
   private let log: Logger
@@ -211,20 +214,26 @@ final class Link {
       loggedFailures = []
       lastPing = now
       log.info("connected to a peer", metadata: ["peer": "\(peer)", "boot": "\(theirs.boot)"])
-      inbox.put(.linkOpened(peer))
+      (lanes, currentLane) = ((0..<theirs.laneCount).map { peer.with(LaneID(index: $0)) }, LaneID(0))
+      for lane in lanes { inbox.put(.linkOpened(lane)) }
     } catch { fail(error.message, now) }
   }
 
   // MARK: - I/O
 
   /// Queues a payload. Like a network, the link may drop it: when the link is not open or its buffer is full.
-  func send(_ payload: [UInt8]) {
+  func send(_ payload: [UInt8], to lane: LaneID) {
     guard case .open(let connection) = state else { return }
     guard connection.outputBytes + payload.count <= settings.bytesMax else {
       dropped += 1
       return
     }
     sentPayloads += 1
+    if lane != currentLane {
+      currentLane = lane
+      let frame = (LinkFrame.Kind.lane.rawValue, UInt8(lane.rawValue))
+      withUnsafeBytes(of: frame) { connection.sendFrame($0) }
+    }
     payload.withUnsafeBytes { bytes in
       var rest = bytes[...]
       while rest.count > LinkFrame.partBytes {
@@ -279,7 +288,7 @@ final class Link {
     let endsRound = isOpen || !rotation.hasUntried
     if isOpen {
       log.warning("lost the connection to a peer", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
-      inbox.put(.linkClosed(peer))
+      for lane in lanes { inbox.put(.linkClosed(lane)) }
       rotation.beginRound()
     } else if let address, !loggedFailures.contains(address) {
       loggedFailures.append(address)
@@ -307,7 +316,7 @@ final class Link {
     log.info("closing the link to a peer", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
     isLeaving = true
     finish()
-    if isOpen { inbox.put(.linkClosed(peer)) }
+    for lane in lanes where isOpen { inbox.put(.linkClosed(lane)) }
     state = .closing
     settle(now)
   }

@@ -12,10 +12,11 @@ import enum FSSchema.TableLimits
 ///     5  ping        a liveness check from the dialing side
 ///     6  pong        the reply to a ping
 ///     7  generation  sent by a recovered cluster to a node that it rejects, just before closing
+///     8  lane        the receiver's lane for the following payloads, as one byte; initially lane 0
 ///
 /// Pings distinguish an idle link from a dead one. Payloads flow only from the dialing side to the accepting side.
 enum LinkFrame {
-  enum Kind: UInt8 { case hello = 1, payload, part, lastPart, ping, pong, generation }
+  enum Kind: UInt8 { case hello = 1, payload, part, lastPart, ping, pong, generation, lane }
 
   /// The maximum payload bytes in one frame.
   static let partBytes = 1 << 20
@@ -34,7 +35,7 @@ enum LinkFrame {
 ///     offset  size  field (after the kind)
 ///          0     2  version of the peer protocol
 ///          2    16  cluster id
-///         18     4  the sender's node
+///         18     4  the sender's node; its lane too, unless this is a reply
 ///         22     4  the intended receiver's node
 ///         26     8  incarnation of the sender's data directory
 ///         34     8  the sender's boot number
@@ -42,7 +43,8 @@ enum LinkFrame {
 ///         50     6  the cluster versions: oldest and newest supported, and finalized
 ///         56        the sender's advertised address, sized; the frame may end before it
 ///                   the receiver's address in the sender's node directory, sized; empty in a reply
-package struct Hello: Equatable {
+///                1  the number of lanes that the sender's node runs; omitted if it is 1
+package struct Hello: Equatable, Sendable {
   /// Nodes of different releases must be able to greet each other, so later changes are gated by the cluster version.
   static let version: UInt16 = 13
 
@@ -56,6 +58,7 @@ package struct Hello: Equatable {
   /// Empty if unknown, like `receiverAddress`.
   var address = ""
   var receiverAddress = ""
+  var laneCount = 1
 
   func encoded(to node: NodeID) -> [UInt8] {
     var writer = ByteWriter(capacity: 64)
@@ -71,6 +74,7 @@ package struct Hello: Equatable {
     guard !address.isEmpty else { return writer.bytes }
     writer.writeSized(address)
     writer.writeSized(receiverAddress)
+    if laneCount > 1 { writer.write(UInt8(laneCount)) }
     return writer.bytes
   }
 
@@ -89,6 +93,9 @@ package struct Hello: Equatable {
     guard !reader.isAtEnd else { return }
     address = try reader.readText(limit: TableLimits.addressBytesMax)
     receiverAddress = try reader.readText(limit: TableLimits.addressBytesMax)
+    guard !reader.isAtEnd else { return }
+    laneCount = Int(try reader.read(UInt8.self))
+    guard (1...LaneID.countMax).contains(laneCount) else { throw .invalid("the peer has \(laneCount) lanes") }
   }
 
   package init(cluster: [UInt8], node: NodeID, to: NodeID, incarnation: Incarnation, boot: UInt64, nonce: UInt64) {
@@ -104,6 +111,8 @@ package struct Hello: Equatable {
 /// Reassembles payloads from the frames of one link.
 struct LinkReader {
   private var parts: [UInt8] = []
+  /// The lane for which the payloads are.
+  private(set) var lane = LaneID(0)
 
   /// Returns the payload that this frame completes, if any.
   mutating func take(_ kind: LinkFrame.Kind, _ body: UnsafeRawBufferPointer) throws(DecodeError) -> [UInt8]? {
@@ -117,6 +126,10 @@ struct LinkReader {
       guard kind == .lastPart else { return nil }
       defer { parts = [] }
       return parts
+    case .lane:
+      guard parts.isEmpty, body.count == 1 else { throw .invalid("misplaced or malformed lane") }
+      lane = LaneID(UInt16(body[0]))
+      return nil
     case .hello, .ping, .pong, .generation: return nil
     }
   }

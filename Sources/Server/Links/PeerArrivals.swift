@@ -8,7 +8,7 @@ import FSTransport
 ///
 /// A peer is authenticated by its certificate, whose URI names the cluster and the node and which Transport verifies
 /// against the node CA. Its hello must match. The node directory, which can change, determines which nodes are peers. A
-/// new link from a node replaces the previous one, which is closed.
+/// new link from a lane replaces the previous one, which is closed.
 package final class PeerArrivals {
   private let hello: Hello
   private let clusterID: String
@@ -19,7 +19,7 @@ package final class PeerArrivals {
   private var currentConnections: [NodeID: UInt64] = [:]
   private(set) var rejected: UInt64 = 0
   private(set) var payloads: UInt64 = 0
-  /// Receives each hello that has passed all checks. Set by the server.
+  /// Receives each hello of a lane 0 that has passed all checks. Set by the server.
   var greeted: (Hello) -> Void = { _ in }
 
   package init(hello: Hello, clusterID: String, peers: [NodeID], node: Node, inbox: Inbox) {
@@ -34,8 +34,7 @@ package final class PeerArrivals {
 
   /// Replaces the set of peers and closes the connections of removed ones.
   func follow(_ peers: [NodeID], _ clients: Clients) {
-    for gone in self.peers where !peers.contains(gone) {
-      guard let connection = currentConnections[gone] else { continue }
+    for (gone, connection) in currentConnections where !peers.contains(gone.host) {
       clients.log.info("closing a connection: the peer was removed from the cluster", metadata: ["peer": "\(gone)"])
       clients.endConnection(connection)
     }
@@ -78,10 +77,13 @@ package final class PeerArrivals {
       if clients.faults?.drops(from: peer) == true { return }
       [LinkFrame.Kind.pong.rawValue].withUnsafeBytes { connection.transport.sendFrame($0) }
     case .hello, .pong, .generation: throw .invalid("unexpected frame")
-    case .payload, .part, .lastPart:
+    case .payload, .part, .lastPart, .lane:
       guard let payload = try connection.peerReader.take(kind, body) else { return }
       if clients.faults?.drops(from: peer) == true { return }
       payloads += 1
+      if let lanes = clients.lanes, connection.peerReader.lane != lanes.own {
+        return lanes.send(payload, from: peer, to: connection.peerReader.lane)
+      }
       inbox.put(.received(from: peer, payload: payload))
     }
   }
@@ -91,8 +93,8 @@ package final class PeerArrivals {
       throw .invalid("the peer belongs to cluster \(Hex.encode(theirs.cluster))")
     }
     guard theirs.to == hello.node else { throw .invalid("the peer expected \(theirs.to), but this is \(hello.node)") }
-    guard peers.contains(theirs.node) else { return rejectUnknownNode(theirs.node, connection, clients) }
-    if case .node(_, let id, _, _) = connection.transport.identity, id != theirs.node {
+    guard peers.contains(theirs.node.host) else { return rejectUnknownNode(theirs.node.host, connection, clients) }
+    if case .node(_, let id, _, _) = connection.transport.identity, id != theirs.node.host {
       throw .invalid("the certificate is for \(id), but the hello is from \(theirs.node)")
     }
     if clients.faults?.drops(from: theirs.node) == true { return }
@@ -109,6 +111,7 @@ package final class PeerArrivals {
     if let older = currentConnections.updateValue(connection.number, forKey: theirs.node) {
       clients.endConnection(older)
     }
+    guard theirs.node.isHost else { return }
     clients.log.info("a peer connected", metadata: ["peer": "\(theirs.node)", "boot": "\(theirs.boot)"])
     greeted(theirs)
   }

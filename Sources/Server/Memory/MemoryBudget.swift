@@ -21,6 +21,8 @@ struct MemoryBudget: Equatable {
   }
 
   static let minimum: UInt64 = 128 << 20
+  /// What each further lane adds to the minimum.
+  static let laneBytes: UInt64 = 64 << 20
   /// The size of an idle connection with its TLS and HTTP/2 state and buffers.
   static let connectionBytes: UInt64 = 128 << 10
   /// The size of a row lock with a short key.
@@ -35,19 +37,25 @@ struct MemoryBudget: Equatable {
   let pages: UInt64
   let working: UInt64
   let connections: UInt64
+  private let lanes: UInt64
   private let disk: DiskBudget
 
-  init(_ configuration: Configuration) {
-    total = configuration.memory
-    disk = DiskBudget(limit: configuration.diskLimit)
+  /// The `lanes` that run get equal parts of the pages and of most limits.
+  init(_ configuration: Configuration, lanes: Int = 1) {
+    (total, self.lanes) = (configuration.memory, UInt64(lanes))
+    disk = DiskBudget(limit: configuration.laneDiskLimit)
     connections = UInt64(configuration.connections)
-    pages = Self.wholeMebibytes(min(total - Self.programBytes - Self.workingBytes(of: total), disk.cacheBytesMax))
+    let left = total - Self.programBytes - Self.workingBytes(of: total, lanes: self.lanes)
+    pages = Self.wholeMebibytes(min(left / self.lanes, disk.cacheBytesMax)) * self.lanes
     working = total - Self.programBytes - pages
   }
 
-  private static func workingBytes(of total: UInt64) -> UInt64 {
-    min((total - programBytes) / 5 * 3, ampleWorkingBytes + total / 16)
+  private static func workingBytes(of total: UInt64, lanes: UInt64 = 1) -> UInt64 {
+    min((total - programBytes) / 5 * 3, ampleWorkingBytes + total / 16 + (lanes - 1) * 2 * laneBytes)
   }
+
+  /// One lane's page cache. The minimum matters only while lanes beyond `cores` are still running.
+  var lanePages: UInt64 { max(pages / lanes, 16 << 20) }
 
   private static func wholeMebibytes(_ bytes: UInt64) -> UInt64 { (bytes >> 20) << 20 }
 
@@ -66,7 +74,7 @@ struct MemoryBudget: Equatable {
   // MARK: - Limits
 
   /// The unit of the limits on log entries in memory.
-  var logShare: UInt64 { min(max(working / 8, 8 << 20), 64 << 20) }
+  var logShare: UInt64 { min(max(working / lanes / 8, 8 << 20), 64 << 20) }
   /// The unit of the limits on requests and responses. It holds the largest body and the largest page of the API.
   var share: UInt64 { max(logShare, 16 << 20) }
 
@@ -99,7 +107,7 @@ struct MemoryBudget: Equatable {
     // A heavy writer is rejected here before it fills the log's queue, which would reject all writers of its shard.
     limits.admission.requestBytes = SharedLimit(soft: Int(logWaitingBytes / 2), hard: Int(requestBytes))
     limits.linkBytesMax = Int(linkBytes)
-    limits.sqlBytesMax = Int(working / 2)
+    limits.sqlBytesMax = Int(working / lanes / 2)
   }
 
   // MARK: - Reporting

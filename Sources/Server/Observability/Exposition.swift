@@ -1,54 +1,94 @@
 import FSPrimitives
 
 /// Writes the Prometheus text format, version 0.0.4. Values are in base units, and names get the prefix `filestore_`.
-package struct Exposition {
-  package private(set) var bytes: [UInt8] = []
+package struct Exposition: Sendable {
+  /// How the values of a node's lanes are combined.
+  package enum Combination: Sendable { case sum, max, min, first }
+
+  private struct Family {
+    let name: String
+    let kind: String
+    let help: String
+    let combination: Combination
+    /// `series` is what follows the name: a suffix and the labels.
+    var samples: [(series: String, value: UInt64, isNanoseconds: Bool)]
+  }
+
+  private var families: [Family] = []
 
   package init() {}
 
-  private mutating func append(_ text: String) { bytes.append(contentsOf: text.utf8) }
+  package var bytes: [UInt8] {
+    var text = ""
+    for family in families {
+      text += "# HELP filestore_\(family.name) \(family.help)\n# TYPE filestore_\(family.name) \(family.kind)\n"
+      for (series, value, isNanoseconds) in family.samples {
+        text += "filestore_\(family.name)\(series) \(isNanoseconds ? Self.seconds(value) : String(value))\n"
+      }
+    }
+    return Array(text.utf8)
+  }
 
-  private mutating func head(_ name: String, _ kind: String, _ help: String) {
-    append("# HELP filestore_\(name) \(help)\n# TYPE filestore_\(name) \(kind)\n")
+  /// Adds the page of another lane, which has no metric that this one lacks.
+  package mutating func merge(_ other: Exposition) {
+    for family in other.families where family.combination != .first {
+      guard let index = families.firstIndex(where: { $0.name == family.name }) else { continue }
+      let positions = Dictionary(families[index].samples.enumerated().map { ($1.series, $0) }) { first, _ in first }
+      for sample in family.samples {
+        guard let position = positions[sample.series] else {
+          families[index].samples.append(sample)
+          continue
+        }
+        let (own, theirs) = (families[index].samples[position].value, sample.value)
+        families[index].samples[position].value =
+          family.combination == .sum ? own &+ theirs : family.combination == .max ? max(own, theirs) : min(own, theirs)
+      }
+    }
+  }
+
+  private mutating func add(
+    _ name: String, _ kind: String, _ help: String, _ combination: Combination, _ samples: [(String, UInt64, Bool)]
+  ) {
+    families.append(Family(name: name, kind: kind, help: help, combination: combination, samples: samples))
   }
 
   /// Writes a counter. Its name should end in `_total`.
-  package mutating func counter(_ name: String, _ help: String, _ value: UInt64) {
-    head(name, "counter", help)
-    append("filestore_\(name) \(value)\n")
+  package mutating func counter(_ name: String, _ help: String, _ value: UInt64, across lanes: Combination = .sum) {
+    add(name, "counter", help, lanes, [("", value, false)])
   }
 
   package mutating func counter(_ name: String, _ help: String, by label: String, _ values: [(String, UInt64)]) {
-    head(name, "counter", help)
-    for (key, value) in values { append("filestore_\(name){\(label)=\"\(key)\"} \(value)\n") }
+    add(name, "counter", help, .sum, values.map { ("{\(label)=\"\($0)\"}", $1, false) })
   }
 
-  package mutating func gauge(_ name: String, _ help: String, _ value: UInt64) {
-    head(name, "gauge", help)
-    append("filestore_\(name) \(value)\n")
+  package mutating func gauge(_ name: String, _ help: String, _ value: UInt64, across lanes: Combination = .sum) {
+    add(name, "gauge", help, lanes, [("", value, false)])
   }
 
-  package mutating func gauge(_ name: String, _ help: String, by labels: [(String, UInt64)]) {
-    head(name, "gauge", help)
-    for (label, value) in labels { append("filestore_\(name){\(label)} \(value)\n") }
+  package mutating func gauge(
+    _ name: String, _ help: String, by labels: [(String, UInt64)], across lanes: Combination = .max
+  ) {
+    add(name, "gauge", help, lanes, labels.map { ("{\($0)}", $1, false) })
   }
 
   /// Writes a value given in nanoseconds as seconds.
-  package mutating func seconds(_ name: String, _ help: String, kind: String = "counter", nanoseconds: UInt64) {
-    head(name, kind, help)
-    append("filestore_\(name) \(Self.seconds(nanoseconds))\n")
+  package mutating func seconds(
+    _ name: String, _ help: String, kind: String = "counter", nanoseconds: UInt64, across lanes: Combination = .sum
+  ) {
+    add(name, kind, help, lanes, [("", nanoseconds, true)])
   }
 
-  package mutating func histogram(_ name: String, _ help: String, by label: String, _ values: [(String, Histogram)]) {
-    head(name, "histogram", help)
+  package mutating func histogram(
+    _ name: String, _ help: String, by label: String, _ values: [(String, Histogram)], across lanes: Combination = .sum
+  ) {
+    var samples: [(String, UInt64, Bool)] = []
     for (key, histogram) in values {
-      histogram.forEachCumulative { bound, count in
-        append("filestore_\(name)_bucket{\(label)=\"\(key)\",le=\"\(Self.seconds(bound))\"} \(count)\n")
-      }
-      append("filestore_\(name)_bucket{\(label)=\"\(key)\",le=\"+Inf\"} \(histogram.count)\n")
-      append("filestore_\(name)_sum{\(label)=\"\(key)\"} \(Self.seconds(histogram.sum))\n")
-      append("filestore_\(name)_count{\(label)=\"\(key)\"} \(histogram.count)\n")
+      let labels = "\(label)=\"\(key)\""
+      histogram.forEachCumulative { samples.append(("_bucket{\(labels),le=\"\(Self.seconds($0))\"}", $1, false)) }
+      samples.append(("_bucket{\(labels),le=\"+Inf\"}", histogram.count, false))
+      samples += [("_sum{\(labels)}", histogram.sum, true), ("_count{\(labels)}", histogram.count, false)]
     }
+    add(name, "histogram", help, lanes, samples)
   }
 
   /// Formats nanoseconds as seconds without rounding: `0.0015` for 1 500 000.

@@ -33,6 +33,11 @@ package struct Histogram: Sendable {
     if bucket < Self.bucketCount { counts[bucket] += 1 }
   }
 
+  mutating func add(_ other: Histogram) {
+    (count, sum) = (count + other.count, sum &+ other.sum)
+    for bucket in 0..<Self.bucketCount { counts[bucket] += other.counts[bucket] }
+  }
+
   /// Calls `body` with each bucket's upper bound and cumulative count, in order.
   package func forEachCumulative(_ body: (_ bound: UInt64, _ count: UInt64) -> Void) {
     var total: UInt64 = 0

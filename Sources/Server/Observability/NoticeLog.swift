@@ -36,6 +36,10 @@ struct NoticeLog {
           ? "a committed transaction's writes were lost with a shard"
           : "rolling back a transaction whose outcome was lost with a shard",
         metadata: ["transaction": "\(id)", "shard": "\(shard)"])
+    case .lanesInUse(let count):
+      log.info(
+        "the number of lanes with replicas has changed; the others are deleted at the next start",
+        metadata: ["lanes": "\(count)"])
     case .checkpointBegan: checkpoints.began(at: now, until: ring.now())
     case .checkpointFinished(let shards, let pages):
       checkpoints.finished(at: now)

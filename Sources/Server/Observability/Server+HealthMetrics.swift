@@ -12,8 +12,9 @@ extension Server {
       "info", "Always 1. The labels give the node's name and version.",
       by: [("node_id=\"\(configuration.node)\",version=\"\(node.settings.version)\"", 1)])
     let members = node.raft.configuration
-    page.gauge("members", "Voting members of the cluster.", UInt64(members.voters.count))
-    page.gauge("membership_changing", "1 while a node is joining or leaving.", members.isSettled ? 0 : 1)
+    page.gauge("members", "Voting members of the cluster.", UInt64(members.voters.count), across: .first)
+    page.gauge(
+      "membership_changing", "1 while a node is joining or leaving.", members.isSettled ? 0 : 1, across: .first)
     addShards(&page, replicas: replicas)
     addJobs(&page)
     if let bytes = availableDiskBytes {
@@ -24,15 +25,17 @@ extension Server {
   }
 
   private func addShards(_ page: inout Exposition, replicas: [ReplicaStatus]) {
-    let health = ShardHealth(node, now: ring.now()) { links.link(to: $0)?.isOpen ?? false }
-    page.gauge("shards", "Shards of the whole cluster.", health.shards)
+    let health = ShardHealth(node, now: ring.now()) {
+      $0.host == configuration.node || links.link(to: $0.host)?.isOpen == true
+    }
+    page.gauge("shards", "Shards of the whole cluster.", health.shards, across: .first)
     page.gauge("shards_led", "Shards that this node leads.", health.led)
     page.gauge(
       "shards_under_replicated", "Shards that this node leads and that have too few working replicas.",
       health.underReplicated)
     page.gauge(
       "replication_lag_entries", "The most log entries that a connected follower of this node lacks.",
-      health.lagEntries)
+      health.lagEntries, across: .max)
     page.gauge(
       "replicas_without_leader", "Replicas on this node that know no leader.",
       UInt64(replicas.count { $0.leader == nil }))
@@ -44,14 +47,16 @@ extension Server {
   private func addJobs(_ page: inout Exposition) {
     // A drain runs until it is cancelled, so it is never stuck.
     let jobs = node.catalog.jobs.filter { !$0.isOver && $0.kind != .drain }
-    page.gauge("jobs_running", "Splits, merges, moves and leadership transfers in progress.", UInt64(jobs.count))
-    page.gauge("oldest_job_id", "ID of the oldest of those jobs; 0 if there is none.", jobs.first?.id ?? 0)
+    page.gauge(
+      "jobs_running", "Splits, merges, moves and leadership transfers in progress.", UInt64(jobs.count), across: .first)
+    page.gauge(
+      "oldest_job_id", "ID of the oldest of those jobs; 0 if there is none.", jobs.first?.id ?? 0, across: .first)
   }
 
   /// The space left for pages, without the reserves at which writes are rejected and without the space that the log may
   /// still take. Nil if the file system cannot be queried.
   var availableDiskBytes: UInt64? {
-    guard let fileSystem = try? FileSystem.freeBytes(configuration.data) else { return nil }
+    guard let fileSystem = freeFileSystemBytes else { return nil }
     let logGrowth = node.logBytesMax - min(node.logBytesMax, node.diskStatus.log)
     let possible = (fileSystem - min(fileSystem, logGrowth)) / UInt64(Store.pageBytes)
     let pages = node.storeFreeSpace

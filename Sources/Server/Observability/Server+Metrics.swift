@@ -4,34 +4,44 @@ import FSRing
 import FSTables
 import FSTransport
 
+extension Lanes {
+  /// Renders the node's Prometheus metrics page.
+  func gatherMetrics(then done: @escaping ([UInt8]) -> Void) {
+    gather({ $0.metrics() }) { pages in done(pages.dropFirst().reduce(into: pages[0]) { $0.merge($1) }.bytes) }
+  }
+}
+
 extension Server {
-  /// Renders the Prometheus metrics page.
-  func metricsText() -> [UInt8] {
+  /// Returns this lane's metrics. Those of the whole process come from lane 0.
+  fileprivate func metrics() -> Exposition {
     var page = Exposition()
     addNode(&page)
     addTransactions(&page)
     addDatacenters(&page)
-    addAudit(&page)
-    addVersions(&page)
-    let replicas = node.ownStatus().replicas
+    let replicas = node.ownStatus().replicas.filter { lanes.isFirst || $0.shard != Node.systemShard }
     addHealth(&page, replicas: replicas)
     addReplica(&page, replicas: replicas)
     addStorage(&page)
     addEdge(&page)
     addLinks(&page)
-    addProcess(&page)
-    certificates.addMetrics(to: &page)
+    addLoop(&page)
+    if lanes.isFirst {
+      addAudit(&page)
+      addVersions(&page)
+      addProcess(&page)
+      certificates.addMetrics(to: &page)
+    }
     clients.tracing?.addMetrics(to: &page, droppedByNode: node.droppedSpans)
     if let faults = clients.faults {
       page.counter("faults_injected_total", "Faults injected (setting faults).", faults.injected)
     }
-    return page.bytes
+    return page
   }
 
   private func addNode(_ page: inout Exposition) {
     let statistics = node.statistics
-    page.gauge("ready", "1 if the node is ready to serve requests.", node.isReady ? 1 : 0)
-    page.gauge("failed", "1 if the node stopped serving after a disk fault.", node.failure == nil ? 0 : 1)
+    page.gauge("ready", "1 if the node is ready to serve requests.", node.isReady ? 1 : 0, across: .first)
+    page.gauge("failed", "1 if the node stopped serving after a disk fault.", node.failure == nil ? 0 : 1, across: .max)
     page.counter("requests_total", "Requests received by the node.", statistics.requests)
     page.counter("replies_total", "Replies sent by the node.", statistics.replies)
     page.counter(
@@ -70,7 +80,8 @@ extension Server {
     page.gauge("sql_sessions", "SQL sessions, including statements over HTTP and gRPC.", UInt64(clients.sql.count))
     page.gauge("sql_memory_bytes", "Memory that SQL statements hold.", UInt64(clients.sql.engine.reservedBytes))
     page.histogram(
-      "sql_statement_seconds", "Duration of SQL statements.", by: "outcome", clients.sql.latencies.byOutcome)
+      "sql_statement_seconds", "Duration of SQL statements.", by: "outcome", clients.sql.shared.latencies.byOutcome,
+      across: .first)
     let cache = clients.sql.engine.resultCacheStatistics
     page.counter("sql_result_cache_hits_total", "Queries that the result cache answered.", UInt64(cache.hits))
     page.counter("sql_result_cache_misses_total", "Cacheable queries that had to be executed.", UInt64(cache.misses))
@@ -78,7 +89,7 @@ extension Server {
     page.gauge("transactions_active", "Open transactions that this node coordinates.", UInt64(gauges.active))
     page.gauge(
       "transaction_oldest_age_seconds", "Age of the oldest of them, whose snapshot holds back garbage collection.",
-      UInt64(gauges.oldestAge.wholeMilliseconds / 1000))
+      UInt64(gauges.oldestAge.wholeMilliseconds / 1000), across: .max)
     page.counter("transactions_committed_total", "Transactions committed.", statistics.transactionsCommitted)
     page.counter(
       "transactions_rolled_back_total", "Transactions rolled back on request.", statistics.transactionsRolledBack)
@@ -106,16 +117,17 @@ extension Server {
 
   private func addDatacenters(_ page: inout Exposition) {
     let (phase, activity) = (node.catalog.link?.phase ?? .primary, node.linkActivity)
-    page.gauge("standby", "1 if the cluster is a standby.", phase.isStandby ? 1 : 0)
+    page.gauge("standby", "1 if the cluster is a standby.", phase.isStandby ? 1 : 0, across: .first)
     page.gauge(
       "replication_fenced", "1 if the cluster accepts no writes although it is not a standby.",
-      phase == .fenced || phase == .deposed ? 1 : 0)
+      phase == .fenced || phase == .deposed ? 1 : 0, across: .first)
     page.gauge(
       "replication_failing", "1 if this node runs the link to another datacenter, and the link does not work.",
-      activity.problem == nil ? 0 : 1)
+      activity.problem == nil ? 0 : 1, across: .max)
     page.seconds(
       "replication_lag_seconds", "Age of a standby's state on the node that runs the link, and 0 on the others.",
-      kind: "gauge", nanoseconds: min(activity.position?.lagMilliseconds(at: node.wallTime) ?? 0, 1 << 40) * 1_000_000)
+      kind: "gauge", nanoseconds: min(activity.position?.lagMilliseconds(at: node.wallTime) ?? 0, 1 << 40) * 1_000_000,
+      across: .max)
     page.counter(
       "replication_received_bytes_total", "Bytes received from the other datacenter, after decompression.",
       node.linkBytesReceived)
@@ -151,7 +163,9 @@ extension Server {
       statistics.corruptReplicasFound)
     page.counter(
       "snapshots_rejected_total", "Received snapshots that failed verification.", statistics.snapshotsRejected)
-    page.gauge("log_full", "1 if writes are rejected because the log or disk is full.", node.shortage == nil ? 0 : 1)
+    page.gauge(
+      "log_full", "1 if writes are rejected because the log or disk is full.", node.shortage == nil ? 0 : 1,
+      across: .max)
   }
 
   private func addStorage(_ page: inout Exposition) {
@@ -163,7 +177,8 @@ extension Server {
       "journal_entries_relocated_total", "Entries rewritten so that an old segment could be freed.",
       journal.entriesCarried)
     page.histogram(
-      "journal_write_seconds", "Latency of durable log writes.", by: "lane", [("0", logFiles.writeTimes)])
+      "journal_write_seconds", "Latency of durable log writes.", by: "lane",
+      [("\(lanes.own.rawValue)", logFiles.writeTimes)])
     let store = node.storeStatistics
     page.gauge("store_pages", "Pages in the page file, up to the highest one in use.", UInt64(store.pages))
     page.gauge("store_pages_live", "Pages used by the current trees.", UInt64(store.livePages))
@@ -186,11 +201,12 @@ extension Server {
     page.gauge("history_versions", "Old row versions retained in the MVCC history.", retained.versions)
     page.gauge("history_bytes", "Bytes of keys and values in the MVCC history.", retained.versionBytes)
     page.gauge("retained_change_bytes", "Bytes of changes retained for change feeds.", retained.changeBytes)
-    page.gauge("snapshots_pinned", "Snapshots pinned by clients.", UInt64(node.pinnedSnapshotCount))
+    page.gauge("snapshots_pinned", "Snapshots pinned by clients.", UInt64(node.pinnedSnapshotCount), across: .first)
     page.counter("pages_read_total", "Pages read from the page file.", pageFile.pagesRead)
     page.counter("pages_written_total", "Pages written to the page file.", pageFile.pagesWritten)
-    page.gauge("encrypted", "1 if new data is encrypted on disk.", encryption?.isSealing ?? false ? 1 : 0)
-    page.gauge("data_keys", "Data encryption keys of this directory, active and old.", encryption?.keyCount ?? 0)
+    page.gauge("encrypted", "1 if new data is encrypted on disk.", encryption?.isSealing ?? false ? 1 : 0, across: .min)
+    page.gauge(
+      "data_keys", "Data encryption keys of this directory, active and old.", encryption?.keyCount ?? 0, across: .max)
     keys.addMetrics(to: &page)
     addCheckpoints(&page)
     addScrubbing(&page)
@@ -198,8 +214,8 @@ extension Server {
 
   private func addScrubbing(_ page: inout Exposition) {
     let statistics = node.statistics
-    page.gauge("scrub_running", "1 while a scrub is running.", node.scrubStatus.state == .running ? 1 : 0)
-    page.counter("scrub_passes_total", "Completed scrub passes.", statistics.scrubPasses)
+    page.gauge("scrub_running", "1 while a scrub is running.", node.scrubStatus.state == .running ? 1 : 0, across: .max)
+    page.counter("scrub_passes_total", "Completed scrub passes.", statistics.scrubPasses, across: .min)
     page.counter("scrub_pages_total", "Pages verified by scrubbing.", statistics.scrubbedPages)
     page.counter("scrub_bytes_total", "Bytes of pages and log verified by scrubbing.", statistics.scrubbedBytes)
     page.counter(
@@ -209,22 +225,23 @@ extension Server {
     page.counter("scrub_rewritten_total", "Corrupt pages rewritten from memory.", statistics.scrubRewritten)
     page.seconds(
       "scrub_finished_uptime_seconds", "Uptime at which the last scrub pass finished; 0 if none has.", kind: "gauge",
-      nanoseconds: uptime(at: node.scrubFinishedAt))
+      nanoseconds: uptime(at: node.scrubFinishedAt), across: .min)
   }
 
   private func addCheckpoints(_ page: inout Exposition) {
     page.histogram(
       "checkpoint_begin_seconds", "Duration of the event loop turns that started a checkpoint.", by: "lane",
-      [("0", notices.checkpoints.turns)])
+      [("\(lanes.own.rawValue)", notices.checkpoints.turns)])
     page.histogram(
-      "checkpoint_seconds", "Duration of checkpoints.", by: "lane", [("0", notices.checkpoints.durations)]
+      "checkpoint_seconds", "Duration of checkpoints.", by: "lane",
+      [("\(lanes.own.rawValue)", notices.checkpoints.durations)]
     )
     page.seconds(
       "checkpoint_begun_uptime_seconds", "Uptime at which the latest checkpoint started; 0 if none has.", kind: "gauge",
-      nanoseconds: uptime(at: notices.checkpoints.begunAt))
+      nanoseconds: uptime(at: notices.checkpoints.begunAt), across: .max)
     page.seconds(
       "checkpoint_finished_uptime_seconds", "Uptime at which a checkpoint last finished; 0 if none has.",
-      kind: "gauge", nanoseconds: uptime(at: notices.checkpoints.finishedAt))
+      kind: "gauge", nanoseconds: uptime(at: notices.checkpoints.finishedAt), across: .max)
   }
 
   private func uptime(at time: Instant?) -> UInt64 { time.map { ($0 - startedAt).rawValue } ?? 0 }
@@ -234,7 +251,7 @@ extension Server {
     page.gauge("connections", "Open connections.", UInt64(clients.count))
     page.counter("connections_accepted_total", "Connections accepted.", counters.accepted)
     page.counter("connections_rejected_total", "Connections rejected because of a connection limit.", counters.rejected)
-    page.gauge("connections_max", "Limit on client connections.", UInt64(clients.limits.connectionsMax))
+    page.gauge("connections_max", "Limit on client connections.", UInt64(clients.limits.connectionsMax), across: .first)
     page.gauge(
       "limit_exhausted", "1 while the limit is exhausted; `fscluster status` says what to change.",
       by: Limit.allCases.map { ("limit=\"\($0.rawValue)\"", limitMonitor.isExhausted($0) ? 1 : 0) })
@@ -273,7 +290,7 @@ extension Server {
   private func addLinks(_ page: inout Exposition) {
     page.gauge(
       "links_open", "1 when the link to the peer is open.",
-      by: links.all.map { ("peer=\"\($0.peer)\"", $0.isOpen ? 1 : 0) })
+      by: links.all.map { ("peer=\"\($0.peer)\"", $0.isOpen ? 1 : 0) }, across: .min)
     page.counter(
       "link_opens_total", "Times that the link was opened.", by: "peer", links.all.map { ("\($0.peer)", $0.opens) })
     page.counter(
@@ -302,6 +319,18 @@ extension Server {
     page.seconds("process_cpu_seconds_total", "User and system CPU time.", nanoseconds: usage.cpuNanoseconds)
     page.seconds(
       "uptime_seconds", "Time since the node started.", kind: "gauge", nanoseconds: (ring.now() - startedAt).rawValue)
+    page.gauge("lanes", "Lanes that are running, including those beyond the setting cores.", UInt64(lanes.count))
+  }
+
+  private func addLoop(_ page: inout Exposition) {
+    let lane = "\(lanes.own.rawValue)"
+    page.gauge(
+      "lane_connections", "Client connections by lane.", by: [("lane=\"\(lane)\"", UInt64(clients.clientCount))])
+    page.counter(
+      "lane_requests_total", "Requests from the connections of each lane.", by: "lane",
+      [(lane, node.statistics.requests)])
+    page.counter(
+      "lane_payloads_dropped_total", "Payloads dropped because another lane was too far behind.", lanes.dropped)
     page.counter("loop_turns_total", "Event loop iterations.", turns)
     page.seconds(
       "loop_poll_seconds_total", "Time that the event loop spent polling before it slept (setting busy-poll).",

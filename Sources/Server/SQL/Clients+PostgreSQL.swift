@@ -103,7 +103,7 @@ extension Clients {
     switch event {
     case .cancel(let key):
       // Clients send this without TLS. The key is secret, and can only cancel a statement.
-      sql.cancel(key)
+      lanes?.runInAll { $0.clients.sql.cancel(key) }
       close(state, connection)
       return true
     case .started(let request): return try chooseMethod(request, since: start, state, connection)

@@ -5,7 +5,7 @@ import FSPrimitives
 import FSRing
 import FSSQL
 
-/// The threads of this node's SQL sessions. It passes their requests to the node and the replies back, and runs the sweeper.
+/// The threads of this lane's SQL sessions. It passes their requests to the node and the replies back, and runs the sweeper.
 ///
 /// Invariant: a thread is listed until it has finished, so its requests are answered even after its connection has closed.
 final class SQLSessions {
@@ -27,8 +27,8 @@ final class SQLSessions {
   }
 
   let engine: SQLEngine
-  let auditQueue: AuditQueue
-  let latencies = StatementLatencies()
+  let shared: SharedSessionState
+  var auditQueue: AuditQueue { shared.auditQueue }
   var tracing: Tracing?
   private let ring: Ring
   private let inbox: Inbox
@@ -39,6 +39,7 @@ final class SQLSessions {
   private var counts = Kind.allCases.map { _ in 0 }
   private var lastID: UInt64 = 0
   private let firstProcessID: Int32
+  private let processIDCount: Int32
   private var lastProcessNumber: Int32 = 0
   /// Never iterated.
   private var sessionsByProcessID: [Int32: SessionID] = [:]
@@ -48,22 +49,23 @@ final class SQLSessions {
   /// Storage whose session died before it could ask for a sweep is found within this time.
   private static let sweepInterval = Nanoseconds.seconds(300)
 
-  /// A pid starts with the node's number, so it is unique in the cluster: 2000017 is on n2.
+  /// A pid starts with the node's number, so it is unique in the cluster: 2000017 is on n2. Each lane has a part of the
+  /// range.
   private static let processIDsPerNode: Int32 = 1_000_000
 
-  init(ring: Ring, inbox: Inbox, node: NodeID, memoryBytes: Int, directory: String?) {
-    (self.ring, self.inbox, auditQueue) = (ring, inbox, AuditQueue(directory: directory))
-    let audit = AuditSink(node: "\(node)") { [auditQueue] in
+  init(ring: Ring, inbox: Inbox, node: NodeID, shared: SharedSessionState, limits: EdgeLimits) {
+    (self.ring, self.inbox, self.shared) = (ring, inbox, shared)
+    let audit = AuditSink(node: "\(node.host)") { [auditQueue = shared.auditQueue] in
       auditQueue.add($0)
       auditQueue.flush()
     }
-    firstProcessID = Int32(node.rawValue % 2_000) * Self.processIDsPerNode
-    let cacheBytes = memoryBytes / 16
+    processIDCount = Self.processIDsPerNode / Int32(limits.laneCount)
+    firstProcessID =
+      Int32(node.host.rawValue % 2_000) * Self.processIDsPerNode + Int32(node.lane.index) * processIDCount
+    let (memoryBytes, cacheBytes) = (limits.sqlBytesMax, limits.sqlBytesMax / 16)
     engine = SQLEngine(
       version: Boot.version, memoryBytes: memoryBytes - cacheBytes, resultCacheBytes: cacheBytes,
-      nonce: .random(in: .min ... .max), spillDirectory: directory, audit: audit,
-      statementObserver: { [latencies] in latencies.record($0, hasFailed: $1) }
-    )
+      nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory, audit: audit, monitor: shared.monitor)
   }
 
   /// The number of clients' sessions.
@@ -108,7 +110,7 @@ final class SQLSessions {
 
   private func nextProcessID() -> Int32 {
     repeat {
-      lastProcessNumber = lastProcessNumber % (Self.processIDsPerNode - 1) + 1
+      lastProcessNumber = lastProcessNumber % (processIDCount - 1) + 1
     } while sessionsByProcessID[firstProcessID + lastProcessNumber] != nil
     return firstProcessID + lastProcessNumber
   }

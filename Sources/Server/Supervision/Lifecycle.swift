@@ -7,6 +7,8 @@ import Logging
 ///     opening ─► serving ─► draining ─► closing ─► leaving ─► stopped
 ///
 /// Each step of the shutdown has a deadline. A signal in any phase but `serving` stops the server immediately.
+///
+/// Each lane has its own phase. Lane 0 ends the drain for all of them, because a lane's requests may need the others.
 final class Lifecycle {
   enum Phase: Equatable {
     /// The log's start block is being written.
@@ -25,10 +27,13 @@ final class Lifecycle {
   private let inbox: Inbox
   private let clients: Clients
   private let links: LinkTable
+  private let lanes: Lanes
   private let log: Logger
+  private var drainedLanes = 0
   private(set) var phase = Phase.opening
 
-  init(node: Node, inbox: Inbox, clients: Clients, links: LinkTable, log: Logger) {
+  init(node: Node, inbox: Inbox, clients: Clients, links: LinkTable, lanes: Lanes, log: Logger) {
+    self.lanes = lanes
     self.node = node
     self.inbox = inbox
     self.clients = clients
@@ -49,24 +54,30 @@ final class Lifecycle {
     phase = .serving
   }
 
-  /// Handles SIGTERM or SIGINT.
+  /// Handles SIGTERM or SIGINT, in lane 0.
   func stop(signal number: Int32, at now: Instant) {
     switch phase {
     case .opening, .draining, .closing, .leaving:
       log.warning("stopping immediately", metadata: ["signal": "\(number)"])
-      phase = .stopped
+      lanes.runInAll { $0.lifecycle.phase = .stopped }
     case .serving:
       log.info("draining: transferring leadership and finishing requests", metadata: ["signal": "\(number)"])
-      phase = .draining(until: now + .seconds(30))
-      clients.drain()
-      inbox.put(.drainRequested)
+      lanes.runInAll { $0.lifecycle.beginDraining(at: now) }
     case .stopped: break
     }
   }
 
-  /// Handles the node's report that its drain has finished.
+  private func beginDraining(at now: Instant) {
+    phase = .draining(until: lanes.isFirst ? now + .seconds(30) : .never)
+    clients.drain()
+    inbox.put(.drainRequested)
+  }
+
+  /// Handles a lane's report that its drain has finished.
   func nodeDrained(at now: Instant) {
-    if case .draining = phase { beginClosing(at: now) }
+    guard lanes.isFirst else { return lanes.run(in: LaneID(0)) { $0.lifecycle.nodeDrained(at: now) } }
+    drainedLanes += 1
+    if drainedLanes == lanes.count, case .draining = phase { beginClosing(at: now) }
   }
 
   /// Takes the next step of the shutdown if it is due. Call at the end of each turn.
@@ -75,7 +86,7 @@ final class Lifecycle {
     case .draining(let until) where now >= until:
       log.warning("drain timed out after 30 s", metadata: ["waiting": "\(node.waitingRequests)"])
       beginClosing(at: now)
-    case .draining where isQuorumLost && node.leader == nil:
+    case .draining where lanes.isFirst && isQuorumLost && node.leader == nil:
       log.warning("ending the drain: requests cannot finish without a quorum")
       beginClosing(at: now)
     case .closing(let until) where (node.isClosed || node.failure != nil) && !node.isWritingPeerMemory || now >= until:
@@ -88,7 +99,9 @@ final class Lifecycle {
   }
 
   private func beginClosing(at now: Instant) {
-    phase = .closing(until: now + .seconds(5))
-    inbox.put(.closeRequested)
+    lanes.runInAll { server in
+      server.lifecycle.phase = .closing(until: now + .seconds(5))
+      server.inbox.put(.closeRequested)
+    }
   }
 }

@@ -33,6 +33,7 @@ enum InterestingState: Int, CaseIterable {
   case groupQuiescent, quiescentLeaderDied
   case jointAppended, learnerAppended, leaderLeft, removalLearned, diskReplaced, onlyVoter
   case tableDetached
+  case movedBetweenLanes, laneDeleted
   case shardSplit, shardsMerged, shardMoved, splitOrMergeAborted, jobResumed, rowsVacated, staleRoute, splitMissed
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
@@ -104,6 +105,8 @@ enum InterestingState: Int, CaseIterable {
     case .tableDetached: "table detached"
     case .shardsMerged: "shards merged"
     case .shardMoved: "replicas moved"
+    case .movedBetweenLanes: "replica moved between lanes"
+    case .laneDeleted: "lane deleted"
     case .splitOrMergeAborted: "split or merge aborted"
     case .jobResumed: "job finished by a different leader"
     case .rowsVacated: "rows deleted by a former member"
@@ -209,7 +212,7 @@ extension SimulationCounters {
   /// plans reach.
   package func missing(
     in scenario: Scenario?, hasPlacement: Bool = true, hasTransactions: Bool = true, hasFeed: Bool = true,
-    hasStandby: Bool = false, hasSQL: Bool = false
+    hasStandby: Bool = false, hasSQL: Bool = false, hasLanes: Bool = true
   ) -> [String] {
     let linked = InterestingState.ofStandby + (hasSQL ? InterestingState.ofSQL + [.sqlStandbyChecked] : [])
     if let required = hasStandby ? linked : scenario?.shows {
@@ -218,6 +221,7 @@ extension SimulationCounters {
     let excluded =
       (hasPlacement ? [] : InterestingState.ofPlacement) + (hasTransactions ? [] : InterestingState.ofTransactions)
       + (hasFeed ? [] : InterestingState.ofChanges) + (hasSQL ? [] : InterestingState.ofSQL)
+      + (hasLanes ? [] : [.movedBetweenLanes, .laneDeleted])
     let excused = (InterestingState.ofScenarios + InterestingState.ofStandby + [.sqlStandbyChecked] + excluded).map {
       "state: \($0.name)"
     }

@@ -29,7 +29,7 @@ extension Simulation {
     }
     for machine in machines where machine.isUp { resume(machine) }
     // The remaining planned faults are skipped, but scheduled restarts still happen.
-    for machine in machines { openLinks(of: machine) }
+    for machine in hosts { openLinks(of: machine) }
   }
 
   func settle() {
@@ -83,7 +83,7 @@ extension Simulation {
   }
 
   private var positions: String {
-    let places = machines.map { machine in
+    let places = machines.filter(\.exists).map { machine in
       let views = machine.node.map { node in
         node.shards.compactMap { shard in node.view(of: shard).map { (shard, $0) } }
       }
@@ -104,10 +104,11 @@ extension Simulation {
   /// Whether all probes succeeded and the replicas of every shard have converged. Each shard only has to converge at
   /// some point, because with many shards one is always making progress.
   private var isSettled: Bool {
-    guard machines.allSatisfy({ $0.isUp && $0.original == nil }) else { return false }
+    guard areAllUp, machines.allSatisfy({ $0.original == nil }) else { return false }
     guard takesWrites else { return false }
     let nodes = members.compactMap(\.node)
     guard let first = nodes.first, nodes.allSatisfy({ $0.shards.count == first.shards.count }) else { return false }
+    guard areLanesSettled(in: first.raft.configuration) else { return false }
     guard first.catalog.jobs.allSatisfy({ $0.isOver || $0.kind == .drain }) else { return false }
     checkSpans(first.catalog)
     for shard in first.shards where settled[shard] != first.raft.configuration {
@@ -126,7 +127,8 @@ extension Simulation {
       configuration.isSettled
     else { return nil }
     let holders = members.filter { configuration.voters.contains(member($0)) }.compactMap(\.node)
-    let wanted = min(members.count, node.catalog.table(of: shard).map { Int($0.description.replicas) } ?? .max)
+    let wanted = min(
+      members.count(where: \.id.isHost), node.catalog.table(of: shard).map { Int($0.description.replicas) } ?? .max)
     let span = node.catalog.shard(shard)?.span ?? ShardSpan()
     let tables = node.catalog.tables(sharing: shard).filter { !node.catalog.isRetained($0) }
     guard !node.catalog.isShared(shard) || leader.tables.dropFirst().elementsEqual(tables) else { return nil }

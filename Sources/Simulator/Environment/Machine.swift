@@ -4,10 +4,19 @@ import FSPrimitives
 import FSRaft
 import FSStore
 
-/// One simulated machine. Its disk survives crashes and its process does not.
+/// One lane of a simulated node. Its disk survives crashes and its process does not.
 final class Machine {
   let index: Int
   let id: NodeID
+  /// The index of the node's lane 0.
+  let host: Int
+  /// Whether the lane has a directory.
+  var exists: Bool
+  /// In lane 0: the node's setting `cores`, and the contents of its `lanes` file.
+  var cores: Int
+  var lanesInUse = 1
+  /// In lane 0: the generation of the node directory that the other lanes have.
+  var sharedDirectory: UInt64 = 0
   /// The ID under which the checkers track this machine. It changes with each new disk.
   var tracked: NodeID
   var disk = VirtualDisk()
@@ -31,6 +40,7 @@ final class Machine {
   var outage: Nanoseconds = .zero
   /// Whether a graceful stop was requested.
   var isStopping = false
+  var isDrained = false
   var crashesAt: CrashTrigger?
   /// If set, the process pauses after its next send and is isolated when it resumes.
   var stallsAt: (length: Nanoseconds, isolated: Nanoseconds)?
@@ -73,13 +83,14 @@ final class Machine {
   /// The number of entries at that check.
   var walkLength: UInt64 = 0
 
-  init(index: Int, nodes: Int, driftPerMillion: Int64, clockOffset: UInt64) {
+  init(index: Int, nodes: Int, lanes: Int, driftPerMillion: Int64, clockOffset: UInt64) {
     self.index = index
-    id = NodeID(UInt32(index + 1))
+    (host, exists, cores) = (index % nodes, index < nodes, lanes)
+    id = NodeID(UInt32(host + 1)).with(LaneID(index: index / nodes))
     tracked = id
     self.driftPerMillion = driftPerMillion
     self.clockOffset = clockOffset
-    linksUp = Array(repeating: false, count: nodes)
+    linksUp = Array(repeating: false, count: nodes * lanes)
   }
 
   /// The peer memory stored on the disk.
@@ -107,7 +118,7 @@ final class Machine {
     effects = NodeEffects()
     isTurnScheduled = false
     (isCheckpointing, isCheckpointInEntry) = (false, false)
-    isStopping = false
+    (isStopping, isDrained, sharedDirectory) = (false, false, 0)
     crashesAt = nil
     stallsAt = nil
     isLeaving = false

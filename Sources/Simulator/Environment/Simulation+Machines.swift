@@ -52,6 +52,7 @@ extension Simulation {
     perform(effects, of: machine)
     node.checkInvariants(walkingLog: isWalkDue(machine, node))
     observe(machine, isTurnOver: true)
+    shareDirectory(of: machine)
     continueStopping(machine, drained: effects.drained)
     scheduleTick(machine)
   }
@@ -82,6 +83,7 @@ extension Simulation {
         record?.startsEmpty == false && record?.initialVoters.contains { $0.node == machine.id } == true
           ? .splitMissed : .replicaRestored)
     case .job(let id, _): jobChanged(id, at: machine)
+    case .lanesInUse(let count): recordLanes(count, of: machine)
     case .compacted: counters.count(.pageFileCompacted)
     case .reencrypted: checkReencryption(machine)
     case .becamePlaceholder: counters.count(.rowsVacated)
@@ -128,7 +130,7 @@ extension Simulation {
       machine.inFlight.append((Machine.peersName, write.offset, write.bytes, UInt64.max - 1))
       complete(.peersWritten(write), of: machine)
     }
-    for (to, payload) in effects.sends { send(payload, from: machine, to: Int(to.rawValue) - 1) }
+    for (to, payload) in effects.sends { send(payload, from: machine, to: self.machine(named: to)) }
     if !effects.sends.isEmpty { sent(machine) }
     for send in effects.linkSends { site?.carry(send, from: machine) }
     for (id, reply) in effects.replies { sendReply(reply, number: id.rawValue, from: machine) }
@@ -139,6 +141,7 @@ extension Simulation {
       if machine.original == nil, machine.node?.isOutdated == true {
         fail("only an old disk copy is fenced", failed.text)
       }
+      for lane in lanes(of: machine) where lane.node?.failure == nil { stepNode(lane, .siblingFailed(failed)) }
       // The operator restarts the failed node after a while.
       machine.outage = .milliseconds(500)
       queue.add(.fault(.processEnds(machine.index, generation: machine.generation)), at: now + .seconds(1))

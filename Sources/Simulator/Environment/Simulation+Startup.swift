@@ -177,7 +177,7 @@ extension Simulation {
     if options.seed % 4 != 1 { limits.checkpointPagesAtOnce = 1 }
     var settings = NodeSettings(
       clusterName: "simulated", clusterID: clusterID, node: machine.id,
-      addresses: machines.map { (node: $0.id, address: "\($0.id)") }, version: "0", limits: limits, seed: random.next())
+      addresses: hosts.map { (node: $0.id, address: "\($0.id)") }, version: "0", limits: limits, seed: random.next())
     if traits.isLogShort { settings.raft.cacheBytesMax = 1 << 10 }
     if traits.catchesUpSlowly {
       (settings.raft.pacedLagMin, settings.raft.appendBytesMax) = (1, 1 << 10)
@@ -191,8 +191,8 @@ extension Simulation {
     )
     (settings.placement.coolDown, settings.placement.mergeAfter) = (.milliseconds(500), .seconds(4))
     if traits.hasLabels {
-      (settings.labels.datacenter, settings.labels.zone) = ("d\(machine.index % 2)", "z\(machine.index % 4)")
-      settings.labels.prefersLeading = machine.index % 3 == 1
+      (settings.labels.datacenter, settings.labels.zone) = ("d\(machine.host % 2)", "z\(machine.host % 4)")
+      settings.labels.prefersLeading = machine.host % 3 == 1
     }
     settings.historyRetention = traits.historyRetention
     settings.scrubEvery = .seconds(1 + options.seed % 3)

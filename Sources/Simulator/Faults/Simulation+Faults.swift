@@ -13,8 +13,11 @@ extension Simulation {
     switch fault {
     case .crash(let victim, let trigger, let outage): crash(machine(victim), trigger, restartAfter: outage)
     case .crashAll(let outage):
-      for machine in machines { crash(machine, restartAfter: outage + .milliseconds(random.below(200))) }
-    case .pause(let victim, let length): pause(machine(victim), length)
+      for machine in hosts { crash(machine, restartAfter: outage + .milliseconds(random.below(200))) }
+    case .pause(let victim, let length):
+      // Either one thread stalls, or the whole process.
+      let lane = machine(victim)
+      for paused in traits.lanes > 1 && random.chance(1, outOf: 2) ? lanes(of: lane) : [lane] { pause(paused, length) }
     case .cut(let from, let to, let length): cut(from, to, length)
     case .isolate(let victim, let length): isolate(machine(victim), length)
     case .stall(let victim, let length, let isolated): machine(victim).stallsAt = (length, isolated)
@@ -24,10 +27,10 @@ extension Simulation {
     case .diskRecovers(let index): machines[index].isDiskSlow = false
     case .fullDisks(let indexes, let length):
       for index in indexes {
-        machines[index].isDiskFull = true
+        for lane in lanes(of: machines[index]) { lane.isDiskFull = true }
         queue.add(.fault(.diskSpaceFreed(index)), at: now + length)
       }
-    case .diskSpaceFreed(let index): machines[index].isDiskFull = false
+    case .diskSpaceFreed(let index): for lane in machines where lane.host == index { lane.isDiskFull = false }
     case .rot: break
     case .diskError(let victim):
       let machine = machine(victim)
@@ -46,7 +49,7 @@ extension Simulation {
     case .wipe(let index): wipe(machines[index])
     case .stop(let victim, let outage): stop(machine(victim), restartAfter: outage)
     case .processEnds(let index, let generation): processEnds(machines[index], generation)
-    case .partition(let victim, let how, let length): partition(machine(victim).index, how, length)
+    case .partition(let victim, let how, let length): partition(machine(victim).host, how, length)
     case .flap(let victim, let length):
       inBursts(for: length, gap: 300) { [node = machine(victim).index] in .isolate(.node(node), $0) }
     case .starve(let victim, let length):
@@ -63,7 +66,7 @@ extension Simulation {
     case .damageSnapshot: armedFaults.damagesSnapshot = true
     case .badMemory: (badMachine, armedFaults.changesRow) = (badMachine ?? machine(.follower), true)
     case .loseDisk(let victim): replaceDisk(machine(victim))
-    case .readdWipedNodes: changeMembers(add: machines.filter { $0.tracked != $0.id }, remove: [])
+    case .readdWipedNodes: changeMembers(add: hosts.filter { $0.tracked != $0.id }, remove: [])
     case .replace(let old, let new): changeMembers(add: new.map { machines[$0] }, remove: old.map(machine))
     case .flood(let victim, let count): flood(machine(victim), count)
     case .createTables(let count): createTables(count)
@@ -72,13 +75,15 @@ extension Simulation {
 
   private func machine(_ victim: Victim) -> Machine {
     switch victim {
-    case .node(let index): return machines[index]
+    case .node(let index): return index < hosts.count ? anyLane(of: machines[index]) : machines[index]
     case .follower:
-      let others = machines.filter { $0 !== leader(of: Node.systemShard) && $0 !== leader(of: clientShard) }
+      let others = machines.filter {
+        $0.exists && $0 !== leader(of: Node.systemShard) && $0 !== leader(of: clientShard)
+      }
       return others[Int(random.below(UInt64(others.count)))]
     case .leader:
       let shard = !options.killsLeaders && random.chance(1, outOf: 2) ? Node.systemShard : clientShard
-      return leader(of: shard) ?? machines[Int(random.below(UInt64(machines.count)))]
+      return leader(of: shard) ?? machines[Int(random.below(UInt64(hosts.count)))]
     }
   }
 
@@ -128,10 +133,13 @@ extension Simulation {
 
   func crash(_ machine: Machine, restartAfter outage: Nanoseconds) {
     guard machine.isUp else { return }
-    if machine.node?.view(of: clientShard)?.isLeader == true { failovers.leaderKilled(at: now) }
-    let leads = { (view: ReplicaView) in view.isLeader && view.raft.isQuiescent }
-    if machine.node?.view(of: clientShard).map(leads) == true { counters.count(.quiescentLeaderDied) }
-    kill(machine)
+    for lane in lanes(of: machine) where lane.isUp {
+      if let view = lane.node?.view(of: clientShard), view.isLeader {
+        failovers.leaderKilled(at: now)
+        if view.raft.isQuiescent { counters.count(.quiescentLeaderDied) }
+      }
+      kill(lane)
+    }
     queue.add(.restart(machine.index), at: now + outage)
   }
 
@@ -162,9 +170,9 @@ extension Simulation {
   }
 
   func restart(_ machine: Machine) {
-    guard !machine.isUp else { return }
+    guard !lanes(of: machine).allSatisfy(\.isUp) else { return }
     counters.restarts += 1
-    start(machine)
+    startProcess(on: machines[machine.host])
   }
 
   private func pause(_ machine: Machine, _ length: Nanoseconds) {
@@ -205,7 +213,7 @@ extension Simulation {
     requestNumber += 1
     let request = ClientRequest(
       number: requestNumber, client: Client.operatorIndex,
-      node: machine?.index ?? Int(random.below(UInt64(machines.count))),
+      node: machine?.index ?? anyLane(of: machines[Int(random.below(UInt64(hosts.count)))]).index,
       operation: operation, timeout: .seconds(2))
     trace.log(now, "the operator sends \(operation) to \(machines[request.node].id)")
     queue.add(.requestArrives(request), at: now + pause)
@@ -215,18 +223,20 @@ extension Simulation {
 
   /// Handles SIGTERM as the server does: drain, close and exit. Events keep arriving in the meantime.
   private func stop(_ machine: Machine, restartAfter outage: Nanoseconds) {
-    guard machine.isUp, machine.node?.isOpen == true, !machine.isStopping else { return }
-    machine.isStopping = true
-    machine.outage = outage
+    let all = lanes(of: machine)
+    guard all.allSatisfy({ $0.node?.isOpen == true && !$0.isStopping }) else { return }
+    for lane in all { (lane.isStopping, lane.outage) = (true, outage) }
     queue.add(.fault(.processEnds(machine.index, generation: machine.generation)), at: now + .seconds(8))
-    stepNode(machine, .drainRequested)
+    for lane in all { stepNode(lane, .drainRequested) }
   }
 
   /// Advances a graceful stop after a turn.
   func continueStopping(_ machine: Machine, drained: Bool) {
-    guard machine.isStopping, let node = machine.node else { return }
-    if drained { stepNode(machine, .closeRequested) }
-    guard node.isClosed, !machine.isLeaving else { return }
+    guard machine.isStopping else { return }
+    let all = lanes(of: machine)
+    if drained { machine.isDrained = true }
+    for lane in all where drained && all.allSatisfy(\.isDrained) { stepNode(lane, .closeRequested) }
+    guard all.allSatisfy({ $0.node?.isClosed == true && !$0.isLeaving }) else { return }
     // The last replies are sent, and events still arrive, before the process exits.
     machine.isLeaving = true
     counters.count(.cleanStop)
@@ -242,14 +252,14 @@ extension Simulation {
   // MARK: - The network
 
   private func isolate(_ machine: Machine, _ length: Nanoseconds) {
-    for other in machines.indices where other != machine.index {
-      cut(machine.index, other, length)
-      cut(other, machine.index, length)
+    for other in hosts.indices where other != machine.host {
+      cut(machine.host, other, length)
+      cut(other, machine.host, length)
     }
   }
 
   private func partition(_ node: Int, _ how: PartitionKind, _ length: Nanoseconds) {
-    let others = machines.indices.filter { $0 != node }
+    let others = hosts.indices.filter { $0 != node }
     let another = others[Int(random.below(UInt64(others.count)))]
     let pairs =
       switch how {
@@ -267,7 +277,7 @@ extension Simulation {
   }
 
   private func swizzle() {
-    for machine in machines where random.chance(2, outOf: 3) {
+    for machine in hosts where random.chance(2, outOf: 3) {
       let (from, until) = (random.below(1000), 1000 + random.below(1000))
       queue.add(.fault(.isolate(.node(machine.index), .milliseconds(until - from))), at: now + .milliseconds(from))
     }
@@ -302,6 +312,7 @@ extension Simulation {
   }
 
   private func breakLink(_ a: Int, _ b: Int) {
+    guard traits.lanes == 1 || machines[a].host != machines[b].host else { return }
     for (from, to) in [(a, b), (b, a)] {
       queue.add(.linkClosed(at: from, to: to), at: now + .microseconds(random.below(500)))
       queue.add(.linkOpened(at: from, to: to), at: now + .milliseconds(2 + random.below(100)))

@@ -6,7 +6,8 @@ import FSPrimitives
 
 extension Simulation {
   func backUp(_ machine: Machine, restoreAfter wait: Nanoseconds) {
-    guard !hasChurn, isUnharmed(machine), let node = machine.node, let boot = machine.boots?.last else { return }
+    guard !hasChurn, !traits.changesCores, isUnharmed(machine), let node = machine.node, let boot = machine.boots?.last
+    else { return }
     machine.backup = (machine.disk, boot.number, node.durableSequence + Self.logWritesInFlight)
     queue.add(.fault(.restore(machine.index)), at: now + wait)
   }
@@ -15,7 +16,7 @@ extension Simulation {
   /// undetectable.
   func restore(_ machine: Machine) {
     guard let backup = machine.backup.take(), machines.allSatisfy(isUnharmed) else { return }
-    for other in machines where other !== machine {
+    for other in machines where other.host != machine.host {
       guard let mark = other.peerMemory.mark(of: member(machine)),
         (mark.boot, mark.sequence) > (backup.boot, backup.sequence)
       else { return }

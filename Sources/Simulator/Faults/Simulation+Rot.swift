@@ -70,7 +70,7 @@ extension Simulation {
   }
 
   /// Whether every machine is, and stays, a member of the clients' shards.
-  private var haveAllShards: Bool { !hasChurn && (!traits.hasPlacement || machines.count == 3) }
+  private var haveAllShards: Bool { !hasChurn && traits.lanes == 1 && (!traits.hasPlacement || machines.count == 3) }
 
   /// Returns whether the machine's replicas and logs are intact and it could lead every shard, whatever the others have
   /// lost.

@@ -25,10 +25,11 @@ extension Simulation {
   /// The shard of the clients' table, or the system shard if the table does not exist yet.
   var clientShard: ShardID { machines.lazy.compactMap { $0.node?.shards.dropFirst().first }.first ?? Node.systemShard }
 
-  /// The machines that must be fully functional: the current voters if membership changes, otherwise all.
+  /// The machines that must be fully functional: the active lanes of the current voters if membership changes, and otherwise of
+  /// all nodes.
   var members: [Machine] {
-    guard hasChurn, let leader = newestLeader else { return machines }
-    return machines.filter { leader.raft.configuration.voters.contains(member($0)) }
+    guard hasChurn, let leader = newestLeader else { return machines.filter(isActive) }
+    return machines.filter { isActive($0) && leader.raft.configuration.voters.contains(member(machines[$0.host])) }
   }
 
   // MARK: - Requesting changes
@@ -36,8 +37,8 @@ extension Simulation {
   /// Adds, removes or replaces random machines. The node directory is updated first.
   func changeMembers() {
     guard let configuration = newestLeader?.raft.configuration else { return }
-    let voters = machines.filter { configuration.voters.contains(member($0)) }
-    let others = machines.filter { !configuration.voters.contains(member($0)) }
+    let voters = hosts.filter { configuration.voters.contains(member($0)) }
+    let others = hosts.filter { !configuration.voters.contains(member($0)) }
     let kind = random.below(3)
     let add = kind == 1 ? [] : drawn(from: others)
     changeMembers(add: add, remove: kind == 0 ? [] : drawn(from: voters))
@@ -51,7 +52,7 @@ extension Simulation {
       sendAsOperator(.setNode(record), of: target, after: .microseconds(100))
     }
     sendAsOperator(
-      .changeMembers(.nodes(add: add.map(\.id), remove: remove.map(\.id))), of: target,
+      .changeMembers(.nodes(add: add.map(\.id), remove: remove.map(\.id.host))), of: target,
       after: .milliseconds(20 + random.below(400)))
   }
 
@@ -66,11 +67,10 @@ extension Simulation {
 
   /// Wipes a machine that knows it was removed and that no configuration may still count.
   func wipe(_ machine: Machine) {
-    guard machine.node?.raft.removedAt != nil, machines.allSatisfy(\.isUp) else { return }
-    let old = member(machine)
-    let mayCount = machines.contains { machine in
-      guard let node = machine.node else { return true }
-      return node.shards.contains { node.view(of: $0)?.raft.mayCount(old) ?? true }
+    guard machine.node?.raft.removedAt != nil, areAllUp else { return }
+    let old = lanes(of: machine).map(member)
+    let mayCount = machines.compactMap(\.node).contains { node in
+      node.shards.contains { shard in old.contains { node.view(of: shard)?.raft.mayCount($0) ?? true } }
     }
     if !mayCount { replaceDisk(machine) }
   }
@@ -78,20 +78,27 @@ extension Simulation {
   func replaceDisk(_ machine: Machine) {
     counters.count(.diskReplaced)
     crash(machine, restartAfter: .milliseconds(50 + random.below(1000)))
+    let host = machines[machine.host]
+    for lane in lanes(of: host).dropFirst() { lane.exists = false }
+    host.lanesInUse = 1
+    renewIdentity(of: host)
+    emptyDisk(host)
+  }
+
+  func renewIdentity(of machine: Machine) {
     var identity = cluster.identities[machine.index]
     let drawn = (Incarnation(random.next()), random.next())
     #if PLANTED_BUGS
-      if PlantedBug.reuseIncarnation.isPlanted { return emptyDisk(machine) }
+      if PlantedBug.reuseIncarnation.isPlanted, machine.id.isHost { return }
     #endif
     (identity.incarnation, identity.directory) = drawn
     cluster.identities[machine.index] = identity
     (machine.seen, machine.found) = (ShardMap(), [:])
     machine.tracked = NodeID(machine.tracked.rawValue + 100)
     trackedNames[identity.incarnation] = machine.tracked
-    emptyDisk(machine)
   }
 
-  private func emptyDisk(_ machine: Machine) {
+  func emptyDisk(_ machine: Machine) {
     machine.disk = VirtualDisk()
     format(machine)
   }
@@ -105,7 +112,7 @@ extension Simulation {
 
   /// Returns the node for a client's request. Clients usually avoid nodes that are not ready.
   func serving(_ node: Int, _ client: Int) -> Int {
-    guard hasChurn || traits.isSteadyClient(client), machines[node].node?.isReady != true,
+    guard hasChurn || traits.lanes > 1 || traits.isSteadyClient(client), machines[node].node?.isReady != true,
       !clients[client].random.chance(1, outOf: 10)
     else {
       return node
@@ -133,7 +140,15 @@ extension Simulation {
     if before.isKnown, !sets(before).quorumsMeet(those: sets(after)) {
       fail("QuorumsMeet", "\(machine.id) in \(raft.term): \(after) follows \(before)")
     }
+    if Set(after.voters.map(\.node.host)).count < after.voters.count {
+      fail("a shard has one voter on each node", "\(machine.id) in \(raft.term): \(after)")
+    }
     if !after.outgoing.isEmpty { jointAppended() }
+    if Set(after.voters.map(\.node.host)) == Set(after.outgoing.map(\.node.host)),
+      Set(after.voters.map(\.node)) != Set(after.outgoing.map(\.node))
+    {
+      counters.count(.movedBetweenLanes)
+    }
     if after.isSettled, after.voters.count == 1 { counters.count(.onlyVoter) }
     if !after.goal.isEmpty { counters.count(.learnerAppended) }
     if !after.voters.contains(member(machine)) { counters.count(.leaderLeft) }

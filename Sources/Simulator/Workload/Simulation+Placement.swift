@@ -17,18 +17,18 @@ extension Simulation {
     var shard = catalog.shard(of: table.id, .at(table.key([.string(key)])))
     if random.chance(1, outOf: 5), let any = drawn(catalog.shards) { shard = any.id }
     let voters = leader(of: shard)?.node?.view(of: shard)?.raft.configuration.voters.map(\.node) ?? []
-    let (from, to) = (
-      drawn(voters) ?? machine.id, drawn(members.map(\.id).filter { !voters.contains($0) }) ?? machine.id
-    )
+    let from = drawn(voters) ?? machine.id
+    let targets = members.map(\.id).filter { id in !voters.contains { $0 == id || $0 != from && $0.host == id.host } }
+    let to = drawn(targets) ?? machine.id
     let command: JobRequest =
       switch random.below(20) {
       case 0..<6: catalog.isShared(shard) ? detachment(from: shard, catalog) : .split(shard, at: key)
       case 6..<13: .merge(shard)
       case 13..<19: .move(shard, from: from, to: to)
-      default: .drain(from)
+      default: .drain(from.host)
       }
     sendAsOperator(.job(command), of: machine, after: .microseconds(100))
-    if random.chance(1, outOf: 5) || command == .drain(from) {
+    if random.chance(1, outOf: 5) || command == .drain(from.host) {
       sendAsOperator(
         .job(.cancel(job: (catalog.jobs.last?.id ?? 0) + 1)), of: machine,
         after: .microseconds(1000 << random.below(10)))

@@ -93,7 +93,8 @@ extension InitialPlacement {
     var initialVoters: [InitialVoter] = []
     for name in (column.stringValue ?? "").utf8.split(separator: UInt8(ascii: " ")) {
       let parts = name.split(separator: UInt8(ascii: "/")).map(Substring.init)
-      guard parts.count == 2, let node = NodeID(name: parts[0]), let incarnation = Incarnation(digits: parts[1]) else {
+      guard parts.count == 2, let node = NodeID(laneName: parts[0]), let incarnation = Incarnation(digits: parts[1])
+      else {
         return nil
       }
       initialVoters.append(InitialVoter(node: node, incarnation: incarnation))

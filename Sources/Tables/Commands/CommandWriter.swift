@@ -413,7 +413,9 @@ package struct CommandWriter {
 
   /// Records a node, replacing any earlier record with the same number.
   package mutating func setNode(_ record: NodeRecord) throws(Rejection) {
-    guard record.node.rawValue > 0 else { throw Rejection(.invalidArgument, "A node number must be 1 or more.") }
+    guard record.node.rawValue > 0, record.node.isHost else {
+      throw Rejection(.invalidArgument, "A node number must be between 1 and \(NodeID.numberMax).")
+    }
     guard record.hasAddress else {
       throw Rejection(
         .invalidArgument,

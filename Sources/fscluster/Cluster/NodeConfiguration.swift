@@ -28,7 +28,9 @@ struct NodeConfiguration {
 
       """
     text += NodeConfiguration.peers(nodes) + "\n"
-    if sharesHost { text += "# Other nodes run on this machine, so the default would be too large.\nmemory: 1GiB\n" }
+    if sharesHost {
+      text += "# Other nodes run on this machine, so the defaults would be too large.\nmemory: 1GiB\ncores: 1\n"
+    }
     if insecure { text += "insecure: true\n" }
     return text
   }

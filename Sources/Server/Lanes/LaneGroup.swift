@@ -1,0 +1,48 @@
+// Several cores per node (Docs/Decisions/0068). Each lane is a `Server` on its own thread, with its own ring, files, replicas,
+// links and connections.
+//
+//     lane 0    listens, handles signals and certificates, and passes each connection to the least busy lane
+//     lane k    ◄── mailbox ── payloads of other lanes and nodes, connections, and calls from other lanes
+//
+// A request never takes a lock. What the lanes do share, such as the audit queue, is also used by the threads of SQL sessions.
+
+import FSPrimitives
+import FSRaft
+import FSRing
+import FSSQL
+import Synchronization
+
+/// What the lanes of one node share: their mailboxes, and the state that belongs to the whole process.
+final class LaneGroup: Sendable {
+  enum Message: Sendable {
+    case payload([UInt8], from: NodeID)
+    case call(@Sendable (Server) -> Void)
+  }
+
+  /// A lane, as the other threads see it.
+  final class Slot: Sendable {
+    let mailbox: MessageQueue<Message>.Sender
+    /// The size of the payloads in the mailbox.
+    let queuedBytes = Atomic(0)
+    let takesConnections = Atomic(false)
+    /// The lane's client connections and their size in bytes, and the connections in its mailbox.
+    let connections = Atomic(0)
+    let connectionBytes = Atomic(0)
+    let arrivingConnections = Atomic(0)
+
+    init() throws(SystemError) { mailbox = try MessageQueue<Message>.Sender() }
+  }
+
+  /// The lanes that run. The first `activeCount` are within `cores`, and the others only hand over their replicas.
+  let count: Int
+  let activeCount: Int
+  /// Empty if there is only one lane.
+  let slots: [Slot]
+  let eventLog: EventLog
+  let sessions: SharedSessionState
+
+  init(count: Int, activeCount: Int, eventLog: EventLog, sessions: SharedSessionState) throws(SystemError) {
+    (self.count, self.activeCount, self.eventLog, self.sessions) = (count, activeCount, eventLog, sessions)
+    slots = try (0..<(count > 1 ? count : 0)).map { (_) throws(SystemError) in try Slot() }
+  }
+}

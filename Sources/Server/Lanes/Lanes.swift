@@ -1,0 +1,150 @@
+import FSAPI
+import FSNode
+import FSPrimitives
+import FSRing
+
+/// One lane's access to all lanes of its node, including itself. Only that lane's thread may use it.
+///
+/// Invariants:
+/// - What one lane sends to another arrives in order. Only payloads may be dropped.
+/// - A lane reads its mailbox only once its node is open.
+final class Lanes {
+  /// Only the thread that waits for the results uses this.
+  private final class Gathering<Value>: @unchecked Sendable {
+    var values: [Value?]
+    var done: (([Value]) -> Void)?
+
+    init(count: Int, done: @escaping ([Value]) -> Void) {
+      (values, self.done) = (Array(repeating: nil, count: count), done)
+    }
+
+    func add(_ value: Value, from lane: LaneID) {
+      values[lane.index] = value
+      if !values.contains(where: { $0 == nil }) { done.take()?(values.compactMap { $0 }) }
+    }
+  }
+
+  let own: LaneID
+  let group: LaneGroup
+  /// Set once, by the server that owns this object.
+  unowned var server: Server?
+  private let queue: MessageQueue<LaneGroup.Message>?
+  private let inbox: Inbox
+  private let queuedBytesMax: Int
+  /// The payloads that were dropped because a lane was too far behind.
+  private(set) var dropped: UInt64 = 0
+
+  init(_ own: LaneID, in group: LaneGroup, ring: Ring, inbox: Inbox, queuedBytesMax: Int) {
+    (self.own, self.group, self.inbox, self.queuedBytesMax) = (own, group, inbox, queuedBytesMax)
+    queue =
+      group.slots.isEmpty
+      ? nil : MessageQueue(group.slots[own.index].mailbox, ring: ring, token: Token(.lanes).rawValue)
+  }
+
+  var isFirst: Bool { own.rawValue == 0 }
+  var count: Int { group.count }
+  var others: [LaneID] { (0..<count).map(LaneID.init(index:)).filter { $0 != own } }
+
+  /// Opens the links to the other lanes of `node`.
+  func open(as node: NodeID) {
+    queue?.poll()
+    for lane in others { inbox.put(.linkOpened(node.with(lane))) }
+  }
+
+  /// Handles a completion with the token `lanes`.
+  func receive(_ result: Int32) {
+    guard let queue, let server else { preconditionFailure("a lane that has mail is running") }
+    var bytes = 0
+    for message in queue.take(result) {
+      switch message {
+      case .payload(let payload, let sender):
+        bytes += payload.count
+        inbox.put(.received(from: sender, payload: payload))
+      case .call(let body): body(server)
+      }
+    }
+    group.slots[own.index].queuedBytes.subtract(bytes, ordering: .relaxed)
+    queue.poll()
+  }
+
+  /// Passes a payload to another lane. Like a link, it drops the payload if too many are waiting.
+  func send(_ payload: [UInt8], from sender: NodeID, to lane: LaneID) {
+    // A peer may still use a lane that this node had before its restart.
+    guard lane.index < group.slots.count else { return }
+    let slot = group.slots[lane.index]
+    guard slot.queuedBytes.load(ordering: .relaxed) < queuedBytesMax else { return dropped += 1 }
+    slot.queuedBytes.add(payload.count, ordering: .relaxed)
+    slot.mailbox.send(.payload(payload, from: sender))
+  }
+
+  // MARK: - Calls
+
+  /// Runs `body` in a lane: at once if it is this one, and otherwise in a later turn of that lane.
+  func run(in lane: LaneID, _ body: @escaping @Sendable (Server) -> Void) {
+    guard lane == own else { return group.slots[lane.index].mailbox.send(.call(body)) }
+    if let server { body(server) }
+  }
+
+  func runInOthers(_ body: @escaping @Sendable (Server) -> Void) { for lane in others { run(in: lane, body) } }
+
+  func runInAll(_ body: @escaping @Sendable (Server) -> Void) {
+    runInOthers(body)
+    run(in: own, body)
+  }
+
+  /// Runs `body` in every lane, and then calls `done` in this one with the results, in the order of the lanes.
+  func gather<Value: Sendable>(_ body: @escaping @Sendable (Server) -> Value, then done: @escaping ([Value]) -> Void) {
+    let gathering = Gathering(count: count, done: done)
+    runInAll { [origin = own] server in
+      let (value, lane) = (body(server), server.lanes.own)
+      server.lanes.run(in: origin) { _ in gathering.add(value, from: lane) }
+    }
+  }
+
+  /// Responds to a request of any lane.
+  func respond(_ reply: Reply, to request: PendingRequest) {
+    run(in: Connection.lane(of: request.connection)) { $0.clients.respond(reply, to: request) }
+  }
+
+  // MARK: - Connections
+
+  /// Tells the other lanes about this one's client connections.
+  func publish(connections: Int, bytes: Int, takesMore: Bool) {
+    let slot = group.slots[own.index]
+    slot.connections.store(connections, ordering: .relaxed)
+    slot.connectionBytes.store(bytes, ordering: .relaxed)
+    slot.takesConnections.store(takesMore && own.index < group.activeCount, ordering: .relaxed)
+  }
+
+  /// The client connections of the other lanes, and their size in bytes.
+  var otherConnections: (count: Int, bytes: Int) {
+    var (count, bytes) = (0, 0)
+    for (index, slot) in group.slots.enumerated() where index != own.index {
+      count += slot.connectionCount
+      bytes += slot.connectionBytes.load(ordering: .relaxed)
+    }
+    return (count, bytes)
+  }
+
+  /// Passes an accepted socket to the lane with the fewest connections. Returns false if none has fewer than `ownCount`.
+  func passOn(_ descriptor: Int32, ownCount: Int) -> Bool {
+    let ready = group.slots.dropFirst().filter { $0.takesConnections.load(ordering: .relaxed) }
+    guard let slot = ready.min(by: { $0.connectionCount < $1.connectionCount }), slot.connectionCount < ownCount else {
+      return false
+    }
+    slot.arrivingConnections.add(1, ordering: .relaxed)
+    slot.mailbox.send(
+      .call { server in
+        server.clients.open(descriptor, limit: nil)
+        server.publishConnections()
+        slot.arrivingConnections.subtract(1, ordering: .relaxed)
+      })
+    return true
+  }
+}
+
+extension LaneGroup.Slot {
+  fileprivate var connectionCount: Int {
+    connections.load(ordering: .relaxed) + arrivingConnections.load(ordering: .relaxed)
+  }
+}
