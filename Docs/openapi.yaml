@@ -233,7 +233,7 @@ components:
         start: &bound {type: string, description: Base64 of an encoded key or key prefix. Empty if unbounded.}
         end: *bound
         leader: *textOrNull
-        replicas: {type: [array, "null"], minItems: 1, items: {type: object, required: [node, role], properties: {node: *text, role: {enum: [voter, learner]}}}}
+        replicas: {type: [array, "null"], minItems: 1, items: {type: object, required: [node, role], properties: {node: *text, lane: *count, role: {enum: [voter, learner]}}}}
         epoch: *count
         colocation: *Name
     Job:
@@ -314,6 +314,7 @@ components:
         member: {enum: [voter, learner, joining, leaving, null]}
         version: *textOrNull
         state: {type: string, enum: [up, draining, failed, down]}
+        lanes: *count
         replicas: {type: array, items: {$ref: "#/components/schemas/Replica"}}
         disk:
           type: object
@@ -327,7 +328,7 @@ components:
     Replica:
       type: object
       required: [shard, table, role, term, leader, commit_index, applied_index, state_hash]
-      properties: {shard: *count, table: *textOrNull, role: *text, term: *count, leader: *textOrNull, commit_index: *count,
+      properties: {shard: *count, table: *textOrNull, lane: *count, role: *text, term: *count, leader: *textOrNull, commit_index: *count,
                    applied_index: *count, last_index: *count, held_by_all_index: *count, state_hash: *textOrNull, rows: *count,
                    log_bytes: *count, log_bytes_max: *count, bytes: *count, requests_per_second: *count, note: *text}
 
@@ -861,7 +862,13 @@ paths:
         required: true
         content:
           application/json:
-            schema: {type: object, additionalProperties: false, required: [from, to], properties: {from: *node, to: *node}}
+            schema:
+              type: object
+              additionalProperties: false
+              required: [from, to]
+              properties:
+                from: &lane {type: string, pattern: '^n[1-9][0-9]*(\.[0-9]+)?$', description: 'A node, or one of its lanes, such as n1.2.'}
+                to: *lane
             example: {from: n1, to: n4}
       responses: *jobAccepted
 

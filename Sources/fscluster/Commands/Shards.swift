@@ -68,11 +68,11 @@ struct Merge: ParsableCommand {
 
 /// `fscluster move SHARD --from NODE --to NODE`
 struct Move: ParsableCommand {
-  static let configuration = CommandConfiguration(abstract: "Move a replica of a shard to another node.")
+  static let configuration = CommandConfiguration(abstract: "Move a replica of a shard to another node or lane.")
 
   @Argument(help: "The shard ID.") var shard: UInt64
   @Option(help: ArgumentHelp("The node that has the replica.", valueName: "node")) var from: String
-  @Option(help: ArgumentHelp("A node without a replica of the shard.", valueName: "node")) var to: String
+  @Option(help: ArgumentHelp("A node without a replica of the shard, or a lane such as n1.2.", valueName: "node")) var to: String
   @OptionGroup var options: JobOptions
 
   func run() throws(CommandError) { try options.perform("/v1/shards/\(shard)/move", ["from": from, "to": to]) }
