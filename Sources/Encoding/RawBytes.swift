@@ -1,5 +1,7 @@
 // Small helpers over raw bytes.
 
+import FSPrimitives
+
 extension Array where Element == UInt8 {
   /// `withUnsafeBytes` with a typed error.
   @inlinable @inline(__always)
@@ -9,12 +11,12 @@ extension Array where Element == UInt8 {
     try withUnsafeBufferPointer { (buffer) throws(Failure) in try body(UnsafeRawBufferPointer(buffer)) }
   }
 
-  @inlinable package mutating func appendLittleEndian<T: FixedWidthInteger>(_ value: T) {
-    Swift.withUnsafeBytes(of: value.littleEndian) { append(contentsOf: $0) }
+  @inlinable package mutating func appendLittleEndian<T: FixedWidthInteger & BitwiseCopyable>(_ value: T) {
+    appendFields(bytesMax: MemoryLayout<T>.size) { $0.write(value) }
   }
 
-  @inlinable package mutating func appendBigEndian<T: FixedWidthInteger>(_ value: T) {
-    Swift.withUnsafeBytes(of: value.bigEndian) { append(contentsOf: $0) }
+  @inlinable package mutating func appendBigEndian<T: FixedWidthInteger & BitwiseCopyable>(_ value: T) {
+    appendLittleEndian(value.byteSwapped)
   }
 
   /// Overwrites a little-endian number that was appended earlier.
@@ -28,14 +30,15 @@ extension UnsafeRawBufferPointer {
   /// Returns `count` bytes starting at `start`. Traps if the range is out of bounds.
   @inline(__always)
   @inlinable package func part(_ start: Int, _ count: Int) -> UnsafeRawBufferPointer {
-    precondition(start >= 0 && count >= 0 && start <= self.count - count, "the range must lie within the buffer")
-    return UnsafeRawBufferPointer(rebasing: self[start..<start + count])
+    precondition(start >= 0 && count >= 0 && start <= self.count &- count, "the range must lie within the buffer")
+    return UnsafeRawBufferPointer(rebasing: self[Range(uncheckedBounds: (start, start &+ count))])
   }
 
   /// The bytes from `start` to the end.
   @inline(__always)
   @inlinable package func rest(_ start: Int) -> UnsafeRawBufferPointer { part(start, count - start) }
 
+  @inline(__always)
   @inlinable package func littleEndian<T: FixedWidthInteger>(_ offset: Int, as: T.Type = T.self) -> T {
     precondition(offset >= 0 && offset + MemoryLayout<T>.size <= count, "the number must lie within the buffer")
     return T(littleEndian: loadUnaligned(fromByteOffset: offset, as: T.self))
@@ -46,20 +49,32 @@ extension UnsafeRawBufferPointer {
     return T(bigEndian: loadUnaligned(fromByteOffset: offset, as: T.self))
   }
 
-  /// Whether one of the eight bytes at `offset` is zero.
+  /// Whether both buffers have the same bytes. It makes no call, because names and keys are short.
   @inline(__always)
-  @inlinable package func hasZero(_ offset: Int) -> Bool {
-    let word: UInt64 = littleEndian(offset)
-    return (word &- 0x0101_0101_0101_0101) & ~word & 0x8080_8080_8080_8080 != 0
+  @inlinable package func equals(_ other: UnsafeRawBufferPointer) -> Bool {
+    guard count == other.count else { return false }
+    func agree<T: FixedWidthInteger & BitwiseCopyable>(_: T.Type, at offset: Int) -> Bool {
+      loadUnaligned(fromByteOffset: offset, as: T.self) == other.loadUnaligned(fromByteOffset: offset, as: T.self)
+    }
+    // The last comparison may overlap the one before it.
+    if count >= 8 {
+      var offset = 0
+      while offset < count &- 8 {
+        guard agree(UInt64.self, at: offset) else { return false }
+        offset &+= 8
+      }
+      return agree(UInt64.self, at: count &- 8)
+    }
+    if count >= 4 { return agree(UInt32.self, at: 0) && agree(UInt32.self, at: count &- 4) }
+    if count >= 2 { return agree(UInt16.self, at: 0) && agree(UInt16.self, at: count &- 2) }
+    return count == 0 || agree(UInt8.self, at: 0)
   }
 
-  @inlinable package var hasZero: Bool {
-    guard count >= 8 else { return contains(0) }
-    for offset in stride(from: 0, through: count - 8, by: 8) where hasZero(offset) { return true }
-    return hasZero(count - 8)
+  /// Whether the bytes equal `text`.
+  @inline(__always)
+  @inlinable package func equals(_ text: StaticString) -> Bool {
+    equals(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
   }
-
-  @inlinable package func equals(_ other: UnsafeRawBufferPointer) -> Bool { count == other.count && order(other) == 0 }
 
   /// Compares like memcmp and returns a negative number, zero or a positive number. A prefix sorts first.
   @inlinable package func order(_ other: UnsafeRawBufferPointer) -> Int {
@@ -83,10 +98,7 @@ extension UnsafeRawBufferPointer {
 @inlinable package func withText<Result, Failure: Error>(
   _ text: String, _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
 ) throws(Failure) -> Result {
-  var text = text
-  return try text.withUTF8 { bytes -> Swift.Result<Result, Failure> in
-    do throws(Failure) { return .success(try body(UnsafeRawBufferPointer(bytes))) } catch { return .failure(error) }
-  }.get()
+  try text.utf8.span.withUnsafeBytes(body)
 }
 
 /// Calls `body` with pointers to two byte strings. The pointers are valid only during the call.

@@ -45,16 +45,10 @@
   /// Writes several numbers with a single capacity check. Traps if `body` writes more than `bytesMax`.
   @inlinable @inline(__always)
   package mutating func writeFields(bytesMax: Int, _ body: (inout FieldWriter) -> Void) {
-    bytes.append(addingCapacity: bytesMax) { span in
-      span.withUnsafeMutableBufferPointer { buffer, count in
-        var fields = FieldWriter(UnsafeMutableRawBufferPointer(buffer))
-        body(&fields)
-        count = fields.count
-      }
-    }
+    bytes.appendFields(bytesMax: bytesMax, body)
   }
 
-  @inlinable package mutating func writeBytes(_ source: UnsafeRawBufferPointer) { bytes.append(contentsOf: source) }
+  @inlinable package mutating func writeBytes(_ source: UnsafeRawBufferPointer) { bytes.appendBytes(source) }
   @inlinable package mutating func writeBytes(_ source: [UInt8]) { bytes.append(contentsOf: source) }
   @inlinable package mutating func writeBytes(_ source: ArraySlice<UInt8>) { bytes.append(contentsOf: source) }
 
@@ -80,20 +74,65 @@
   }
 }
 
-/// Writes numbers in the format of `ByteWriter` into the buffer that `writeFields` reserved.
+extension Array where Element == UInt8 {
+  /// Appends several fields with a single capacity check. Traps if `body` writes more than `bytesMax`.
+  @inlinable @inline(__always)
+  package mutating func appendFields(bytesMax: Int, _ body: (inout FieldWriter) -> Void) {
+    append(addingCapacity: bytesMax) { span in
+      span.withUnsafeMutableBufferPointer { buffer, count in
+        guard let base = buffer.baseAddress else { preconditionFailure("an array always has an address") }
+        var fields = FieldWriter(base, capacity: buffer.count)
+        body(&fields)
+        count = fields.count
+      }
+    }
+  }
+
+  /// Like `append(contentsOf:)`, which costs about twice as much for a short source.
+  @inlinable package mutating func appendBytes(_ source: UnsafeRawBufferPointer) {
+    appendFields(bytesMax: source.count) { $0.writeBytes(source) }
+  }
+}
+
+/// Writes fields in the format of `ByteWriter` into reserved memory, such as that of `appendFields`.
 @usableFromInline package struct FieldWriter {
   /// The maximum size of a varint.
   @inlinable package static var varintBytesMax: Int { 10 }
 
-  @usableFromInline let buffer: UnsafeMutableRawBufferPointer
-  @usableFromInline var count = 0
+  @usableFromInline let base: UnsafeMutableRawPointer
+  @usableFromInline let capacity: Int
+  /// The number of bytes written.
+  @usableFromInline package internal(set) var count = 0
 
-  @inlinable init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
+  @inlinable package init(_ base: UnsafeMutableRawPointer, capacity: Int) {
+    (self.base, self.capacity) = (base, capacity)
+  }
+
+  /// The number of bytes that can still be written.
+  @inlinable package var remaining: Int { capacity &- count }
 
   @inlinable @inline(__always) package mutating func write<T: FixedWidthInteger & BitwiseCopyable>(_ value: T) {
-    precondition(count &+ MemoryLayout<T>.size <= buffer.count, "fields must fit in the reserved buffer")
-    buffer.storeBytes(of: value.littleEndian, toByteOffset: count, as: T.self)
+    precondition(MemoryLayout<T>.size <= remaining, "fields must fit in the reserved buffer")
+    base.storeBytes(of: value.littleEndian, toByteOffset: count, as: T.self)
     count &+= MemoryLayout<T>.size
+  }
+
+  /// Writes the `length` least significant bytes of `word`. There must be space for all eight.
+  @inlinable @inline(__always) package mutating func write(_ word: UInt64, length: Int) {
+    precondition(length >= 0 && length <= 8, "a word has eight bytes")
+    write(word)
+    count &-= 8 &- length
+  }
+
+  @inlinable @inline(__always) package mutating func writeBytes(_ source: UnsafeRawBufferPointer) {
+    guard let from = source.baseAddress else { return }
+    precondition(source.count <= remaining, "fields must fit in the reserved buffer")
+    (base + count).copyMemory(from: from, byteCount: source.count)
+    count &+= source.count
+  }
+
+  @inlinable @inline(__always) package mutating func writeBytes(_ text: StaticString) {
+    writeBytes(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
   }
 
   @inlinable @inline(__always) package mutating func writeVarint(_ value: UInt64) {

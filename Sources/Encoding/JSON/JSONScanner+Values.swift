@@ -1,5 +1,7 @@
 // Converts scanned tokens to values: unescaped strings and minified copies of whole values.
 
+import FSPrimitives
+
 extension JSONScanner {
   /// Appends the unescaped contents of the string.
   package func unescape(_ string: JSONString, to out: inout [UInt8]) {
@@ -8,8 +10,8 @@ extension JSONScanner {
     while offset < end {
       if bytes[offset] != UInt8(ascii: "\\") {
         let run = offset
-        while offset < end, bytes[offset] != UInt8(ascii: "\\") { offset += 1 }
-        out.append(contentsOf: UnsafeRawBufferPointer(rebasing: bytes[run..<offset]))
+        offset = bytes.firstOffset(from: run, to: end) { $0 .== SIMD16(repeating: UInt8(ascii: "\\")) }
+        out.appendBytes(bytes.part(run, offset - run))
       } else {
         offset += unescapeOne(at: offset, to: &out)
       }

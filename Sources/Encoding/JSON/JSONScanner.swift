@@ -47,19 +47,27 @@
   }
 
   /// Skips white space and returns the next byte, or 0 at the end. A literal 0 is never valid there.
-  @inlinable package mutating func peek() -> UInt8 {
+  @inlinable @inline(__always) package mutating func peek() -> UInt8 {
+    if offset < end, bytes[offset] > 0x20 { return bytes[offset] }
     skipSpace()
     return offset < end ? bytes[offset] : 0
   }
 
   /// Skips white space and consumes `byte` if it is next.
-  @inlinable package mutating func take(_ byte: UInt8) -> Bool {
+  @inlinable @inline(__always) package mutating func take(_ byte: UInt8) -> Bool {
     guard peek() == byte, offset < end else { return false }
-    offset += 1
+    offset &+= 1
     return true
   }
 
-  @inlinable package mutating func expect(_ byte: UInt8) throws(JSONError) {
+  /// Consumes `text` if exactly these bytes are next. The caller must know them to be complete, valid tokens.
+  @inlinable @inline(__always) package mutating func take(verbatim text: UnsafeRawBufferPointer) -> Bool {
+    guard text.count <= end &- offset, bytes.part(offset, text.count).equals(text) else { return false }
+    offset &+= text.count
+    return true
+  }
+
+  @inlinable @inline(__always) package mutating func expect(_ byte: UInt8) throws(JSONError) {
     guard take(byte) else { throw fault(.unexpected) }
   }
 
@@ -85,9 +93,16 @@
   package mutating func string() throws(JSONError) -> JSONString {
     try expect(UInt8(ascii: "\""))
     let start = offset
+    skipPlain()
+    guard offset < end, bytes[offset] == UInt8(ascii: "\"") else { return try restOfString(from: start) }
+    offset &+= 1
+    return JSONString(start: start, count: offset &- 1 &- start, hasEscapes: false)
+  }
+
+  /// Continues a string at its first byte that is not plain ASCII.
+  @inline(never) private mutating func restOfString(from start: Int) throws(JSONError) -> JSONString {
     var hasEscapes = false
     while true {
-      skipPlain()
       guard offset < end else { throw fault(.endsEarly) }
       let byte = bytes[offset]
       if byte == UInt8(ascii: "\"") { break }
@@ -97,7 +112,7 @@
       } else if byte < 0x20 {
         throw fault(.controlCharacter)
       } else if byte < 0x80 {
-        offset += 1
+        skipPlain()
       } else {
         let count = utf8Length(bytes, at: offset, end: end)
         guard count > 0 else { throw fault(.notUTF8) }
@@ -108,16 +123,11 @@
     return JSONString(start: start, count: offset - 1 - start, hasEscapes: hasEscapes)
   }
 
-  /// Skips eight bytes at a time until it reaches a byte that needs special handling.
-  private mutating func skipPlain() {
-    while offset + 8 <= end {
-      let word = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
-      let special = (specialBytes(word) | word) & 0x8080_8080_8080_8080
-      if special != 0 {
-        offset += special.trailingZeroBitCount / 8
-        return
-      }
-      offset += 8
+  /// Advances to the next quote, backslash, control character or byte that is not ASCII.
+  @inline(__always) private mutating func skipPlain() {
+    offset = bytes.firstOffset(from: offset, to: end) {
+      // Bytes that are not ASCII are negative.
+      (unsafeBitCast($0, to: SIMD16<Int8>.self) .< SIMD16(repeating: 0x20)) .| quotesAndBackslashes($0)
     }
   }
 
@@ -178,7 +188,7 @@
     return JSONNumber(start: start, count: offset - start, isInteger: isInteger)
   }
 
-  private mutating func takeHere(_ byte: UInt8) -> Bool {
+  @inline(__always) private mutating func takeHere(_ byte: UInt8) -> Bool {
     guard offset < end, bytes[offset] == byte else { return false }
     offset += 1
     return true
@@ -186,7 +196,7 @@
 
   private mutating func digits(_ start: Int) throws(JSONError) {
     let first = offset
-    while offset < end, bytes[offset] &- 0x30 < 10 { offset += 1 }
+    offset = bytes.firstOffset(from: offset, to: end) { $0 &- SIMD16(repeating: 0x30) .> SIMD16(repeating: 9) }
     guard offset > first else { throw JSONError(kind: .badNumber, offset: start) }
   }
 
@@ -194,7 +204,8 @@
 
   /// Consumes the `,` before the next member or element, or `close` after the last one. Returns true if another
   /// follows.
-  @inlinable package mutating func another(first: inout Bool, close: UInt8) throws(JSONError) -> Bool {
+  @inlinable @inline(__always)
+  package mutating func another(first: inout Bool, close: UInt8) throws(JSONError) -> Bool {
     if take(close) {
       return false
     }
@@ -241,22 +252,17 @@
   }
 
   /// The bytes of a string without escapes.
-  @inlinable package func slice(_ string: JSONString) -> UnsafeRawBufferPointer {
-    UnsafeRawBufferPointer(rebasing: bytes[string.start..<string.start + string.count])
+  @inlinable @inline(__always) package func slice(_ string: JSONString) -> UnsafeRawBufferPointer {
+    bytes.part(string.start, string.count)
   }
 
-  @inlinable package func slice(_ number: JSONNumber) -> UnsafeRawBufferPointer {
-    UnsafeRawBufferPointer(rebasing: bytes[number.start..<number.start + number.count])
+  @inlinable @inline(__always) package func slice(_ number: JSONNumber) -> UnsafeRawBufferPointer {
+    bytes.part(number.start, number.count)
   }
 }
 
-/// Sets the high bit of each byte below 0x80 that is a quote, a backslash or a control character. Only the first marked
-/// byte is reliable, and callers use only that one.
-func specialBytes(_ word: UInt64) -> UInt64 {
-  let ones: UInt64 = 0x0101_0101_0101_0101
-  let quote = word ^ (ones &* 0x22)
-  let backslash = word ^ (ones &* 0x5C)
-  return ((word &- ones &* 0x20) & ~word) | ((quote &- ones) & ~quote) | ((backslash &- ones) & ~backslash)
+@inlinable @inline(__always) func quotesAndBackslashes(_ bytes: SIMD16<UInt8>) -> SIMDMask<SIMD16<Int8>> {
+  (bytes .== SIMD16(repeating: UInt8(ascii: "\""))) .| (bytes .== SIMD16(repeating: UInt8(ascii: "\\")))
 }
 
 /// Returns the length of the UTF-8 sequence at `offset`, or 0 if it is invalid (overlong, surrogate, truncated, or

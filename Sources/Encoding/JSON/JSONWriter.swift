@@ -1,31 +1,41 @@
 // Appends JSON to a byte buffer.
 
+import FSPrimitives
+
 /// Appends `text`, valid UTF-8, as a JSON string with its quotes. Only quote, backslash and control characters are
 /// escaped.
 package func appendJSONString(_ text: UnsafeRawBufferPointer, to out: inout [UInt8]) {
+  var isPlain = false
+  out.appendFields(bytesMax: text.count + 2) { isPlain = $0.writeJSONString(ifPlain: text) }
+  if !isPlain { appendJSONString(escaping: text, to: &out) }
+}
+
+extension FieldWriter {
+  /// Writes `text` in quotes. Returns false, and writes nothing, if it needs escapes.
+  @inlinable @inline(__always) package mutating func writeJSONString(ifPlain text: UnsafeRawBufferPointer) -> Bool {
+    guard text.firstOffset(from: 0, to: text.count, where: needEscapes) == text.count else { return false }
+    write(UInt8(ascii: "\""))
+    writeBytes(text)
+    write(UInt8(ascii: "\""))
+    return true
+  }
+}
+
+@inline(never) private func appendJSONString(escaping text: UnsafeRawBufferPointer, to out: inout [UInt8]) {
   out.append(UInt8(ascii: "\""))
   var run = 0
-  var offset = 0
-  while offset < text.count {
-    if offset + 8 <= text.count {
-      let word = UInt64(littleEndian: text.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
-      let special = specialBytes(word) & 0x8080_8080_8080_8080
-      if special == 0 {
-        offset += 8
-        continue
-      }
-      offset += special.trailingZeroBitCount / 8
-    }
-    let byte = text[offset]
-    if byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") {
-      out.append(contentsOf: UnsafeRawBufferPointer(rebasing: text[run..<offset]))
-      appendEscaped(byte, to: &out)
-      run = offset + 1
-    }
-    offset += 1
+  while case let special = text.firstOffset(from: run, to: text.count, where: needEscapes), special < text.count {
+    out.appendBytes(text.part(run, special - run))
+    appendEscaped(text[special], to: &out)
+    run = special + 1
   }
-  out.append(contentsOf: UnsafeRawBufferPointer(rebasing: text[run...]))
+  out.appendBytes(text.rest(run))
   out.append(UInt8(ascii: "\""))
+}
+
+/// Marks quotes, backslashes and control characters.
+@inlinable @inline(__always) func needEscapes(_ bytes: SIMD16<UInt8>) -> SIMDMask<SIMD16<Int8>> {
+  (bytes .< SIMD16(repeating: 0x20)) .| quotesAndBackslashes(bytes)
 }
 
 package func appendJSONString(_ text: String, to out: inout [UInt8]) {
@@ -56,26 +66,7 @@ private func appendEscaped(_ byte: UInt8, to out: inout [UInt8]) {
 }
 
 package func append(_ text: StaticString, to out: inout [UInt8]) {
-  out.append(contentsOf: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
-}
-
-/// Appends a number in decimal digits.
-package func appendDecimalDigits(_ value: UInt64, to out: inout [UInt8]) {
-  var buffer = InlineArray<20, UInt8>(repeating: 0)
-  var rest = value
-  var first = 20
-  repeat {
-    let (quotient, remainder) = rest.quotientAndRemainder(dividingBy: 10)
-    first -= 1
-    buffer[first] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: remainder)
-    rest = quotient
-  } while rest > 0
-  for i in first..<20 { out.append(buffer[i]) }
-}
-
-package func appendInt64(_ value: Int64, to out: inout [UInt8]) {
-  if value < 0 { out.append(UInt8(ascii: "-")) }
-  appendDecimalDigits(value.magnitude, to: &out)
+  out.appendBytes(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
 }
 
 /// Appends the shortest text that round-trips to the same float64.

@@ -15,6 +15,11 @@ package struct NameSet {
 
   package init() {}
 
+  /// Removes the names of objects that a syntax error has left open.
+  @inline(__always) package mutating func reset() {
+    if !names.isEmpty { self = NameSet() }
+  }
+
   /// Returns the mark to pass to `end`.
   package func begin() -> (names: Int, text: Int) { (names.count, text.count) }
 

@@ -102,6 +102,20 @@ package final class Table: Sendable {
     return nil
   }
 
+  /// Consumes a member's name and colon if they are the label of the column `guess`, and returns the column's index. Key
+  /// columns from `guess` on may be absent. Returns nil, and consumes nothing, for any other text.
+  @inline(__always) func takeLabel(_ scanner: inout JSONScanner, guess: Int) -> Int? {
+    labels.withBytes { labels in
+      var index = guess
+      while index < plans.count {
+        if scanner.take(verbatim: labels.part(plans[index].labelStart, plans[index].labelCount)) { return index }
+        guard plans[index].isKey else { break }
+        index += 1
+      }
+      return nil
+    }
+  }
+
   private func isLabel(_ index: Int, _ name: UnsafeRawBufferPointer) -> Bool {
     labels.withBytes { nameOf(index, $0).equals(name) }
   }

@@ -11,6 +11,7 @@
 //                        all complemented if negative.        12.5 → 03 42 19 64
 
 import FSEncoding
+import FSPrimitives
 
 private let terminator: UInt8 = 0x01
 private let escapedZero: UInt8 = 0xFF
@@ -26,8 +27,7 @@ func appendKeyComponent(_ type: ColumnType, cell: UnsafeRawBufferPointer, to out
   case .int64, .timestamp: out.appendBigEndian(cell.littleEndian(0, as: UInt64.self) ^ (1 << 63))
   case .text, .bytes:
     appendEscaped(cell, to: &out)
-    out.append(0)
-    out.append(terminator)
+    out.appendBigEndian(UInt16(terminator))
   case .decimal: appendDecimalComponent(cell, to: &out)
   case .float64, .json: preconditionFailure("float64 and json cannot be key columns")
   }
@@ -36,12 +36,12 @@ func appendKeyComponent(_ type: ColumnType, cell: UnsafeRawBufferPointer, to out
 /// Appends text or bytes without the terminator. The result is a prefix of every key component that starts with `cell`.
 func appendEscaped(_ cell: UnsafeRawBufferPointer, to out: inout [UInt8]) {
   var run = 0
-  for i in 0..<cell.count where cell[i] == 0 {
-    out.append(contentsOf: cell.part(run, i + 1 - run))
+  while case let zero = cell.offset(of: 0, from: run), zero < cell.count {
+    out.appendBytes(cell.part(run, zero + 1 - run))
     out.append(escapedZero)
-    run = i + 1
+    run = zero + 1
   }
-  out.append(contentsOf: cell.rest(run))
+  out.appendBytes(cell.rest(run))
 }
 
 private func appendDecimalComponent(_ cell: UnsafeRawBufferPointer, to out: inout [UInt8]) {
@@ -72,18 +72,9 @@ func keyComponentEnd(_ type: ColumnType, _ key: UnsafeRawBufferPointer, from sta
   case .int64, .timestamp: return start + 8 <= key.count ? start + 8 : nil
   case .text, .bytes:
     var offset = start
-    while offset + 1 < key.count {
-      if offset + 8 <= key.count, !key.hasZero(offset) {
-        offset += 8
-      } else if key[offset] != 0 {
-        offset += 1
-      } else if key[offset + 1] == terminator {
-        return offset + 2
-      } else if key[offset + 1] == escapedZero {
-        offset += 2
-      } else {
-        return nil
-      }
+    while case let zero = key.offset(of: 0, from: offset), zero + 1 < key.count {
+      guard key[zero + 1] == escapedZero else { return key[zero + 1] == terminator ? zero + 2 : nil }
+      offset = zero + 2
     }
     return nil
   case .decimal: return decimalComponentEnd(key, from: start)
@@ -167,12 +158,17 @@ private func appendDecimal(
   } catch { return false }
 }
 
+/// Decodes the component of an int64 or a timestamp.
+@inline(__always) func int64(keyComponent: UnsafeRawBufferPointer) -> Int64 {
+  Int64(bitPattern: keyComponent.bigEndian(0, as: UInt64.self) ^ (1 << 63))
+}
+
 /// Appends the component as JSON, directly from the key where possible.
 package func appendJSON(_ type: ColumnType, keyComponent: UnsafeRawBufferPointer, to out: inout [UInt8]) {
   switch type {
   case .int64:
-    appendInt64(Int64(bitPattern: keyComponent.bigEndian(0, as: UInt64.self) ^ (1 << 63)), to: &out)
-  case .text where !keyComponent.part(0, keyComponent.count - 2).contains(0):
+    appendInt64(int64(keyComponent: keyComponent), to: &out)
+  case .text where !keyComponent.part(0, keyComponent.count - 2).containsByte(0):
     appendJSONString(keyComponent.part(0, keyComponent.count - 2), to: &out)
   default:
     var cell: [UInt8] = []

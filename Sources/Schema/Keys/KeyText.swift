@@ -30,8 +30,7 @@ extension Table {
     var position = 0
     var start = 0
     while start <= path.count {
-      var end = start
-      while end < path.count, path[end] != UInt8(ascii: ",") { end += 1 }
+      let end = path.offset(of: UInt8(ascii: ","), from: start)
       guard position < keyColumns.count else {
         throw invalidKey(
           "The key of table \(name) has \(keyColumns.count) value\(keyColumns.count == 1 ? "" : "s") (\(keyList)), more "
@@ -53,7 +52,7 @@ extension Table {
   ) throws(Rejection) {
     let index = keyColumns[position]
     let type = plans[index].type
-    let isEncoded = text.contains(UInt8(ascii: "%"))
+    let isEncoded = text.containsByte(UInt8(ascii: "%"))
     // Fast path: most keys need no decoding.
     if type == .text, !isEncoded, !isOpen, isUTF8(text) { return appendKeyComponent(type, cell: text, to: &out) }
     var cell: [UInt8] = []

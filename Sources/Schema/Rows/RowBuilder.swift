@@ -1,24 +1,24 @@
+import FSEncoding
+import FSPrimitives
+
 /// Builds a row by applying changes to a base, which is the table's defaults or an existing row. It is used to encode a
 /// PUT and to apply a PATCH. Reuse one instance, so that its arrays keep their capacity.
 package struct RowBuilder {
-  private var head: [UInt8] = []
-  private var parts: [CellPart] = []
+  private var head = ReusableArray<UInt8>()
+  private var parts = ReusableArray<CellPart>()
 
   package init() {}
 
   /// Starts with the table's defaults.
   package mutating func begin(_ table: Table) {
-    head.removeAll(keepingCapacity: true)
-    head.append(contentsOf: table.template)
-    parts.removeAll(keepingCapacity: true)
-    parts.append(contentsOf: table.variableDefaults)
+    head.assign(table.template)
+    parts.assign(table.variableDefaults)
   }
 
   /// Starts with an existing row, whose bytes must later be passed to `append` as `base`.
   package mutating func begin(_ row: RowView) {
-    head.removeAll(keepingCapacity: true)
-    head.append(contentsOf: row.bytes.part(0, row.table.template.count))
-    parts.removeAll(keepingCapacity: true)
+    head.assign(row.bytes.part(0, row.table.template.count))
+    parts.removeAll()
     for i in 0..<row.table.variableColumns.count { parts.append(row.variablePart(i)) }
   }
 
@@ -32,7 +32,7 @@ package struct RowBuilder {
 
   /// Sets a non-key column; nil means null. A fixed-width cell is copied now, and a variable-length cell is copied by
   /// `append`.
-  mutating func set(
+  @inline(__always) mutating func set(
     _ plan: ColumnPlan, nullOffset: Int, to part: CellPart?, input: UnsafeRawBufferPointer,
     scratch: UnsafeRawBufferPointer
   ) {
@@ -57,17 +57,18 @@ package struct RowBuilder {
       return
     }
     precondition(part.count == width, "a cell must have its column's width")
-    let source = (part.origin == .input ? input : scratch).part(part.start, width)
-    head.withUnsafeMutableBytes {
-      UnsafeMutableRawBufferPointer(rebasing: $0[offset..<offset + width]).copyMemory(from: source)
-    }
+    head.overwrite(at: offset, with: (part.origin == .input ? input : scratch).part(part.start, width))
   }
 
   /// Appends the row and returns its length. Appends nothing if the length exceeds the limit.
   package func append(
     input: UnsafeRawBufferPointer, scratch: UnsafeRawBufferPointer, base: UnsafeRawBufferPointer, to out: inout [UInt8]
   ) -> Int {
-    RowFormat.append(head: head, parts: parts, input: input, scratch: scratch, base: base, to: &out)
+    head.withBytes { head in
+      parts.withElements {
+        RowFormat.append(head: head, parts: $0, input: input, scratch: scratch, base: base, to: &out)
+      }
+    }
   }
 }
 

@@ -1,4 +1,5 @@
 import FSEncoding
+import FSPrimitives
 
 /// Encodes JSON objects, or lists of values, as rows and patches. Reuse one instance per thread, so that its arrays keep their capacity.
 package struct RowEncoder {
@@ -7,10 +8,10 @@ package struct RowEncoder {
     var part: CellPart?
   }
 
-  private var changes: [Change] = []
-  private var keyChanges: [Change] = []
+  private var changes = ReusableArray<Change>()
+  private var keyChanges = ReusableArray<Change>()
   /// One bit for each column that has appeared in the object.
-  private var seen: [UInt64] = []
+  private var seen = ReusableArray<UInt64>()
   private var requiredSeen = 0
   private var scratch: [UInt8] = []
   private var names = NameSet()
@@ -35,14 +36,16 @@ package struct RowEncoder {
     try finishRow(table, UnsafeRawBufferPointer(start: nil, count: 0), key, to: &out)
   }
 
-  @inline(__always) private mutating func finishRow(
+  /// Appends the row whose object `scanObject` has just consumed from `json`.
+  package mutating func finishRow(
     _ table: Table, _ json: UnsafeRawBufferPointer, _ key: Range<Int>, to out: inout [UInt8]
   ) throws(Rejection) {
-    try checkKey(table, json, key, in: out)
+    if !keyChanges.isEmpty { try checkKey(table, json, key, in: out) }
     if requiredSeen < table.requiredCount { throw missing(table) }
     builder.begin(table)
     let count = scratch.withBytes { scratch in
-      for change in changes {
+      for position in 0..<changes.count {
+        let change = changes[position]
         builder.set(
           table.plans[change.column], nullOffset: table.nullOffset, to: change.part, input: json, scratch: scratch)
       }
@@ -67,14 +70,16 @@ package struct RowEncoder {
     try finishPatch(table, UnsafeRawBufferPointer(start: nil, count: 0), key, to: &out)
   }
 
-  private mutating func finishPatch(
+  /// Appends the patch whose object `scanObject` has just consumed from `json`.
+  package mutating func finishPatch(
     _ table: Table, _ json: UnsafeRawBufferPointer, _ key: Range<Int>, to out: inout [UInt8]
   ) throws(Rejection) {
-    try checkKey(table, json, key, in: out)
+    if !keyChanges.isEmpty { try checkKey(table, json, key, in: out) }
     let start = out.count
     out.appendLittleEndian(UInt16(changes.count))
     scratch.withBytes { scratch in
-      for change in changes {
+      for position in 0..<changes.count {
+        let change = changes[position]
         let cell = change.part.map { ($0.origin == .input ? json : scratch).part($0.start, $0.count) }
         PatchFormat.append(column: table.plans[change.column].id, cell: cell, to: &out)
       }
@@ -92,10 +97,11 @@ package struct RowEncoder {
   // MARK: Scanning
 
   @inline(__always) private mutating func reset(_ table: Table) {
-    changes.removeAll(keepingCapacity: true)
-    keyChanges.removeAll(keepingCapacity: true)
-    scratch.removeAll(keepingCapacity: true)
-    seen.removeAll(keepingCapacity: true)
+    changes.removeAll()
+    keyChanges.removeAll()
+    if !scratch.isEmpty { scratch.removeAll(keepingCapacity: true) }
+    names.reset()
+    seen.removeAll()
     for _ in 0..<(table.plans.count + 63) / 64 { seen.append(0) }
     requiredSeen = 0
   }
@@ -123,39 +129,42 @@ package struct RowEncoder {
     }
   }
 
+  /// Scans an object that takes up all of `part`.
   private mutating func scan(_ table: Table, _ json: UnsafeRawBufferPointer, _ part: Range<Int>) throws(Rejection) {
-    reset(table)
     var scanner = JSONScanner(json, from: part.lowerBound, count: part.count)
-    guard scanner.peek() == UInt8(ascii: "{") else { throw noObject(&scanner, table) }
-    _ = scanner.take(UInt8(ascii: "{"))
+    try scanObject(&scanner, table)
+    do throws(JSONError) { try scanner.expectEnd() } catch { throw error.rejection.of(table: table.name) }
+  }
+
+  /// Consumes a row's object and keeps its cells for `finishRow` or `finishPatch`.
+  package mutating func scanObject(_ scanner: inout JSONScanner, _ table: Table) throws(Rejection) {
+    reset(table)
+    guard scanner.take(UInt8(ascii: "{")) else { throw noObject(&scanner, table) }
     var first = true
     var guess = 0
-    while let name = try nextName(&scanner, &first, table) { guess = try member(name, &scanner, table, guess) + 1 }
+    while try hasMember(&scanner, &first, table) { guess = try member(&scanner, table, guess) + 1 }
   }
 
-  /// Consumes the next member's name and colon. Returns nil after the last member, which must end the text.
-  private func nextName(
-    _ scanner: inout JSONScanner, _ first: inout Bool, _ table: Table
-  ) throws(Rejection) -> JSONString? {
-    do throws(JSONError) {
-      guard try scanner.another(first: &first, close: UInt8(ascii: "}")) else {
-        try scanner.expectEnd()
-        return nil
-      }
-      let name = try scanner.string()
-      try scanner.expect(UInt8(ascii: ":"))
-      return name
-    } catch { throw error.rejection.of(table: table.name) }
+  @inline(__always)
+  private func hasMember(_ scanner: inout JSONScanner, _ first: inout Bool, _ table: Table) throws(Rejection) -> Bool {
+    do throws(JSONError) { return try scanner.another(first: &first, close: UInt8(ascii: "}")) } catch {
+      throw error.rejection.of(table: table.name)
+    }
   }
 
-  /// Parses one member and returns its column index.
-  private mutating func member(
-    _ name: JSONString, _ scanner: inout JSONScanner, _ table: Table, _ guess: Int
-  ) throws(Rejection) -> Int {
-    let index = try column(name, scanner, table, guess)
+  /// Parses one member and returns its column index. The scanner is at the name's opening quote.
+  @inline(__always)
+  private mutating func member(_ scanner: inout JSONScanner, _ table: Table, _ guess: Int) throws(Rejection) -> Int {
+    let nameStart = scanner.offset &+ 1
+    let index: Int
+    if let guessed = table.takeLabel(&scanner, guess: guess) {
+      index = guessed
+    } else {
+      index = try Self.takeName(&scanner, table, guess)
+    }
     let bit: UInt64 = 1 << UInt64(index % 64)
     guard seen[index / 64] & bit == 0 else {
-      throw JSONError(kind: .duplicateName, offset: name.start).rejection.of(table: table.name)
+      throw JSONError(kind: .duplicateName, offset: nameStart).rejection.of(table: table.name)
     }
     seen[index / 64] |= bit
     let plan = table.plans[index]
@@ -168,9 +177,13 @@ package struct RowEncoder {
     return index
   }
 
-  private func column(
-    _ name: JSONString, _ scanner: JSONScanner, _ table: Table, _ guess: Int
-  ) throws(Rejection) -> Int {
+  /// Consumes a member's name and colon, however they are written, and returns the column index.
+  private static func takeName(_ scanner: inout JSONScanner, _ table: Table, _ guess: Int) throws(Rejection) -> Int {
+    let name: JSONString
+    do throws(JSONError) {
+      name = try scanner.string()
+      try scanner.expect(UInt8(ascii: ":"))
+    } catch { throw error.rejection.of(table: table.name) }
     if !name.hasEscapes {
       if let index = table.column(named: scanner.slice(name), guess: guess) { return index }
     } else {
@@ -213,7 +226,8 @@ package struct RowEncoder {
   private func checkKey(
     _ table: Table, _ json: UnsafeRawBufferPointer, _ key: Range<Int>, in out: [UInt8]
   ) throws(Rejection) {
-    for change in keyChanges {
+    for keyChange in 0..<keyChanges.count {
+      let change = keyChanges[keyChange]
       guard case .key(let position) = table.plans[change.column].place, let part = change.part else {
         preconditionFailure("a key change must name a key column and have a value")
       }

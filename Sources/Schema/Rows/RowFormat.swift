@@ -11,6 +11,9 @@
 // encoding is canonical: wide offsets are used only if the data exceeds 65 535 bytes, and a wide version only above
 // 255.
 
+import FSEncoding
+import FSPrimitives
+
 enum RowFormat {
   static let wideOffsets: UInt8 = 1
   static let wideSchema: UInt8 = 2
@@ -37,30 +40,31 @@ enum RowFormat {
   /// Assembles a row. `head` is everything before the list of ends, and each part refers to the buffer that its origin
   /// names. Returns the row's length, and writes nothing if it exceeds the limit.
   static func append(
-    head: [UInt8], parts: [CellPart], input: UnsafeRawBufferPointer, scratch: UnsafeRawBufferPointer,
-    base: UnsafeRawBufferPointer, to out: inout [UInt8]
+    head: UnsafeRawBufferPointer, parts: UnsafeBufferPointer<CellPart>, input: UnsafeRawBufferPointer,
+    scratch: UnsafeRawBufferPointer, base: UnsafeRawBufferPointer, to out: inout [UInt8]
   ) -> Int {
     var dataCount = 0
     for part in parts { dataCount += part.count }
     let wide = dataCount > narrowDataMax
     let total = head.count + parts.count * (wide ? 4 : 2) + dataCount
     guard total <= TableLimits.rowBytesMax else { return total }
-    let start = out.count
-    out.append(contentsOf: head)
-    if wide { out[start] |= wideOffsets } else { out[start] &= ~wideOffsets }
-    var end = 0
-    for part in parts {
-      end += part.count
-      if wide { out.appendLittleEndian(UInt32(end)) } else { out.appendLittleEndian(UInt16(end)) }
-    }
-    for part in parts where part.count > 0 {
-      let source =
-        switch part.origin {
-        case .input: input
-        case .scratch: scratch
-        case .base: base
-        }
-      out.append(contentsOf: source.part(part.start, part.count))
+    out.appendFields(bytesMax: total) { fields in
+      fields.write(wide ? head[0] | wideOffsets : head[0] & ~wideOffsets)
+      fields.writeBytes(head.rest(1))
+      var end = 0
+      for part in parts {
+        end += part.count
+        if wide { fields.write(UInt32(end)) } else { fields.write(UInt16(end)) }
+      }
+      for part in parts where part.count > 0 {
+        let source =
+          switch part.origin {
+          case .input: input
+          case .scratch: scratch
+          case .base: base
+          }
+        fields.writeBytes(source.part(part.start, part.count))
+      }
     }
     return total
   }
@@ -79,7 +83,7 @@ package struct RowView {
   func isNull(_ plan: ColumnPlan) -> Bool { table.isNull(plan, bytes) }
 
   /// Returns the cell of a non-key column, or nil if it is null.
-  func cell(_ plan: ColumnPlan) -> UnsafeRawBufferPointer? {
+  @inline(__always) func cell(_ plan: ColumnPlan) -> UnsafeRawBufferPointer? {
     if isNull(plan) { return nil }
     switch plan.place {
     case .fixed(let offset, let width): return bytes.part(offset, width)
@@ -88,17 +92,17 @@ package struct RowView {
     }
   }
 
-  private func end(_ i: Int, _ wide: Bool) -> Int {
+  @inline(__always) private func end(_ i: Int, _ wide: Bool) -> Int {
     RowFormat.end(bytes, table.template.count, i, wide: wide)
   }
 
-  func variable(_ i: Int) -> UnsafeRawBufferPointer {
+  @inline(__always) func variable(_ i: Int) -> UnsafeRawBufferPointer {
     let part = variablePart(i)
     return bytes.part(part.start, part.count)
   }
 
   /// Returns the location of a variable-length cell in the row.
-  func variablePart(_ i: Int) -> CellPart {
+  @inline(__always) func variablePart(_ i: Int) -> CellPart {
     let wide = bytes[0] & RowFormat.wideOffsets != 0
     let start = i == 0 ? 0 : end(i - 1, wide)
     let dataStart = table.template.count + table.variableColumns.count * (wide ? 4 : 2)

@@ -1,4 +1,5 @@
 import FSEncoding
+import FSPrimitives
 
 extension Table {
   /// Appends the row as one JSON object, with the column indexes in `columns` in that order, or all columns in table
@@ -6,22 +7,72 @@ extension Table {
   package func appendJSON(
     key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer, columns: [Int]?, to out: inout [UInt8]
   ) {
-    let view = RowView(row, self)
-    out.append(UInt8(ascii: "{"))
-    if let columns {
-      for (position, index) in columns.enumerated() { appendMember(index, position == 0, key, view, to: &out) }
-    } else {
-      for index in plans.indices { appendMember(index, index == 0, key, view, to: &out) }
+    let (view, count) = (RowView(row, self), columns?.count ?? plans.count)
+    let spaceBytes = min(jsonBytesEstimate(key: key, row: row), Self.reservedBytesMax)
+    var position = 0
+    // Runs of simple members share one capacity check. Each other member is appended on its own.
+    while position < count {
+      out.appendFields(bytesMax: spaceBytes) { fields in
+        var next = position
+        while next < count, writeMember(plans[columns?[next] ?? next], next == 0, key, view, to: &fields) { next &+= 1 }
+        position = next
+      }
+      guard position < count else { break }
+      appendMember(plans[columns?[position] ?? position], position == 0, key, view, to: &out)
+      position += 1
     }
+    if count == 0 { out.append(UInt8(ascii: "{")) }
     out.append(UInt8(ascii: "}"))
   }
 
-  private func appendMember(
-    _ index: Int, _ isFirst: Bool, _ key: UnsafeRawBufferPointer, _ view: RowView, to out: inout [UInt8]
+  /// The space that `appendJSON` needs for all columns, unless values have escapes or are in base64.
+  package func jsonBytesEstimate(key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer) -> Int {
+    labels.count &+ key.count &+ row.count &+ (plans.count &+ 1) &* Self.valueSlackBytes
+  }
+
+  /// The most by which a simple value's JSON, with the separator before its label, is longer than its cell.
+  private static var valueSlackBytes: Int { 24 }
+  /// Keeps a scan of small columns from reserving space for the large ones.
+  private static var reservedBytesMax: Int { 1024 }
+
+  /// Writes a member with the brace or comma before it, if its value is simple: null, a boolean, an integer, a timestamp,
+  /// JSON, or text without escapes. Returns false, and writes nothing, if it is not or does not fit.
+  @inline(__always) private func writeMember(
+    _ plan: ColumnPlan, _ isFirst: Bool, _ key: UnsafeRawBufferPointer, _ view: RowView, to fields: inout FieldWriter
+  ) -> Bool {
+    let cell: UnsafeRawBufferPointer? =
+      switch plan.place {
+      case .key where keyColumns.count == 1: key.rest(keyOffset)
+      case .key(let position): component(position, of: key)
+      case .fixed, .variable: view.cell(plan)
+      }
+    guard plan.labelCount &+ (cell?.count ?? 0) &+ Self.valueSlackBytes <= fields.remaining else { return false }
+    var member = fields
+    member.write(isFirst ? UInt8(ascii: "{") : UInt8(ascii: ","))
+    labels.withBytes { member.writeBytes($0.part(plan.labelStart, plan.labelCount)) }
+    switch (plan.type, cell) {
+    case (_, nil): member.writeBytes("null")
+    case (.bool, let cell?): member.writeBytes(cell[0] == 0 ? "false" : "true")
+    case (.int64, let cell?): member.writeDecimal(plan.isKey ? int64(keyComponent: cell) : cell.littleEndian(0))
+    case (.timestamp, let cell?):
+      member.write(UInt8(ascii: "\""))
+      DateTime(microseconds: plan.isKey ? int64(keyComponent: cell) : cell.littleEndian(0)).writeText(to: &member)
+      member.write(UInt8(ascii: "\""))
+    case (.text, let cell?):
+      // A key component ends with a terminator, and is otherwise unchanged unless it has a zero, which is not plain.
+      guard member.writeJSONString(ifPlain: plan.isKey ? cell.part(0, cell.count &- 2) : cell) else { return false }
+    case (.json, let cell?): member.writeBytes(cell)
+    default: return false
+    }
+    fields = member
+    return true
+  }
+
+  @inline(never) private func appendMember(
+    _ plan: ColumnPlan, _ isFirst: Bool, _ key: UnsafeRawBufferPointer, _ view: RowView, to out: inout [UInt8]
   ) {
-    let plan = plans[index]
-    if !isFirst { out.append(UInt8(ascii: ",")) }
-    labels.withBytes { out.append(contentsOf: $0.part(plan.labelStart, plan.labelCount)) }
+    out.append(isFirst ? UInt8(ascii: "{") : UInt8(ascii: ","))
+    labels.withBytes { out.appendBytes($0.part(plan.labelStart, plan.labelCount)) }
     if case .key(let position) = plan.place {
       FSSchema.appendJSON(plan.type, keyComponent: component(position, of: key), to: &out)
     } else if let cell = view.cell(plan) {

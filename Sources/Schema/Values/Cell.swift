@@ -50,7 +50,7 @@ enum CellError: Error {
 extension JSONScanner {
   /// Reads the next value as a cell of `type`, or returns nil for null. Bytes that need conversion are written to
   /// `scratch`.
-  mutating func cell(
+  @inline(__always) mutating func cell(
     _ type: ColumnType, scratch: inout [UInt8], names: inout NameSet
   ) throws(CellError) -> CellPart? {
     let next = peek()
@@ -96,7 +96,7 @@ extension JSONScanner {
     scratch.append(value ? 1 : 0)
   }
 
-  private mutating func int64Cell(_ next: UInt8, _ scratch: inout [UInt8]) throws(CellError) {
+  @inline(__always) private mutating func int64Cell(_ next: UInt8, _ scratch: inout [UInt8]) throws(CellError) {
     guard startsNumber(next) else { throw wrongKind(next, .notInteger) }
     let number = try grammar { (scanner) throws(JSONError) in try scanner.number() }
     do throws(Mismatch) { scratch.appendLittleEndian(try int64(number)) } catch { throw .mismatch(error) }
@@ -110,7 +110,9 @@ extension JSONScanner {
     } catch { throw .mismatch(error) }
   }
 
-  private mutating func textCell(_ next: UInt8, _ scratch: inout [UInt8]) throws(CellError) -> CellPart {
+  @inline(__always) private mutating func textCell(_ next: UInt8, _ scratch: inout [UInt8]) throws(CellError)
+    -> CellPart
+  {
     guard next == UInt8(ascii: "\"") else { throw wrongKind(next, .notText) }
     let string = try grammar { (scanner) throws(JSONError) in try scanner.string() }
     if !string.hasEscapes { return CellPart(origin: .input, start: string.start, count: string.count) }

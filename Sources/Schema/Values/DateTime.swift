@@ -1,3 +1,6 @@
+import FSEncoding
+import FSPrimitives
+
 /// A column value of type timestamp: microseconds since 1970-01-01T00:00:00Z, in the years 0000 to 9999, as RFC 3339.
 /// (Not to be confused with `Timestamp`, the version of a row.)
 package struct DateTime: Hashable, Comparable, Sendable {
@@ -34,13 +37,14 @@ package struct DateTime: Hashable, Comparable, Sendable {
   package static func date(days: Int64) -> (year: Int, month: Int, day: Int) {
     let z = Int(days) + 719_468
     let era = (z >= 0 ? z : z - 146_096) / 146_097
-    let dayOfEra = z - era * 146_097
-    let yearOfEra = (dayOfEra - dayOfEra / 1460 + dayOfEra / 36_524 - dayOfEra / 146_096) / 365
-    let dayOfYear = dayOfEra - (365 * yearOfEra + yearOfEra / 4 - yearOfEra / 100)
-    let shiftedMonth = (5 * dayOfYear + 2) / 153
-    let month = shiftedMonth < 10 ? shiftedMonth + 3 : shiftedMonth - 9
-    let year = yearOfEra + era * 400 + (month <= 2 ? 1 : 0)
-    return (year, month, dayOfYear - (153 * shiftedMonth + 2) / 5 + 1)
+    // Small unsigned numbers are the cheapest to divide, and cannot overflow here.
+    let dayOfEra = UInt32(z - era * 146_097)
+    let yearOfEra = (dayOfEra &- dayOfEra / 1460 &+ dayOfEra / 36_524 &- dayOfEra / 146_096) / 365
+    let dayOfYear = dayOfEra &- (365 &* yearOfEra &+ yearOfEra / 4 &- yearOfEra / 100)
+    let shiftedMonth = (5 &* dayOfYear &+ 2) / 153
+    let month = shiftedMonth < 10 ? shiftedMonth &+ 3 : shiftedMonth &- 9
+    let year = Int(yearOfEra) + era * 400 + (month <= 2 ? 1 : 0)
+    return (year, Int(month), Int(dayOfYear &- (153 &* shiftedMonth &+ 2) / 5 &+ 1))
   }
 
   static func daysInMonth(year: Int, month: Int) -> Int {
@@ -58,33 +62,32 @@ package struct DateTime: Hashable, Comparable, Sendable {
 
   /// `2025-01-31T12:00:00.500000Z`: always UTC, always six digits of fraction.
   package func appendText(to out: inout [UInt8]) {
+    out.appendFields(bytesMax: DateTime.textBytes) { writeText(to: &$0) }
+  }
+
+  static var textBytes: Int { 27 }
+
+  func writeText(to fields: inout FieldWriter) {
     let dayLength: Int64 = 86_400_000_000
-    var day = microseconds / dayLength
-    var rest = microseconds % dayLength
+    var (day, rest) = microseconds.quotientAndRemainder(dividingBy: dayLength)
     if rest < 0 {
       day -= 1
       rest += dayLength
     }
     let date = DateTime.date(days: day)
-    let second = Int(rest / 1_000_000)
-    // One append is much cheaper than one for each character.
-    var text = InlineArray<27, UInt8>(repeating: 0)
-    @inline(__always) func write(_ value: Int, at range: Range<Int>, then separator: Unicode.Scalar) {
-      var rest = UInt(value)
-      for position in range.reversed() {
-        text[position] = UInt8(ascii: "0") + UInt8(rest % 10)
-        rest /= 10
-      }
-      text[range.upperBound] = UInt8(ascii: separator)
-    }
-    write(date.year, at: 0..<4, then: "-")
-    write(date.month, at: 5..<7, then: "-")
-    write(date.day, at: 8..<10, then: "T")
-    write(second / 3600, at: 11..<13, then: ":")
-    write(second / 60 % 60, at: 14..<16, then: ":")
-    write(second % 60, at: 17..<19, then: ".")
-    write(Int(rest % 1_000_000), at: 20..<26, then: "Z")
-    withUnsafeBytes(of: &text) { out.append(contentsOf: $0) }
+    let second = UInt32(truncatingIfNeeded: UInt64(rest) / 1_000_000)
+    let dateDigits = eightDigits(UInt32(date.year) % 10_000 &* 10_000 &+ UInt32(date.month &* 100 &+ date.day))
+    let timeDigits = eightDigits(second / 3600 &* 10_000 &+ second / 60 % 60 &* 100 &+ second % 60)
+    let fractionDigits = eightDigits(UInt32(UInt64(rest) % 1_000_000))
+    // Each word holds eight characters, with the first in its least significant byte.
+    @inline(__always) func pair(_ index: UInt64, of digits: UInt64) -> UInt64 { (digits &>> (16 &* index)) & 0xFFFF }
+    @inline(__always) func ascii(_ character: Unicode.Scalar) -> UInt64 { UInt64(character.value) }
+    let yearAndMonth = dateDigits & 0xFFFF_FFFF | ascii("-") << 32 | pair(2, of: dateDigits) << 40 | ascii("-") << 56
+    let dayAndHour = pair(3, of: dateDigits) | ascii("T") << 16 | pair(1, of: timeDigits) << 24 | ascii(":") << 40
+    fields.write(yearAndMonth)
+    fields.write(dayAndHour | pair(2, of: timeDigits) << 48)
+    fields.write(ascii(":") | pair(3, of: timeDigits) << 8, length: 3)
+    fields.write(ascii(".") | (fractionDigits >> 16) << 8 | ascii("Z") << 56)
   }
 }
 
@@ -107,7 +110,7 @@ private struct DateTimeParser {
     return dateTime
   }
 
-  private mutating func takeDate() throws(Mismatch) -> Int64 {
+  @inline(__always) private mutating func takeDate() throws(Mismatch) -> Int64 {
     let year = try takeNumber(digits: 4)
     try expect("-")
     let month = try takeNumber(digits: 2)
@@ -119,7 +122,7 @@ private struct DateTimeParser {
     return DateTime.days(year: year, month: month, day: day)
   }
 
-  private mutating func takeTimeOfDay() throws(Mismatch) -> Int {
+  @inline(__always) private mutating func takeTimeOfDay() throws(Mismatch) -> Int {
     let hour = try takeNumber(digits: 2)
     try expect(":")
     let minute = try takeNumber(digits: 2)
@@ -155,24 +158,25 @@ private struct DateTimeParser {
     return (west ? -1 : 1) * (hour * 3600 + minute * 60)
   }
 
-  private mutating func takeNumber(digits: Int) throws(Mismatch) -> Int {
-    guard offset + digits <= text.count else { throw .notTimestamp }
+  @inline(__always) private mutating func takeNumber(digits: Int) throws(Mismatch) -> Int {
+    guard digits <= text.count &- offset else { throw .notTimestamp }
     var value = 0
-    for _ in 0..<digits {
-      guard text[offset] &- 0x30 < 10 else { throw .notTimestamp }
-      value = value * 10 + Int(text[offset] - 0x30)
-      offset += 1
+    for position in 0..<digits {
+      let digit = text[offset &+ position] &- 0x30
+      guard digit < 10 else { throw .notTimestamp }
+      value = value &* 10 &+ Int(digit)
     }
+    offset &+= digits
     return value
   }
 
-  private mutating func take(_ character: Unicode.Scalar) -> Bool {
+  @inline(__always) private mutating func take(_ character: Unicode.Scalar) -> Bool {
     guard offset < text.count, text[offset] == UInt8(ascii: character) else { return false }
     offset += 1
     return true
   }
 
-  private mutating func expect(_ character: Unicode.Scalar) throws(Mismatch) {
+  @inline(__always) private mutating func expect(_ character: Unicode.Scalar) throws(Mismatch) {
     guard take(character) else { throw .notTimestamp }
   }
 }

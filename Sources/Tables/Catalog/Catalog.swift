@@ -9,28 +9,28 @@ import FSStore
 package struct Catalog: Sendable {
   /// Copy-on-write storage, so that copying a catalog costs one reference. It is mutated only when uniquely referenced.
   private final class Parts: @unchecked Sendable {
-    var byID: [Table]
-    var byName: [Table]
+    @exclusivity(unchecked) var byID: [Table]
+    @exclusivity(unchecked) var byName: [Table]
     /// The tables of `byName`, sorted by name hash. Empty in a shard of one table, of which there can be thousands.
-    var byHash: [HashedTable]
+    @exclusivity(unchecked) var byHash: [HashedTable]
     var placements: [InitialPlacement] = []
-    var dropping: [TableID] = []
-    var revoked: [Revocation] = []
+    @exclusivity(unchecked) var dropping: [TableID] = []
+    @exclusivity(unchecked) var revoked: [Revocation] = []
     var nodes: [NodeRecord] = []
     var pins: [SnapshotPin] = []
     var joins: [JoinRecord] = []
     var subscriptions: [Subscription] = []
-    var retained: [TableID] = []
+    @exclusivity(unchecked) var retained: [TableID] = []
     var changeHorizon = Timestamp.zero
     var link: LinkRecord?
-    var isFenced = false
-    var wasLinked = false
+    @exclusivity(unchecked) var isFenced = false
+    @exclusivity(unchecked) var wasLinked = false
     var clusterVersion = ClusterVersion.first
-    var directory = ShardDirectory()
+    @exclusivity(unchecked) var directory = ShardDirectory()
     var nextTable = TableID.firstUserTable
     /// The first table id allocated in each generation after the first, in no particular order.
     var firstTables: [(generation: Generation, id: TableID)] = []
-    var generation: UInt64 = 0
+    @exclusivity(unchecked) var generation: UInt64 = 0
 
     init(_ tables: [Table]) {
       byID = tables

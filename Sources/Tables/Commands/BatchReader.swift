@@ -12,8 +12,8 @@ package struct BatchRequest {
   package var condition: Condition
 }
 
-/// Iterates over the operations in `{"operations":[…]}`. Keys and rows are only delimited here; they are validated when
-/// they are encoded.
+/// Iterates over the operations in `{"operations":[…]}`. Keys and rows are only delimited here, unless the caller
+/// parses a row in passing; they are validated when they are encoded.
 package struct BatchReader {
   private var first = true
   private var count = 0
@@ -28,17 +28,15 @@ package struct BatchReader {
 
     /// Matches the raw bytes of the name, which avoids creating a string for each member.
     init?(_ name: UnsafeRawBufferPointer) {
-      let candidate: Member? =
-        switch name.count {
-        case 2: .op
-        case 3: name[0] == UInt8(ascii: "k") ? .key : .row
-        case 5: .table
-        case 8: .ifMatch
-        case 13: .ifNoneMatch
-        default: nil
-        }
-      guard let candidate, name.elementsEqual(candidate.rawValue.utf8) else { return nil }
-      self = candidate
+      switch name.count {
+      case 2 where name.equals("op"): self = .op
+      case 3 where name.equals("key"): self = .key
+      case 3 where name.equals("row"): self = .row
+      case 5 where name.equals("table"): self = .table
+      case 8 where name.equals("if_match"): self = .ifMatch
+      case 13 where name.equals("if_none_match"): self = .ifNoneMatch
+      default: return nil
+      }
     }
   }
 
@@ -71,7 +69,12 @@ package struct BatchReader {
   }
 
   /// Returns the next operation, or nil after the last one, which must end the request.
-  mutating func next(_ scanner: inout JSONScanner) throws(Rejection) -> BatchRequest? {
+  ///
+  /// If an operation names its table before its row, `parseRow` may consume the row, which saves delimiting it first. If
+  /// it returns false, the reader delimits the row from its beginning.
+  mutating func next(
+    _ scanner: inout JSONScanner, parseRow: (_ table: String, inout JSONScanner) -> Bool = { _, _ in false }
+  ) throws(Rejection) -> BatchRequest? {
     do throws(JSONError) {
       guard try scanner.another(first: &first, close: UInt8(ascii: "]")) else {
         try scanner.expect(UInt8(ascii: "}"))
@@ -80,16 +83,27 @@ package struct BatchReader {
       }
     } catch { throw error.rejection }
     defer { count += 1 }
-    do throws(Rejection) { return try operation(&scanner) } catch { throw error.of(operation: count) }
+    do throws(Rejection) { return try operation(&scanner, parseRow) } catch { throw error.of(operation: count) }
   }
 
-  private func operation(_ scanner: inout JSONScanner) throws(Rejection) -> BatchRequest {
+  private func operation(
+    _ scanner: inout JSONScanner, _ parseRow: (String, inout JSONScanner) -> Bool
+  ) throws(Rejection) -> BatchRequest {
     var fields = Fields()
     var first = true
     guard scanner.take(UInt8(ascii: "{")) else {
       throw Rejection(.invalidArgument, "An operation must be an object with op, table and key.")
     }
     while let member = try member(&scanner, &first) {
+      if member == .row, fields.row == nil, let table = fields.tableName {
+        var ahead = scanner
+        ahead.skipSpace()
+        let start = ahead.offset
+        if parseRow(table, &ahead) {
+          (fields.row, scanner) = (start..<ahead.offset, ahead)
+          continue
+        }
+      }
       try take(member, &scanner, &fields)
     }
     return try fields.request()
@@ -155,18 +169,20 @@ private struct Fields {
   var ifNoneMatch: Range<Int>?
 
   private var kind: OperationKind?
-  private var tableName: String?
+  private(set) var tableName: String?
   private var version: Timestamp?
   private var mustBeAbsent = false
 
   /// Handles `op` and `table` if they are strings without escapes. Returns false for anything else, which the caller
   /// parses in full.
   mutating func takePlain(_ member: BatchReader.Member, _ value: UnsafeRawBufferPointer) -> Bool {
-    guard value.count >= 2, value[0] == UInt8(ascii: "\""), !value.contains(UInt8(ascii: "\\")) else { return false }
+    guard value.count >= 2, value[0] == UInt8(ascii: "\""), !value.containsByte(UInt8(ascii: "\\")) else {
+      return false
+    }
     let text = value.part(1, value.count - 2)
     switch member {
     case .op:
-      kind = Fields.kinds.first { text.elementsEqual($0.name.utf8) }?.kind
+      kind = Fields.kind(named: text)
       return kind != nil
     case .table:
       // The value was skipped without validation. Invalid UTF-8 must not be repaired into the name of another table.
@@ -177,9 +193,12 @@ private struct Fields {
     }
   }
 
-  private static let kinds: [(name: String, kind: OperationKind)] = [
-    ("put", .put), ("patch", .patch), ("delete", .delete), ("check", .check),
-  ]
+  private static func kind(named name: UnsafeRawBufferPointer) -> OperationKind? {
+    if name.equals("put") { return .put }
+    if name.equals("patch") { return .patch }
+    if name.equals("delete") { return .delete }
+    return name.equals("check") ? .check : nil
+  }
 
   mutating func take(_ member: String, _ value: JSONValue) throws(Rejection) {
     switch (member, value) {

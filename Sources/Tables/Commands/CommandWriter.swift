@@ -2,12 +2,18 @@ import FSEncoding
 import FSPrimitives
 import FSSchema
 
+/// Holds a writer's row encoder. Calling a method of a stored `CommandWriter` from another module copies the writer, which
+/// would otherwise retain each of the encoder's arrays.
+private final class EncoderBuffers {
+  @exclusivity(unchecked) var encoder = RowEncoder()
+}
+
 /// Encodes requests as commands. `bytes` holds one command at a time, and the writer is meant to be reused.
 ///
 /// Every method except `makeIdempotent` starts a new command. After a method throws, `bytes` is not a valid command.
 package struct CommandWriter {
   package private(set) var bytes: [UInt8] = []
-  private var encoder = RowEncoder()
+  private let buffers = EncoderBuffers()
   /// The number of row operations in the current command. `addsData` is true if the command can add data.
   private var operations = 0
   package private(set) var addsData = false
@@ -92,15 +98,18 @@ package struct CommandWriter {
     return start + 2 + StateKey.rowPrefixBytes..<bytes.count
   }
 
+  /// Appends an operation's row or patch. `part` is its range in `json`, or nil if the encoder has already scanned it.
   private mutating func body(
-    _ kind: OperationKind, _ table: Table, _ json: UnsafeRawBufferPointer, _ part: Range<Int>, _ key: Range<Int>
+    _ kind: OperationKind, _ table: Table, _ json: UnsafeRawBufferPointer, _ part: Range<Int>?, _ key: Range<Int>
   ) throws(Rejection) {
     let start = bytes.count
     bytes.appendLittleEndian(UInt32(0))
-    switch kind {
-    case .put: try encoder.appendRow(table, json: json, part: part, key: key, to: &bytes)
-    case .patch: try encoder.appendPatch(table, json: json, part: part, key: key, to: &bytes)
-    case .delete, .check: break
+    switch (kind, part) {
+    case (.put, nil): try buffers.encoder.finishRow(table, json, key, to: &bytes)
+    case (.put, let part?): try buffers.encoder.appendRow(table, json: json, part: part, key: key, to: &bytes)
+    case (.patch, nil): try buffers.encoder.finishPatch(table, json, key, to: &bytes)
+    case (.patch, let part?): try buffers.encoder.appendPatch(table, json: json, part: part, key: key, to: &bytes)
+    case (.delete, _), (.check, _): break
     }
     bytes.patch(UInt32(bytes.count - start - 4), at: start)
   }
@@ -117,16 +126,26 @@ package struct CommandWriter {
     var reader = BatchReader()
     try reader.open(&scanner)
     var count = 0
-    var table: Table?
-    while let request = try reader.next(&scanner) {
+    // The table of the last operation, which the next one usually shares.
+    var last: Table?
+    var isRowScanned = false
+    // A row with an error is scanned again by `append`, so that errors in the operation and its key take precedence.
+    func scanRow(ofTable name: String, _ scanner: inout JSONScanner) -> Bool {
+      guard let table = try? catalog.find(name, last: &last) else { return false }
+      do throws(Rejection) { try buffers.encoder.scanObject(&scanner, table) } catch { return false }
+      isRowScanned = true
+      return true
+    }
+    while let request = try reader.next(&scanner, parseRow: scanRow) {
       guard count < TableLimits.batchOperationsMax else {
         throw Rejection(
           .tooLarge, "A batch has at most \(TableLimits.batchOperationsMax) operations: split it.",
           limit: TableLimits.batchOperationsMax)
       }
       do throws(Rejection) {
-        table = try append(request, json, catalog, last: table)
+        try append(request, json, to: try catalog.find(request.table, last: &last), isRowScanned: isRowScanned)
       } catch { throw error.of(operation: count) }
+      isRowScanned = false
       try checkBatchSize(at: count)
       count += 1
     }
@@ -142,23 +161,15 @@ package struct CommandWriter {
     }
   }
 
-  /// Appends one operation and returns its table, which the next operation usually shares.
   private mutating func append(
-    _ request: BatchRequest, _ json: UnsafeRawBufferPointer, _ catalog: Catalog, last: Table?
-  ) throws(Rejection) -> Table {
-    let table: Table
-    if let last, Name(last.name) == Name(request.table) {
-      table = last
-    } else {
-      table = try withText(request.table) { (name) throws(Rejection) in try catalog.find(name) }
-    }
+    _ request: BatchRequest, _ json: UnsafeRawBufferPointer, to table: Table, isRowScanned: Bool
+  ) throws(Rejection) {
     var scanner = JSONScanner(json, from: request.key.lowerBound, count: request.key.count)
     let key = try operation(request.kind, table, request.condition) { (out) throws(Rejection) in
       try table.appendKey(&scanner, to: &out)
       do throws(JSONError) { try scanner.expectEnd() } catch { throw error.rejection.of(table: table.name) }
     }
-    try body(request.kind, table, json, request.row ?? 0..<0, key)
-    return table
+    try body(request.kind, table, json, isRowScanned ? nil : request.row, key)
   }
 
   // MARK: Typed writes
@@ -495,5 +506,17 @@ package struct CommandWriter {
     (operations, recordPages) = (0, 0)
     addsData = kind == .createTable || kind == .pin
     (hasPatches, hasDeletes, isBatch) = (false, false, kind == .batch)
+  }
+}
+
+extension Catalog {
+  /// Returns the table with this name. It tries `last` first, and stores the result there.
+  @inline(__always) fileprivate func find(_ name: String, last: inout Table?) throws(Rejection) -> Table {
+    try withText(name) { (name) throws(Rejection) in
+      if let last, last.isNamed(name) { return last }
+      let table = try find(name)
+      last = table
+      return table
+    }
   }
 }

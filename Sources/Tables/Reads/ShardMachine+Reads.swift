@@ -15,7 +15,7 @@ package struct ReadProgress: Sendable {
   fileprivate var rows = 0
   /// For scans, the state key of the last completed row or of a later skipped key. The table id is recorded too,
   /// because another table may take over the name between attempts.
-  fileprivate var last: [UInt8] = []
+  fileprivate var last = ReusableArray<UInt8>()
   fileprivate var table: TableID?
   fileprivate var epoch: UInt64 = 0
   /// The offsets in the buffer where the response starts and where its completed part ends. `start` is nil before the
@@ -221,7 +221,7 @@ private struct TableRead {
     case .tooLong(let bytes): return .rowTooLong(bytes: bytes)
     case .value(let value):
       // This is usually enough to avoid growing the buffer repeatedly.
-      out.reserveCapacity(out.count + table.labels.count + key.count + 2 * value.count)
+      out.reserveCapacity(out.count + 2 * table.jsonBytesEstimate(key: key, row: value))
       print(key, value, &out)
       return .row(StoredValue.etag(value))
     }
@@ -341,10 +341,10 @@ private struct ScanPage {
     do throws(PageMissing) {
       let outcome = try fillRows(cursor, &progress, &out)
       guard outcome == .rows(cursor: nil), cursor.isExhausted else { return outcome }
-      if !cursor.lastSkipped.isEmpty { progress.last = cursor.lastSkipped }
+      if !cursor.lastSkipped.isEmpty { progress.last.assign(cursor.lastSkipped) }
       return .rows(cursor: end(progress, &out))
     } catch {
-      if !cursor.lastSkipped.isEmpty { progress.last = cursor.lastSkipped }
+      if !cursor.lastSkipped.isEmpty { progress.last.assign(cursor.lastSkipped) }
       throw error
     }
   }
@@ -369,14 +369,14 @@ private struct ScanPage {
         break
       }
       if progress.rows > 0 { printer.separate(&out) }
-      printer.append(key: try cursor.key(), row: StoredValue.row(value), to: &out)
+      let key = try cursor.key()
+      printer.append(key: key, row: StoredValue.row(value), to: &out)
       if progress.rows > 0 && out.count - start > bytesMax {
         out.removeLast(out.count - progress.end)
         isCut = true
         break
       }
-      progress.last.removeAll(keepingCapacity: true)
-      progress.last.append(contentsOf: try cursor.key())
+      progress.last.assign(key)
       progress.completed(out)
       isOnRow = range.isDescending ? try cursor.previous() : try cursor.next()
     }
