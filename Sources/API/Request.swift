@@ -42,7 +42,8 @@ package enum Operation: Equatable, Sendable {
   case put(RowPath, body: [UInt8], Condition)
   case patch(RowPath, body: [UInt8], Condition)
   case delete(RowPath, Condition)
-  case scan(ScanQuery)
+  /// It is indirect, because the largest case determines what copying any operation costs.
+  indirect case scan(ScanQuery)
   case lookup(body: [UInt8])
   /// A get, lookup or scan, and a row write or batch, with encoded keys and rows instead of JSON.
   indirect case read(TypedRead)

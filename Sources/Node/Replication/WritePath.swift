@@ -104,6 +104,10 @@ final class WritePath {
 
   /// Continues or finishes a request whose command was applied.
   func commandApplied(_ replica: Replica, _ handle: RequestHandle, _ outcome: CommandResult) {
+    // The reply to the most frequent outcome does not depend on the request, which is expensive to copy.
+    if case .row(.replaced(let version)) = outcome {
+      return router.finish(handle, Reply(outcome: .result, etag: version))
+    }
     guard let request = router.requests[handle] else { return }
     switch outcome {
     case .row(.schemaChanged), .batchFailed(_, .schemaChanged):

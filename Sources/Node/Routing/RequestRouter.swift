@@ -112,7 +112,7 @@ final class RequestRouter {
     if let replica = replicaSet.replica(request.shard), lane.hooks.serveAtOnce(replica, request) { return }
     guard let handle = enqueue(request) else { return }
     if request.operation.isNodeLevel { return lane.hooks.dispatch(system, handle, request) }
-    route(handle)
+    route(handle, request)
   }
 
   /// Adds a request to the table and starts its deadline. If the table is full, rejects the request and returns nil.
@@ -168,22 +168,32 @@ final class RequestRouter {
 
   /// Runs a request locally, forwards it, or makes it wait for a leader. The request must not have been executed.
   func route(_ handle: RequestHandle) {
-    guard var request = requests[handle] else { return }
+    if let request = requests[handle] { route(handle, request) }
+  }
+
+  /// Like `route`, for a caller that has the table's entry at hand. Copying it from the table is expensive.
+  private func route(_ handle: RequestHandle, _ request: PendingRequest) {
     if request.operation.isCoordinated { return lane.hooks.dispatch(system, handle, request) }
     if request.shard == system.shard || replicaSet.replica(request.shard)?.machine.isClosed ?? true {
       // The table may have been created or dropped since the request was last routed.
       let shard = replicaSet.shard(of: request.operation)
       if shard != request.shard {
         requests.move(handle, to: shard)
-        (request.shard, request.mayForward) = (shard, true)
+        var moved = request
+        (moved.shard, moved.mayForward) = (shard, true)
+        return routeToItsShard(handle, moved)
       }
     }
+    routeToItsShard(handle, request)
+  }
+
+  private func routeToItsShard(_ handle: RequestHandle, _ request: PendingRequest) {
     // The table's replica is about to be created.
     guard let replica = replicaSet.replica(request.shard) else {
       return setStage(.waitingForLeader, of: handle)
     }
     if isBeingDropped(replica, request) { return setStage(.waitingForLeader, of: handle) }
-    if scatter(handle, request) { return }
+    if !request.operation.isRowWrite, scatter(handle, request) { return }
     if case .follower = request.operation { return lane.hooks.dispatch(replica, handle, request) }
     if replica.isLeader {
       let isAboutLeader = if case .transferLeadership = request.operation { true } else { false }
