@@ -5,7 +5,7 @@ import FSTransport
 /// The low-level client underneath `FileStore`, also used by the command-line tools. It speaks HTTP/2 over TLS 1.3 to
 /// any node, multiplexes requests and retries them safely.
 ///
-///     var configuration = ClientConfiguration(endpoints: […], authority: "ca/nodes.pem", identity: .token("fst1.…"))
+///     var configuration = ClientConfiguration(endpoints: […], authority: "ca/nodes.pem", identity: .token("fst3.…"))
 ///     let client = try Client(configuration)
 ///     let response = try client.send(ClientRequest(.get, "/v1/tables/packages/rows/bash"))
 ///

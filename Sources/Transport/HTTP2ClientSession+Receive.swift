@@ -112,6 +112,10 @@ extension HTTP2ClientSession {
   fileprivate func frame(_ session: OpaquePointer, _ frame: UnsafePointer<nghttp2_frame>) -> Int32 {
     let hasEnd = Int(frame.pointee.hd.flags) & Int(NGHTTP2_FLAG_END_STREAM.rawValue) != 0
     switch UInt32(frame.pointee.hd.type) {
+    case NGHTTP2_SETTINGS.rawValue:
+      if let isAccepted = IndexedToken.isAccepted(in: frame.pointee.settings) {
+        serverAcceptsIndexedTokens = isAccepted
+      }
     case NGHTTP2_GOAWAY.rawValue:
       if !isDraining { events.append(.draining) }
       isDraining = true

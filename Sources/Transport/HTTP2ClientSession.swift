@@ -11,6 +11,8 @@ package struct HTTP2ClientLimits: Sendable, Equatable {
   package var streamWindowBytes = 1 << 20
   package var connectionWindowBytes = 16 << 20
   package var turnOutputBytes = 256 << 10
+  /// Whether bearer tokens may occupy HPACK's dynamic table, if the server allows it (`IndexedToken`).
+  package var indexesTokens = true
 
   package init() {}
 }
@@ -60,6 +62,7 @@ package final class HTTP2ClientSession {
   let session: OpaquePointer
   @exclusivity(unchecked) var events: [Event] = []
   @exclusivity(unchecked) var eventsTaken = 0
+  @exclusivity(unchecked) var serverAcceptsIndexedTokens = false
 
   package init(limits: HTTP2ClientLimits = HTTP2ClientLimits()) {
     self.limits = limits
@@ -91,6 +94,7 @@ package final class HTTP2ClientSession {
   ) -> StreamHandle? {
     guard failure == nil, !isDraining, let slot = slab.take() else { return nil }
     slot.pointee.begin(streamed: streamed)
+    if serverAcceptsIndexedTokens, limits.indexesTokens { head.indexBearerToken() }
     if body.count > 0, let base = body.baseAddress {
       head.add("content-length", UInt64(body.count))
       slot.pointee.out.append(base, body.count)

@@ -30,6 +30,7 @@ package final class HTTP2ServerSession: ServerSession {
       setting(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, limits.streamWindowBytes),
       setting(NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, limits.headerBytesMax),
       setting(NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1),
+      setting(IndexedToken.settingID, 1),
     ]
     let code = nghttp2_submit_settings(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), &entries, entries.count)
     let window = nghttp2_session_set_local_window_size(

@@ -1,4 +1,6 @@
 import FSCNghttp2
+import FSEncoding
+import FSPrimitives
 import Glibc
 
 /// A builder for the header fields of a response, a request or trailers. It is reusable, so a message needs no
@@ -83,18 +85,35 @@ package final class HeaderBlock {
 
   /// Adds a number in decimal.
   package func add(_ name: StaticString, _ value: UInt64) {
-    let offset = values.count
-    let place = values.reserve(20).assumingMemoryBound(to: UInt8.self)
-    var rest = value
-    var digits = 0
-    repeat {
-      place[19 - digits] = UInt8(48 + rest % 10)
-      rest /= 10
-      digits += 1
-    } while rest > 0
-    memmove(place, place + (20 - digits), digits)
-    values.count += digits
-    put(name, nil, digits, offset)
+    add(name, bytesMax: FieldWriter.decimalBytesMax) { $0.writeDecimal(value) }
+  }
+
+  /// Adds a number in decimal and in quotes, as in an entity tag.
+  package func add(_ name: StaticString, quoting value: UInt64) {
+    add(name, bytesMax: FieldWriter.decimalBytesMax + 2) {
+      $0.write(UInt8(ascii: "\""))
+      $0.writeDecimal(value)
+      $0.write(UInt8(ascii: "\""))
+    }
+  }
+
+  @inline(__always) private func add(_ name: StaticString, bytesMax: Int, _ write: (inout FieldWriter) -> Void) {
+    var value = FieldWriter(values.reserve(bytesMax), capacity: bytesMax)
+    write(&value)
+    put(name, nil, value.count, values.count)
+    values.count += value.count
+  }
+
+  /// Renames `authorization` to `IndexedToken.header` if it has a bearer token.
+  func indexBearerToken() {
+    let fields = resolved()
+    for i in 0..<count {
+      let name = UnsafeRawBufferPointer(start: fields[i].name, count: fields[i].namelen)
+      let value = UnsafeRawBufferPointer(start: fields[i].value, count: fields[i].valuelen)
+      guard name.equals("authorization"), value.starts(with: "Bearer ".utf8) else { continue }
+      fields[i].name = UnsafeMutablePointer(mutating: IndexedToken.header.utf8Start)
+      fields[i].namelen = IndexedToken.header.utf8CodeUnitCount
+    }
   }
 
   /// Adds a field. Adding more than 40 is a programming error.

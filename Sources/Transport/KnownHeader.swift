@@ -58,6 +58,7 @@ import Glibc
       case 13: first(.authorization, .fsTimeout, .ifNoneMatch)
       case 14: first(.contentLength, .fsTransaction, .secFetchSite)
       case 15: first(.idempotencyKey, .acceptEncoding)
+      case 16: memcmp(IndexedToken.header.utf8Start, name, count) == 0 ? .authorization : nil
       case 20: first(.grpcAcceptEncoding)
       default: nil
       }

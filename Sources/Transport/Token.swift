@@ -45,12 +45,15 @@ package enum TokenFailure: Error, Equatable, Sendable, CustomStringConvertible {
   }
 }
 
-/// Issues tokens of the form `fst1.PAYLOAD.SIGNATURE`.
+/// Issues tokens of the form `fst1.PAYLOAD.SIGNATURE`, and compact ones of the form `fst3.PAYLOAD.SIGNATURE`.
 ///
 /// The payload is the base64url encoding of `{"sub":"USER","aud":"CLUSTER","exp":SECONDS,"jti":"SERIAL"}`. The short
 /// claim names of RFC 7519 keep the token small, since it accompanies every request. A join token also has
 /// `"join":"PEM"`. The signature is the base64url encoding of a signature over `fst1.PAYLOAD`, made with the client
 /// CA's key: ECDSA (DER) or RSA PKCS #1 v1.5 with SHA-256, or EdDSA.
+///
+/// A compact token has the binary payload of `CompactClaims`. Its signature is over `fst3.PAYLOAD.CLUSTER`, which binds
+/// it to a cluster without naming it.
 package final class TokenAuthority {
   private let key: OpaquePointer
 
@@ -58,9 +61,20 @@ package final class TokenAuthority {
   deinit { EVP_PKEY_free(key) }
 
   package func issue(_ claims: TokenClaims) throws(TLSError) -> String {
-    let signed = Array("fst1.".utf8) + Base64.url.encode(TokenText.write(claims))
-    let signature = try makeSignature(of: signed, with: key)
-    return String(decoding: signed + [46] + Base64.url.encode(signature), as: UTF8.self)
+    let text = Array("fst1.".utf8) + Base64.url.encode(TokenText.write(claims))
+    return try token(text, signing: text)
+  }
+
+  /// Issues a compact token if that form can hold the claims, and otherwise one with JSON claims.
+  package func issueShortest(_ claims: TokenClaims) throws(TLSError) -> String {
+    guard let payload = CompactClaims.write(claims) else { return try issue(claims) }
+    let text = Array("fst3.".utf8) + Base64.url.encode(payload)
+    return try token(text, signing: CompactClaims.signedMessage(text, cluster: claims.cluster))
+  }
+
+  private func token(_ text: [UInt8], signing message: [UInt8]) throws(TLSError) -> String {
+    let signature = try makeSignature(of: message, with: key)
+    return String(decoding: text + [46] + Base64.url.encode(signature), as: UTF8.self)
   }
 }
 
@@ -80,8 +94,9 @@ package final class TokenVerifier {
   /// Verifies a token and returns its claims. `now` is in seconds since 1970.
   package func verify(_ token: UnsafeRawBufferPointer, now: UInt64) throws(TokenFailure) -> TokenClaims {
     let parts = try TokenParts(token)
-    guard keys.haveSigned(parts.signed, parts.signature) else { throw .badSignature }
-    let claims = try TokenText.read(parts.payload)
+    let message = parts.isCompact ? CompactClaims.signedMessage(parts.text, cluster: cluster) : parts.text
+    guard message.withBytes({ keys.haveSigned($0, parts.signature) }) else { throw .badSignature }
+    let claims = try parts.claims(compactCluster: cluster)
     guard claims.cluster == cluster else { throw .otherCluster(claims.cluster) }
     guard claims.expires > now else { throw .expired }
     return claims
@@ -98,7 +113,9 @@ package final class TokenVerifier {
 
 /// The three parts of a token, decoded.
 private struct TokenParts {
-  let signed: UnsafeRawBufferPointer
+  let isCompact: Bool
+  /// The token without its signature.
+  let text: [UInt8]
   let payload: [UInt8]
   let signature: [UInt8]
 
@@ -107,27 +124,59 @@ private struct TokenParts {
       throw .malformed("longer than \(TokenVerifier.tokenBytesMax) bytes")
     }
     let parts = token.split(separator: 46, omittingEmptySubsequences: false)
-    guard parts.count == 3, parts[0].elementsEqual("fst1".utf8) else {
-      throw .malformed("expected fst1.PAYLOAD.SIGNATURE")
+    isCompact = token.starts(with: "fst3.".utf8)
+    guard parts.count == 3, isCompact || token.starts(with: "fst1.".utf8) else {
+      throw .malformed("expected fst1.PAYLOAD.SIGNATURE or fst3.PAYLOAD.SIGNATURE")
     }
     guard let payload = Base64.url.decode(UnsafeRawBufferPointer(rebasing: parts[1])),
       let signature = Base64.url.decode(UnsafeRawBufferPointer(rebasing: parts[2]))
     else { throw .malformed("invalid base64url") }
     (self.payload, self.signature) = (payload, signature)
-    signed = UnsafeRawBufferPointer(rebasing: token[..<parts[1].endIndex])
+    text = Array(token[..<parts[1].endIndex])
+  }
+
+  /// Decodes the payload. `compactCluster` is the cluster of a compact token, which names none.
+  func claims(compactCluster: String) throws(TokenFailure) -> TokenClaims {
+    isCompact ? try CompactClaims.read(payload, cluster: compactCluster) : try TokenText.read(payload)
   }
 }
 
 extension TokenClaims {
   /// Decodes a token's claims without checking its signature. For tools that display a token; never use it for
-  /// authentication.
+  /// authentication. The cluster of a compact token is unknown, and left empty.
   package init(unverified token: String) throws(TokenFailure) {
-    let bytes = Array(token.utf8)
-    let payload = bytes.withUnsafeBytes { raw -> Result<[UInt8], TokenFailure> in
-      do throws(TokenFailure) { return .success(try TokenParts(raw).payload) } catch { return .failure(error) }
-    }
-    self = try TokenText.read(payload.get())
+    self = try withText(token) { (token) throws(TokenFailure) in try TokenParts(token).claims(compactCluster: "") }
   }
+}
+
+/// The payload of a compact token: the expiry time as a varint, eight bytes of serial, and the user in UTF-8.
+enum CompactClaims {
+  private static let serialBytes = 8
+
+  /// Returns nil for the claims of a join token or a link token, and for a serial that is not 16 lower-case hexadecimal digits.
+  static func write(_ claims: TokenClaims) -> [UInt8]? {
+    guard claims.joinAuthority == nil, claims.joinHost == nil, !claims.isForLinking,
+      let serial = Hex.decode(claims.serial.utf8), serial.count == serialBytes, Hex.encode(serial) == claims.serial
+    else { return nil }
+    var writer = ByteWriter()
+    writer.writeVarint(claims.expires)
+    return writer.bytes + serial + claims.user.utf8
+  }
+
+  static func read(_ payload: [UInt8], cluster: String) throws(TokenFailure) -> TokenClaims {
+    do throws(DecodeError) {
+      return try decode(payload) { (reader) throws(DecodeError) in
+        let (expires, serial) = (try reader.readVarint(), Hex.encode(try reader.readBytes(serialBytes)))
+        guard let user = String(validating: try reader.readBytes(reader.remaining), as: UTF8.self), !user.isEmpty else {
+          throw .invalid("the user is missing or not valid UTF-8")
+        }
+        return TokenClaims(user: user, cluster: cluster, expires: expires, serial: serial)
+      }
+    } catch { throw .malformed(error.message) }
+  }
+
+  /// `text` is the token without its signature.
+  static func signedMessage(_ text: [UInt8], cluster: String) -> [UInt8] { text + ".".utf8 + cluster.utf8 }
 }
 
 /// The token's JSON: one object of strings and integers.

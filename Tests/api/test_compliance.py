@@ -142,7 +142,7 @@ class AccessCommands(SecurityTest):
         self.assertIn("403", self.fscluster("token", "--user", "admin", env=di, code=1).stderr)
         self.assertEqual({one["serial"] for one in self.json("token", "--list")["tokens"]}, {one["serial"] for one in issued})
         signed = self.json("token", "--user", "di")
-        self.assertEqual(signed["token"][:5], "fst1.")
+        self.assertEqual(signed["token"][:5], "fst3.")
         for one, field, env in ((issued[0], "serial", admin), (issued[1], "token", admin), (issued[2], "serial", di),
                                 (signed, "serial", admin)):
             holder = self.remote(FS_TOKEN=one["token"])

@@ -328,7 +328,7 @@ class Tools(Case):
         boundaries = [one["start"] for one in self.database.shards("secrets") if one["start"]]
         self.assertTrue(any(text in boundaries[0] for text in encodings(canary)))
         with open(f"{self.cluster.path}/n1/node.key") as file:
-            forbidden = [*encodings(canary), "fst1.", "PRIVATE KEY", file.read().splitlines()[1]]
+            forbidden = [*encodings(canary), "fst1.", "fst3.", "PRIVATE KEY", file.read().splitlines()[1]]
         self.assertEqual([(name, text) for name, content in files.items() for text in forbidden if text in content], [])
 
         self.assertIn("exists", self.fscluster("debug-bundle", "-o", "bundle.tar.gz", codes=(2,)).stderr)

@@ -82,7 +82,7 @@ import Testing
     #expect(created.error == nil)
     let made = try run(Token.self, "--user", "alice", "--expires", "1h", "--json", "--directory", cluster.directory)
     let issued = try JSONDecoder().decode(Issued.self, from: Data(made.text.utf8))
-    #expect(issued.user == "alice" && issued.token.hasPrefix("fst1."))
+    #expect(issued.user == "alice" && issued.token.hasPrefix("fst3."))
     let place = "https://127.0.0.1:\(cluster.ports[1])"
     let authority = cluster.directory + "/ca/nodes.pem"
     let alice = ["--endpoints", place, "--ca", authority, "--token", issued.token]

@@ -46,11 +46,6 @@ package struct RequestHead {
 }
 
 extension UnsafeRawBufferPointer {
-  /// Returns whether the bytes equal `text`.
-  func equals(_ text: StaticString) -> Bool {
-    count == text.utf8CodeUnitCount && starts(with: text)
-  }
-
   func starts(with text: StaticString) -> Bool {
     guard count >= text.utf8CodeUnitCount else { return false }
     for i in 0..<text.utf8CodeUnitCount where self[i] != text.utf8Start[i] { return false }

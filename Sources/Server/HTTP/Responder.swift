@@ -139,21 +139,7 @@ package final class Responder {
   }
 
   /// Adds the `etag` header, including its quotes: `"123"`.
-  private func addETag(_ version: Timestamp) {
-    withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 22) { buffer in
-      var at = 21
-      buffer[at] = UInt8(ascii: "\"")
-      var rest = version.rawValue
-      repeat {
-        at -= 1
-        buffer[at] = UInt8(48 + rest % 10)
-        rest /= 10
-      } while rest > 0
-      at -= 1
-      buffer[at] = UInt8(ascii: "\"")
-      head.add("etag", UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(buffer)[at..<22]))
-    }
-  }
+  private func addETag(_ version: Timestamp) { head.add("etag", quoting: version.rawValue) }
 }
 
 /// Whether a response is replayed or stale. Problems carry this too, because "row not found" can be as stale as a row.

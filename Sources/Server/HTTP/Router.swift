@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSNode
 import FSPrimitives
 import FSSQL
@@ -42,8 +43,8 @@ package enum Probe: Equatable, Sendable { case alive, ready, metrics, console }
 package enum Router {
   /// Returns the probe that `target` names, or nil if the target requires authentication.
   package static func probe(_ target: UnsafeRawBufferPointer) -> Probe? {
-    var path = target
-    if let mark = target.firstIndex(of: UInt8(ascii: "?")) { path = UnsafeRawBufferPointer(rebasing: target[..<mark]) }
+    if target.count >= 4, target.part(0, 4).equals("/v1/") { return nil }
+    let path = target.part(0, target.offset(of: UInt8(ascii: "?")))
     if path.equals("/healthz") { return .alive }
     if path.equals("/readyz") { return .ready }
     if path.equals("/metrics") { return .metrics }

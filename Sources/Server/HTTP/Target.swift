@@ -14,21 +14,16 @@ struct Target {
 
   init(_ bytes: UnsafeRawBufferPointer) {
     self.bytes = bytes
-    var end = bytes.count
-    var query = bytes.count..<bytes.count
-    for i in 0..<bytes.count where bytes[i] == UInt8(ascii: "?") {
-      end = i
-      query = i + 1..<bytes.count
-      break
-    }
-    self.query = query
+    let end = bytes.offset(of: UInt8(ascii: "?"))
+    query = min(end + 1, bytes.count)..<bytes.count
     isWellFormed = end > 0 && bytes[0] == UInt8(ascii: "/")
     guard isWellFormed else { return }
     var start = 1
-    for i in 1...end where i == end || bytes[i] == UInt8(ascii: "/") {
-      if count < 6 { segments[count] = start..<i }
+    while start <= end {
+      let slash = bytes.firstOffset(from: start, to: end) { $0 .== SIMD16(repeating: UInt8(ascii: "/")) }
+      if count < 6 { segments[count] = start..<slash }
       count += 1
-      start = i + 1
+      start = slash + 1
     }
   }
 

@@ -114,7 +114,8 @@ struct Token: ParsableCommand {
     }
     let cluster = try Cluster(connection.clientConfiguration())
     let revocation = Revocation(serial: serial)
-    let wasIssued = text.hasPrefix("fst1.") ? false : try deleteIssuedToken(serial, on: cluster)
+    let isSigned = text.hasPrefix("fst1.") || text.hasPrefix("fst3.")
+    let wasIssued = isSigned ? false : try deleteIssuedToken(serial, on: cluster)
     if !wasIssued {
       guard !text.hasPrefix("fst2.") else {
         throw CommandError(
@@ -141,7 +142,7 @@ struct Token: ParsableCommand {
   static func serial(of token: String) throws(CommandError) -> String {
     if token.hasPrefix("fst2.") { return Hex.encode(sha256(Array(token.utf8)).prefix(8)) }
     do throws(TokenFailure) { return try TokenClaims(unverified: token).serial } catch {
-      throw .usage("malformed token", next: "Pass --revoke the serial, or the whole token (fst1.…).")
+      throw .usage("malformed token", next: "Pass --revoke the serial, or the whole token.")
     }
   }
 }
@@ -169,7 +170,7 @@ extension ClusterDirectory {
       (claims.joinAuthority, claims.joinHost) = (authority, host)
     }
     do throws(TLSError) {
-      return (try TokenAuthority(key: .file(clientAuthorityKey)).issue(claims), claims)
+      return (try TokenAuthority(key: .file(clientAuthorityKey)).issueShortest(claims), claims)
     } catch {
       throw .usage("cannot sign the token: \(error)", next: "Only the owner of \(path)/ca can issue tokens.")
     }

@@ -12,14 +12,24 @@ final class GetPath: HotPath {
   private let client: Client
   private var number = 0
 
-  init(atOnce: Int, isSecure: Bool) {
+  /// How the client sends its token.
+  enum Token {
+    /// A compact token that HPACK indexes, as with FileStoreClient.
+    case indexed
+    /// A compact token that is sent in full with every request, as with curl.
+    case literal
+    /// The same for a token with JSON claims.
+    case literalJSON
+  }
+
+  init(atOnce: Int, isSecure: Bool, token: Token = .indexed) {
     units = atOnce
     let credential = isSecure ? Credential() : nil
     edge = Edge(trio, context: credential?.server)
     var ends: [Int32] = [0, 0]
     expect(socketpair(AF_UNIX, fs_sock_stream, 0, &ends) == 0, "the system has sockets")
     edge.accept(ends[0])
-    client = Client(ends[1], context: credential?.client)
+    client = Client(ends[1], context: credential?.client, token: token)
     client.open { [edge] in edge.turn() }
   }
 
@@ -44,12 +54,16 @@ final class Client {
   private let descriptor: Int32
   private let connection: ClientConnection
   private let head = HeaderBlock()
+  private let bearer: String
   private var isOpen = false
   private var answered = 0
 
-  init(_ descriptor: Int32, context: TLSContext?) {
+  init(_ descriptor: Int32, context: TLSContext?, token: GetPath.Token) {
     self.descriptor = descriptor
-    connection = ClientConnection(context, scratch: TransportScratch())
+    bearer = token == .literalJSON ? Credential.jsonBearer : Credential.compactBearer
+    var limits = HTTP2ClientLimits()
+    limits.indexesTokens = token == .indexed
+    connection = ClientConnection(context, scratch: TransportScratch(), limits: limits)
     connection.start()
   }
 
@@ -68,7 +82,7 @@ final class Client {
       .get, authority: "127.0.0.1:7101", path: "/v1/tables/items/rows/" + String(decoding: key, as: UTF8.self))
     head.add("user-agent", "budgets/1")
     head.add("accept", "*/*")
-    head.add("authorization", Credential.bearer)
+    head.add("authorization", bearer)
     expect(connection.http2.submit(head) != nil, "the connection takes a request")
   }
 

@@ -38,6 +38,12 @@ struct PathEntry {
     [
       PathEntry(name: "get", unit: "request", warmUp: 200, operations: 1000) { GetPath(atOnce: 1, isSecure: false) },
       PathEntry(name: "get-16", unit: "request", warmUp: 50, operations: 100) { GetPath(atOnce: 16, isSecure: false) },
+      PathEntry(name: "get-16-literal", unit: "request", warmUp: 50, operations: 100) {
+        GetPath(atOnce: 16, isSecure: false, token: .literal)
+      },
+      PathEntry(name: "get-16-fst1", unit: "request", warmUp: 50, operations: 100) {
+        GetPath(atOnce: 16, isSecure: false, token: .literalJSON)
+      },
       PathEntry(name: "get-tls", unit: "request", warmUp: 200, operations: 1000) { GetPath(atOnce: 1, isSecure: true) },
       PathEntry(name: "put-1", unit: "command", warmUp: 200, operations: 1000) { PutPath(atOnce: 1) },
       PathEntry(name: "put-64", unit: "command", warmUp: 20, operations: 40) { PutPath(atOnce: 64) },
