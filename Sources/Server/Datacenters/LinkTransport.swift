@@ -22,6 +22,10 @@ final class LinkTransport {
     var isClosed = false
   }
 
+  /// The time without a request after which the connections are closed. A node that runs the link sends a request about
+  /// every second.
+  private static let idleSeconds: TimeInterval = 30
+
   private let outcomes: BackgroundTasks<Outcome>
   private let identity: ClientIdentity
   private let slot = Slot()
@@ -78,6 +82,16 @@ final class LinkTransport {
               Problem(.notReady, "The other datacenter cannot be reached, or does not trust this cluster: \(error)."))
           ))
       }
+      if staysIdle(slot) { connected = nil }
+    }
+  }
+
+  /// Waits for a job. Returns true if none has arrived within `idleSeconds`.
+  private static func staysIdle(_ slot: Slot) -> Bool {
+    let end = Date(timeIntervalSinceNow: idleSeconds)
+    return slot.condition.withLock {
+      while slot.job == nil, !slot.isClosed, slot.condition.wait(until: end) {}
+      return slot.job == nil
     }
   }
 
