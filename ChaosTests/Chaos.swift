@@ -25,8 +25,8 @@ import Foundation
 /// - `CatchUpScenario`: keeps a node down for minutes and lets it catch up under load.
 /// - `MixedScenario`: runs all kinds of requests on nodes with little memory, and checks memory, descriptor and disk
 ///   budgets.
-/// - `SoakScenario`: runs at half the peak rate, checks that memory, descriptors and the log stay flat, and measures
-///   idle CPU use.
+/// - `SteadyLoadScenario`: runs at half the peak rate, checks that memory, descriptors and the log stay flat, and
+///   measures idle CPU use.
 ///
 /// Scenarios that cut links put each node in a network namespace (`Network`). Without root, the nodes' fault layer cuts
 /// the links instead (`FaultLayerPartitioner`). The report states which method was used, and only runs with namespaces
@@ -55,7 +55,7 @@ struct Chaos: ParsableCommand {
   var seconds: Double = 0
   @Option(
     help: ArgumentHelp("Scenario: run at half the peak rate for this long, then idle.", valueName: "minutes"))
-  var soak: Int?
+  var steady: Int?
   @Option(
     help: ArgumentHelp(
       "Scenario: run all kinds of requests for this long, and check memory, descriptor and disk budgets.",
@@ -104,8 +104,8 @@ struct Chaos: ParsableCommand {
   func validate() throws {
     if let kills, kills < 0 { throw ValidationError("--kills must not be negative.") }
     if let crashes, crashes < 0 { throw ValidationError("--crashes must not be negative.") }
-    if let soak, soak < 0 || soak > 1440 {
-      throw ValidationError("--soak must be between 0 and 1440 minutes (0: idle only).")
+    if let steady, steady < 0 || steady > 1440 {
+      throw ValidationError("--steady must be between 0 and 1440 minutes (0: idle only).")
     }
     if let mixed, !(1...1440).contains(mixed) { throw ValidationError("--mixed must be between 1 and 1440 minutes.") }
     if let failover, !(1...1000).contains(failover) { throw ValidationError("--failover must be between 1 and 1000.") }
@@ -117,12 +117,12 @@ struct Chaos: ParsableCommand {
     }
     if overwrite, catchUp == nil { throw ValidationError("--overwrite requires --catch-up.") }
     let chosen = [
-      mixed != nil, soak != nil, failover != nil, rolling != nil, storm != nil, nemesis != nil, catchUp != nil,
+      mixed != nil, steady != nil, failover != nil, rolling != nil, storm != nil, nemesis != nil, catchUp != nil,
       slowDisk, clocks, members, jobs, balance != nil,
     ]
     if chosen.count(where: { $0 }) > 1 {
       throw ValidationError(
-        "Use at most one of --mixed, --soak, --failover, --rolling, --storm, --nemesis, --catch-up, --slow-disk, "
+        "Use at most one of --mixed, --steady, --failover, --rolling, --storm, --nemesis, --catch-up, --slow-disk, "
           + "--clocks, --members, --jobs and --balance."
       )
     }
@@ -204,8 +204,8 @@ struct Chaos: ParsableCommand {
         try BalanceScenario(cluster: cluster, report: report, minutes: UInt64(balance), seed: seed).run()
       } else if clocks {
         try ClockScenario(cluster: cluster, report: report, seed: seed).run()
-      } else if let soak {
-        try SoakScenario(cluster: cluster, report: report, minutes: soak).run()
+      } else if let steady {
+        try SteadyLoadScenario(cluster: cluster, report: report, minutes: steady).run()
       } else {
         try KillScenario(
           cluster: cluster, report: report, leaderKills: kills ?? (quick ? 5 : 20), secondsMin: seconds, seed: seed,

@@ -65,7 +65,7 @@ final class Overwriter: Sendable {
       guard sent < count || tally.inFlight > 0 else { break }
       while canSubmit, case let due = nextDue, due <= Clock.now() {
         sent += 1
-        submit("soak-\(key(sent - 1))", UInt64(sent), due, client, tally)
+        submit("steady-\(key(sent - 1))", UInt64(sent), due, client, tally)
       }
       // Wake up when the next write is due. Oversleeping would count as cluster latency.
       do throws(ClientError) { try client.turn(by: canSubmit ? nextDue : .never) } catch {

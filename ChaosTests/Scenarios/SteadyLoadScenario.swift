@@ -3,7 +3,7 @@ import Foundation
 
 /// Overwrites a fixed set of keys at half the measured peak rate. Samples each node's memory, descriptors and log every
 /// second; none may grow. Then the load stops, and the nodes must be idle.
-struct SoakScenario {
+struct SteadyLoadScenario {
   static let peakSeconds: UInt64 = 15
   static let idleSeconds: UInt64 = 60
   static let growthMax = 1.03
@@ -23,8 +23,8 @@ struct SoakScenario {
       report.printLine(
         "peak: \(Int(peak.rate)) writes/s over \(Self.peakSeconds) s, \(Self.drivers) × \(Overwriter.inFlightMax) in flight"
       )
-      report.add("soak/peak", peak.rate, "1/s")
-      try soak(rate: peak.rate / 2)
+      report.add("steady/peak", peak.rate, "1/s")
+      try holdSteady(rate: peak.rate / 2)
     }
     try measureIdleness()
   }
@@ -42,7 +42,7 @@ struct SoakScenario {
     return (Double(result.acknowledged) / (Clock.now() - begun).seconds, result.rejected)
   }
 
-  private func soak(rate: Double) throws(ChaosError) {
+  private func holdSteady(rate: Double) throws(ChaosError) {
     printProgress("\(minutes) minutes at \(Int(rate)) writes/s")
     var minutesSeen: [[String: ResourceMaxima]] = []
     let reached = try load(rate: rate) {
@@ -51,8 +51,8 @@ struct SoakScenario {
         printLine(minute, minutesSeen[minute - 1])
       }
     }
-    report.add("soak/rate", reached.rate, "1/s", .atLeast(rate * 0.95))
-    report.add("soak/rejected", Double(reached.rejected), "writes", .atMost(0))
+    report.add("steady/rate", reached.rate, "1/s", .atLeast(rate * 0.95))
+    report.add("steady/rejected", Double(reached.rejected), "writes", .atMost(0))
     compare(minutesSeen)
   }
 
@@ -80,13 +80,13 @@ struct SoakScenario {
       var worst = 0.0
       for node in LocalCluster.nodes {
         guard let early = minutes[2][node], let late = last[node] else {
-          return report.fail("\(node) ended during the soak")
+          return report.fail("\(node) ended under the load")
         }
         worst = max(worst, value(late) / value(early))
       }
-      report.add("soak/growth/\(name)", worst, "ratio", .atMost(Self.growthMax))
+      report.add("steady/growth/\(name)", worst, "ratio", .atMost(Self.growthMax))
     }
-    report.add("soak/rss", last.values.map { Double($0.residentBytes) / 1_048_576 }.max() ?? 0, "MiB")
+    report.add("steady/rss", last.values.map { Double($0.residentBytes) / 1_048_576 }.max() ?? 0, "MiB")
   }
 
   // MARK: Idle period
