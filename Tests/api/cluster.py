@@ -51,14 +51,14 @@ class Response:
 
 
 class Cluster:
-    """Three nodes on 127.0.0.1, created by `fscluster init` and run by `filestored`."""
+    """Three nodes on 127.0.0.1, or one for each of `ports`, created by `fscluster init` and run by `filestored`."""
 
     seen_codes = {}
 
-    def __init__(self, name="api"):
+    def __init__(self, name="api", ports=None):
         self.directory = tempfile.mkdtemp(prefix="filestore-api-")
         self.path = os.path.join(self.directory, "cluster")
-        self.ports = free_ports(3)
+        self.ports = ports or free_ports(3)
         arguments = [FSCLUSTER, "init", "--name", name]
         for port in self.ports:
             arguments += ["--node", f"127.0.0.1:{port}"]
