@@ -130,7 +130,7 @@ let package = Package(
         "FSRing",
         "FSTransport", "FSSealing", "FileStoreClient", "FSSQL", "FSPGWire", "FSCZlib", "FSCZstd", "FSCConsole",
         "FSCCurl", deque,
-        "FSCProfiler",
+        "FSCProfiler", heap,
         yams,
         logging,
       ], hot

@@ -1389,6 +1389,7 @@ paths:
                              certificates: &diagnosticList {type: array, items: {type: object}}, members: *diagnosticList,
                              shards: *diagnosticList, load: {type: object}, transactions: *diagnosticList, lock_waits: *diagnosticList,
                              snapshots: *diagnosticList, retained_bytes: *count, standby: {type: object}, history: *diagnosticList,
+                             stalls: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
                              settings: *text, log: *diagnosticLines}
 
@@ -1455,7 +1456,8 @@ paths:
               additionalProperties: false
               minProperties: 1
               properties: {disk_delay: *text, disk_error: &switch {type: string, enum: ["on", "off"]}, disk_full: *switch,
-                           network_delay: *text, drop_from: *nodes, clock_ahead: *text, datacenter_delay: *text, datacenter_cut: *switch}
+                           network_delay: *text, drop_from: *nodes, clock_ahead: *text, datacenter_delay: *text, datacenter_cut: *switch,
+                           loop_spin: *text, loop_sleep: *text}
             example: {disk_delay: 100ms}
       responses: {<<: *errors, "204": *done, "403": *problem, "415": *problem}
 

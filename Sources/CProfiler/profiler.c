@@ -10,6 +10,7 @@
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/uio.h>
+#include <time.h>
 #include <ucontext.h>
 #include <unistd.h>
 
@@ -19,7 +20,6 @@ static atomic_size_t used, dropped;
 static uintptr_t *buffer;
 static size_t buffer_words;
 static int marked;
-static pid_t process;
 
 int fs_thread_id(void) { return (int)syscall(SYS_gettid); }
 
@@ -35,7 +35,7 @@ static int read_word(struct window *window, uintptr_t address, uintptr_t *word) 
   uintptr_t start = address & ~(uintptr_t)(WINDOW_BYTES - 1);
   if (start != window->start) {
     struct iovec local = {window->words, WINDOW_BYTES}, remote = {(void *)start, WINDOW_BYTES};
-    if (syscall(SYS_process_vm_readv, process, &local, 1UL, &remote, 1UL, 0UL) != WINDOW_BYTES) return 0;
+    if (syscall(SYS_process_vm_readv, getpid(), &local, 1UL, &remote, 1UL, 0UL) != WINDOW_BYTES) return 0;
     window->start = start;
   }
   *word = window->words[(address - start) / sizeof(uintptr_t)];
@@ -96,7 +96,6 @@ int fs_profile_start(uintptr_t *words, size_t capacity, int frequency, int marke
   buffer = words;
   buffer_words = capacity;
   marked = marked_thread;
-  process = getpid();
   used = 0;
   dropped = 0;
   is_sampling = 1;
@@ -125,6 +124,57 @@ size_t fs_profile_stop(void) {
   size_t count = dropped;
   is_claimed = 0;
   return count;
+}
+
+// Shared only between a thread and its own signal handler.
+static _Thread_local struct {
+  timer_t timer;
+  int is_started;
+  uint64_t age_min;
+  _Atomic uint64_t began;
+  uint64_t sample_began;
+  size_t depth;
+  uintptr_t frames[FS_PROFILE_DEPTH_MAX];
+} watch;
+
+static void watch_stack(int number, siginfo_t *information, void *context) {
+  int saved = errno;
+  uint64_t began = atomic_load_explicit(&watch.began, memory_order_relaxed);
+  struct timespec now;
+  if (began != 0 && clock_gettime(CLOCK_BOOTTIME, &now) == 0 &&
+      (uint64_t)now.tv_sec * 1000000000 + now.tv_nsec >= began + watch.age_min) {
+    watch.depth = walk(context, watch.frames);
+    watch.sample_began = began;
+  }
+  errno = saved;
+}
+
+int fs_stack_watch_start(uint64_t period) {
+  watch.age_min = period / 2;
+  // SIGPROF belongs to the profiler. Debuggers pass both signals on without stopping.
+  struct sigaction action = {.sa_sigaction = watch_stack, .sa_flags = SA_SIGINFO | SA_RESTART};
+  struct sigevent event = {.sigev_notify = SIGEV_THREAD_ID, .sigev_signo = SIGVTALRM};
+  event._sigev_un._tid = fs_thread_id();
+  if (sigaction(SIGVTALRM, &action, NULL) != 0 || timer_create(CLOCK_THREAD_CPUTIME_ID, &event, &watch.timer) != 0) return -1;
+  watch.is_started = 1;
+  struct timespec interval = {period / 1000000000, period % 1000000000};
+  return timer_settime(watch.timer, 0, &(struct itimerspec){interval, interval}, NULL);
+}
+
+void fs_stack_watch_stop(void) {
+  fs_stack_watch_mark(0);
+  if (watch.is_started) timer_delete(watch.timer);
+  watch.is_started = 0;
+}
+
+void fs_stack_watch_mark(uint64_t time) { atomic_store_explicit(&watch.began, time, memory_order_relaxed); }
+
+size_t fs_stack_watch_take(uint64_t since, uintptr_t *frames, size_t capacity) {
+  atomic_signal_fence(memory_order_seq_cst);
+  if (watch.sample_began < since) return 0;
+  size_t depth = watch.depth < capacity ? watch.depth : capacity;
+  memcpy(frames, watch.frames, depth * sizeof(uintptr_t));
+  return depth;
 }
 
 int fs_locate(uintptr_t address, struct fs_location *location) {

@@ -12,6 +12,10 @@
 // that arrives together produces batched output: one log write, and one record for each peer and client. A turn that
 // touches many shards is flushed in parts.
 //
+// The cluster's own work comes first: messages from peers, disk completions and timers. Input from clients and messages
+// from SQL sessions are only queued when they arrive, and each turn then spends a bounded time on them
+// (`InputScheduler`).
+//
 // # Components
 //
 // - Configuration/: settings from the file, the environment and flags. Errors include their location.
@@ -23,7 +27,8 @@
 // - Connections/: accepted connections, authentication, requests and row streams.
 // - Access/: the rule of each route, the lease on the access policy, passwords and their throttling.
 // - Audit/: the node's queue of audit records.
-// - Admission/: admission control, which shares memory and turns fairly between connections.
+// - Admission/: admission control, which shares memory and turns fairly between connections, and sheds load.
+// - Stalls/: the detection of turns that take too long.
 // - HTTP/: routing of requests to operations, and rendering of replies and problems as responses.
 // - GRPC/: translation of gRPC calls to and from the JSON API.
 // - SQL/: PostgreSQL connections, and the threads of their sessions.
@@ -85,6 +90,7 @@ package final class Server {
   let keys: KeyRotator
   let certificates: Certificates
   let diagnostics: Diagnostics
+  let stalls: StallMonitor
   /// Nil until this node first sends a request to a linked cluster.
   private var linkTransport: LinkTransport?
   /// The epoch of the link's record that the connections follow.
@@ -142,9 +148,10 @@ package final class Server {
     encryption = parts.encryption
     keys = KeyRotator(parts.encryption, node: parts.node, ring: parts.ring, log: parts.log)
     certificates = parts.certificates
+    stalls = StallMonitor(log: parts.log.recording(.stall))
     diagnostics = Diagnostics(
       parts.configuration, node: parts.node, ring: parts.ring, logFiles: parts.logFiles,
-      certificates: parts.certificates)
+      certificates: parts.certificates, stalls: stalls)
     now = parts.ring.now()
     startedAt = now
     clients.keys = keys
@@ -163,19 +170,22 @@ package final class Server {
   /// Runs until a signal stops the node, and returns the exit code.
   package func run() throws(StartupError) -> Int32 {
     signals.poll(ring)
+    stalls.start()
+    defer { stalls.stop() }
+    stalls.beginTurn(at: ring.now(), due: .never)
     turn()
     while phase != .stopped {
       let polling = now < busyUntil ? configuration.busyPoll : .zero
-      let completions = ring.wait(until: inbox.isEmpty ? nextDeadline : .zero, polling: polling)
+      let due = inbox.isEmpty && !clients.hasQueuedInput && !clients.sql.hasQueuedMessages ? nextDeadline : .zero
+      stalls.endTurn()
+      let completions = ring.wait(until: due, polling: polling)
       now = ring.now()
+      stalls.beginTurn(at: now, due: due)
       clients.beginTurn(now)
       for completion in completions {
+        if let kind = Token.kind(of: completion.token) { stalls.enter(.completion(kind)) }
         complete(completion)
-        takeEvents()
-        if node.touchedReplicas >= Self.turnReplicasMax {
-          endTurn()
-          ring.submit()
-        }
+        takeEventsAndFlushIfLarge()
       }
       turn()
       if phase == .opening, node.isOpen { try beginServing() }
@@ -199,6 +209,7 @@ package final class Server {
   }
 
   private func turn() {
+    stalls.enter(.phase(.housekeeping))
     if phase != .opening { links.tick(now) }
     if now >= publisher.nextDeadline { publisher.tick(now) }
     clients.sweep()
@@ -207,9 +218,36 @@ package final class Server {
     if now >= nextMeasurement { measureResources() }
     if let serviceManager, now >= serviceManager.nextDeadline { serviceManager.tick(at: now) }
     if now >= memory.preparesAt { memory.prepare(at: now) }
-    if now >= node.nextDeadline { step(.tick) }
-    takeEvents()
+    if now >= node.nextDeadline {
+      stalls.enter(.phase(.timers))
+      step(.tick)
+    }
+    if !inbox.isEmpty {
+      stalls.enter(.phase(.queuedEvents))
+      takeEvents()
+    }
+    serve(.sqlSessions, while: clients.sql.hasQueuedMessages) { clients.sql.handleQueuedMessage(at: now) }
+    serve(.clientInput, while: clients.hasQueuedInput) { clients.handleQueuedInput() }
     endTurn()
+  }
+
+  /// Handles queued client work until none is left or this turn's time for it is over. It always handles at least one
+  /// item.
+  @inline(__always)
+  private func serve(_ phase: LoopActivity.Phase, while hasWork: @autoclosure () -> Bool, _ handleNext: () -> Void) {
+    guard hasWork() else { return }
+    let end = stalls.enter(.phase(phase)) + InputScheduler.turnTime
+    repeat {
+      handleNext()
+      takeEventsAndFlushIfLarge()
+    } while hasWork() && stalls.enter(.phase(phase)) < end
+  }
+
+  private func takeEventsAndFlushIfLarge() {
+    takeEvents()
+    guard node.touchedReplicas >= Self.turnReplicasMax else { return }
+    endTurn()
+    ring.submit()
   }
 
   private func takeEvents() {
@@ -221,11 +259,14 @@ package final class Server {
 
   private func endTurn() {
     turns += 1
+    stalls.enter(.phase(.endOfTurn))
     step(.turnEnded)
+    stalls.enter(.phase(.effects))
     perform()
     if node.directoryGeneration != links.generation { followDirectory() }
     if node.linkEpoch != linkEpoch { followLink() }
     lifecycle.advance(isQuorumLost: quorumMonitor.isLost, at: now)
+    stalls.enter(.phase(.output))
     // Flush the links first, because responses wait for the followers to persist these entries.
     links.flush()
     clients.flush()
@@ -270,6 +311,7 @@ package final class Server {
   private func observeHealth() {
     let rejections: [Limit: UInt64] = [
       .queues: node.statistics.overloaded, .peerBuffer: links.all.reduce(0) { $0 + $1.dropped },
+      .cpu: ShedReason.allCases.reduce(0) { $0 + clients.scheduler.shedCount($1) },
     ]
     limitMonitor.observe(
       reached: clients.takeLimitsReached(), rejections: rejections, at: now, log: log.recording(.limit))
@@ -341,7 +383,7 @@ package final class Server {
     case .datacenter: for event in linkTransport?.complete(result) ?? [] { step(event) }
     case .profile:
       if let done = diagnostics.profiler.taskFinished(result) { clients.respond(done.reply, to: done.request) }
-    case .sessions: clients.sql.complete(result)
+    case .sessions: clients.sql.complete(result, at: now)
     case .signal: handleSignal(result)
     case nil: preconditionFailure("a completion carries a known token")
     }
@@ -476,6 +518,7 @@ package final class Server {
   // MARK: - Starting and stopping
 
   private func beginServing() throws(StartupError) {
+    stalls.enter(.phase(.housekeeping))
     if let start = node.openedStart { try directory.noteOpened(start) }
     do throws(SystemError) { clients.listen(try ListenerBox(listenAddress)) } catch {
       throw StartupError(error.isAddressInUse ? "\(configuration.listen) is in use\(holder())" : "\(error)")

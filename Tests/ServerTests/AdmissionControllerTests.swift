@@ -93,6 +93,12 @@ import Testing
     #expect(lastID == 8192 + 8)
   }
 
+  @Test func anEssentialRequestMayExceedItsShareButNotTheLimit() {
+    while controller.rejection(.read, slot: 0) == nil { submit(Self.get, slot: 0) }
+    while controller.rejection(.other, isEssential: true, slot: 0) == nil { submit(.clusterStatus, slot: 0) }
+    #expect(lastID == 16_384)
+  }
+
   @Test func scansThatHangDoNotBlockAnotherConnection() {
     let running = (0..<100).compactMap { _ in submit(Self.scan, slot: 0) }
     #expect(running.count == limits.scansMax && started().isEmpty)

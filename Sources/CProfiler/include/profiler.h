@@ -22,6 +22,20 @@ int fs_profile_start(uintptr_t *words, size_t capacity, int frequency, int marke
 /// Stops sampling, waits until no handler uses the buffer, and returns the number of samples that did not fit.
 size_t fs_profile_stop(void);
 
+/// Starts to watch the calling thread for long activities. After every `period` nanoseconds of its CPU time, a signal handler
+/// records the thread's stack if the current activity began at least half a period ago. Returns 0, or -1 and errno.
+///
+/// The state is thread-local, so these four functions concern only the thread that calls them.
+int fs_stack_watch_start(uint64_t period);
+void fs_stack_watch_stop(void);
+
+/// Records that an activity began at `time`, in nanoseconds of CLOCK_BOOTTIME. Zero suspends the recording of stacks.
+void fs_stack_watch_mark(uint64_t time);
+
+/// Copies up to `capacity` frames of the last recorded stack, innermost first, and returns their number. Returns 0 if that
+/// stack's activity began before `since`. Recording must be suspended.
+size_t fs_stack_watch_take(uint64_t since, uintptr_t *frames, size_t capacity);
+
 /// Where a code address is.
 struct fs_location {
   /// The path of the shared library, or NULL for the program itself.

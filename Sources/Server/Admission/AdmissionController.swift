@@ -113,9 +113,13 @@ final class AdmissionController {
   // MARK: - Requests
 
   /// Returns the error for a request of `bytes` bytes that cannot be accepted now, or nil if it can.
-  func rejection(_ kind: RequestKind, bytes: Int = 0, slot: Int) -> Problem? {
+  ///
+  /// An essential request, such as a commit, may use the reserve of requests even if its connection has used up its
+  /// share.
+  func rejection(_ kind: RequestKind, bytes: Int = 0, isEssential: Bool = false, slot: Int) -> Problem? {
     let account = accounts[slot]
-    guard limits.requests.admits(1, held: account.requests, used: requests, connectionsMax: connectionsMax) else {
+    let held = isEssential ? 0 : account.requests
+    guard limits.requests.admits(1, held: held, used: requests, connectionsMax: connectionsMax) else {
       return reject(.requests, "too many requests are in progress")
     }
     if bytes > limits.smallBytes, let problem = largeRequestRejection(bytes: bytes, account) { return problem }

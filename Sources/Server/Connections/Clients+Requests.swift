@@ -184,6 +184,10 @@ extension Clients {
       transaction?.user = authenticator.user(
         view.header(.authorization), connection.transport.identity, connection.cachedToken)
       let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
+      let cost = RequestCost.read(rows: Int(min(RowStream.pageRows, rowsMax ?? .max)), bytes: 0)
+      if case .shed(let reason) = scheduler.admit(cost, timeout: timeout, isEssential: transaction != nil) {
+        return shed(reason, handle, session)
+      }
       connection.streams[handle.rawValue] = RowStream(
         query: query, rowsLeft: rowsMax, timeout: timeout, snapshot: snapshot, transaction: transaction,
         isDirect: head.route != nil, typed: typed, scope: view.scope)
@@ -246,10 +250,15 @@ extension Clients {
     _ connection: Connection, _ session: ServerSession
   ) {
     let kind = RequestKind(operation)
-    if let problem = overload(kind, bytes: kind == .read ? 0 : operation.byteCount, connection) {
+    let (bytes, isEssential) = (kind == .read ? 0 : operation.byteCount, operation.isEssential(kind))
+    if let problem = admission.rejection(kind, bytes: bytes, isEssential: isEssential, slot: connection.slot) {
       return respond(problem, to: handle, session)
     }
-    let milliseconds = Router.timeoutMilliseconds(head) ?? Router.timeoutDefault
+    var timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
+    switch scheduler.admit(operation.cost(kind, bytes: bytes), timeout: timeout, isEssential: isEssential) {
+    case .admitted(let timeLeft): timeout = timeLeft
+    case .shed(let reason): return shed(reason, handle, session)
+    }
     let trace = tracing?.sample(operation, session.request(handle), receivedAt: startedAt, now: now)
     session.dropBody(handle)
     let id = pending.insert(
@@ -258,9 +267,7 @@ extension Clients {
         isConditionalRead: kind == .read && head.ifNoneMatch != nil,
         isUnrestricted: connection.cachedToken.isAdministrator, stream: handle, startedAt: startedAt))
     passToNode(
-      Request(
-        id: id, deadline: now + .milliseconds(milliseconds), operation: operation, isDirect: head.route != nil,
-        trace: trace),
+      Request(id: id, deadline: now + timeout, operation: operation, isDirect: head.route != nil, trace: trace),
       kind, slot: connection.slot)
   }
 
@@ -289,9 +296,16 @@ extension Clients {
     }
   }
 
-  /// Returns the error for a request of `bytes` bytes that cannot be accepted now, or nil if it can.
-  func overload(_ kind: RequestKind, bytes: Int = 0, _ connection: Connection) -> Problem? {
-    admission.rejection(kind, bytes: bytes, slot: connection.slot)
+  /// Returns the error for a small request that cannot be accepted now, or nil if it can.
+  func overload(_ kind: RequestKind, _ connection: Connection) -> Problem? {
+    admission.rejection(kind, slot: connection.slot)
+  }
+
+  /// Rejects a request that the scheduler has not admitted.
+  @inline(never) func shed(_ reason: ShedReason, _ handle: StreamHandle, _ session: ServerSession) {
+    counters.responses[4] += 1
+    counters.overloaded += 1
+    shedResponder.send(reason, to: handle, of: session, with: responder)
   }
 
   // MARK: - Replies

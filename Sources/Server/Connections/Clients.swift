@@ -14,7 +14,8 @@ import Logging
 ///                        └─► peer: hello, then payloads to the inbox
 ///
 /// **Invariants.** A connection has at most one receive and one send in flight, and its slot is reused only after both
-/// have completed. Each request gets exactly one response, unless its stream has closed. `EdgeLimits` bounds
+/// have completed and its queued input has been handled. A peer's input is never queued.
+/// Each request gets exactly one response, unless its stream has closed. `EdgeLimits` bounds
 /// everything: a client that does not read its responses is not read from, and a client that does not finish a
 /// handshake, a request or a read in time is disconnected.
 package final class Clients {
@@ -40,6 +41,8 @@ package final class Clients {
   var inflater = MessageInflater()
   var watches = ShardWatches()
   let admission: AdmissionController
+  let scheduler = InputScheduler(defaultTimeout: .milliseconds(Router.timeoutDefault))
+  let shedResponder = ShedResponder()
   let sql: SQLSessions
   let sqlTables: SQLTableWorkers
   let access: AccessControl
@@ -149,6 +152,7 @@ package final class Clients {
       reserve.add(connection)
     }
     admission.open(slot: slot)
+    scheduler.open(slot: slot)
     socket.receive()
   }
 
@@ -158,6 +162,24 @@ package final class Clients {
     guard let connection = connections[slot] else { preconditionFailure("a receive in flight has its connection") }
     let bytes = connection.socket.received(result)
     if connection.isEnding { return end(connection) }
+    guard connection.peer == nil else { return handleInput(bytes, connection) }
+    (connection.queuedInput, connection.lastReceived) = (bytes, now)
+    scheduler.add(slot: slot, byteCount: bytes.count, at: now)
+  }
+
+  package var hasQueuedInput: Bool { scheduler.queuedCount > 0 }
+
+  /// Handles the queued input of one connection.
+  package func handleQueuedInput() {
+    guard let input = scheduler.begin(at: now), let connection = connections[input.slot],
+      let bytes = connection.queuedInput.take()
+    else { preconditionFailure("queued input has its connection") }
+    let requests = connection.transport.session?.counters.requests ?? 0
+    if connection.isEnding { end(connection) } else { handleInput(bytes, connection) }
+    scheduler.end(input, requests: (connection.transport.session?.counters.requests ?? 0) - requests)
+  }
+
+  private func handleInput(_ bytes: UnsafeRawBufferPointer, _ connection: Connection) {
     guard bytes.count > 0 else {
       connection.transport.inputEnded()
       takeEvents(connection)
@@ -174,7 +196,7 @@ package final class Clients {
 
   /// Submits the next receive, unless the client has too many unread responses or the connection is throttled.
   private func receiveMore(_ connection: Connection) {
-    guard !connection.isEnding, !connection.socket.isReceiving else { return }
+    guard !connection.isEnding, !connection.socket.isReceiving, connection.queuedInput == nil else { return }
     // If no send is in flight, the client has closed its flow control window, and its window update must be read.
     connection.isPaused =
       connection.socket.isSending && connection.waitingBytes > limits.admission.connectionBufferedBytesMax
@@ -286,6 +308,7 @@ package final class Clients {
       connection.waitingBytes = 0
       if let peer = connection.peer { arrivals.ended(peer, connection.number) }
     }
+    guard connection.queuedInput == nil else { return }
     guard connection.socket.close(), connections[connection.slot] === connection else { return }
     connections[connection.slot] = nil
     freeSlots.append(connection.slot)

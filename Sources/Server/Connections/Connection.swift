@@ -20,6 +20,9 @@ final class Connection {
   var isAdmitted = false
   var isInReserve = false
   var lastReceived: Instant
+  /// A client's input that waits for its turn; empty at the end of the stream. It is in the socket's receive buffer, so
+  /// no receive may start meanwhile.
+  var queuedInput: UnsafeRawBufferPointer?
   /// When the last send was submitted. Meaningful only while a send is in flight.
   var sendingSince: Instant = .zero
   var cachedToken = Authenticator.CachedToken()

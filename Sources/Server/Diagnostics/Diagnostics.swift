@@ -20,6 +20,7 @@ final class Diagnostics {
   private let ring: Ring
   private let logFiles: LogFiles
   private let certificates: Certificates
+  private let stalls: StallMonitor
   private let startedAt: Instant
   private var history = ActivityHistory()
   private var problems: [String] = []
@@ -29,12 +30,16 @@ final class Diagnostics {
   /// Returns the bytes by which the data can grow. Set by the server.
   var availableDiskBytes: () -> UInt64? = { nil }
 
-  init(_ configuration: Configuration, node: Node, ring: Ring, logFiles: LogFiles, certificates: Certificates) {
+  init(
+    _ configuration: Configuration, node: Node, ring: Ring, logFiles: LogFiles, certificates: Certificates,
+    stalls: StallMonitor
+  ) {
     self.configuration = configuration
     self.node = node
     self.ring = ring
     self.logFiles = logFiles
     self.certificates = certificates
+    self.stalls = stalls
     startedAt = ring.now()
     profiler = Profiler(node: configuration.node, ring: ring)
   }
@@ -63,6 +68,7 @@ final class Diagnostics {
     json.add("disk", json: disk(at: now))
     json.add("certificates", certificates.current.firstToExpire.map { self.json($0.kind, $0.certificate) })
     node.addDiagnostics(to: &json, includesKeys: query.includesKeys)
+    json.add("stalls", stalls.recentStalls(at: now))
     json.add("history", Array(history.intervals))
     if query.includesDetails {
       json.add("settings", configuration.text)

@@ -7,7 +7,7 @@ import Synchronization
 
 /// The value of `fs_events.kind`.
 enum EventKind: String, Sendable {
-  case node, peer, quorum, leader, job, shard, disk, repair, replication, certificate, limit
+  case node, peer, quorum, leader, job, shard, disk, repair, replication, certificate, limit, stall
 }
 
 /// The most recent events of this process, for `fs_events`.

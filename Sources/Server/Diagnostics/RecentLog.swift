@@ -18,6 +18,7 @@ final class RecentLog: @unchecked Sendable {
     "from", "generation", "hint", "index", "job", "leader", "limit", "limit_bytes", "memory", "moves", "new", "node",
     "owner", "pages", "peer", "request_id", "seconds", "shard", "shards", "signal", "snapshot", "suppressed_lines",
     "survivors", "term", "to", "transaction", "version", "waiting",
+    "activity", "activity_ms", "cause", "cpu_ms", "duration_ms", "stack",
   ]
   /// The messages whose `reason` comes from the operating system or from TLS.
   private static let messagesWithSafeReason: Set<String> = [

@@ -14,6 +14,9 @@ package struct FaultChange: Equatable {
   var clockAhead: Int64?
   var datacenterDelay: Nanoseconds?
   var isDatacenterCut: Bool?
+  /// These two stall the event loop once: by using this much CPU time, or by blocking for this long.
+  var loopSpin: Nanoseconds?
+  var loopSleep: Nanoseconds?
 
   /// The request as log fields.
   var fields: Logger.Metadata {
@@ -26,11 +29,13 @@ package struct FaultChange: Equatable {
     if let clockAhead { fields["clock_ahead"] = "\(clockAhead)s" }
     if let datacenterDelay { fields["datacenter_delay"] = "\(datacenterDelay.wholeMilliseconds)ms" }
     if let isDatacenterCut { fields["datacenter_cut"] = isDatacenterCut ? "on" : "off" }
+    if let loopSpin { fields["loop_spin"] = "\(loopSpin.wholeMilliseconds)ms" }
+    if let loopSleep { fields["loop_sleep"] = "\(loopSleep.wholeMilliseconds)ms" }
     return fields
   }
 }
 
-/// Injects disk, network and wall clock faults for tests. Exists only with the setting `faults: on`.
+/// Injects disk, network and wall clock faults, and stalls, for tests. Exists only with the setting `faults: on`.
 final class InjectedFaults: FaultLayer {
   /// The delay added to each write and sync of the log and the page file.
   private(set) var diskDelay = Nanoseconds.zero
@@ -49,6 +54,8 @@ final class InjectedFaults: FaultLayer {
   private(set) var isDatacenterCut = false
   /// The number of faults injected, which lets a test confirm that its fault took effect.
   private(set) var injected: UInt64 = 0
+  /// Keeps the compiler from removing the work of `spin`.
+  private(set) var spinResult = 0
   /// Returns whether the connection in a slot belongs to a peer.
   var isPeer: (_ slot: Int) -> Bool = { _ in false }
 
@@ -61,6 +68,18 @@ final class InjectedFaults: FaultLayer {
     clockAhead = change.clockAhead ?? clockAhead
     datacenterDelay = change.datacenterDelay ?? datacenterDelay
     isDatacenterCut = change.isDatacenterCut ?? isDatacenterCut
+    if let time = change.loopSpin { spin(for: time) }
+    if let time = change.loopSleep { Condition().wait(until: { false }, atMost: time, then: {}) }
+  }
+
+  /// Computes in its own frame rather than in libc, so that a test can find it in the stall's stack.
+  @inline(never) private func spin(for time: Nanoseconds) {
+    let end = threadCPUTime() + time
+    while threadCPUTime() < end {
+      var (value, step) = (spinResult, 0)
+      while step < 1_000_000 { (value, step) = (value &* 31 &+ step, step + 1) }
+      spinResult = value
+    }
   }
 
   /// Applies the clock offset to a time in seconds since 1970.

@@ -7,7 +7,7 @@ enum FaultRoutes {
   private static let aheadMax: UInt64 = 10 * 365 * 86_400
   private static let names = [
     "disk_delay", "disk_error", "disk_full", "network_delay", "drop_from", "clock_ahead", "datacenter_delay",
-    "datacenter_cut",
+    "datacenter_cut", "loop_spin", "loop_sleep",
   ]
 
   /// Parses bodies such as `{"disk_delay":"100ms"}`, `{"disk_full":"on"}` and `{"clock_ahead":"-3600s"}`. The values
@@ -21,7 +21,8 @@ enum FaultRoutes {
         diskDelay: try delay("disk_delay", object), isDiskBroken: try isOn("disk_error", object),
         isDiskFull: try isOn("disk_full", object), networkDelay: try delay("network_delay", object),
         dropFrom: try object["drop_from"].map(nodes), clockAhead: try object["clock_ahead"].map(ahead),
-        datacenterDelay: try delay("datacenter_delay", object), isDatacenterCut: try isOn("datacenter_cut", object))
+        datacenterDelay: try delay("datacenter_delay", object), isDatacenterCut: try isOn("datacenter_cut", object),
+        loopSpin: try delay("loop_spin", object), loopSleep: try delay("loop_sleep", object))
       guard change != FaultChange() else {
         throw Problem(.invalidArgument, "Specify at least one fault: \(names.joined(separator: ", ")).")
       }

@@ -23,6 +23,11 @@ package struct Exposition {
     for (key, value) in values { append("filestore_\(name){\(label)=\"\(key)\"} \(value)\n") }
   }
 
+  package mutating func counter(_ name: String, _ help: String, by labels: [(String, UInt64)]) {
+    head(name, "counter", help)
+    for (label, value) in labels { append("filestore_\(name){\(label)} \(value)\n") }
+  }
+
   package mutating func gauge(_ name: String, _ help: String, _ value: UInt64) {
     head(name, "gauge", help)
     append("filestore_\(name) \(value)\n")

@@ -18,6 +18,8 @@ extension Server {
     addReplica(&page, replicas: replicas)
     addStorage(&page)
     addEdge(&page)
+    clients.scheduler.addMetrics(to: &page, sessionDelays: clients.sql.delays)
+    stalls.addMetrics(to: &page)
     addLinks(&page)
     addProcess(&page)
     certificates.addMetrics(to: &page)

@@ -30,8 +30,17 @@ extension Clients {
     guard sql.count(of: .statement) < limits.sqlRequestsMax else {
       return respond(tooMany, to: handle, session)
     }
+    let timeout: UInt64
+    switch scheduler.admit(
+      .statement(bytes: view.body.count),
+      timeout: .milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault),
+      furtherDelay: sql.queueDelay(at: now))
+    {
+    case .admitted(let timeLeft): timeout = UInt64(timeLeft.wholeMilliseconds)
+    case .shed(let reason): return shed(reason, handle, session)
+    }
     let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
-    let (timeout, response) = (Router.timeoutMilliseconds(head) ?? Router.timeoutDefault, SQLResponse(request.format))
+    let response = SQLResponse(request.format)
     let parent = view.traceParent
     do {
       response.thread = try sql.start(

@@ -1,3 +1,4 @@
+import DequeModule
 import FSAPI
 import FSNode
 import FSPGWire
@@ -34,6 +35,11 @@ final class SQLSessions {
   private let inbox: Inbox
   /// Created with the first session, so that a node without any needs no descriptor for it.
   private var queue: MessageQueue<(SessionID, SessionThread.Message)>?
+  /// The messages that wait for a turn. A session blocks for each reply and for space for its output, which bounds
+  /// their number.
+  private var backlog = Deque<(id: SessionID, message: SessionThread.Message, arrivedAt: Instant)>()
+  /// The time that each message has waited.
+  private(set) var delays = Histogram()
   /// Iterated only where the order does not matter.
   private var entries: [SessionID: Entry] = [:]
   private var counts = Kind.allCases.map { _ in 0 }
@@ -113,22 +119,32 @@ final class SQLSessions {
     return firstProcessID + lastProcessNumber
   }
 
-  /// Handles a completion with the token `sessions`.
-  func complete(_ result: Int32) {
-    defer { queue?.poll() }
-    for (id, message) in queue?.take(result) ?? [] {
-      switch message {
-      case .event(let event): inbox.put(.session(id, event))
-      case .sweepRequested: sweep()
-      case .output, .resumedInput, .completed, .replied: entries[id]?.deliver(message)
-      case .finished:
-        inbox.put(.session(id, .closed))
-        if sweeper?.id == id { sweeper = nil }
-        guard let entry = entries.removeValue(forKey: id) else { continue }
-        counts[entry.kind.rawValue] -= 1
-        sessionsByProcessID[entry.key.processID] = nil
-        entry.deliver(message)
-      }
+  /// Handles a completion with the token `sessions`, by queuing the messages.
+  func complete(_ result: Int32, at now: Instant) {
+    for (id, message) in queue?.take(result) ?? [] { backlog.append((id, message, now)) }
+    queue?.poll()
+  }
+
+  var hasQueuedMessages: Bool { !backlog.isEmpty }
+
+  /// Returns how long the oldest queued message has waited.
+  func queueDelay(at now: Instant) -> Nanoseconds { now - (backlog.first?.arrivedAt ?? now) }
+
+  /// Handles the oldest queued message. Each session has one request at a time, so the sessions take turns.
+  func handleQueuedMessage(at now: Instant) {
+    let (id, message, arrivedAt) = backlog.removeFirst()
+    delays.record(now - arrivedAt)
+    switch message {
+    case .event(let event): inbox.put(.session(id, event))
+    case .sweepRequested: sweep()
+    case .output, .resumedInput, .completed, .replied: entries[id]?.deliver(message)
+    case .finished:
+      inbox.put(.session(id, .closed))
+      if sweeper?.id == id { sweeper = nil }
+      guard let entry = entries.removeValue(forKey: id) else { return }
+      counts[entry.kind.rawValue] -= 1
+      sessionsByProcessID[entry.key.processID] = nil
+      entry.deliver(message)
     }
   }
 

@@ -12,12 +12,13 @@ enum Limit: String, CaseIterable {
   case responseBuffer = "response-buffer"
   case queues
   case peerBuffer = "peer-buffer"
+  case cpu
 
   /// Whether any burst of requests can reach the limit, which is then ordinary backpressure.
   fileprivate var isBackpressure: Bool {
     switch self {
     case .connections, .connectionMemory, .descriptors, .watches: false
-    case .requests, .requestMemory, .responseBuffer, .queues, .peerBuffer: true
+    case .requests, .requestMemory, .responseBuffer, .queues, .peerBuffer, .cpu: true
     }
   }
 
@@ -34,6 +35,7 @@ enum Limit: String, CaseIterable {
     case .responseBuffer: "the response buffer is full; raise `memory` or find the clients that read slowly"
     case .queues: "the read and write queues are full; raise `memory`, use faster disks or reduce the load"
     case .peerBuffer: "the send buffer for a peer is full; check the network and the peers, or raise `memory`"
+    case .cpu: "requests arrive faster than the CPU can serve them; send fewer at once or add nodes"
     }
   }
 }

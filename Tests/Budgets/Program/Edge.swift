@@ -61,6 +61,7 @@ final class Edge {
     for completion in completions { complete(completion) }
     clients.sweep()
     if now >= leader.node.nextDeadline { step(.tick, now) }
+    while clients.hasQueuedInput { clients.handleQueuedInput() }
     inbox.take(into: &events)
     for event in events { step(event, now) }
     events.removeAll(keepingCapacity: true)

@@ -1,0 +1,90 @@
+import FSPrimitives
+import Testing
+
+@testable import FSServer
+
+private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milliseconds) }
+
+@Suite struct StallDetectorTests {
+  private var detector = StallDetector()
+
+  /// Runs a turn in which each activity lasts for its number of milliseconds. `cpu` is the CPU time before and after
+  /// it.
+  private mutating func turn(
+    from start: UInt64 = 100, _ steps: [(LoopActivity, UInt64)], cpu: ClosedRange<UInt64> = 0...0
+  ) -> Stall? {
+    _ = detector.beginTurn(at: at(start), due: .never) { .milliseconds(cpu.lowerBound) }
+    var now = start
+    for (activity, milliseconds) in steps {
+      detector.enter(activity, at: at(now))
+      now += milliseconds
+    }
+    return detector.endTurn(at: at(now)) { .milliseconds(cpu.upperBound) }
+  }
+
+  @Test mutating func aStallNamesTheActivityWithTheMostTimeInItsTurn() {
+    #expect(turn(from: 10, [(.phase(.output), 10)]) == nil)
+    let read = LoopActivity.completion(.pageRead)
+    let stall = turn([(read, 3), (.phase(.timers), 1), (read, 3), (.phase(.output), 5)], cpu: 50...61)
+    #expect(
+      stall
+        == Stall(
+          began: at(100), duration: .milliseconds(12), activity: read, activityTime: .milliseconds(6),
+          cpuTime: .milliseconds(11)))
+    #expect(stall?.cause == .cpu && stall?.activity.name == "page-read-completion")
+  }
+
+  @Test mutating func aStallWithLittleCPUTimeIsOffCPU() {
+    let stall = turn([(.phase(.endOfTurn), 40)], cpu: 50...55)
+    #expect(stall?.cause == .offCPU && stall?.activity.name == "end-of-turn")
+  }
+
+  @Test mutating func onlyAWaitThatEndsLateIsAStall() {
+    _ = turn([(.phase(.output), 1)])
+    #expect(detector.beginTurn(at: at(5005), due: at(5000)) { .zero } == nil)
+    _ = detector.endTurn(at: at(5006)) { .zero }
+    // A deadline in the past means that the loop did not want to sleep.
+    let stall = detector.beginTurn(at: at(5036), due: .zero) { .zero }
+    #expect(stall?.activity == .phase(.wait) && stall?.duration == .milliseconds(30) && stall?.cause == .offCPU)
+  }
+
+  @Test mutating func shortTurnsRarelyReadTheCPUTime() {
+    var reads = 0
+    func cpuTime() -> Nanoseconds {
+      reads += 1
+      return .zero
+    }
+    for step in UInt64(0)..<1000 {
+      let now = at(100) + .microseconds(10 * step)
+      _ = detector.beginTurn(at: now, due: .never, cpuTime: cpuTime)
+      _ = detector.endTurn(at: now + .microseconds(5), cpuTime: cpuTime)
+    }
+    #expect(reads == 10)
+  }
+}
+
+@Suite struct StallHistoryTests {
+  private var history = StallHistory()
+
+  private mutating func record(at time: UInt64, _ milliseconds: UInt64, _ phase: LoopActivity.Phase = .timers) -> Int? {
+    let duration = Nanoseconds.milliseconds(milliseconds)
+    return history.record(
+      Stall(began: at(time), duration: duration, activity: .phase(phase), activityTime: duration, cpuTime: .zero))
+  }
+
+  @Test mutating func oneStallAMinuteIsLoggedAndAnyThatIsTwiceAsLong() {
+    let logged = [(0, 20), (1000, 39), (2000, 11), (3000, 40), (62_000, 11), (63_000, 11)].map { record(at: $0, $1) }
+    #expect(logged == [0, nil, nil, 2, nil, 1])
+    _ = record(at: 64_000, 11, .output)
+    #expect(history.totals.map(\.count) == [6, 1] && history.totalTime == .milliseconds(143))
+  }
+
+  @Test mutating func longStallsAreKeptForAMinute() {
+    _ = record(at: 0, 99)
+    _ = record(at: 1000, 100)
+    #expect(history.recent(at: at(2000)).map(\.began) == [at(1000)])
+    #expect(history.recent(at: at(61_100)).isEmpty)
+    for step in UInt64(0)..<200 { _ = record(at: 2000 + 100 * step, 100) }
+    #expect(history.recent(at: at(30_000)).count == StallHistory.recentMax)
+  }
+}
