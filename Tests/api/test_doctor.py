@@ -75,7 +75,8 @@ class Case(TransactionCase):
         done = self.fscluster("doctor", "--json", *arguments, site=site, codes=(0, 3))
         findings = json.loads(done.stdout)["findings"]
         self.assertEqual(done.returncode, 3 if findings else 0)
-        return findings
+        # A busy machine can stall any node. test_overload.py provokes that finding.
+        return [one for one in findings if one["kind"] != "stall"]
 
     def until(self, matches, *arguments, site=None):
         """Runs doctor until its findings match, and returns them."""

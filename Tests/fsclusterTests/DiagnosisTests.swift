@@ -84,6 +84,12 @@ import Testing
     #expect(findings { $0.reports[0].disk.shortage = "disk-limit" } == ["full-disk n1"])
   }
 
+  @Test func stallsAreReportedOnceTheyAddUp() {
+    let stall = NodeDiagnostics.Stall(activity: "timers", cause: "cpu", durationMs: 1000)
+    #expect(findings { $0.reports[1].stalls = [stall, stall] } == [])
+    #expect(findings { $0.reports[1].stalls = [stall, stall, stall] } == ["stall n2"])
+  }
+
   @Test(arguments: [(999, 999, false), (1000, 20_000, false), (1000, 10_000, true)])
   func aHotKeyNeedsBothARateAndAShare(rate: UInt64, total: UInt64, isHot: Bool) {
     let load = NodeDiagnostics.Load(

@@ -13,6 +13,7 @@ struct Finding: Encodable, Equatable {
     case oldSnapshot = "old-snapshot"
     case hotKey = "hot-key"
     case latency
+    case stall
     case nodeProblem = "node-problem"
   }
 

@@ -78,6 +78,13 @@ struct NodeDiagnostics: Decodable {
     var lockWaits: [String]
   }
 
+  struct Stall: Decodable {
+    var activity: String
+    /// `cpu` or `off-cpu`.
+    var cause: String
+    var durationMs: UInt64
+  }
+
   struct Latency: Codable, Equatable {
     var count: UInt64
     var medianUs: UInt64
@@ -117,6 +124,8 @@ struct NodeDiagnostics: Decodable {
   var retainedBytes: UInt64
   var standby: Standby?
   var keys: Keys?
+  /// The stalls of 100 ms or more in the last minute. Nil if the node is too old to report them.
+  var stalls: [Stall]?
   /// Oldest first.
   var history: [Interval]
   var settings: String?

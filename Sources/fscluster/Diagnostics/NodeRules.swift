@@ -4,6 +4,8 @@ struct NodeRules {
   private static let slowWriteMicroseconds: UInt64 = 50_000
   private static let hangingWriteMilliseconds: UInt64 = 5000
   private static let nearlyFullPercent: UInt64 = 80
+  /// A twentieth of the minute that the report covers. Occasional stalls are normal on a shared machine.
+  private static let stalledMilliseconds: UInt64 = 3000
 
   /// The node's report in the first survey, if it responded to it.
   let before: NodeDiagnostics?
@@ -12,7 +14,7 @@ struct NodeRules {
   private var node: String { report.node }
 
   var findings: [Finding] {
-    [failure, fullDisk, slowDisk, certificate, standby].compactMap { $0 } + latencies + problems
+    [failure, fullDisk, slowDisk, certificate, standby, stall].compactMap { $0 } + latencies + problems
   }
 
   private var failure: Finding? {
@@ -99,6 +101,31 @@ struct NodeRules {
         )
       }
     return Finding(kind: .standbyLag, nodes: [node], cause: cause, remedy: remedy)
+  }
+
+  private var stall: Finding? {
+    let stalls = report.stalls ?? []
+    let total = stalls.reduce(0) { $0 + $1.durationMs }
+    guard total >= Self.stalledMilliseconds, let longest = stalls.max(by: { $0.durationMs < $1.durationMs }) else {
+      return nil
+    }
+    let (state, remedy) =
+      if longest.cause == "cpu" {
+        (
+          "running on the CPU",
+          "Find the stack under `the event loop stalled` in the node's log, or run `fscluster profile \(node)`."
+        )
+      } else {
+        (
+          "blocked or waiting for a CPU",
+          "Check the machine for other load, a CPU quota, swapping and CPU steal, and for a slow log destination."
+        )
+      }
+    return Finding(
+      kind: .stall, nodes: [node],
+      cause: "The event loop of \(node) has stalled for \(Pretty.milliseconds(total)) of the last minute. The longest "
+        + "stall took \(Pretty.milliseconds(longest.durationMs)), in \(longest.activity), mostly \(state).",
+      remedy: remedy)
   }
 
   private var latencies: [Finding] {
