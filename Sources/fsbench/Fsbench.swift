@@ -15,6 +15,7 @@ import ArgumentParser
 /// | random keys on a cluster | etcd |
 /// | transactions | etcd, PostgreSQL, a single-row write |
 /// | standby, restore | the same writes without a link, an import |
+/// | goodput under overload | the same cluster at its peak |
 /// | checkpoints | the same run between checkpoints |
 /// | encryption | an unencrypted cluster |
 ///
@@ -38,6 +39,6 @@ struct Fsbench: ParsableCommand {
     subcommands: [
       DiskCommand.self, LogCommand.self, EngineCommand.self, RecoveryCommand.self, APICommand.self, KeysCommand.self,
       CheckpointCommand.self, EncryptionCommand.self, MemoryCommand.self, TablesCommand.self, FailoverCommand.self,
-      TransactionsCommand.self, DatacenterCommand.self,
+      TransactionsCommand.self, DatacenterCommand.self, OverloadCommand.self,
     ])
 }

@@ -52,14 +52,15 @@ private final class FakeSystem: LoadedSystem {
   /// Runs `body` with two systems of 20 keys and 60 requests per run. The flush counter rises by `flushes` between
   /// samples.
   private func compare(
-    perSecond: Double? = nil, flushes rise: UInt64 = 60,
+    perSecond: Double? = nil, includesHalfLoad: Bool = false, flushes rise: UInt64 = 60,
     _ body: (KeysComparison, [FakeSystem], Trail) throws -> Void
   ) throws {
     let trail = Trail()
     let systems = [try FakeSystem("FileStore", trail), try FakeSystem("etcd", trail)]
     defer { for system in systems { system.stop() } }
     let settings = KeysComparison.Settings(
-      shapes: [.single], keys: 20, seed: 1, amount: .requests(60), perSecond: perSecond, fillSecondsMax: 10)
+      shapes: [.single], keys: 20, seed: 1, amount: .requests(60), perSecond: perSecond, fillSecondsMax: 10,
+      includesHalfLoad: includesHalfLoad)
     var flushes: UInt64 = 0
     let comparison = KeysComparison(
       systems, tls: nil, settings: settings, machine: Machine(ticks: { Ticks(total: 0, stolen: 0) }),
@@ -127,6 +128,19 @@ private final class FakeSystem: LoadedSystem {
         #expect(measurements[rate].unit == .perSecond && measurements[latency].unit == .seconds)
         #expect(measurements[latency + 1].value <= measurements[latency + 4].value, "P50 and the maximum")
       }
+    }
+  }
+
+  @Test func halfLoadIsAtMostHalfOfEachSystemsOwnPeak() throws {
+    try compare(includesHalfLoad: true) { comparison, _, trail in
+      try comparison.round()
+      #expect(trail.steps.suffix(4) == ["read FileStore", "read etcd", "read FileStore", "read etcd"])
+      let peak = try #require(comparison.measurements.first { $0.name == "keys/read/1x1" })
+      let half = try #require(comparison.measurements.first { $0.name == "half-load/read" })
+      // The last of 60 requests arrives after 59 intervals.
+      #expect(half.value <= peak.value * 0.51)
+      #expect(try #require(half.reference).value <= #require(peak.reference).value * 0.51)
+      #expect(comparison.measurements.contains { $0.name == "half-load/read/latency/p99" && $0.ratio != nil })
     }
   }
 

@@ -29,6 +29,16 @@ import Testing
     #expect(schedule.nextArrival == nil)
   }
 
+  @Test func withPatienceOldArrivalsAreDropped() {
+    var plan = LoadPlan(shape: .single, amount: .seconds(1), perSecond: 1000)
+    plan.patience = .milliseconds(10)
+    var schedule = Schedule(plan, start: start)
+    #expect(schedule.begin(at: after(5)) == start)
+    #expect(schedule.begin(at: after(500)) == after(490))
+    #expect(schedule.begin(at: after(500)) == after(491))
+    #expect(schedule.begin(at: after(2000)) == nil && schedule.isOver(at: after(2000)))
+  }
+
   @Test func withARateRequestsArriveOnSchedule() {
     var schedule = schedule(.seconds(0.003), perSecond: 1000)
     #expect(schedule.begin(at: after(0)) == after(0))

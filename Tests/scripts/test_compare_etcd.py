@@ -328,7 +328,7 @@ class Keys(unittest.TestCase):
             "fsbench keys --filestore http://127.0.0.1:102 --token-file /t --etcd http://127.0.0.1:201 --keys 1000")
         self.assertEqual(
             " ".join(keys.measuring(store, other, options)),
-            "--filled --json --filestore-pids 11,12,13 --etcd-pids 11,12 --shapes 16x16 --rounds 2 --seconds 0.5")
+            "--filled --json --half-load --filestore-pids 11,12,13 --etcd-pids 11,12 --shapes 16x16 --rounds 2 --seconds 0.5")
 
     def test_etcd_is_restarted_between_filling_and_measuring(self):
         steps = []
@@ -388,9 +388,9 @@ class Options(unittest.TestCase):
             self.assertEqual(caught.exception.code, 2)
 
     def test_thresholds_apply_to_the_requested_parts(self):
-        self.assertEqual(self.parts(), ["write/", "read/", "forwarded/", "tls/", "keys/"])
+        self.assertEqual(self.parts(), ["write/", "read/", "forwarded/", "tls/", "keys/", "half-load/"])
         self.assertEqual(self.parts("--no-tls", "--keys", "0"), ["write/", "read/", "forwarded/"])
-        self.assertEqual(self.parts("--only-keys"), ["keys/"])
+        self.assertEqual(self.parts("--only-keys"), ["keys/", "half-load/"])
 
 
 if __name__ == "__main__":

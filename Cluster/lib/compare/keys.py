@@ -42,7 +42,7 @@ def arguments(fsbench, store, other, options, token_file):
 
 def measuring(store, other, options):
     """Returns the extra arguments for measuring once the keys are loaded."""
-    return ["--filled", "--json", "--filestore-pids", pids(store.children), "--etcd-pids", pids(other.children),
+    return ["--filled", "--json", "--half-load", "--filestore-pids", pids(store.children), "--etcd-pids", pids(other.children),
             "--shapes", SHAPES, "--rounds", str(options.rounds), "--seconds", str(options.seconds)]
 
 

@@ -23,19 +23,28 @@ struct KeysCommand: ParsableCommand {
       keys/write/CxM and keys/read/CxM are rates. …/latency is the mean latency, also given as …/latency/p50, p99, \
       p99.9 and max. …/cpu is the CPU time of the system's processes per request. With --rate, requests arrive at a \
       fixed rate and latency is measured from their arrival. http:// is unencrypted, and https:// uses TLS 1.3.
+
+      With --half-load, each round ends with reads that arrive at half of the best rate that each system has reached \
+      in that round: half-load/read, with the same latencies.
       """)
 
   @OptionGroup var report: ReportOptions
   @OptionGroup var repetition: RoundsOptions
   @OptionGroup(title: "Systems") var systems: KeysSystemsOptions
   @OptionGroup(title: "Load") var load: KeysLoadOptions
+  @Flag(help: "Also measure reads at half of each system's peak rate.") var halfLoad = false
+
+  func validate() throws {
+    if halfLoad, load.rate != nil { throw ValidationError("--half-load finds its own rate; omit --rate.") }
+  }
 
   func run() throws {
     try reportingErrors { () throws(BenchError) in
       let machine = Machine()
       let tls = try systems.makeTLS()
-      let comparison = KeysComparison(
-        try systems.make(tls: tls), tls: tls, settings: load.settings, machine: machine)
+      var settings = load.settings
+      settings.includesHalfLoad = halfLoad
+      let comparison = KeysComparison(try systems.make(tls: tls), tls: tls, settings: settings, machine: machine)
       if !load.filled { try comparison.fill() }
       try comparison.checkFilled()
       if load.fillOnly { return }
