@@ -61,6 +61,10 @@ package struct Exposition: Sendable {
     add(name, "counter", help, .sum, values.map { ("{\(label)=\"\($0)\"}", $1, false) })
   }
 
+  package mutating func counter(_ name: String, _ help: String, by labels: [(String, UInt64)]) {
+    add(name, "counter", help, .sum, labels.map { ("{\($0)}", $1, false) })
+  }
+
   package mutating func gauge(_ name: String, _ help: String, _ value: UInt64, across lanes: Combination = .sum) {
     add(name, "gauge", help, lanes, [("", value, false)])
   }
