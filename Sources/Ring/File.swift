@@ -14,7 +14,8 @@ package struct File: ~Copyable, Sendable {
     package static let write = Options(rawValue: 1)
     /// Creates the file if it does not exist, by default with mode 0600.
     package static let create = Options(rawValue: 2)
-    /// Fails if the file exists.
+    /// With `create`, fails if the file exists. Without it, claims a block device, and fails with EBUSY if that is
+    /// mounted or claimed.
     package static let exclusive = Options(rawValue: 4)
     /// O_DIRECT: bypasses the page cache. Buffers, lengths and offsets must be aligned.
     package static let direct = Options(rawValue: 8)

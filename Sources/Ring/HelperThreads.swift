@@ -118,6 +118,8 @@ final class HelperThreads: @unchecked Sendable {
       let result: Int =
         switch UInt32(job.opcode) {
         case IORING_OP_READ.rawValue: pread(job.fd, memory, Int(job.len), off_t(job.off))
+        case IORING_OP_WRITE.rawValue where job.rw_flags != 0:
+          fs_write_with_flags(job.fd, memory, Int(job.len), job.off, job.rw_flags)
         case IORING_OP_WRITE.rawValue: pwrite(job.fd, memory, Int(job.len), off_t(job.off))
         case IORING_OP_FSYNC.rawValue: Int(job.fsync_flags == 0 ? fsync(job.fd) : fdatasync(job.fd))
         case IORING_OP_FALLOCATE.rawValue: Int(fs_allocate(job.fd, job.off, job.addr))

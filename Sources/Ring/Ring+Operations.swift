@@ -45,6 +45,13 @@ extension Ring {
     entry.pointee.user_data = token
   }
 
+  /// Receives into `receiveBuffers` until a completion without `isMore`.
+  func receiveMany(_ socket: Int32, token: UInt64) {
+    guard let entry = entry(.receive, socket, token, ReceiveBuffers.bufferBytes) else { return }
+    fs_uring_prep_receive_many(entry, socket, ReceiveBuffers.group)
+    entry.pointee.user_data = token
+  }
+
   /// Sends as much as the socket accepts without blocking, and returns the count, or 0 on any failure. There is no
   /// completion, which saves a turn of the event loop. Pass the remainder to `send`, which waits and reports errors.
   package func sendNow(_ socket: Int32, _ bytes: UnsafeRawBufferPointer) -> Int {
@@ -106,6 +113,13 @@ extension Ring {
 
   // MARK: Other operations
 
+  /// Makes the next `wait` return a completion with `result`, without involving the kernel. If it stands for an
+  /// `operation`, the fault layer may replace the result.
+  package func post(_ result: Int32, token: UInt64, as operation: RingOperation? = nil) {
+    let injected = operation.flatMap { faults?.decide($0, descriptor: -1, token: token, count: 0) }
+    held.append(Completion(token: token, result: injected ?? result, flags: 0))
+  }
+
   /// Completes once when the descriptor is readable. The result is the poll mask.
   package func pollReadable(_ descriptor: Int32, token: UInt64) {
     guard let entry = entry(.poll, descriptor, token) else { return }
@@ -150,7 +164,7 @@ extension Ring {
 
   /// Returns a free submission entry, submitting first if the queue is full. Returns nil if the fault layer intercepted
   /// the operation.
-  private func entry(
+  func entry(
     _ operation: RingOperation, _ descriptor: Int32, _ token: UInt64, _ count: Int = 0
   ) -> UnsafeMutablePointer<io_uring_sqe>? {
     if let faults, let result = faults.decide(operation, descriptor: descriptor, token: token, count: count) {
@@ -169,6 +183,7 @@ extension Ring {
   /// Submits the queued entries without waiting. `wait` also submits.
   package func submit() {
     if let emulated { return emulated.submit() }
+    if let polledRing, polledRing.polledInFlight > 0 { polledRing.submit() }
     let code = io_uring_submit(ring)
     precondition(
       code >= 0 || code == -EBUSY || code == -EAGAIN || code == -EINTR,

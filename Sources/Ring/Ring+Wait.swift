@@ -11,7 +11,9 @@ extension Ring {
   /// next call. Before sleeping, the method polls for up to `polling`, yielding the CPU between checks.
   package func wait(until deadline: Instant?, polling: Nanoseconds = .zero) -> UnsafeBufferPointer<Completion> {
     let deadline = late.isEmpty ? deadline : releaseLate(deadline)
-    if !held.isEmpty {
+    if let polledRing, polledRing.polledInFlight > 0 {
+      poll(polledRing, until: deadline)
+    } else if !held.isEmpty {
       enter(until: .zero)
     } else if polling == .zero {
       enter(until: deadline)
@@ -40,6 +42,23 @@ extension Ring {
     }
     polled = polled + (now - start)
     enter(until: hasCompletions ? .zero : deadline)
+  }
+
+  /// Polls both rings until either has a completion. The polled ring raises no interrupt that could end a sleep.
+  private func poll(_ device: Ring, until deadline: Instant?) {
+    enter(until: .zero)
+    let start = bootTime()
+    var now = start
+    while true {
+      let completions = device.wait(until: .zero)
+      device.polledInFlight -= completions.count
+      held.append(contentsOf: completions)
+      if !held.isEmpty || hasCompletions || now >= deadline ?? .never { break }
+      sched_yield()
+      now = bootTime()
+    }
+    polled = polled + (now - start)
+    if now > start, hasCompletions { enter(until: .zero) }
   }
 
   private var hasCompletions: Bool {
@@ -91,7 +110,8 @@ extension Ring {
     // Do not use `completions`: the caller may still be iterating over it.
     let fresh = UnsafeMutablePointer<Completion>.allocate(capacity: completionsMax)
     defer { fresh.deallocate() }
-    held.append(contentsOf: UnsafeBufferPointer(start: fresh, count: harvest(into: fresh, limit: completionsMax)))
+    let count = delayCompletions(fresh, harvest(into: fresh, limit: completionsMax))
+    held.append(contentsOf: UnsafeBufferPointer(start: fresh, count: count))
   }
 
   // MARK: Injected faults
@@ -104,8 +124,10 @@ extension Ring {
     for i in 0..<count {
       let completion = fresh[i]
       let delay = faults.delay(of: completion)
-      if delay > .zero {
-        late.append((now + delay, completion))
+      // The completions of a multishot operation must stay in order, even if the delay has changed.
+      let previous = late.last { $0.completion.token == completion.token }
+      if delay > .zero || previous != nil {
+        late.append((max(now + delay, previous?.due ?? .zero), completion))
       } else {
         fresh[left] = completion
         left += 1

@@ -34,7 +34,10 @@ private let closedRings = Atomic(0)
 /// **Invariants.** Only the creating thread uses a ring; the kernel rejects others. Every operation except a multishot
 /// one completes exactly once. Completions with `Ring.ownToken` are not returned.
 ///
-/// **Out of scope.** The ring has no retries, no buffers and no timer wheel. `wait` takes a single deadline.
+/// **Optional features.** Registered files (`RingFile`), registered buffers (`register`), multishot receive
+/// (`MultishotReceiver`) and polled I/O (`startPolling`) are used where the kernel allows them (Docs/Decisions/0069).
+///
+/// **Out of scope.** The ring has no retries and no timer wheel. `wait` takes a single deadline.
 ///
 /// If the kernel does not allow io_uring, as in many containers, an `EmulatedRing` provides the same behavior with
 /// other system calls, and `setupError` explains how to enable io_uring.
@@ -64,7 +67,7 @@ package final class Ring {
   /// Completions delayed by the fault layer, with their due times.
   @exclusivity(unchecked) var late: [(due: Instant, completion: Completion)] = []
   /// The fault injector, set by tests and by `faults:`. Nil in production.
-  @exclusivity(unchecked) package var faults: (any FaultLayer)?
+  @exclusivity(unchecked) package var faults: (any FaultLayer)? { didSet { polledRing?.faults = faults } }
   /// Whether multishot accept is supported (Linux 5.19). Otherwise each accept completes once, without `isMore`.
   package let acceptsMany: Bool
   /// Whether the ring uses DEFER_TASKRUN and SINGLE_ISSUER (Linux 6.1), so that completions are processed only inside
@@ -72,6 +75,16 @@ package final class Ring {
   package let isDeferred: Bool
   /// The total time that `wait` has spent polling.
   @exclusivity(unchecked) package var polled = Nanoseconds.zero
+  @exclusivity(unchecked) var registrations: Registrations
+  /// The buffers for multishot receives. Nil unless `provideReceiveBuffers` has succeeded.
+  @exclusivity(unchecked) package private(set) var receiveBuffers: ReceiveBuffers?
+  /// The ring for polled I/O, whose completions `wait` returns too. Nil unless `startPolling` has succeeded.
+  @exclusivity(unchecked) private(set) var polledRing: Ring?
+  /// Whether this is the polled ring of another ring, and the number of its operations in flight.
+  let isPolled: Bool
+  @exclusivity(unchecked) var polledInFlight = 0
+  /// IORING_SETUP_SQE128 and IORING_SETUP_CQE32.
+  private static let largeEntryFlags: UInt32 = 1 << 10 | 1 << 11
 
   /// Whether `FILESTORE_IO_URING=off` forces emulation.
   package static var forcesEmulation: Bool {
@@ -80,13 +93,23 @@ package final class Ring {
   }
 
   /// Creates a ring for the calling thread. `entries` is the size of the submission queue; the completion queue is four
-  /// times as large. `emulated` forces emulation even if io_uring is available.
-  package init(entries: Int = 1024, emulated forcesEmulation: Bool = Ring.forcesEmulation) throws(RingError) {
+  /// times as large. `emulated` forces emulation even if io_uring is available. `largeEntries` requests the entries
+  /// that NVMe commands need (Linux 5.19); see `hasLargeEntries`.
+  package convenience init(
+    entries: Int = 1024, emulated forcesEmulation: Bool = Ring.forcesEmulation, largeEntries: Bool = false
+  ) throws(RingError) {
+    try self.init(entries: entries, forcesEmulation: forcesEmulation, largeEntries: largeEntries, isPolled: false)
+  }
+
+  private init(entries: Int, forcesEmulation: Bool, largeEntries: Bool, isPolled: Bool) throws(RingError) {
     precondition(entries >= 8 && entries <= 16384, "a ring has between 8 and 16384 entries")
     self.entries = entries
     completionsMax = entries * 4
     ring = .allocate(capacity: 1)
-    let made = forcesEmulation ? (code: 0, deferred: false) : Ring.setUp(ring, entries: entries)
+    self.isPolled = isPolled
+    let made =
+      forcesEmulation
+      ? (code: 0, deferred: false) : Ring.setUp(ring, entries: entries, largeEntries: largeEntries, isPolled: isPolled)
     setupError = made.code == 0 ? nil : RingError(code: -made.code)
     emulated = made.code != 0 || forcesEmulation ? EmulatedRing(entries: entries) : nil
     if emulated == nil, made.code != 0 || forcesEmulation {
@@ -94,6 +117,7 @@ package final class Ring {
       throw setupError ?? RingError(code: EMFILE)
     }
     _ = closedRings.load(ordering: .acquiring)
+    registrations = Registrations(ring, isEmulated: emulated != nil)
     isDeferred = made.deferred
     acceptsMany = made.deferred
     times = .allocate(capacity: entries)
@@ -116,15 +140,17 @@ package final class Ring {
 
   /// Tries the best flags first. An older kernel returns EINVAL for flags that it does not know.
   private static func setUp(
-    _ ring: UnsafeMutablePointer<io_uring>, entries: Int
+    _ ring: UnsafeMutablePointer<io_uring>, entries: Int, largeEntries: Bool, isPolled: Bool
   ) -> (code: Int32, deferred: Bool) {
     let common = IORING_SETUP_CQSIZE | IORING_SETUP_CLAMP
-    let choices = [
+    var choices = [
       // 1 << 12: SINGLE_ISSUER, 1 << 9: TASKRUN_FLAG
       (common | 1 << 12 | 1 << 9 | IORING_SETUP_DEFER_TASKRUN | IORING_SETUP_SUBMIT_ALL, true),
       (common | IORING_SETUP_COOP_TASKRUN | IORING_SETUP_SUBMIT_ALL, false),
       (common, false),
     ]
+    if isPolled { choices = [(common | IORING_SETUP_IOPOLL | IORING_SETUP_SUBMIT_ALL, false)] }
+    if largeEntries { choices = choices.map { ($0 | largeEntryFlags, $1) } + choices }
     var code: Int32 = -EINVAL
     for (flags, deferred) in choices {
       ring.initialize(to: io_uring())
@@ -149,6 +175,38 @@ package final class Ring {
 
   /// Returns the current time by CLOCK_BOOTTIME.
   package func now() -> Instant { bootTime() }
+
+  // MARK: Optional features
+
+  package var isEmulated: Bool { emulated != nil }
+  package var hasLargeEntries: Bool { !isEmulated && ring.pointee.flags & Ring.largeEntryFlags != 0 }
+  package var hasRegisteredFiles: Bool { registrations.hasFiles }
+  package var hasRegisteredBuffers: Bool { registrations.hasBuffers }
+
+  /// Registers memory for the reads and writes of `RingFile`, if the kernel and the limit on locked memory allow it.
+  /// The ring retains `owner`, which must keep the memory mapped. Call it after `startPolling`.
+  package func register(_ memory: UnsafeRawBufferPointer, owner: AnyObject) {
+    registrations.add(buffer: memory, owner: owner)
+    polledRing?.register(memory, owner: owner)
+  }
+
+  /// Enables multishot receive, if the kernel supports it (Linux 6.1).
+  package func provideReceiveBuffers() {
+    if isDeferred, receiveBuffers == nil { receiveBuffers = ReceiveBuffers(ring) }
+  }
+
+  /// Returns a second ring, whose operations complete without interrupts, or nil if it cannot be created.
+  ///
+  /// Use it only through `RingFile`, for reads and writes on an NVMe device with poll queues. This ring's `wait`
+  /// returns their completions, and does not sleep while any of them is in flight.
+  package func startPolling() -> Ring? {
+    guard polledRing == nil, !isEmulated else { return polledRing }
+    let made = try? Ring(entries: 512, forcesEmulation: false, largeEntries: hasLargeEntries, isPolled: true)
+    guard let made, !made.isEmulated, made.hasLargeEntries == hasLargeEntries else { return nil }
+    made.faults = faults
+    polledRing = made
+    return made
+  }
 }
 
 /// Returns the current time by CLOCK_BOOTTIME, which is monotonic and includes time in suspend.

@@ -319,7 +319,7 @@ package final class Server {
     let index = Token.index(of: completion.token)
     let result = completion.result
     switch Token.kind(of: completion.token) {
-    case .receive: clients.received(index, result)
+    case .receive: clients.received(index, completion)
     case .send: clients.sent(index, result)
     case .accept: clients.accepted(result)
     case .linkReceive: links.link(at: index).received(result, now)

@@ -139,7 +139,7 @@ package final class Clients {
     if slot == connections.count { connections.append(nil) }
     let socket = SocketPump(
       descriptor, ring: ring, receive: Token(.receive, slot), send: Token(.send, slot), bufferBytes: 16 << 10,
-      bufferBytesMax: 256 << 10)
+      bufferBytesMax: 256 << 10, multishot: true)
     let transport = ServerConnection(context, scratch: scratch, limits: limits.http, budget: bodies)
     let connection = Connection(slot: slot, number: nextNumber, transport: transport, socket: socket, now: now)
     nextNumber += 1
@@ -154,10 +154,11 @@ package final class Clients {
 
   // MARK: - I/O
 
-  package func received(_ slot: Int, _ result: Int32) {
+  package func received(_ slot: Int, _ completion: Completion) {
     guard let connection = connections[slot] else { preconditionFailure("a receive in flight has its connection") }
-    let bytes = connection.socket.received(result)
+    let bytes = connection.socket.received(completion)
     if connection.isEnding { return end(connection) }
+    guard let bytes else { return }
     guard bytes.count > 0 else {
       connection.transport.inputEnded()
       takeEvents(connection)

@@ -2,14 +2,19 @@ import FSRing
 
 /// Tracks a socket's operations in flight and closes it safely: cancel them, wait for all completions, then close.
 ///
-/// At most one receive and one send are in flight. The kernel owns the receive buffer while `isReceiving` is true.
+/// At most one receive and one send are in flight. The kernel owns the receive buffer during a receive.
+/// With `multishot`, receives come from a `MultishotReceiver` whenever that is possible.
 /// Callers try `sendNow` first, because most sockets accept the data immediately and no completion is needed.
 final class SocketPump {
   let descriptor: Int32
   private let ring: Ring
   private let receiveToken: UInt64
   private let sendToken: UInt64
+  /// Whether the bytes that `receive` asked for are outstanding.
   private(set) var isReceiving = false
+  private let multishot: MultishotReceiver?
+  /// Whether a receive into `buffer` is in flight.
+  private var isUsingBuffer = false
   private(set) var isSending = false
   var isConnecting = false
   private(set) var isClosing = false
@@ -20,7 +25,11 @@ final class SocketPump {
   private var wasFull = false
   private var wasSmall = false
 
-  init(_ descriptor: Int32, ring: Ring, receive: Token, send: Token, bufferBytes: Int, bufferBytesMax: Int) {
+  init(
+    _ descriptor: Int32, ring: Ring, receive: Token, send: Token, bufferBytes: Int, bufferBytesMax: Int,
+    multishot: Bool = false
+  ) {
+    self.multishot = multishot ? MultishotReceiver(descriptor, ring: ring, token: receive.rawValue) : nil
     self.descriptor = descriptor
     self.ring = ring
     receiveToken = receive.rawValue
@@ -36,13 +45,15 @@ final class SocketPump {
   }
 
   /// Whether no operation is in flight.
-  var isQuiet: Bool { !isReceiving && !isSending && !isConnecting }
+  var isQuiet: Bool { !isUsingBuffer && !isSending && !isConnecting && multishot?.isQuiet != false }
 
   func receive() {
     guard !isReceiving, !isClosing else { return }
+    isReceiving = true
+    if multishot?.request() == true { return }
     if wasFull, buffer.count < bufferBytesMax { replaceBuffer(min(buffer.count * 4, bufferBytesMax)) }
     if wasSmall, buffer.count > bufferBytesMin { replaceBuffer(bufferBytesMin) }
-    isReceiving = true
+    isUsingBuffer = true
     ring.receive(descriptor, into: buffer, expectingNothing: !wasFull, token: receiveToken)
   }
 
@@ -54,9 +65,27 @@ final class SocketPump {
   /// The size of the receive buffer.
   var heldBytes: Int { buffer.count }
 
+  /// Like `received(_:)` for a result, but for a socket with `multishot`. Returns nil if the completion brings nothing
+  /// for the caller, except that it may be the last one of a closing socket.
+  func received(_ completion: Completion) -> UnsafeRawBufferPointer? {
+    guard let multishot, !isUsingBuffer else {
+      multishot?.noteOwnReceive(count: Int(completion.result))
+      return received(completion.result)
+    }
+    if let bytes = multishot.take(completion, isRequested: isReceiving && !isClosing) {
+      isReceiving = false
+      return bytes
+    }
+    if isReceiving, multishot.isQuiet {
+      isReceiving = false
+      receive()
+    }
+    return nil
+  }
+
   /// Returns the received bytes, which are valid until the next `receive`. Empty at end of stream or on error.
   func received(_ result: Int32) -> UnsafeRawBufferPointer {
-    isReceiving = false
+    (isReceiving, isUsingBuffer) = (false, false)
     guard result > 0, !isClosing else { return UnsafeRawBufferPointer(start: nil, count: 0) }
     wasFull = Int(result) == buffer.count
     wasSmall = Int(result) < bufferBytesMin / 2

@@ -21,6 +21,7 @@ final class Edge {
     self.trio = trio
     leader = trio.leader
     ring = mustSucceed("io_uring") { () throws(RingError) in try Ring(entries: 64) }
+    ring.provideReceiveBuffers()
     let verifier = mustSucceed("the authority") { () throws(TLSError) in
       try TokenVerifier(authority: .text(Credential.authority), cluster: Trio.clusterID)
     }
@@ -76,7 +77,7 @@ final class Edge {
   private func complete(_ completion: Completion) {
     let index = Token.index(of: completion.token)
     switch Token.kind(of: completion.token) {
-    case .receive: clients.received(index, completion.result)
+    case .receive: clients.received(index, completion)
     case .send: clients.sent(index, completion.result)
     default: fatalError("only a socket's completions come here")
     }
