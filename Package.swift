@@ -87,6 +87,7 @@ let package = Package(
     systemLibrary("FSCZstd", pkgConfig: "libzstd", debian: "libzstd-dev"),
     systemLibrary("FSCCurl", pkgConfig: "libcurl", debian: "libcurl4-openssl-dev"),
     systemLibrary("FSCPCRE2", pkgConfig: "libpcre2-8", debian: "libpcre2-dev"),
+    systemLibrary("FSCBlkid", pkgConfig: "blkid", debian: "libblkid-dev"),
     .systemLibrary(name: "FSCPgQuery", path: folder("FSCPgQuery")),
     target("FSPrimitives", ["FSCLinux"]),
     target("FSEncoding", ["FSPrimitives"]),
@@ -118,6 +119,7 @@ let package = Package(
 
     // I/O and cryptography
     target("FSRing", ["FSPrimitives", "FSCLinux", "FSCURing", "FSCNuma"]),
+    target("FSVolume", ["FSPrimitives", "FSRing", "FSCLinux"]),
     target("FSTransport", ["FSPrimitives", "FSEncoding", "FSCLinux", "FSCOpenSSL", "FSCOpenSSLSetup", "FSCNghttp2"]),
     target("FSSealing", ["FSPrimitives", "FSEncoding", "FSCOpenSSL"]),
 
@@ -130,7 +132,7 @@ let package = Package(
         "FSRing",
         "FSTransport", "FSSealing", "FileStoreClient", "FSSQL", "FSPGWire", "FSCZlib", "FSCZstd", "FSCConsole",
         "FSCCurl", deque,
-        "FSCProfiler",
+        "FSCProfiler", "FSVolume",
         yams,
         logging,
       ], hot
@@ -151,7 +153,7 @@ let package = Package(
       [
         "FileStoreClient", "FSNode", "FSAPI", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema", "FSEncoding",
         "FSRing",
-        "FSTransport", "FSSealing", "FSPrimitives",
+        "FSTransport", "FSSealing", "FSPrimitives", "FSVolume", "FSCBlkid",
         "FSCLinux", "FSCZlib", "FSCOpenSSL", "FSCZstd", "FSCCurl", argumentParser, yams,
       ]),
     program(
@@ -159,7 +161,7 @@ let package = Package(
       [
         "FSServer", "FileStoreClient", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema",
         "FSEncoding",
-        "FSRing", "FSTransport", "FSPrimitives",
+        "FSRing", "FSTransport", "FSPrimitives", "FSVolume",
         histogram, argumentParser,
       ]),
     program("simulate", ["FSSimulator", argumentParser]),
@@ -212,6 +214,7 @@ let package = Package(
       dependencies: ["FSSQL", "FSPGWire", "FSAPI", "FSSchema", "FSTables", "FSEncoding", "FSPrimitives", "TestSQL"],
       exclude: ["Scripts"], swiftSettings: strict),
     tests("RingTests", ["FSRing", "FSPrimitives"]),
+    tests("VolumeTests", ["FSVolume", "FSRing", "FSPrimitives"]),
     tests("TransportTests", ["FSTransport", "FSEncoding", "FSPrimitives"]),
     tests("SealingTests", ["FSSealing", "FSPrimitives"]),
     tests(
@@ -219,7 +222,7 @@ let package = Package(
       [
         "FSServer", "FSNode", "FSAPI", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSTransport",
         "FSSealing",
-        "FSPrimitives", "FSRing", "FileStoreClient",
+        "FSPrimitives", "FSRing", "FSVolume", "FileStoreClient",
         "TestNodes", "TestScale",
       ]),
     tests("FileStoreClientTests", ["FileStoreClient", "FSRing", "FSTransport", "FSPrimitives", "TestNodes"]),

@@ -17,6 +17,7 @@ final class BufferPool {
 
   deinit { memory.deallocate(start, count * JournalFormat.blockBytesMax) }
 
+  var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start, count: count * JournalFormat.blockBytesMax) }
   var freeCount: Int { free.count }
 
   func take() -> Int? { free.popLast() }

@@ -264,6 +264,9 @@ extension Journal {
     UnsafeRawBufferPointer(rebasing: buffers[write.buffer][..<write.count])
   }
 
+  /// The memory that holds the bytes of every write.
+  package var blockMemory: UnsafeRawBufferPointer { buffers.bytes }
+
   /// False if so much data is pending that new client writes should not be admitted.
   package var canAppend: Bool { waitingBytes < waitingBytesMax }
   package var waitingBytesMax: Int { settings.waitingBytesMax }

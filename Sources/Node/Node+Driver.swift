@@ -116,6 +116,8 @@ extension Node {
   /// The current and maximum size of the log's segments.
   package var logBytes: UInt64 { lane.journal.liveBytes }
   package var logBytesMax: UInt64 { lane.journal.capBytes }
+  /// The memory that holds the bytes of every log write.
+  package var logBlockMemory: UnsafeRawBufferPointer { lane.journal.blockMemory }
   package var storeStatistics: StoreStatistics { lane.store.statistics }
   package var storeFreeSpace: StoreFreeSpace { lane.store.freeSpace }
   /// A sample of how much page memory is local to the calling CPU's NUMA node.

@@ -58,6 +58,7 @@ import FSSQL
 import FSSchema
 import FSStore
 import FSTransport
+import FSVolume
 import Glibc
 import Logging
 
@@ -74,6 +75,7 @@ package final class Server {
   let links: LinkTable
   private let publisher: AddressPublisher
   private let listenAddress: SocketAddress
+  private let storage: any LaneStorage
   let logFiles: LogFiles
   let pageFile: PageFile
   private let peersFile: PeersFile
@@ -133,6 +135,7 @@ package final class Server {
     publisher = AddressPublisher(
       address: parts.configuration.advertise, node: parts.node, inbox: parts.inbox, log: parts.log)
     listenAddress = parts.listenAddress
+    storage = parts.storage
     logFiles = parts.logFiles
     pageFile = parts.pageFile
     peersFile = PeersFile(path: parts.directory.peersPath, ring: parts.ring)
@@ -245,7 +248,7 @@ package final class Server {
   private func measureResources() {
     nextMeasurement = now + .seconds(1)
     step(.memoryMeasured(MemoryStatus(resident: memoryMonitor.resident, budget: memoryMonitor.budget.total)))
-    if let free = try? FileSystem.freeBytes(directory.path) { step(.fileSystemMeasured(freeBytes: free)) }
+    if let free = freeDiskBytes { step(.fileSystemMeasured(freeBytes: free)) }
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     certificates.check()
     keys.maintain()
@@ -266,6 +269,9 @@ package final class Server {
       &+ counts.checkpoints
     if idleDetector.hasBeenIdle(work: work, at: now) { Allocator.trim() }
   }
+
+  /// The unallocated space of the file system or device. Nil if it cannot be queried.
+  var freeDiskBytes: UInt64? { try? directory.volume.freeBytes() }
 
   private func observeHealth() {
     let rejections: [Limit: UInt64] = [
@@ -328,11 +334,10 @@ package final class Server {
     case .lookup: links.lookupsFinished(result, now)
     case .logWrite: handleLogOutcome(logFiles.writeCompleted(index, result, at: now))
     case .logRead: handleLogOutcome(logFiles.readCompleted(index, result))
-    case .segment: handleLogOutcome(logFiles.preparationCompleted(result))
+    case .segment, .pageGrow, .manifest: storage.completed(completion).forEach(handleStorageEvent)
     case .pageRead: handlePageOutcome(pageFile.readCompleted(index, result))
     case .pageWrite: handlePageOutcome(pageFile.writeCompleted(index, result))
     case .superblockWrite: handlePageOutcome(pageFile.superblockCompleted(result))
-    case .pageGrow: handlePageOutcome(pageFile.growCompleted(result))
     case .pageSync: handlePageOutcome(pageFile.synchronizeCompleted(result))
     case .pageScrub: scrubbed(pageFile.scrubCompleted(index, result))
     case .logScrub: scrubbed(logFiles.scrubCompleted(index, result))
@@ -344,6 +349,13 @@ package final class Server {
     case .sessions: clients.sql.complete(result)
     case .signal: handleSignal(result)
     case nil: preconditionFailure("a completion carries a known token")
+    }
+  }
+
+  private func handleStorageEvent(_ event: StorageEvent) {
+    switch event {
+    case .pagesGrown(let errno): handlePageOutcome(pageFile.growCompleted(errno: errno))
+    case .segmentCreated(let errno): handleLogOutcome(logFiles.preparationCompleted(errno: errno))
     }
   }
 

@@ -48,6 +48,7 @@ struct Filestored: ParsableCommand {
   var scrubEvery: String?
   @Option(help: "Rate limit for copying replicas while no write waits for them, such as 32MiB/s.") var catchUpRate:
     String?
+  @Option(help: "Raw device for the page file and the log, prepared by `fscluster format`.") var device: String?
   @Option(help: "Maximum disk usage, such as 50GiB.") var diskLimit: String?
   @Option(help: "File with the master key for encryption at rest.") var encryptionKeyFile: String?
   @Option(help: "This node's datacenter. Replicas are spread across datacenters first.") var datacenter: String?
@@ -76,7 +77,7 @@ struct Filestored: ParsableCommand {
       (.cluster, cluster), (.node, node), (.address, address), (.data, data), (.ca, ca), (.certificate, certificate),
       (.key, key), (.peers, peers), (.cores, cores), (.lanes, lanes), (.pin, pin), (.memory, memory),
       (.leases, leases), (.busyPoll, busyPoll), (.historyRetention, historyRetention), (.scrubEvery, scrubEvery),
-      (.changeRetention, changeRetention), (.changeRetentionSize, changeRetentionSize),
+      (.changeRetention, changeRetention), (.changeRetentionSize, changeRetentionSize), (.device, device),
       (.diskLimit, diskLimit), (.encryptionKeyFile, encryptionKeyFile), (.faults, faults), (.insecure, insecure),
       (.datacenter, datacenter), (.zone, zone), (.preferLeading, preferLeading), (.balance, balance), (.log, log),
       (.catchUpRate, catchUpRate), (.deadAfter, deadAfter), (.listen, listen), (.advertise, advertise),

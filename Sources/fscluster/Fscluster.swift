@@ -5,8 +5,8 @@ import FSNode
 /// backs up and restores data.
 ///
 /// **How it works.** Each command is a file in `Commands`. Commands that work on a directory (`init`, `start`, `stop`,
-/// `restart`, `inspect`, `verify`, `dump`, `keys`) need no running node. The others are ordinary API clients that use
-/// `FileStoreClient`. `join`, `remove` and `replace` do both (see `Members`).
+/// `restart`, `format`, `inspect`, `verify`, `dump`, `keys`) need no running node. The others are ordinary API clients
+/// that use `FileStoreClient`. `join`, `remove` and `replace` do both (see `Members`).
 ///
 /// **Conventions.** Results go to standard output, and everything else to standard error. The exit code is 0 for
 /// success, 1 for failure, 2 for a usage or environment error that changed nothing, and higher for the other cases of
@@ -37,7 +37,7 @@ struct Fscluster: ParsableCommand {
       Move.self, Drain.self, Jobs.self, MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self,
       DoctorCommand.self, TopCommand.self, ProfileCommand.self, DebugBundleCommand.self,
       Upgrade.self,
-      Inspect.self, Verify.self, Dump.self, Keys.self, Kubernetes.self, CompletionCommand.self,
+      FormatCommand.self, Inspect.self, Verify.self, Dump.self, Keys.self, Kubernetes.self, CompletionCommand.self,
     ])
 
   static func main() {

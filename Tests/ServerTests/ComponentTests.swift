@@ -110,26 +110,7 @@ import Testing
   }
 }
 
-@Suite struct TransferTests {
-  @Test func aShortTransferResumesAndAnEmptyOneFails() {
-    let memory = AlignedBuffer(count: 8192)
-    var write = Transfer(writing: memory.readOnly, to: 1, at: 0)
-    #expect(write.advance(-EINTR) == .inProgress)
-    #expect(write.advance(4096) == .inProgress)
-    #expect(write.advance(4096) == .complete)
-    var full = Transfer(writing: memory.readOnly, to: 1, at: 0)
-    #expect(full.advance(0) == .failed(errno: ENOSPC))
-    var read = Transfer(reading: memory.bytes, from: 1, at: 0)
-    #expect(read.advance(0) == .failed(errno: EIO))
-    #expect(read.advance(-EIO) == .failed(errno: EIO))
-  }
-
-  @Test func segmentsHaveEightDigits() {
-    #expect(LogFiles.name(of: 7) == "00000007.log")
-    #expect(LogFiles.number(in: "00000007.log") == 7)
-    for name in ["7.log", "00000007.log.new", "x.log", "00000007"] { #expect(LogFiles.number(in: name) == nil) }
-  }
-
+@Suite struct SlotTableTests {
   @Test func slotsAreReused() {
     var table = SlotTable<String>()
     let (a, b) = (table.insert("a"), table.insert("b"))

@@ -4,6 +4,7 @@ import FSPrimitives
 import FSRing
 import FSStore
 import FSTransport
+import FSVolume
 import Glibc
 import Logging
 
@@ -20,6 +21,7 @@ struct ServerParts {
   let links: LinkTable
   let eventLog: EventLog
   let listenAddress: SocketAddress
+  let storage: any LaneStorage
   let logFiles: LogFiles
   let pageFile: PageFile
   let arrivals: PeerArrivals
@@ -45,7 +47,7 @@ package enum Boot {
     let signals = try reading { () throws(SystemError) in try SignalReader() }
     let credentials = try CertificateStore.loadAtStartup(configuration)
     let identity = credentials.identity
-    let ring = try makeRing()
+    let ring = try makeRing(configuration)
     let certificates = try reading { () throws(SystemError) in
       try Certificates(credentials, configuration, ring: ring, log: log.recording(.certificate))
     }
@@ -55,7 +57,7 @@ package enum Boot {
         metadata: ["reason": "\(systemText(setupError.code))", "hint": "\(setupError.remedy)"])
     }
     let listenAddress = try resolveListenAddress(configuration)
-    let directory = try DataDirectory(path: configuration.data)
+    let directory = try DataDirectory(path: configuration.data, device: configuration.device)
     try directory.checkVersion(isIn: configuration.supportedVersions)
     let found = try directory.checkIdentity(
       cluster: identity.cluster, clusterID: identity.clusterID, node: configuration.node)
@@ -129,10 +131,10 @@ package enum Boot {
   /// Runs the checks that `start` performs before it changes anything. Implements `--check`.
   package static func check(_ configuration: Configuration) throws(StartupError) {
     let identity = try CertificateStore.loadAtStartup(configuration).identity
-    _ = try makeRing()
+    _ = try makeRing(configuration)
     try configuration.tracing.checkAuthorityFile()
     _ = try resolveListenAddress(configuration)
-    let directory = try DataDirectory(path: configuration.data)
+    let directory = try DataDirectory(path: configuration.data, device: configuration.device, access: .peek)
     try directory.checkVersion(isIn: configuration.supportedVersions)
     let found = try directory.checkIdentity(
       cluster: identity.cluster, clusterID: identity.clusterID, node: configuration.node)
@@ -141,8 +143,11 @@ package enum Boot {
 
   // MARK: - Steps
 
-  private static func makeRing() throws(StartupError) -> Ring {
-    do throws(RingError) { return try Ring(entries: 4096) } catch { throw StartupError("\(error)") }
+  private static func makeRing(_ configuration: Configuration) throws(StartupError) -> Ring {
+    let largeEntries = configuration.device.map(RawDevice.needsLargeEntries) ?? false
+    do throws(RingError) { return try Ring(entries: 4096, largeEntries: largeEntries) } catch {
+      throw StartupError("\(error)")
+    }
   }
 
   private static func reading<T>(_ body: () throws(SystemError) -> T) throws(StartupError) -> T {
@@ -241,18 +246,19 @@ package enum Boot {
     let links = LinkTable(
       me: configuration.node, configured: configuration.peers, resolver: resolver, ring: ring, inbox: inbox,
       log: log.recording(.peer), settings: linkSettings)
-    let (logFiles, pageFile) = try reading { () throws(SystemError) in
-      (
-        try LogFiles(directory: directory.logPath, ring: ring, sealer: encryption?.sealer),
-        try PageFile(
-          path: directory.pagesPath, ring: ring, sealer: encryption?.sealer, frames: node.lendFrames(PageFile.readsMax))
-      )
+    let storage = try reading { () throws(SystemError) in
+      try IOPath.attach(directory, to: ring, node: node, memory: memory, allowsPolling: configuration.busyPoll > .zero)
     }
+    let logFiles = LogFiles(storage: storage, ring: ring, sealer: encryption?.sealer)
+    let pageFile = try reading { () throws(SystemError) in
+      try PageFile(storage: storage, ring: ring, sealer: encryption?.sealer, frames: node.lendFrames(PageFile.readsMax))
+    }
+    IOPath.report(storage.features, ring: ring, to: log)
     return Server(
       ServerParts(
         configuration: configuration, ring: ring, log: log, node: node, memory: memory, inbox: inbox, clients: clients,
-        links: links, eventLog: eventLog, listenAddress: listenAddress, logFiles: logFiles, pageFile: pageFile,
-        arrivals: arrivals, signals: signals,
+        links: links, eventLog: eventLog, listenAddress: listenAddress, storage: storage, logFiles: logFiles,
+        pageFile: pageFile, arrivals: arrivals, signals: signals,
         directory: directory,
         encryption: encryption, certificates: certificates))
   }

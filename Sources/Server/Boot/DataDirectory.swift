@@ -6,6 +6,7 @@ import FSRing
 import FSSealing
 import FSStore
 import FSTransport
+import FSVolume
 import Glibc
 import Logging
 
@@ -19,17 +20,20 @@ import struct FSTables.VersionRange
 ///     data/keys              the data keys, if encrypted (Encryption.swift)
 ///     data/lane-0/pages      the page file
 ///     data/lane-0/log/       the log segments
+///     data/device            the ID of the raw device that holds those two instead, if there is one
 ///
 /// Nothing is modified before `recordBoot`, which is called after recovery has succeeded. A corrupt directory or
 /// another node's directory is therefore left untouched, except that `acquire` creates an empty `LOCK` if there is
-/// none.
+/// none, and that opening a device restores the second copies of its metadata.
 package final class DataDirectory: LaneFiles {
   let path: String
+  let volume: any Volume
+  let lane: LaneID
   package let pagesBytes: UInt64
   package private(set) var files: [JournalFile] = []
-  private let pages: OpenFile
-  private var segments: [UInt32: OpenFile] = [:]
-  private var lock: OpenFile?
+  private let pages: StoredFile
+  private var segments: [UInt32: StoredFile] = [:]
+  private var lock: File?
   /// Decrypts pages and log blocks. Must be set before anything other than the superblocks is read.
   var sealer: Sealer?
   private lazy var openedBlock = IOBuffer(count: JournalFormat.blockBytesMax)
@@ -43,16 +47,22 @@ package final class DataDirectory: LaneFiles {
 
   private var bootsPath: String { path + "/boots" }
   var peersPath: String { path + "/peers" }
-  var pagesPath: String { path + "/lane-0/pages" }
-  package var logPath: String { path + "/lane-0/log" }
+  package var logPath: String { "\(path)/lane-\(lane.rawValue)/log" }
 
-  package init(path: String) throws(StartupError) {
-    self.path = path
+  /// Opens the node's volume, and lane 0 in it. `device` is the setting of that name.
+  package convenience init(path: String, device: String? = nil, access: VolumeAccess = .write) throws(StartupError) {
     try Self.checkIsFormatted(path)
-    do throws(SystemError) {
-      pages = try OpenFile(path + "/lane-0/pages", [.read, .direct])
-      pagesBytes = try pages.file.size()
-    } catch { throw StartupError("\(error)") }
+    let volume: any Volume
+    do throws(VolumeError) { volume = try VolumeLocation(data: path).open(device: device, access: access) } catch {
+      throw StartupError("\(error)")
+    }
+    try self.init(path: path, volume: volume, lane: LaneID(0))
+  }
+
+  init(path: String, volume: any Volume, lane: LaneID) throws(StartupError) {
+    (self.path, self.volume, self.lane) = (path, volume, lane)
+    do throws(SystemError) { pages = try volume.open(.pages, of: lane) } catch { throw StartupError("\(error)") }
+    pagesBytes = pages.byteCount
   }
 
   private static func checkIsFormatted(_ path: String) throws(StartupError) {
@@ -63,7 +73,8 @@ package final class DataDirectory: LaneFiles {
     do throws(SystemError) {
       let names = try FileSystem.contents(path)
       if names.isEmpty { throw SystemError("empty", path, code: 0) }
-      if !FileSystem.exists(path + "/lane-0/pages") { throw SystemError("foreign", path, code: 0) }
+      let location = VolumeLocation(data: path)
+      if !location.isInDirectory, !location.isOnDevice { throw SystemError("foreign", path, code: 0) }
     } catch {
       switch error.call {
       case "empty": throw StartupError("the data directory \(path) is empty: \(remedy)")
@@ -115,11 +126,11 @@ package final class DataDirectory: LaneFiles {
   /// everything that recovery reads must be durable.
   package func acquire(_ identity: StoreIdentity) throws(StartupError) -> NumberedStart {
     do throws(SystemError) {
-      let lock = try OpenFile(path + "/LOCK", [.write, .create])
-      try lock.file.lock()
-      self.lock = lock
+      let lock = try File(path + "/LOCK", [.write, .create])
+      try lock.lock()
+      self.lock = consume lock
       try listSegments()
-      for file in files { try segments[file.file]?.file.synchronize() }
+      for file in files { try segments[file.file]?.synchronize() }
       return try numberBoot(identity)
     } catch {
       if error.isInUse { throw StartupError("data directory \(path): in use by another filestored") }
@@ -172,24 +183,15 @@ package final class DataDirectory: LaneFiles {
   }
 
   private func listSegments() throws(SystemError) {
-    for name in try FileSystem.list(logPath) {
-      guard let number = LogFiles.number(in: name) else { continue }
-      let open = try OpenFile(logPath + "/" + name, [.read, .direct])
+    for number in try volume.segments(of: lane) {
+      let open = try volume.open(.segment(number), of: lane)
       segments[number] = open
-      files.append(JournalFile(file: number, bytes: try open.file.size()))
+      files.append(JournalFile(file: number, bytes: open.byteCount))
     }
   }
 
   /// Removes incomplete segments. Called after recovery has succeeded.
-  package func clean() {
-    do throws(SystemError) {
-      for name in try FileSystem.list(logPath) where name.hasSuffix(".log.new") {
-        try FileSystem.remove(logPath + "/" + name)
-      }
-    } catch {
-      // This only wastes space, and the next start retries.
-    }
-  }
+  package func clean() { volume.removeIncompleteSegments(of: lane) }
 
   /// Closes the files that only recovery needed.
   package func endRecovery() {
@@ -247,12 +249,11 @@ package final class DataDirectory: LaneFiles {
   }
 
   private func fill(
-    _ target: UnsafeMutableRawBufferPointer, from file: OpenFile, at offset: UInt64
+    _ target: UnsafeMutableRawBufferPointer, from file: StoredFile, at offset: UInt64
   ) throws(JournalReadError) {
-    do throws(SystemError) {
-      let count = try file.file.read(into: target, at: offset)
-      guard count == target.count else { throw SystemError("read", file.file.path, code: EIO) }
-    } catch { throw JournalReadError(errno: error.code) }
+    do throws(SystemError) { try file.read(into: target, at: offset) } catch {
+      throw JournalReadError(errno: error.code)
+    }
   }
 
   /// Describes why the log could not be opened, with the file and offset.

@@ -53,6 +53,8 @@ package struct Configuration: Sendable {
   package var slowStatement: Nanoseconds? = .seconds(1)
   /// The rate limit for snapshots, in bytes per second. The other catch-up rates are derived from it.
   package var catchUpRate = NodeLimits().snapshotBytesPerSecond
+  /// The raw device that holds the page file and the log. Nil if they are in the data directory.
+  package var device: String?
   package var diskLimit: UInt64?
   package var encryptionKeyFile: String?
   package var faults = false
@@ -176,6 +178,7 @@ package struct Configuration: Sendable {
     case .scrubEvery: scrubEvery = try parseScrubTime(text)
     case .slowStatement: slowStatement = try parseSlowStatement(text)
     case .catchUpRate: catchUpRate = try parseRate(text)
+    case .device: device = text == "none" ? nil : text
     case .diskLimit: diskLimit = text == "none" ? nil : try parseSize(text)
     case .encryptionKeyFile: encryptionKeyFile = text == "none" ? nil : text
     case .faults: faults = try parseSwitch(text)
@@ -406,6 +409,7 @@ extension Configuration {
       case .changeRetentionSize: formatSize(changes.retainedBytesMax)
       case .scrubEvery: scrubEvery == .zero ? "off" : formatTime(scrubEvery)
       case .catchUpRate: formatSize(catchUpRate) + "/s"
+      case .device: device.map(formatText) ?? "none"
       case .diskLimit: diskLimit.map(formatSize) ?? "none"
       case .encryptionKeyFile: encryptionKeyFile.map(formatText) ?? "none"
       case .faults: faults ? "on" : "off"

@@ -11,6 +11,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case changeRetentionSize = "change-retention-size"
   case scrubEvery = "scrub-every"
   case catchUpRate = "catch-up-rate"
+  case device
   case diskLimit = "disk-limit"
   case encryptionKeyFile = "encryption-key-file"
   case datacenter, zone
@@ -34,7 +35,7 @@ package enum Setting: String, CaseIterable, Sendable {
   /// Whether the value is a path. A relative path is resolved against the file that contains it.
   var isPath: Bool {
     switch self {
-    case .data, .ca, .certificate, .key, .encryptionKeyFile, .otlpCA: true
+    case .data, .device, .ca, .certificate, .key, .encryptionKeyFile, .otlpCA: true
     default: false
     }
   }

@@ -38,7 +38,7 @@ final class InjectedFaults: FaultLayer {
   private var isDiskBroken = false
   /// If true, growing a file fails with ENOSPC. Allocated space stays writable, as on a real full disk.
   private var isDiskFull = false
-  /// The delay added to each receive from a peer. Data that arrives meanwhile waits for the next receive, so it is
+  /// The delay added to each receive from a peer. Data that arrives meanwhile may wait for the next receive, so it is
   /// delayed by up to twice as much.
   private var networkDelay = Nanoseconds.zero
   private var dropFrom: [NodeID] = []
@@ -91,7 +91,7 @@ final class InjectedFaults: FaultLayer {
 
   private static func changesDisk(_ token: UInt64) -> Bool {
     switch Token.kind(of: token) {
-    case .logWrite, .segment, .pageWrite, .superblockWrite, .pageGrow, .pageSync: true
+    case .logWrite, .segment, .pageWrite, .superblockWrite, .pageGrow, .pageSync, .manifest: true
     default: false
     }
   }

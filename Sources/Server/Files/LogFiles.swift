@@ -3,26 +3,26 @@ import FSNode
 import FSPrimitives
 import FSRing
 import FSSealing
+import FSVolume
 import Glibc
 
 /// Performs the journal's writes, reads and segment preparations through the ring.
 ///
-/// Segment n is the file `n.log`, padded to eight digits. Blocks bypass the kernel's page cache, and each is durable
-/// when its write completes (O_DIRECT, O_DSYNC). Several writes may be in flight. A segment gets its final name only
-/// when it is complete (`SegmentMaker`); a crash leaves a `.new` file, which the next start removes.
+/// Blocks bypass the kernel's page cache, and each is durable when its write completes. Several writes may be in
+/// flight.
 ///
 /// With a sealer, blocks are encrypted into a separate buffer and decrypted in place.
 package final class LogFiles {
-  private let directory: String
-  private let directoryHandle: OpenFile
-  private var segments: [UInt32: OpenFile] = [:]
+  private let storage: any LaneStorage
+  private var segments: [UInt32: FileChannel] = [:]
   private var writes = SlotTable<Write>()
   private var reads = SlotTable<Read>()
   private var scrubs = ScrubReads(.logScrub)
-  private var preparation: SegmentMaker?
+  /// The number of the segment that is being created.
+  private var preparation: UInt32?
   private let ring: Ring
   private let sealer: Sealer?
-  /// Reusable buffers for encrypted blocks, one block each.
+  /// Reusable buffers for encrypted blocks, one block each. They are registered with the ring.
   private var freeBuffers: [IOBuffer] = []
 
   private struct Write {
@@ -48,11 +48,10 @@ package final class LogFiles {
     case bytes(ReadID, IOBuffer, count: Int)
   }
 
-  init(directory: String, ring: Ring, sealer: Sealer?) throws(SystemError) {
-    self.directory = directory
+  init(storage: any LaneStorage, ring: Ring, sealer: Sealer?) {
+    self.storage = storage
     self.ring = ring
     self.sealer = sealer
-    directoryHandle = try OpenFile(directory, .directory)
   }
 
   /// The latencies of durable writes.
@@ -65,24 +64,11 @@ package final class LogFiles {
     return oldest
   }
 
-  package static func name(of file: UInt32) -> String {
-    let digits = String(file)
-    return String(repeating: "0", count: max(0, 8 - digits.count)) + digits + ".log"
-  }
+  package static func name(of file: UInt32) -> String { LaneFile.segmentName(file) }
 
-  /// Returns the number in a segment's file name, or nil for any other name.
-  static func number(in name: String) -> UInt32? {
-    guard name.hasSuffix(".log"), let number = UInt32(name.dropLast(4)), Self.name(of: number) == name else {
-      return nil
-    }
-    return number
-  }
-
-  private func path(_ file: UInt32) -> String { directory + "/" + Self.name(of: file) }
-
-  private func segment(_ file: UInt32) throws(SystemError) -> OpenFile {
+  private func segment(_ file: UInt32) throws(SystemError) -> FileChannel {
     if let open = segments[file] { return open }
-    let open = try OpenFile(path(file), [.read, .write, .direct, .durable])
+    let open = try storage.channel(to: .segment(file), [.durable, .urgent])
     segments[file] = open
     return open
   }
@@ -96,7 +82,7 @@ package final class LogFiles {
       let file = try segment(request.file)
       let buffer = sealed(bytes)
       let written = buffer.map { UnsafeRawBufferPointer(rebasing: $0.memory.readOnly[..<bytes.count]) } ?? bytes
-      let transfer = Transfer(writing: written, to: file.descriptor, at: request.offset)
+      let transfer = Transfer(writing: written, to: file, at: request.offset)
       let slot = writes.insert(Write(id: request.id, buffer: buffer, startedAt: now, transfer: transfer))
       transfer.submit(to: ring, token: Token(.logWrite, slot).rawValue)
       return nil
@@ -106,8 +92,14 @@ package final class LogFiles {
   /// Returns a buffer with the encrypted block, or nil if encryption is off.
   private func sealed(_ block: UnsafeRawBufferPointer) -> IOBuffer? {
     guard let sealer, sealer.isSealing else { return nil }
-    let buffer = freeBuffers.popLast() ?? IOBuffer(count: JournalFormat.blockBytesMax)
+    let buffer = freeBuffers.popLast() ?? makeBuffer()
     sealer.seal(.block, block, into: UnsafeMutableRawBufferPointer(rebasing: buffer.memory.bytes[..<block.count]))
+    return buffer
+  }
+
+  private func makeBuffer() -> IOBuffer {
+    let buffer = IOBuffer(count: JournalFormat.blockBytesMax)
+    ring.register(buffer.memory.readOnly, owner: buffer)
     return buffer
   }
 
@@ -115,7 +107,7 @@ package final class LogFiles {
     do throws(SystemError) {
       let file = try segment(request.file)
       let buffer = IOBuffer(count: request.count)
-      let transfer = Transfer(reading: buffer.memory.bytes, from: file.descriptor, at: request.offset)
+      let transfer = Transfer(reading: buffer.memory.bytes, from: file, at: request.offset)
       let slot = reads.insert(Read(id: request.id, buffer: buffer, count: request.count, transfer: transfer))
       transfer.submit(to: ring, token: Token(.logRead, slot).rawValue)
       return nil
@@ -139,9 +131,8 @@ package final class LogFiles {
         return .segmentReady(file: request.file)
       }
       segments[request.file] = nil
-      let maker = try SegmentMaker(request, path: path(request.file), directory: directoryHandle.descriptor)
-      preparation = maker
-      maker.submit(to: ring)
+      try storage.createSegment(request.file, bytes: request.bytes)
+      preparation = request.file
       return nil
     } catch { return .segmentFailed(file: request.file, errno: error.code) }
   }
@@ -149,7 +140,7 @@ package final class LogFiles {
   /// Deletes a free segment.
   func remove(_ file: UInt32) throws(SystemError) {
     segments[file] = nil
-    try FileSystem.remove(path(file))
+    try storage.removeSegment(file)
   }
 
   // MARK: - Completions
@@ -197,20 +188,11 @@ package final class LogFiles {
     return outcome
   }
 
-  func preparationCompleted(_ result: Int32) -> Outcome {
-    guard let maker = preparation else { preconditionFailure("a segment is being prepared") }
-    switch maker.advance(result, ring) {
-    case .inProgress: return .inProgress
-    case .complete:
-      preparation = nil
-      // A concurrent read may have opened the previous file with this name.
-      segments[maker.request.file] = nil
-      return .event(.segmentReady(file: maker.request.file))
-    case .failed(let errno):
-      preparation = nil
-      maker.discard()
-      return .event(.segmentFailed(file: maker.request.file, errno: errno))
-    }
+  func preparationCompleted(errno: Int32?) -> Outcome {
+    guard let file = preparation.take() else { preconditionFailure("a segment is being prepared") }
+    // A concurrent read may have opened the previous file with this number.
+    segments[file] = nil
+    return .event(errno.map { .segmentFailed(file: file, errno: $0) } ?? .segmentReady(file: file))
   }
 
   var inFlight: Int { writes.count + reads.count + scrubs.count + (preparation == nil ? 0 : 1) }

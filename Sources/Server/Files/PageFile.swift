@@ -4,20 +4,24 @@ import FSPrimitives
 import FSRing
 import FSSealing
 import FSStore
+import FSVolume
 import Glibc
 
 /// Performs the store's page reads and checkpoint I/O through the ring.
 ///
 /// Pages bypass the kernel's page cache (O_DIRECT). One fdatasync makes all page writes of a checkpoint durable.
-/// Superblocks are written through a second descriptor with O_DSYNC, so they are durable when the write completes.
+/// Superblocks are written through a durable channel, so they are durable when the write completes.
 ///
 /// Pages are read directly into frames borrowed from the store and are never copied.
 ///
 /// With a sealer, pages are encrypted into a separate buffer, because a frame has other readers while it is being
 /// written. They are decrypted in place. Superblocks are not encrypted.
 final class PageFile {
-  private let file: OpenFile
-  private let durable: OpenFile
+  private let storage: any LaneStorage
+  private let file: FileChannel
+  /// For the reads that requests wait for.
+  private let urgent: FileChannel
+  private let durable: FileChannel
   private let ring: Ring
   private let sealer: Sealer?
   private var reads = SlotTable<Read>()
@@ -30,9 +34,6 @@ final class PageFile {
   private var writes = SlotTable<Write>()
   private var superblock: Write?
   private var freeBuffers: [IOBuffer] = []
-  /// The size of the file. All of it is allocated on disk.
-  private(set) var byteCount: UInt64
-  private var growing: UInt64 = 0
 
   private struct Read {
     let request: PageRead
@@ -56,11 +57,12 @@ final class PageFile {
   }
 
   /// `frames` must be `readsMax` frames borrowed from the store.
-  init(path: String, ring: Ring, sealer: Sealer?, frames: [LentFrame]) throws(SystemError) {
+  init(storage: any LaneStorage, ring: Ring, sealer: Sealer?, frames: [LentFrame]) throws(SystemError) {
     freeFrames = frames
-    file = try OpenFile(path, [.read, .write, .direct])
-    durable = try OpenFile(path, [.read, .write, .direct, .durable])
-    byteCount = try file.file.size()
+    file = try storage.channel(to: .pages, [])
+    urgent = try storage.channel(to: .pages, .urgent)
+    durable = try storage.channel(to: .pages, .durable)
+    self.storage = storage
     self.ring = ring
     self.sealer = sealer
   }
@@ -72,7 +74,7 @@ final class PageFile {
 
   func read(_ request: PageRead) {
     guard let frame = freeFrames.popLast() else { return waitingReads.append(request) }
-    let transfer = Transfer(reading: frame.bytes, from: file.descriptor, at: request.fileOffset)
+    let transfer = Transfer(reading: frame.bytes, from: urgent, at: request.fileOffset)
     let slot = reads.insert(Read(request: request, frame: frame, transfer: transfer))
     transfer.submit(to: ring, token: Token(.pageRead, slot).rawValue)
   }
@@ -84,7 +86,7 @@ final class PageFile {
 
   func write(_ page: PageID, _ bytes: UnsafeRawBufferPointer, at offset: UInt64) {
     let buffer = sealed(bytes)
-    let transfer = Transfer(writing: buffer?.memory.readOnly ?? bytes, to: file.descriptor, at: offset)
+    let transfer = Transfer(writing: buffer?.memory.readOnly ?? bytes, to: file, at: offset)
     let slot = writes.insert(Write(page: page, buffer: buffer, transfer: transfer))
     transfer.submit(to: ring, token: Token(.pageWrite, slot).rawValue)
   }
@@ -99,18 +101,15 @@ final class PageFile {
   }
 
   func writeSuperblock(_ page: PageID, _ bytes: UnsafeRawBufferPointer, at offset: UInt64) {
-    let transfer = Transfer(writing: bytes, to: durable.descriptor, at: offset)
+    let transfer = Transfer(writing: bytes, to: durable, at: offset)
     superblock = Write(page: page, buffer: nil, transfer: transfer)
     transfer.submit(to: ring, token: Token(.superblockWrite).rawValue)
   }
 
   /// Grows the file and allocates its new blocks, so that writing them cannot fail with ENOSPC.
-  func grow(to bytes: UInt64) {
-    growing = bytes
-    ring.allocate(file.descriptor, from: 0, count: bytes, token: Token(.pageGrow).rawValue)
-  }
+  func grow(to bytes: UInt64) { storage.growPages(to: bytes) }
 
-  func synchronize() { ring.synchronize(file.descriptor, token: Token(.pageSync).rawValue) }
+  func synchronize() { file.synchronize(token: Token(.pageSync).rawValue) }
 
   // MARK: - Completions
 
@@ -185,26 +184,13 @@ final class PageFile {
     }
   }
 
-  /// Completes a `grow`. After a failure, any partial allocation is released, because others need that space too.
-  func growCompleted(_ result: Int32) -> Outcome {
-    guard result < 0 else {
-      byteCount = max(byteCount, growing)
-      return .event(.grown)
-    }
-    do throws(SystemError) { try file.file.resize(byteCount) } catch {
-      // The next attempt reuses the allocated space.
-    }
-    return .event(.failed(.grow, errno: -result))
-  }
+  func growCompleted(errno: Int32?) -> Outcome { .event(errno.map { .failed(.grow, errno: $0) } ?? .grown) }
 
   /// Truncates the file.
-  func shrink(to bytes: UInt64) throws(SystemError) {
-    try file.file.resize(bytes)
-    byteCount = bytes
-  }
+  func shrink(to bytes: UInt64) throws(SystemError) { try storage.shrinkPages(to: bytes) }
 
   func synchronizeCompleted(_ result: Int32) -> Outcome {
-    result < 0 ? .event(.failed(.sync, errno: -result)) : .event(.synced)
+    .event(file.synchronizationError(result).map { .failed(.sync, errno: $0) } ?? .synced)
   }
 
   var inFlight: Int {

@@ -1,6 +1,7 @@
 import FSJournal
 import FSPrimitives
 import FSRing
+import FSVolume
 import Glibc
 
 /// Performs one large read at a time as several concurrent reads. Used at startup, when nothing else uses a ring.
@@ -13,19 +14,17 @@ final class ParallelRead {
 
   private let ring: Ring
   private var parts: [Transfer] = []
-  /// Keeps the file open during the read.
-  private var file: OpenFile?
 
   init() throws(RingError) { ring = try Ring(entries: Self.partsMax) }
 
-  func begin(_ file: OpenFile, at offset: UInt64, into target: UnsafeMutableRawBufferPointer) {
+  func begin(_ file: StoredFile, at offset: UInt64, into target: UnsafeMutableRawBufferPointer) {
     precondition(parts.isEmpty, "one read at a time")
     precondition(target.count <= Self.partBytes * Self.partsMax, "as many parts as the ring has entries")
-    self.file = file
+    let channel = file.channel(on: ring)
     Allocator.preferHugePages(target)
     for start in stride(from: 0, to: target.count, by: Self.partBytes) {
       let part = UnsafeMutableRawBufferPointer(rebasing: target[start..<min(start + Self.partBytes, target.count)])
-      parts.append(Transfer(reading: part, from: file.descriptor, at: offset + UInt64(start)))
+      parts.append(Transfer(reading: part, from: channel, at: offset + UInt64(start)))
       parts[parts.count - 1].submit(to: ring, token: UInt64(parts.count - 1))
     }
     ring.submit()
@@ -48,7 +47,6 @@ final class ParallelRead {
       }
     }
     parts.removeAll(keepingCapacity: true)
-    file = nil
     if failure != 0 { throw JournalReadError(errno: failure) }
   }
 }

@@ -13,6 +13,8 @@ package enum TokenKind: UInt8 {
   case logWrite, logRead, segment
   case pageRead, pageWrite, superblockWrite, pageGrow, pageSync
   case pageScrub, logScrub
+  /// A write of the lane's manifest on a raw device.
+  case manifest
   case peersWrite
   /// Background tasks have finished.
   case lookup, certificates, datacenter, profile

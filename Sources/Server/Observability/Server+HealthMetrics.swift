@@ -51,7 +51,7 @@ extension Server {
   /// The space left for pages, without the reserves at which writes are rejected and without the space that the log may
   /// still take. Nil if the file system cannot be queried.
   var availableDiskBytes: UInt64? {
-    guard let fileSystem = try? FileSystem.freeBytes(configuration.data) else { return nil }
+    guard let fileSystem = freeDiskBytes else { return nil }
     let logGrowth = node.logBytesMax - min(node.logBytesMax, node.diskStatus.log)
     let possible = (fileSystem - min(fileSystem, logGrowth)) / UInt64(Store.pageBytes)
     let pages = node.storeFreeSpace

@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSRing
+import FSVolume
 
 /// Issues random 4 KiB operations on one file at a fixed queue depth, using the ring as the server does.
 final class DiskProbe {
@@ -16,7 +17,8 @@ final class DiskProbe {
   private let depth: Int
   private let ring: Ring
   private let file: OpenFile
-  private let buffer: AlignedBuffer
+  private let registered: RingFile
+  private let buffer: IOBuffer
   private let blocks: UInt64
   private var random = SeededRandom(seed: 4096)
   private var startedAt: [Instant]
@@ -29,7 +31,9 @@ final class DiskProbe {
     let file = try OpenFile(path, options)
     self.file = file
     blocks = try BenchError.system { () throws(SystemError) in try file.file.size() } / UInt64(Self.blockBytes)
-    buffer = AlignedBuffer(count: depth * Self.blockBytes)
+    registered = RingFile(file.descriptor, on: ring)
+    buffer = IOBuffer(count: depth * Self.blockBytes)
+    ring.register(buffer.memory.readOnly, owner: buffer)
     startedAt = Array(repeating: .zero, count: depth)
   }
 
@@ -56,12 +60,12 @@ final class DiskProbe {
 
   private func submit(_ slot: Int, at now: Instant) {
     let first = slot * Self.blockBytes
-    let part = UnsafeMutableRawBufferPointer(rebasing: buffer.bytes[first..<first + Self.blockBytes])
+    let part = UnsafeMutableRawBufferPointer(rebasing: buffer.memory.bytes[first..<first + Self.blockBytes])
     let offset = random.below(blocks) * UInt64(Self.blockBytes)
     startedAt[slot] = now
     switch direction {
-    case .read: ring.read(file.descriptor, into: part, at: offset, token: UInt64(slot))
-    case .write: ring.write(file.descriptor, UnsafeRawBufferPointer(part), at: offset, token: UInt64(slot))
+    case .read: registered.read(into: part, at: offset, token: UInt64(slot))
+    case .write: registered.write(UnsafeRawBufferPointer(part), at: offset, durably: false, token: UInt64(slot))
     }
   }
 }

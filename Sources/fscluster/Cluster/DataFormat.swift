@@ -4,6 +4,7 @@ import FSRaft
 import FSRing
 import FSStore
 import FSTransport
+import FSVolume
 import Foundation
 
 import struct FSTables.VersionRange
@@ -58,10 +59,8 @@ struct DataFormat {
   }
 
   private static func write(_ pages: [UInt8], under path: String) throws(SystemError) {
-    for part in ["", "/lane-0", "/lane-0/log"] { try FileSystem.makeDirectory(path + part) }
+    try FileSystem.makeDirectory(path)
     try FileSystem.replace(path + "/LOCK", with: [])
-    try FileSystem.replace(path + "/lane-0/pages", with: pages)
-    try FileSystem.synchronizeDirectory(path + "/lane-0/log")
-    try FileSystem.synchronizeDirectory(path)
+    try DirectoryVolume(path).addLane(LaneID(0), pages: pages)
   }
 }

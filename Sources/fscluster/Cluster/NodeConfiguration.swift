@@ -61,17 +61,19 @@ struct NodeConfiguration {
   }
 
   /// Returns the configured paths that this program needs, exactly as they are written.
-  static func paths(_ yaml: String) -> (data: String?, encryptionKeyFile: String?) {
+  static func paths(_ yaml: String) -> (data: String?, encryptionKeyFile: String?, device: String?) {
     struct Part: Codable {
       var data: String?
+      var device: String?
       var encryptionKeyFile: String?
       enum CodingKeys: String, CodingKey {
-        case data
+        case data, device
         case encryptionKeyFile = "encryption-key-file"
       }
     }
     let part = try? YAMLDecoder().decode(Part.self, from: yaml)
-    return (part?.data, part?.encryptionKeyFile.flatMap { $0 == "none" ? nil : $0 })
+    func unlessNone(_ path: String?) -> String? { path == "none" ? nil : path }
+    return (part?.data, unlessNone(part?.encryptionKeyFile), unlessNone(part?.device))
   }
 
   /// Returns the configured addresses. Each is nil if it is not set or not valid, which filestored will report.

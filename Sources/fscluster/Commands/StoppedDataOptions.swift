@@ -7,6 +7,8 @@ struct StoppedDataOptions: ParsableArguments {
     help: ArgumentHelp(
       "The master key file for encrypted data (default: from the node's config.yaml).", valueName: "file"))
   var encryptionKeyFile: String?
+  @Option(help: ArgumentHelp("The node's raw device (default: from the node's config.yaml).", valueName: "path"))
+  var device: String?
 
-  func open() throws(CommandError) -> StoppedData { try StoppedData(data, keyFile: encryptionKeyFile) }
+  func open() throws(CommandError) -> StoppedData { try StoppedData(data, keyFile: encryptionKeyFile, device: device) }
 }

@@ -5,6 +5,7 @@ import FSPrimitives
 import FSRaft
 import FSSealing
 import FSStore
+import FSVolume
 import Foundation
 
 /// The result of `inspect`.
@@ -114,14 +115,14 @@ extension StoppedData {
       let recovered = try recoverJournal(
         self, identity: journal, checkpoints: checkpoints, opened: boots?.opened)
       report.log = InspectReport.Log(
-        tornTail: recovered.tornTail.map { "\(Self.name(of: $0.file)), offset \($0.offset)" },
+        tornTail: recovered.tornTail.map { "\(LaneFile.segmentName($0.file)), offset \($0.offset)" },
         lastIndexes: recovered.shards.map { "shard \($0.shard.rawValue): through index \($0.lastIndex.rawValue)" })
     } catch { report.damage.append("lane-0/log: \(Self.text(error))") }
   }
 
   private static func text(_ error: JournalError) -> String {
     let (file, offset) = error.place
-    return name(of: file) + (offset.map { ", offset \($0)" } ?? "") + ": " + error.text
+    return LaneFile.segmentName(file) + (offset.map { ", offset \($0)" } ?? "") + ": " + error.text
   }
 
   /// Returns the newest readable superblock.

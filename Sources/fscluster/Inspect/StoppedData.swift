@@ -2,8 +2,10 @@ import FSCLinux
 import FSJournal
 import FSNode
 import FSPrimitives
+import FSRing
 import FSSealing
 import FSStore
+import FSVolume
 import Foundation
 
 import struct FSTables.VersionRange
@@ -13,7 +15,7 @@ final class StoppedData {
   let path: String
   // All properties have initial values, so that `deinit` runs and releases resources even if `init` throws.
   private var lock: Int32 = -1
-  private var pages: Int32 = -1
+  private var pages: StoredFile?
   private(set) var segments: [(name: String, file: JournalFile)] = []
   private var sealer: Sealer?
   private(set) var versions = DirectoryVersions()
@@ -24,16 +26,16 @@ final class StoppedData {
   /// The plaintext of the most recently read block.
   private let openedBlock = UnsafeMutableRawBufferPointer.allocate(
     byteCount: JournalFormat.blockBytesMax, alignment: 16)
-  private var segmentDescriptors: [UInt32: Int32] = [:]
-
-  private var lanePath: String { path + "/lane-0" }
+  private var segmentFiles: [UInt32: StoredFile] = [:]
 
   /// Opens a data directory. Throws if a node is using it, because the files would change while they are read.
   /// - Parameter keyFile: The master key file of an encrypted directory. Nil selects the one named by the `config.yaml`
   ///   next to the directory.
-  init(_ path: String, keyFile: String? = nil) throws(CommandError) {
+  /// - Parameter device: The raw device of a node that has one. Nil selects it in the same way.
+  init(_ path: String, keyFile: String? = nil, device: String? = nil, lane: LaneID = LaneID(0)) throws(CommandError) {
     self.path = path
-    guard access(path + "/lane-0/pages", F_OK) == 0 else {
+    let location = VolumeLocation(data: path)
+    guard location.isInDirectory || location.isOnDevice else {
       throw .usage("\(path) is not a node's data directory", next: "It must contain lane-0/pages (DIR/n1/data).")
     }
     versions = PeerMemory(file: Array(FileManager.default.contents(atPath: path + "/peers") ?? Data())).versions
@@ -52,21 +54,22 @@ final class StoppedData {
     if lock >= 0, (isReadOnly ? fs_lock_shared(lock) : fs_lock_whole(lock)) != 0 {
       throw .usage("\(path) is in use by a running node", next: "Stop the node first: fscluster stop NODE.")
     }
-    pages = fs_open(path + "/lane-0/pages", O_RDONLY | O_CLOEXEC, 0)
-    guard pages >= 0 else { throw StoppedData.unreadable(path + "/lane-0/pages") }
-    let log = path + "/lane-0/log"
-    guard access(log, R_OK | X_OK) == 0, let names = try? FileManager.default.contentsOfDirectory(atPath: log) else {
-      throw StoppedData.unreadable(log)
+    let device = device ?? (location.isOnDevice ? StoppedData.configuredDevice(path) : nil)
+    guard device != nil || !location.isOnDevice else {
+      throw .usage("the page file and the log of \(path) are on a device", next: "Specify it with --device PATH.")
     }
-    for name in names.sorted() {
-      guard name.hasSuffix(".log"), let number = UInt32(name.dropLast(4)), StoppedData.name(of: number) == name else {
-        continue
+    let volume: any Volume
+    do throws(VolumeError) { volume = try location.open(device: device, access: .read) } catch {
+      throw CommandError(error)
+    }
+    do throws(SystemError) {
+      pages = try volume.open(.pages, of: lane)
+      for number in try volume.segments(of: lane) {
+        let file = try volume.open(.segment(number), of: lane)
+        segmentFiles[number] = file
+        segments.append((LaneFile.segmentName(number), JournalFile(file: number, bytes: file.byteCount)))
       }
-      let descriptor = fs_open(log + "/" + name, O_RDONLY | O_CLOEXEC, 0)
-      guard descriptor >= 0 else { throw StoppedData.unreadable(log + "/" + name) }
-      segmentDescriptors[number] = descriptor
-      segments.append((name, JournalFile(file: number, bytes: StoppedData.size(descriptor))))
-    }
+    } catch { throw .usage("cannot read \(error.subject): \(systemText(error.code))") }
   }
 
   private func note(_ keyID: UInt32?) {
@@ -75,7 +78,7 @@ final class StoppedData {
 
   private static func sealer(_ path: String, keyFile: String?) throws(CommandError) -> Sealer? {
     guard FileManager.default.fileExists(atPath: path + "/keys") else { return nil }
-    guard let keyFile = keyFile ?? configuredKeyFile(path) else {
+    guard let keyFile = keyFile ?? configured(path, { NodeConfiguration.paths($0).encryptionKeyFile }) else {
       throw .usage("\(path) is encrypted", next: "Specify its master key with --encryption-key-file FILE.")
     }
     guard let keys = FileManager.default.contents(atPath: path + "/keys") else { throw unreadable(path + "/keys") }
@@ -90,47 +93,29 @@ final class StoppedData {
     } catch { throw .usage(error.description) }
   }
 
-  /// Returns the key file named in the node's configuration file, if that file is where `init` puts it.
-  private static func configuredKeyFile(_ path: String) -> String? {
+  static func configuredDevice(_ path: String) -> String? { configured(path) { NodeConfiguration.paths($0).device } }
+
+  /// Returns a path from the node's configuration file, if that file is where `init` puts it.
+  private static func configured(_ path: String, _ select: (_ yaml: String) -> String?) -> String? {
     let parent = URL(fileURLWithPath: path).deletingLastPathComponent()
     let file = parent.appendingPathComponent("config.yaml")
-    guard let text = try? String(contentsOf: file, encoding: .utf8),
-      let keyFile = NodeConfiguration.paths(text).encryptionKeyFile
-    else { return nil }
-    return keyFile.hasPrefix("/") ? keyFile : parent.appendingPathComponent(keyFile).path
+    guard let text = try? String(contentsOf: file, encoding: .utf8), let found = select(text) else { return nil }
+    return found.hasPrefix("/") ? found : parent.appendingPathComponent(found).path
   }
 
   deinit {
     openedBlock.deallocate()
-    for descriptor in segmentDescriptors.values + [lock, pages] where descriptor >= 0 { close(descriptor) }
+    if lock >= 0 { close(lock) }
   }
 
   private static func unreadable(_ path: String) -> CommandError {
     .usage("cannot read \(path): \(String(cString: strerror(errno)))")
   }
 
-  private static func size(_ descriptor: Int32) -> UInt64 {
-    var status = stat()
-    return fstat(descriptor, &status) == 0 ? UInt64(status.st_size) : 0
-  }
-
-  var pagesBytes: UInt64 { StoppedData.size(pages) }
-
-  /// Fills `target` from the file. Returns false on a short read or an error.
-  static func fill(_ target: UnsafeMutableRawBufferPointer, from descriptor: Int32, at offset: UInt64) -> Bool {
-    var done = 0
-    while done < target.count {
-      guard let base = target.baseAddress else { return false }
-      let count = pread(descriptor, base + done, target.count - done, off_t(offset) + off_t(done))
-      if count < 0, errno == EINTR { continue }
-      guard count > 0 else { return false }
-      done += count
-    }
-    return true
-  }
+  var pagesBytes: UInt64 { pages?.byteCount ?? 0 }
 
   func page(_ page: PageID, into target: UnsafeMutableRawBufferPointer) -> Bool {
-    guard StoppedData.fill(target, from: pages, at: page.fileOffset) else { return false }
+    guard (try? pages?.read(into: target, at: page.fileOffset)) != nil else { return false }
     // Superblocks are not encrypted.
     guard page.rawValue >= 2 else { return true }
     note(SealedForm.page.keyID(of: UnsafeRawBufferPointer(target)))
@@ -157,11 +142,6 @@ final class StoppedData {
     directoryID = superblock.identity.directory
     return superblock
   }
-
-  static func name(of segment: UInt32) -> String {
-    let digits = String(segment)
-    return String(repeating: "0", count: max(0, 8 - digits.count)) + digits + ".log"
-  }
 }
 
 extension StoppedData: JournalSource {
@@ -180,7 +160,7 @@ extension StoppedData: JournalSource {
   }
 
   func read(file: UInt32, offset: UInt64, into target: UnsafeMutableRawBufferPointer) throws(JournalReadError) {
-    guard let descriptor = segmentDescriptors[file], StoppedData.fill(target, from: descriptor, at: offset) else {
+    guard (try? segmentFiles[file]?.read(into: target, at: offset)) != nil else {
       throw JournalReadError(errno: EIO)
     }
   }

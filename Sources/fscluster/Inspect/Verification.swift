@@ -5,6 +5,7 @@ import FSRaft
 import FSSealing
 import FSStore
 import FSTables
+import FSVolume
 
 /// The result of `verify`.
 struct Verification: Codable {
@@ -162,11 +163,11 @@ extension StoppedData {
       let recovered = try recoverJournal(
         self, identity: journal, checkpoints: checkpoints, opened: boots?.opened, entriesBytesMax: 0)
       result.blocks = max(result.blocks, recovered.blockCount)
-      result.tornTail = recovered.tornTail.map { "lane-0/log/\(Self.name(of: $0.file)), offset \($0.offset)" }
+      result.tornTail = recovered.tornTail.map { "lane-0/log/\(LaneFile.segmentName($0.file)), offset \($0.offset)" }
     } catch {
       let (file, offset) = error.place
       let finding = Verification.Finding(
-        file: "lane-0/log/\(Self.name(of: file))", offset: offset, text: error.text)
+        file: "lane-0/log/\(LaneFile.segmentName(file))", offset: offset, text: error.text)
       if !result.findings.contains(finding) { result.findings.append(finding) }
     }
   }
