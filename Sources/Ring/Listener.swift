@@ -98,6 +98,12 @@ package enum Sockets {
     return descriptor
   }
 
+  /// Returns another descriptor for the same socket, or nil if none is free.
+  package static func duplicate(_ descriptor: Int32) -> Int32? {
+    let copy = fcntl(descriptor, F_DUPFD_CLOEXEC, 0)
+    return copy >= 0 ? copy : nil
+  }
+
   /// Closes a descriptor that has no pending ring operations.
   package static func closeNow(_ descriptor: Int32) { Glibc.close(descriptor) }
 }

@@ -64,6 +64,7 @@ import FSSQL
 import FSSchema
 import FSStore
 import FSTransport
+import FSVolume
 import Glibc
 import Logging
 
@@ -83,6 +84,7 @@ package final class Server {
   let process: ProcessParts?
   /// Why another lane has failed to start.
   var startupError: StartupError?
+  private let storage: any LaneStorage
   let logFiles: LogFiles
   let pageFile: PageFile
   private let peersFile: PeersFile
@@ -143,6 +145,7 @@ package final class Server {
     publisher = AddressPublisher(
       address: parts.configuration.advertise, node: parts.node, inbox: parts.inbox, log: parts.log)
     process = parts.process
+    storage = parts.storage
     logFiles = parts.logFiles
     pageFile = parts.pageFile
     peersFile = PeersFile(path: parts.directory.peersPath, ring: parts.ring)
@@ -284,9 +287,6 @@ package final class Server {
     if lanes.isFirst { publisher.greeted(by: hello, now) }
   }
 
-  /// This lane's part of the free space in the file system.
-  var freeFileSystemBytes: UInt64? { (try? FileSystem.freeBytes(directory.path)).map { $0 / UInt64(lanes.count) } }
-
   /// For tests that run several servers in one process, whose size then says nothing about any one of them.
   package func ignoreMemoryUse() { lanes.runInAll { $0.memoryMonitor.isEnforced = false } }
 
@@ -301,7 +301,7 @@ package final class Server {
   private func measureResources() {
     nextMeasurement = now + .seconds(1)
     step(.memoryMeasured(MemoryStatus(resident: memoryMonitor.resident, budget: memoryMonitor.budget.total)))
-    if let free = freeFileSystemBytes { step(.fileSystemMeasured(freeBytes: free)) }
+    if let free = freeDiskBytes { step(.fileSystemMeasured(freeBytes: free)) }
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     keys.maintain()
     clients.sqlTables.releaseIdleThreads()
@@ -333,6 +333,9 @@ package final class Server {
       diagnostics.observe($0, at: now)
     }
   }
+
+  /// This lane's part of the unallocated space of the file system or device. Nil if it cannot be queried.
+  var freeDiskBytes: UInt64? { (try? directory.volume.freeBytes()).map { $0 / UInt64(lanes.count) } }
 
   private func observeHealth() {
     let rejections: [Limit: UInt64] = [
@@ -390,7 +393,7 @@ package final class Server {
     let index = Token.index(of: completion.token)
     let result = completion.result
     switch Token.kind(of: completion.token) {
-    case .receive: clients.received(index, result)
+    case .receive: clients.received(index, completion)
     case .send: clients.sent(index, result)
     case .accept: clients.accepted(result)
     case .linkReceive: links.link(at: index).received(result, now)
@@ -399,11 +402,10 @@ package final class Server {
     case .lookup: links.lookupsFinished(result, now)
     case .logWrite: handleLogOutcome(logFiles.writeCompleted(index, result, at: now))
     case .logRead: handleLogOutcome(logFiles.readCompleted(index, result))
-    case .segment: handleLogOutcome(logFiles.preparationCompleted(result))
+    case .segment, .pageGrow, .manifest: storage.completed(completion).forEach(handleStorageEvent)
     case .pageRead: handlePageOutcome(pageFile.readCompleted(index, result))
     case .pageWrite: handlePageOutcome(pageFile.writeCompleted(index, result))
     case .superblockWrite: handlePageOutcome(pageFile.superblockCompleted(result))
-    case .pageGrow: handlePageOutcome(pageFile.growCompleted(result))
     case .pageSync: handlePageOutcome(pageFile.synchronizeCompleted(result))
     case .pageScrub: scrubbed(pageFile.scrubCompleted(index, result))
     case .logScrub: scrubbed(logFiles.scrubCompleted(index, result))
@@ -416,6 +418,13 @@ package final class Server {
     case .lanes: lanes.receive(result)
     case .signal: handleSignal(result)
     case nil: preconditionFailure("a completion carries a known token")
+    }
+  }
+
+  private func handleStorageEvent(_ event: StorageEvent) {
+    switch event {
+    case .pagesGrown(let errno): handlePageOutcome(pageFile.growCompleted(errno: errno))
+    case .segmentCreated(let errno): handleLogOutcome(logFiles.preparationCompleted(errno: errno))
     }
   }
 

@@ -59,7 +59,7 @@ package final class ServerConnection {
 
   let channel: Channel
   let output = OutputPair()
-  private let scratch: TransportScratch
+  @exclusivity(unchecked) private var scratch: TransportScratch
   private let limits: HTTPLimits
   private let budget: BodyBudget
   @exclusivity(unchecked) private var kind = Kind.undecided
@@ -88,6 +88,12 @@ package final class ServerConnection {
 
   /// Switches to the CAs of a reloaded context. Returns false if they no longer include the CA of the peer's certificate.
   package func adopt(_ context: TLSContext) -> Bool { channel.adopt(context) }
+
+  /// Continues a peer's connection on the calling thread, whose buffers these are. The previous thread must have taken all frames.
+  package func move(to scratch: TransportScratch) {
+    precondition(session == nil, "an HTTP session is tied to its thread")
+    self.scratch = scratch
+  }
 
   /// The session, if the connection speaks any version of HTTP.
   @exclusivity(unchecked) package private(set) var session: ServerSession?

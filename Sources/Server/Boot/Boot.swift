@@ -1,9 +1,11 @@
 import FSJournal
 import FSNode
 import FSPrimitives
+import FSRaft
 import FSRing
 import FSStore
 import FSTransport
+import FSVolume
 import Glibc
 import Logging
 
@@ -20,6 +22,7 @@ struct ServerParts {
   let links: LinkTable
   let lanes: Lanes
   let process: ProcessParts?
+  let storage: any LaneStorage
   let logFiles: LogFiles
   let pageFile: PageFile
   let arrivals: PeerArrivals
@@ -70,8 +73,9 @@ package enum Boot {
     let log = eventLog.attach(to: log)
     let signals = try reading { () throws(SystemError) in try SignalReader() }
     let process = ProcessParts(listenAddress: try resolveListenAddress(configuration), signals: signals)
-    let first = try acquire(LaneID(0), configuration, log)
-    var directories = try LaneDirectories(data: configuration.data)
+    let first = try acquire(LaneID(0), in: nil, configuration, log)
+    let volume = first.directory.volume
+    var directories = try laneDirectories(configuration, volume)
     log.info(
       "starting node",
       metadata: [
@@ -82,18 +86,34 @@ package enum Boot {
     let count = max(configuration.cores, directories.count)
     let plan = try plan(configuration, first, laneCount: count, limits, eventLog, log)
     let server = try recover(first, plan, process, log)
-    try reading { () throws(SystemError) in try directories.prepare(atLeast: count, like: first.identity) }
+    try reading { () throws(SystemError) in 
+      try directories.prepare(atLeast: count) { emptyLane($0, like: first.identity) }
+    }
     let others = try process.threads.start(server.lanes.others) { lane in
       var log = log
       log[metadataKey: "lane"] = "\(lane.rawValue)"
-      return Result { () throws(StartupError) in try recover(try acquire(lane, configuration, log), plan, nil, log) }
+      return Result { () throws(StartupError) in try recover(try acquire(lane, in: volume, configuration, log), plan, nil, log) }
     }
     server.inbox.put(.lanesStarted(others, active: configuration.cores - 1))
     return server
   }
 
-  /// Must run on the lane's thread.
-  private static func acquire(_ lane: LaneID, _ configuration: Configuration, _ log: Logger) throws(StartupError)
+  private static func laneDirectories(_ configuration: Configuration, _ volume: any Volume) throws(StartupError) -> LaneDirectories {
+    do throws(VolumeError) { return try LaneDirectories(data: configuration.data, volume: volume) } catch {
+      throw StartupError("\(error)")
+    }
+  }
+
+  /// Returns the page file of a new lane, which gets the catalog from the cluster.
+  private static func emptyLane(_ lane: LaneID, like first: StoreIdentity) -> [UInt8] {
+    let identity = StoreIdentity(
+      cluster: first.cluster, node: first.node, lane: lane, incarnation: Incarnation(Entropy.number() | 1),
+      directory: Entropy.number())
+    return formatLane(identity: identity, initialVoters: .unknown)
+  }
+
+  /// Must run on the lane's thread. Lane 0 opens the volume.
+  private static func acquire(_ lane: LaneID, in volume: (any Volume)?, _ configuration: Configuration, _ log: Logger) throws(StartupError)
     -> AcquiredLane
   {
     // Memory comes from the NUMA node of the thread that allocates it.
@@ -102,11 +122,15 @@ package enum Boot {
       log.warning("could not bind the thread to its CPU", metadata: ["reason": "\(systemText(errno))"])
     }
     let credentials = try CertificateStore.loadAtStartup(configuration)
-    let ring = try makeRing()
+    let ring = try makeRing(configuration)
     let certificates = try reading { () throws(SystemError) in
       try Certificates(credentials, configuration, ring: ring, log: log.recording(.certificate))
     }
-    let (directory, found) = try check(lane, configuration, credentials.identity)
+    let directory =
+      if let volume { try DataDirectory(path: configuration.data, volume: volume, lane: lane) } else {
+        try DataDirectory(path: configuration.data, device: configuration.device)
+      }
+    let found = try check(directory, configuration, credentials.identity)
     let start = try directory.acquire(found)
     // Read the keys again, now that the lock keeps other processes from changing them.
     let encryption = try Encryption(configuration.encryptionKeyFile, data: directory.path, identity: found)
@@ -185,35 +209,38 @@ package enum Boot {
   /// Runs the checks that `start` performs before it changes anything. Implements `--check`.
   package static func check(_ configuration: Configuration) throws(StartupError) {
     let identity = try CertificateStore.loadAtStartup(configuration).identity
-    _ = try makeRing()
+    _ = try makeRing(configuration)
     try configuration.tracing.checkAuthorityFile()
     _ = try resolveListenAddress(configuration)
-    _ = try check(LaneID(0), configuration, identity)
-    for index in 1..<(try LaneDirectories(data: configuration.data).count) {
-      _ = try check(LaneID(index: index), configuration, identity)
+    let first = try DataDirectory(path: configuration.data, device: configuration.device, access: .peek)
+    _ = try check(first, configuration, identity)
+    for index in 1..<(try laneDirectories(configuration, first.volume).count) {
+      let directory = try DataDirectory(path: configuration.data, volume: first.volume, lane: LaneID(index: index))
+      _ = try check(directory, configuration, identity)
     }
   }
 
-  private static func check(_ lane: LaneID, _ configuration: Configuration, _ identity: NodeIdentity)
-    throws(StartupError)
-    -> (DataDirectory, StoreIdentity)
+  private static func check(_ directory: DataDirectory, _ configuration: Configuration, _ identity: NodeIdentity)
+    throws(StartupError) -> StoreIdentity
   {
-    let directory = try DataDirectory(path: configuration.data, lane: lane)
     try directory.checkVersion(isIn: configuration.supportedVersions)
     let found = try directory.checkIdentity(
       cluster: identity.cluster, clusterID: identity.clusterID, node: configuration.node)
-    guard found.lane == lane else {
+    guard found.lane == directory.lane else {
       throw StartupError(
-        "data directory \(configuration.data): lane-\(lane.rawValue) has the files of lane \(found.lane.rawValue)")
+        "data directory \(configuration.data): lane-\(directory.lane.rawValue) has the files of lane \(found.lane.rawValue)")
     }
     _ = try Encryption(configuration.encryptionKeyFile, data: directory.path, identity: found)
-    return (directory, found)
+    return found
   }
 
   // MARK: - Steps
 
-  private static func makeRing() throws(StartupError) -> Ring {
-    do throws(RingError) { return try Ring(entries: 4096) } catch { throw StartupError("\(error)") }
+  private static func makeRing(_ configuration: Configuration) throws(StartupError) -> Ring {
+    let largeEntries = configuration.device.map(RawDevice.needsLargeEntries) ?? false
+    do throws(RingError) { return try Ring(entries: 4096, largeEntries: largeEntries) } catch {
+      throw StartupError("\(error)")
+    }
   }
 
   private static func reading<T>(_ body: () throws(SystemError) -> T) throws(StartupError) -> T {
@@ -321,18 +348,19 @@ package enum Boot {
     let links = LinkTable(
       me: configuration.node, configured: configuration.peers, resolver: resolver, ring: ring, inbox: inbox,
       log: peerLog, settings: linkSettings)
-    let (logFiles, pageFile) = try reading { () throws(SystemError) in
-      (
-        try LogFiles(directory: directory.logPath, ring: ring, sealer: encryption?.sealer),
-        try PageFile(
-          path: directory.pagesPath, ring: ring, sealer: encryption?.sealer, frames: node.lendFrames(PageFile.readsMax))
-      )
+    let storage = try reading { () throws(SystemError) in
+      try IOPath.attach(directory, to: ring, node: node, memory: memory, allowsPolling: configuration.busyPoll > .zero)
     }
+    let logFiles = LogFiles(storage: storage, ring: ring, sealer: encryption?.sealer)
+    let pageFile = try reading { () throws(SystemError) in
+      try PageFile(storage: storage, ring: ring, sealer: encryption?.sealer, frames: node.lendFrames(PageFile.readsMax))
+    }
+    if lane.id.isHost { IOPath.report(storage.features, ring: ring, to: log) }
     let lanes = Lanes(lane.id.lane, in: plan.group, ring: ring, inbox: inbox, queuedBytesMax: 2 * limits.linkBytesMax)
     return Server(
       ServerParts(
         configuration: configuration, ring: ring, log: log, node: node, memory: memory, inbox: inbox, clients: clients,
-        links: links, lanes: lanes, process: process, logFiles: logFiles, pageFile: pageFile,
+        links: links, lanes: lanes, process: process, storage: storage, logFiles: logFiles, pageFile: pageFile,
         arrivals: arrivals, directory: directory, encryption: encryption, certificates: certificates))
   }
 }

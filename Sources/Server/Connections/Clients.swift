@@ -133,12 +133,24 @@ package final class Clients {
   /// Takes over an accepted socket. If a limit has been reached, the connection goes to the reserve.
   func open(_ descriptor: Int32, limit: Limit?) {
     counters.accepted += 1
+    add(descriptor, ServerConnection(context, scratch: scratch, limits: limits.http, budget: bodies), limit: limit)
+  }
+
+  /// Takes over a peer's connection from another lane, and replies to its hello.
+  func take(_ moved: MovedConnection) {
+    moved.transport.move(to: scratch)
+    let connection = add(moved.descriptor, moved.transport, limit: nil)
+    guard context.map(connection.transport.adopt) ?? true else { return end(connection) }
+    arrivals.greet(moved.hello, connection, self)
+    markDirty(connection)
+  }
+
+  @discardableResult private func add(_ descriptor: Int32, _ transport: ServerConnection, limit: Limit?) -> Connection {
     let slot = freeSlots.popLast() ?? connections.count
     if slot == connections.count { connections.append(nil) }
     let socket = SocketPump(
       descriptor, ring: ring, receive: Token(.receive, slot), send: Token(.send, slot), bufferBytes: 16 << 10,
-      bufferBytesMax: 256 << 10)
-    let transport = ServerConnection(context, scratch: scratch, limits: limits.http, budget: bodies)
+      bufferBytesMax: 256 << 10, multishot: true)
     let connection = Connection(slot: slot, number: nextNumber, transport: transport, socket: socket, now: now)
     nextNumber += 1
     connections[slot] = connection
@@ -149,14 +161,16 @@ package final class Clients {
     admission.open(slot: slot)
     scheduler.open(slot: slot)
     socket.receive()
+    return connection
   }
 
   // MARK: - I/O
 
-  package func received(_ slot: Int, _ result: Int32) {
+  package func received(_ slot: Int, _ completion: Completion) {
     guard let connection = connections[slot] else { preconditionFailure("a receive in flight has its connection") }
-    let bytes = connection.socket.received(result)
+    let bytes = connection.socket.received(completion)
     if connection.isEnding { return end(connection) }
+    guard let bytes else { return }
     guard connection.peer == nil else { return handleInput(bytes, connection) }
     (connection.queuedInput, connection.lastReceived) = (bytes, now)
     scheduler.add(slot: slot, byteCount: bytes.count, at: now)
@@ -295,7 +309,7 @@ package final class Clients {
   func end(_ connection: Connection) {
     if !connection.isEnding {
       connection.isEnding = true
-      connection.transport.inputEnded()
+      if connection.move == nil { connection.transport.inputEnded() }
       connection.postgreSQL?.thread?.terminate(isDisconnected: true)
       for response in connection.statements.values { response.thread?.terminate(isDisconnected: true) }
       (connection.streams, connection.feeds, connection.statements) = ([:], [:], [:])
@@ -309,6 +323,7 @@ package final class Clients {
     freeSlots.append(connection.slot)
     if connection.isInReserve { reserve.remove(connection) }
     if acceptsAt != .never { acceptsAt = now }
+    if let moved = connection.move { lanes?.run(in: moved.lane) { $0.clients.take(moved) } }
   }
 
   /// Stops listening and closes the connections gracefully. A client that has just connected is about to send a request,

@@ -67,6 +67,8 @@ final class Connection {
   /// Whether the peer was rejected. Its further frames are ignored.
   var isRejected = false
   var peerReader = LinkReader()
+  /// Set if the connection continues in another lane, once its operations in this one have ended.
+  var move: MovedConnection?
 
   init(slot: Int, number: UInt64, transport: ServerConnection, socket: SocketPump, now: Instant) {
     self.slot = slot
@@ -84,6 +86,15 @@ final class Connection {
 
   /// An SQL session counts as one.
   var openStreams: Int { transport.session?.openStreams ?? (postgreSQL?.thread == nil ? 0 : 1) }
+}
+
+/// A peer's connection on its way to another lane. Only one thread at a time uses `transport`.
+struct MovedConnection: @unchecked Sendable {
+  let lane: LaneID
+  /// A duplicate of the socket's descriptor.
+  let descriptor: Int32
+  let transport: ServerConnection
+  let hello: Hello
 }
 
 /// A scan whose pages are fetched as its client reads them.

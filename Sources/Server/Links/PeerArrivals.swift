@@ -2,6 +2,7 @@ import FSAPI
 import FSEncoding
 import FSNode
 import FSPrimitives
+import FSRing
 import FSTransport
 
 /// The incoming links from other nodes. They deliver payloads; only hellos and pongs are sent back.
@@ -70,7 +71,9 @@ package final class PeerArrivals {
   ) throws(DecodeError) {
     guard let peer = connection.peer else {
       guard kind == .hello else { throw .invalid("the first frame is not a hello") }
-      return try greet(try Hello(decoding: body), connection, clients)
+      let theirs = try Hello(decoding: body)
+      if try !move(connection, of: theirs, clients) { greet(theirs, connection, clients) }
+      return
     }
     switch kind {
     case .ping:
@@ -88,7 +91,24 @@ package final class PeerArrivals {
     }
   }
 
-  private func greet(_ theirs: Hello, _ connection: Connection, _ clients: Clients) throws(DecodeError) {
+  /// Passes a connection to the lane with the sender's number, for which most of its payloads are. The sender is waiting for
+  /// the reply to its hello, so no bytes are in transit. Returns false if the connection stays here.
+  private func move(_ connection: Connection, of theirs: Hello, _ clients: Clients) throws(DecodeError) -> Bool {
+    guard let lanes = clients.lanes, case let lane = LaneID(index: theirs.node.lane.index % lanes.group.activeCount),
+      lane != lanes.own, !connection.socket.isSending
+    else { return false }
+    guard connection.transport.nextFrame() == nil else { throw .invalid("a frame precedes the reply to the hello") }
+    guard let descriptor = Sockets.duplicate(connection.socket.descriptor) else { return false }
+    connection.move = MovedConnection(lane: lane, descriptor: descriptor, transport: connection.transport, hello: theirs)
+    clients.end(connection)
+    return true
+  }
+
+  func greet(_ theirs: Hello, _ connection: Connection, _ clients: Clients) {
+    do throws(DecodeError) { try accept(theirs, connection, clients) } catch { reject(connection, clients, error.message) }
+  }
+
+  private func accept(_ theirs: Hello, _ connection: Connection, _ clients: Clients) throws(DecodeError) {
     guard theirs.cluster == hello.cluster else {
       throw .invalid("the peer belongs to cluster \(Hex.encode(theirs.cluster))")
     }

@@ -21,9 +21,18 @@ struct Dump: ParsableCommand {
   @Argument(help: "The output file; - writes to standard output.") var file = "-"
 
   func run() throws(CommandError) {
-    let data = try stopped.open()
+    var shards = ShardLanes()
+    _ = try stopped.mapLanes { (lane) throws(CommandError) in try lane.addShards(to: &shards) }
     let output = try ExportFile(file)
-    let result = try data.dump(table: table) { bytes throws(CommandError) in try output.write(bytes) }
+    let lanes = try stopped.mapLanes { (lane) throws(CommandError) in
+      try lane.dump(table: table, lanes: shards) { bytes throws(CommandError) in try output.write(bytes) }
+    }
+    var result = lanes[0]
+    (result.rows, result.damage) = (lanes.reduce(0) { $0 + $1.rows }, lanes.flatMap(\.damage))
+    result.logNotes = lanes.flatMap(\.logNotes)
+    if result.damage.isEmpty, let table, !lanes.contains(where: \.isTableFound) {
+      throw .usage("table `\(table)` does not exist in this checkpoint", next: "Omit --table to print all tables.")
+    }
     try output.finish()
     guard result.damage.isEmpty else {
       for line in result.damage { Console.note(line) }

@@ -7,11 +7,12 @@ struct Inspect: ParsableCommand {
     discussion: "Reads every page reachable from the newest superblock, and every log block. Modifies nothing.")
 
   @OptionGroup var stopped: StoppedDataOptions
+  @Option(help: "The lane to show.") var lane: UInt8 = 0
   @Flag(help: "List every block of the log with its records.") var blocks = false
   @Flag(help: "Print the result as JSON.") var json = false
 
   func run() throws(CommandError) {
-    let report = try stopped.open().inspect(listingBlocks: blocks)
+    let report = try stopped.open(lane: Int(lane)).inspect(listingBlocks: blocks)
     if json {
       Console.out(Console.json(report))
     } else {

@@ -15,7 +15,8 @@ struct Verify: ParsableCommand {
   @Flag(help: "Print the result as JSON.") var json = false
 
   func run() throws(CommandError) {
-    let result = try stopped.open().verify()
+    let lanes = try stopped.mapLanes { (lane) throws(CommandError) in try lane.verify() }
+    let result = lanes.dropFirst().reduce(into: lanes[0]) { $0.add(lane: $1) }
     if json {
       Console.out(Console.json(result))
     } else {

@@ -15,15 +15,42 @@ struct DumpResult {
   var damage: [String] = []
   /// Notes about log entries after the checkpoint.
   var logNotes: [String] = []
+  /// Whether the requested table is in the catalog.
+  var isTableFound = false
+}
+
+/// For each shard, the lane whose checkpoint has its newest rows.
+struct ShardLanes {
+  /// Never iterated.
+  private var best: [ShardID: (lane: LaneID, applied: LogIndex)] = [:]
+
+  mutating func add(_ report: VerifyReport, of lane: LaneID) {
+    for shard in report.shards {
+      guard let record = try? ReplicaRecord(decoding: shard.metadata), !record.isPlaceholder, record.configuration.isKnown,
+        best[shard.shard].map({ $0.applied < record.appliedIndex }) ?? true
+      else { continue }
+      best[shard.shard] = (lane, record.appliedIndex)
+    }
+  }
+
+  subscript(shard: ShardID) -> LaneID? { best[shard]?.lane }
 }
 
 extension StoppedData {
-  /// Passes the rows of the newest checkpoint to `write`, in batches of lines.
+  /// Adds this lane's shards. It reads all pages, so it does nothing if there is no other lane to compare with.
+  func addShards(to lanes: inout ShardLanes) throws(CommandError) {
+    guard laneCount > 1 else { return }
+    var source = StoppedPages(data: self)
+    lanes.add(verifyStore(&source, try newestSuperblock()) { _, _, _ in }, of: lane)
+  }
+
+  /// Passes the rows of the newest checkpoint to `write`, in batches of lines. It omits the shards that another lane has in a
+  /// newer state.
   func dump(
-    table: String?, to write: ([UInt8]) throws(CommandError) -> Void
+    table: String?, lanes: ShardLanes, to write: ([UInt8]) throws(CommandError) -> Void
   ) throws(CommandError) -> DumpResult {
     let superblock = try newestSuperblock()
-    var printer = RowLines(only: table)
+    var printer = RowLines(only: table) { [lane] in lanes[$0] ?? lane == lane }
     var failure: CommandError?
     var source = StoppedPages(data: self)
     let report = verifyStore(&source, superblock) { shard, key, value in
@@ -37,23 +64,20 @@ extension StoppedData {
     if let failure { throw failure }
     try write(printer.takeLines())
     var result = DumpResult(epoch: superblock.epoch.rawValue, rows: printer.rows)
-    result.damage = report.findings.map { "lane-0/pages: \($0)" } + printer.wrong
-    if result.damage.isEmpty, let table, !printer.isFound {
-      throw .usage("table `\(table)` does not exist in this checkpoint", next: "Omit --table to print all tables.")
-    }
-    result.damage += absentShards(report, printer.catalog, of: table)
+    result.damage = (report.findings.map { "\($0)" } + printer.wrong).map { "\(name(of: "pages")): \($0)" }
+    result.isTableFound = printer.isFound
+    var lanes = lanes
+    lanes.add(report, of: lane)
+    // The lane with the newest catalog knows best which shards there are.
+    if lanes[Node.systemShard] ?? lane == lane { result.damage += absentShards(lanes, printer.catalog, of: table) }
     result.logNotes = describeLogTail(report, superblock.identity)
     return result
   }
 
   /// Returns a message for each shard of `table` (of any table, if nil) that has no replica on this node.
-  private func absentShards(_ report: VerifyReport, _ catalog: Catalog, of table: String?) -> [String] {
-    let held = Set(
-      report.shards.filter {
-        (try? ReplicaRecord(decoding: $0.metadata)).map { !$0.isPlaceholder && $0.configuration.isKnown } ?? false
-      }.map(\.shard))
-    return catalog.userTables.filter { Name($0.name) == Name(table ?? $0.name) }.flatMap { listed in
-      catalog.servingShards(of: listed.id).filter { !held.contains($0.id) }.map {
+  private func absentShards(_ lanes: ShardLanes, _ catalog: Catalog, of table: String?) -> [String] {
+    catalog.userTables.filter { Name($0.name) == Name(table ?? $0.name) }.flatMap { listed in
+      catalog.servingShards(of: listed.id).filter { lanes[$0.id] == nil }.map {
         "shard \($0.id.rawValue) of table \(Pretty.printable(listed.name)) is not on this node; dump another node too"
       }
     }
@@ -69,13 +93,13 @@ extension StoppedData {
       } catch {
         if case .version(let version) = error {
           throw .usage(
-            "\(path)/lane-0/pages has format version \(version)", next: "Use the FileStore version that wrote it.")
+            "\(path)/\(name(of: "pages")) has format version \(version)", next: "Use the FileStore version that wrote it.")
         }
         problems.append(error.message)
       }
     }
     guard let newest else {
-      throw .usage("cannot read \(path)/lane-0/pages: \(problems.joined(separator: "; "))")
+      throw .usage("cannot read \(path)/\(name(of: "pages")): \(problems.joined(separator: "; "))")
     }
     for problem in problems { Console.note("one superblock is damaged (\(problem)); using the other one") }
     return newest
@@ -110,13 +134,14 @@ extension StoppedData {
 /// Converts tree entries to NDJSON lines.
 private struct RowLines {
   private let only: String?
+  private let includes: (ShardID) -> Bool
   private var audit = StateAudit()
   var sources = RowSources(copies: [])
   private(set) var lines: [UInt8] = []
   private(set) var rows = 0
   private(set) var wrong: [String] = []
 
-  init(only: String?) { self.only = only }
+  init(only: String?, includes: @escaping (ShardID) -> Bool) { (self.only, self.includes) = (only, includes) }
 
   var catalog: Catalog { audit.catalog }
 
@@ -136,9 +161,9 @@ private struct RowLines {
       // A shared shard that lags may still have the rows of a table whose own shards arrived as snapshots.
       let isLeftBehind =
         table.description.colocation?.parent.shard == shard && catalog.shards(of: id).contains { sources.has($0.id) }
-      if isOwn, !isLeftBehind { append(table, key, value) }
+      if isOwn, !isLeftBehind, includes(shard) { append(table, key, value) }
     case .history: break
-    case .wrong(let text): if wrong.count < 1000 { wrong.append("lane-0/pages: \(text)") }
+    case .wrong(let text): if wrong.count < 1000 { wrong.append(text) }
     }
   }
 

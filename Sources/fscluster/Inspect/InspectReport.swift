@@ -5,6 +5,7 @@ import FSPrimitives
 import FSRaft
 import FSSealing
 import FSStore
+import FSVolume
 import Foundation
 
 /// The result of `inspect`.
@@ -73,6 +74,8 @@ struct InspectReport: Codable {
   }
 
   var data: String
+  var lane = 0
+  var lanes = 1
   var identity: Identity?
   /// The cluster version that a binary must support in order to use the directory.
   var requiredVersion: UInt16 = 1
@@ -88,6 +91,7 @@ struct InspectReport: Codable {
 extension StoppedData {
   func inspect(listingBlocks: Bool) throws(CommandError) -> InspectReport {
     var report = InspectReport(data: path)
+    (report.lane, report.lanes) = (lane.index, laneCount)
     report.requiredVersion = versions.promised.rawValue
     var boots: Boots?
     do throws(DecodeError) { boots = try self.boots() } catch { report.damage.append("boots: \(error.message)") }
@@ -114,14 +118,14 @@ extension StoppedData {
       let recovered = try recoverJournal(
         self, identity: journal, checkpoints: checkpoints, opened: boots?.opened)
       report.log = InspectReport.Log(
-        tornTail: recovered.tornTail.map { "\(Self.name(of: $0.file)), offset \($0.offset)" },
+        tornTail: recovered.tornTail.map { "\(LaneFile.segmentName($0.file)), offset \($0.offset)" },
         lastIndexes: recovered.shards.map { "shard \($0.shard.rawValue): through index \($0.lastIndex.rawValue)" })
-    } catch { report.damage.append("lane-0/log: \(Self.text(error))") }
+    } catch { report.damage.append("\(self.name(of: "log")): \(Self.text(error))") }
   }
 
   private static func text(_ error: JournalError) -> String {
     let (file, offset) = error.place
-    return name(of: file) + (offset.map { ", offset \($0)" } ?? "") + ": " + error.text
+    return LaneFile.segmentName(file) + (offset.map { ", offset \($0)" } ?? "") + ": " + error.text
   }
 
   /// Returns the newest readable superblock.
@@ -136,7 +140,7 @@ extension StoppedData {
         if superblock.epoch > newest?.epoch ?? Epoch(0) || newest == nil { newest = superblock }
       } catch {
         entry.problem = error.message
-        report.damage.append("lane-0/pages, offset \(PageID(UInt32(slot)).fileOffset): superblock: \(error.message)")
+        report.damage.append("\(name(of: "pages")), offset \(PageID(UInt32(slot)).fileOffset): superblock: \(error.message)")
       }
       report.superblocks.append(entry)
     }
@@ -148,7 +152,7 @@ extension StoppedData {
     var source = StoppedPages(data: self)
     let found = verifyStore(&source, superblock)
     report.pagesReached = found.pages
-    report.damage += found.findings.map { "lane-0/pages: \($0)" }
+    report.damage += found.findings.map { "\(name(of: "pages")): \($0)" }
     for shard in found.shards {
       var entry = InspectReport.Shard(
         shard: shard.shard.rawValue, rows: shard.rows, bytes: shard.bytes, height: shard.height)
@@ -156,7 +160,7 @@ extension StoppedData {
         let isBegun = shard.shard.isIncoming && shard.metadata.isEmpty
         if !isBegun { entry.fill(try ReplicaRecord(decoding: shard.metadata)) }
       } catch {
-        report.damage.append("lane-0/pages: replica record of shard \(shard.shard.rawValue): \(error.message)")
+        report.damage.append("\(name(of: "pages")): replica record of shard \(shard.shard.rawValue): \(error.message)")
       }
       report.shards.append(entry)
     }
@@ -166,7 +170,7 @@ extension StoppedData {
     _ name: String, _ file: JournalFile, _ listingBlocks: Bool, _ report: inout InspectReport
   ) {
     var segment = InspectReport.Segment(file: name, bytes: file.bytes, blocks: 0, list: listingBlocks ? [] : nil)
-    let place = "lane-0/log/\(name)"
+    let place = "\(self.name(of: "log"))/\(name)"
     do throws(JournalError) {
       for part in try inspectSegment(self, file: file) {
         switch part {
@@ -226,7 +230,7 @@ extension InspectReport.Segment {
 
 extension InspectReport {
   var lines: [String] {
-    var lines = ["data directory \(data)"]
+    var lines = ["data directory \(data)" + (lanes > 1 ? ", lane \(lane) of \(lanes); --lane shows another" : "")]
     if let identity {
       lines.append("cluster \(identity.cluster)  node \(identity.node)  incarnation \(identity.incarnation)")
       lines.append("directory \(identity.directory)  boots \(identity.boot)")

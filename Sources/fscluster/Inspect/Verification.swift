@@ -5,6 +5,7 @@ import FSRaft
 import FSSealing
 import FSStore
 import FSTables
+import FSVolume
 
 /// The result of `verify`.
 struct Verification: Codable {
@@ -48,13 +49,22 @@ struct Verification: Codable {
     return lines + notes + (isSound ? ["No problems found."] : ["Problems:"] + findings.map { "- " + $0.line })
   }
 
+  /// Adds the result of a further lane. `epochs` remains that of lane 0.
+  mutating func add(lane: Verification) {
+    (pages, entries) = (pages + lane.pages, entries + lane.entries)
+    (segments, blocks) = (segments + lane.segments, blocks + lane.blocks)
+    tornTail = tornTail ?? lane.tornTail
+    findings += lane.findings
+    notes += lane.notes.filter { !notes.contains($0) }
+  }
+
   fileprivate mutating func find(_ file: String, _ offset: UInt64?, _ text: String) {
     findings.append(Finding(file: file, offset: offset, text: text))
   }
 }
 
 extension StoppedData {
-  private static let pagesFile = "lane-0/pages"
+  private var pagesFile: String { name(of: "pages") }
 
   func verify() throws(CommandError) -> Verification {
     var result = Verification(data: path)
@@ -69,7 +79,7 @@ extension StoppedData {
       verifyLog(superblock.identity, checkpoints, boots, &result)
     }
     if let lostKey {
-      result.find("keys", nil, "data key \(keyName(lostKey)) is in use but missing")
+      result.find(name(of: "keys"), nil, "data key \(keyName(lostKey)) is in use but missing")
     }
     return result
   }
@@ -84,17 +94,17 @@ extension StoppedData {
       do throws(SuperblockProblem) { good.append(try superblock(slot)) } catch {
         if case .version(let version) = error {
           throw .usage(
-            "\(path)/\(Self.pagesFile) has format version \(version)", next: "Use the FileStore version that wrote it.")
+            "\(path)/\(pagesFile) has format version \(version)", next: "Use the FileStore version that wrote it.")
         }
         if error == .magic { foreign += 1 }
-        result.find(Self.pagesFile, PageID(UInt32(slot)).fileOffset, "superblock: \(error.message)")
+        result.find(pagesFile, PageID(UInt32(slot)).fileOffset, "superblock: \(error.message)")
       }
     }
-    if foreign == 2 { throw .usage("\(path)/\(Self.pagesFile) is not a FileStore page file") }
+    if foreign == 2 { throw .usage("\(path)/\(pagesFile) is not a FileStore page file") }
     good.sort { $0.epoch > $1.epoch }
     if good.count == 2, good[0].identity != good[1].identity {
       result.find(
-        Self.pagesFile, good[1].slot.fileOffset, "superblock: directory identity differs from the other superblock")
+        pagesFile, good[1].slot.fileOffset, "superblock: directory identity differs from the other superblock")
       good.removeLast()
     }
     return good
@@ -104,11 +114,11 @@ extension StoppedData {
     do throws(DecodeError) {
       guard let boots = try boots() else { return nil }
       if let identity, boots.directory != identity.directory {
-        result.find("boots", nil, "file belongs to another data directory")
+        result.find(name(of: "boots"), nil, "file belongs to another data directory")
       }
       return boots
     } catch {
-      result.find("boots", nil, error.message)
+      result.find(name(of: "boots"), nil, error.message)
       return nil
     }
   }
@@ -120,15 +130,15 @@ extension StoppedData {
     let needed = UInt64(superblock.pageCount) * UInt64(Store.pageBytes)
     if pagesBytes < needed {
       result.find(
-        Self.pagesFile, pagesBytes, "file is truncated; epoch \(superblock.epoch.rawValue) needs \(needed) bytes")
+        pagesFile, pagesBytes, "file is truncated; epoch \(superblock.epoch.rawValue) needs \(needed) bytes")
     }
     var source = StoppedPages(data: self)
     let audit = CheckpointAudit(&source, superblock)
     result.epochs.append(superblock.epoch.rawValue)
     result.pages += audit.pages.pages
     result.entries += audit.entries
-    for finding in audit.pages.findings { result.find(Self.pagesFile, finding.page.fileOffset, finding.description) }
-    for text in audit.problems { result.find(Self.pagesFile, nil, text) }
+    for finding in audit.pages.findings { result.find(pagesFile, finding.page.fileOffset, finding.description) }
+    for text in audit.problems { result.find(pagesFile, nil, text) }
     let me = Member(node: superblock.identity.node, incarnation: superblock.identity.incarnation)
     for (shard, record) in audit.records {
       guard let note = standing(of: me, in: record.configuration) else { continue }
@@ -155,18 +165,18 @@ extension StoppedData {
     _ identity: StoreIdentity, _ checkpoints: [ShardCheckpoint], _ boots: Boots?, _ result: inout Verification
   ) {
     // If the `boots` file is corrupt, the boot number is unknown. That was already reported.
-    let isListLost = boots == nil && result.findings.contains { $0.file == "boots" }
+    let isListLost = boots == nil && result.findings.contains { $0.file == name(of: "boots") }
     let boot = isListLost ? .max : (boots?.last?.number ?? 0) + 1
     let journal = JournalIdentity(directory: identity.directory, lane: identity.lane, boot: boot)
     do throws(JournalError) {
       let recovered = try recoverJournal(
         self, identity: journal, checkpoints: checkpoints, opened: boots?.opened, entriesBytesMax: 0)
       result.blocks = max(result.blocks, recovered.blockCount)
-      result.tornTail = recovered.tornTail.map { "lane-0/log/\(Self.name(of: $0.file)), offset \($0.offset)" }
+      result.tornTail = recovered.tornTail.map { "\(name(of: "log"))/\(LaneFile.segmentName($0.file)), offset \($0.offset)" }
     } catch {
       let (file, offset) = error.place
       let finding = Verification.Finding(
-        file: "lane-0/log/\(Self.name(of: file))", offset: offset, text: error.text)
+        file: "\(name(of: "log"))/\(LaneFile.segmentName(file))", offset: offset, text: error.text)
       if !result.findings.contains(finding) { result.findings.append(finding) }
     }
   }
