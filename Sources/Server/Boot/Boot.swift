@@ -86,19 +86,23 @@ package enum Boot {
     let count = max(configuration.cores, directories.count)
     let plan = try plan(configuration, first, laneCount: count, limits, eventLog, log)
     let server = try recover(first, plan, process, log)
-    try reading { () throws(SystemError) in 
+    try reading { () throws(SystemError) in
       try directories.prepare(atLeast: count) { emptyLane($0, like: first.identity) }
     }
     let others = try process.threads.start(server.lanes.others) { lane in
       var log = log
       log[metadataKey: "lane"] = "\(lane.rawValue)"
-      return Result { () throws(StartupError) in try recover(try acquire(lane, in: volume, configuration, log), plan, nil, log) }
+      return Result { () throws(StartupError) in
+        try recover(try acquire(lane, in: volume, configuration, log), plan, nil, log)
+      }
     }
     server.inbox.put(.lanesStarted(others, active: configuration.cores - 1))
     return server
   }
 
-  private static func laneDirectories(_ configuration: Configuration, _ volume: any Volume) throws(StartupError) -> LaneDirectories {
+  private static func laneDirectories(_ configuration: Configuration, _ volume: any Volume) throws(StartupError)
+    -> LaneDirectories
+  {
     do throws(VolumeError) { return try LaneDirectories(data: configuration.data, volume: volume) } catch {
       throw StartupError("\(error)")
     }
@@ -113,7 +117,8 @@ package enum Boot {
   }
 
   /// Must run on the lane's thread. Lane 0 opens the volume.
-  private static func acquire(_ lane: LaneID, in volume: (any Volume)?, _ configuration: Configuration, _ log: Logger) throws(StartupError)
+  private static func acquire(_ lane: LaneID, in volume: (any Volume)?, _ configuration: Configuration, _ log: Logger)
+    throws(StartupError)
     -> AcquiredLane
   {
     // Memory comes from the NUMA node of the thread that allocates it.
@@ -228,7 +233,8 @@ package enum Boot {
       cluster: identity.cluster, clusterID: identity.clusterID, node: configuration.node)
     guard found.lane == directory.lane else {
       throw StartupError(
-        "data directory \(configuration.data): lane-\(directory.lane.rawValue) has the files of lane \(found.lane.rawValue)")
+        "data directory \(configuration.data): lane-\(directory.lane.rawValue) has the files of lane \(found.lane.rawValue)"
+      )
     }
     _ = try Encryption(configuration.encryptionKeyFile, data: directory.path, identity: found)
     return found

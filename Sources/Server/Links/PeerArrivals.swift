@@ -99,13 +99,16 @@ package final class PeerArrivals {
     else { return false }
     guard connection.transport.nextFrame() == nil else { throw .invalid("a frame precedes the reply to the hello") }
     guard let descriptor = Sockets.duplicate(connection.socket.descriptor) else { return false }
-    connection.move = MovedConnection(lane: lane, descriptor: descriptor, transport: connection.transport, hello: theirs)
+    connection.move = MovedConnection(
+      lane: lane, descriptor: descriptor, transport: connection.transport, hello: theirs)
     clients.end(connection)
     return true
   }
 
   func greet(_ theirs: Hello, _ connection: Connection, _ clients: Clients) {
-    do throws(DecodeError) { try accept(theirs, connection, clients) } catch { reject(connection, clients, error.message) }
+    do throws(DecodeError) { try accept(theirs, connection, clients) } catch {
+      reject(connection, clients, error.message)
+    }
   }
 
   private func accept(_ theirs: Hello, _ connection: Connection, _ clients: Clients) throws(DecodeError) {

@@ -72,7 +72,8 @@ struct Move: ParsableCommand {
 
   @Argument(help: "The shard ID.") var shard: UInt64
   @Option(help: ArgumentHelp("The node that has the replica.", valueName: "node")) var from: String
-  @Option(help: ArgumentHelp("A node without a replica of the shard, or a lane such as n1.2.", valueName: "node")) var to: String
+  @Option(help: ArgumentHelp("A node without a replica of the shard, or a lane such as n1.2.", valueName: "node"))
+  var to: String
   @OptionGroup var options: JobOptions
 
   func run() throws(CommandError) { try options.perform("/v1/shards/\(shard)/move", ["from": from, "to": to]) }

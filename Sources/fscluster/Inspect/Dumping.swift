@@ -26,7 +26,8 @@ struct ShardLanes {
 
   mutating func add(_ report: VerifyReport, of lane: LaneID) {
     for shard in report.shards {
-      guard let record = try? ReplicaRecord(decoding: shard.metadata), !record.isPlaceholder, record.configuration.isKnown,
+      guard let record = try? ReplicaRecord(decoding: shard.metadata), !record.isPlaceholder,
+        record.configuration.isKnown,
         best[shard.shard].map({ $0.applied < record.appliedIndex }) ?? true
       else { continue }
       best[shard.shard] = (lane, record.appliedIndex)
@@ -93,7 +94,8 @@ extension StoppedData {
       } catch {
         if case .version(let version) = error {
           throw .usage(
-            "\(path)/\(name(of: "pages")) has format version \(version)", next: "Use the FileStore version that wrote it.")
+            "\(path)/\(name(of: "pages")) has format version \(version)",
+            next: "Use the FileStore version that wrote it.")
         }
         problems.append(error.message)
       }

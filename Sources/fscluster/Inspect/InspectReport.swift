@@ -140,7 +140,8 @@ extension StoppedData {
         if superblock.epoch > newest?.epoch ?? Epoch(0) || newest == nil { newest = superblock }
       } catch {
         entry.problem = error.message
-        report.damage.append("\(name(of: "pages")), offset \(PageID(UInt32(slot)).fileOffset): superblock: \(error.message)")
+        report.damage.append(
+          "\(name(of: "pages")), offset \(PageID(UInt32(slot)).fileOffset): superblock: \(error.message)")
       }
       report.superblocks.append(entry)
     }

@@ -172,7 +172,9 @@ extension StoppedData {
       let recovered = try recoverJournal(
         self, identity: journal, checkpoints: checkpoints, opened: boots?.opened, entriesBytesMax: 0)
       result.blocks = max(result.blocks, recovered.blockCount)
-      result.tornTail = recovered.tornTail.map { "\(name(of: "log"))/\(LaneFile.segmentName($0.file)), offset \($0.offset)" }
+      result.tornTail = recovered.tornTail.map {
+        "\(name(of: "log"))/\(LaneFile.segmentName($0.file)), offset \($0.offset)"
+      }
     } catch {
       let (file, offset) = error.place
       let finding = Verification.Finding(
