@@ -16,6 +16,7 @@ import ArgumentParser
 /// | transactions | etcd, PostgreSQL, a single-row write |
 /// | standby, restore | the same writes without a link, an import |
 /// | goodput under overload | the same cluster at its peak |
+/// | several lanes | one lane |
 /// | checkpoints | the same run between checkpoints |
 /// | encryption | an unencrypted cluster |
 ///
@@ -29,9 +30,9 @@ import ArgumentParser
 /// `--check` compares the results with Docs/Thresholds.json and exits with 1 if a threshold is missed. If a reference
 /// is not installed, the command names its Debian package and exits with 2.
 ///
-/// **Limitations.** Only `fsbench dc` starts clusters. `Cluster/compare-etcd`, `Cluster/compare-encryption` and
+/// **Limitations.** Only `fsbench dc` and `fsbench cores` start clusters. `Cluster/compare-etcd`, `Cluster/compare-encryption` and
 /// `Cluster/compare-transactions` start them and then run fsbench, and `fsbench failover` delegates to `ChaosTests`.
-/// The load runs on one thread, so the results do not show multi-core scaling.
+/// The load runs on one thread.
 @main
 struct Fsbench: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -39,6 +40,6 @@ struct Fsbench: ParsableCommand {
     subcommands: [
       DiskCommand.self, LogCommand.self, EngineCommand.self, RecoveryCommand.self, APICommand.self, KeysCommand.self,
       CheckpointCommand.self, EncryptionCommand.self, MemoryCommand.self, TablesCommand.self, FailoverCommand.self,
-      TransactionsCommand.self, DatacenterCommand.self, OverloadCommand.self,
+      TransactionsCommand.self, DatacenterCommand.self, OverloadCommand.self, CoresCommand.self,
     ])
 }

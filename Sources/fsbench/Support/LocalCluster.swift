@@ -1,21 +1,23 @@
 import FileStoreClient
 import Foundation
 
-/// Three nodes on loopback, which accept injected faults. They are killed and removed when this object is released.
+/// Nodes on loopback, which accept injected faults. They are killed and removed when this object is released.
 final class LocalCluster {
   let endpoints: [Endpoint]
   private let fscluster: Program
   private let scratch: Scratch
   private var nodes: [Child] = []
 
-  /// Creates the cluster with the programs in a directory, and waits until it is healthy.
-  init(programs: String, port: UInt16, under parent: String) throws(BenchError) {
-    endpoints = (0..<3).map { Endpoint(host: "127.0.0.1", port: port + $0) }
+  /// Creates the cluster with the programs in a directory, and waits until it is healthy. `flags` are passed to each node.
+  init(programs: String, port: UInt16, under parent: String, count: UInt16 = 3, isSecure: Bool = true, flags: [String] = [])
+    throws(BenchError)
+  {
+    endpoints = (0..<count).map { Endpoint(isSecure: isSecure, host: "127.0.0.1", port: port + $0) }
     (fscluster, scratch) = (Program(path: programs + "/fscluster"), try Scratch(under: parent))
-    try run(["init", "--name", "bench"] + endpoints.map { "--node=\($0.authority)" })
-    for node in 1...3 {
+    try run(["init", "--name", "bench"] + endpoints.map { "--node=\($0.authority)" } + (isSecure ? [] : ["--insecure"]))
+    for node in 1...count {
       let arguments = ["--config", "\(path)/n\(node)/config.yaml", "--faults", "on", "--balance", "off"]
-      nodes.append(try Program(path: programs + "/filestored").background(arguments))
+      nodes.append(try Program(path: programs + "/filestored").background(arguments + flags))
     }
     let deadline = Clock.wall.seconds + 60
     while (try? run(["status"])) == nil {
