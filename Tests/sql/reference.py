@@ -8,7 +8,10 @@ import tempfile
 
 
 def start(add_cleanup):
-    """Starts a server that listens only on a Unix socket, and returns its connection string."""
+    """Starts a server that listens only on a Unix socket, and returns its connection string.
+
+    Its superuser has the same name as FileStore's, because results contain that name.
+    """
     programs = os.path.dirname(max(glob.glob("/usr/lib/postgresql/*/bin/initdb")))
     directory = tempfile.mkdtemp(prefix="filestore-postgres-")
     add_cleanup(shutil.rmtree, directory)
@@ -20,7 +23,7 @@ def start(add_cleanup):
     def run(program, *arguments):
         subprocess.run([f"{programs}/{program}", "-D", "data", *arguments], user=user, cwd=directory, check=True, stdout=subprocess.DEVNULL)
 
-    run("initdb", "--locale=C.UTF-8", "--auth=trust", "--username=postgres", "--no-sync")
+    run("initdb", "--locale=C.UTF-8", "--auth=trust", "--username=admin", "--no-sync")
     run("pg_ctl", "start", "-l", "log", "-o", f"-c listen_addresses= -k {directory} -c timezone=UTC -c fsync=off -c jit=off")
     add_cleanup(run, "pg_ctl", "stop", "-m", "immediate")
-    return f"host={directory} user=postgres"
+    return f"host={directory} user=admin dbname=postgres"
