@@ -423,7 +423,7 @@ class CertificateReloading(CertificateTest):
         self.assertEqual((put(signed(), token=None), put({}), put(signed("garbage"))), (401, 400, 400))
         self.assertEqual(count(cluster.homes[1] / "ca/clients.pem"), 1)
 
-        token, update = cluster.make_token("new", key=stranger_key), signed()
+        token, update = cluster.make_token("admin", key=stranger_key), signed()
         self.assertEqual(cluster.call("GET", "/v1/certificates", token=token).status, 401)
         self.assertEqual(put(update), 204)
         self.assertEqual(cluster.call("GET", "/v1/certificates", token=token).status, 200)
@@ -621,7 +621,7 @@ class CertificatesOfOwnAuthority(CertificateTest):
         def get(certificate):
             return cluster.call("GET", "/v1/tables", token=None, certificate=certificate).status
 
-        self.assertEqual(get(self.make("alice", "rsa:2048", intermediate, "extendedKeyUsage=clientAuth")), 200)
+        self.assertEqual(get(self.make("admin", "rsa:2048", intermediate, "extendedKeyUsage=clientAuth")), 200)
         self.assertRaises(ConnectionError, get, self.make("outsider", "rsa:2048", root, "extendedKeyUsage=clientAuth"))
         self.assertRaises(ConnectionError, get, (cluster.file(1, "node.pem"), cluster.file(1, "node.key")))
 
