@@ -2,6 +2,19 @@
 #include <pg_query.h>
 #include <pg_query/pg_query.pb-c.h>
 
+// The static library exports these, but its header does not declare them.
+extern __thread int pg_query_initialized;
+void MemoryContextInit(void);
+void SetDatabaseEncoding(int encoding);
+
+// Does what pg_query_init does, except that it creates no thread-specific data key. Call pg_query_exit when the thread exits.
+static inline void fs_pg_initialize_thread(void) {
+  enum { utf8 = 6 };
+  pg_query_initialized = 1;
+  MemoryContextInit();
+  SetDatabaseEncoding(utf8);
+}
+
 // Returns the protobuf field name of a node's kind, such as "create_trig_stmt".
 static inline const char *fs_pg_node_name(const PgQuery__Node *node) {
   for (unsigned i = 0; i < pg_query__node__descriptor.n_fields; i++) {

@@ -186,6 +186,7 @@ struct Tokens {
   private(set) var list: [(range: Range<Int>, kind: PgQuery__Token)] = []
 
   init(_ text: [UInt8]) {
+    ParserThread.initializeIfNeeded()
     let result = pg_query_scan(String(utf8: text))
     defer { pg_query_free_scan_result(result) }
     let bytes = UnsafeRawPointer(result.pbuf.data)?.assumingMemoryBound(to: UInt8.self)

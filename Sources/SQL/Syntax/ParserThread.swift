@@ -1,0 +1,22 @@
+import FSCPgQuery
+import Glibc
+
+/// The per-thread state of libpg_query.
+///
+/// The library's own initialization leaks a thread-specific data key for each thread, and a process has only 1,024 keys.
+/// Each session has a thread, so this type initializes the library instead, with one key for all threads.
+enum ParserThread {
+  private static let key: pthread_key_t = {
+    var key = pthread_key_t()
+    let code = pthread_key_create(&key) { _ in pg_query_exit() }
+    precondition(code == 0, "could not create a thread-specific data key")
+    return key
+  }()
+
+  /// Must precede every call of libpg_query.
+  static func initializeIfNeeded() {
+    guard pthread_getspecific(key) == nil else { return }
+    fs_pg_initialize_thread()
+    pthread_setspecific(key, UnsafeRawPointer(bitPattern: 1))
+  }
+}
