@@ -33,12 +33,18 @@ import Testing
       #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#
     try #require(try client.send(.post, "/v1/tables", table).status == 201)
     let row = #"{"v":""# + String(repeating: "x", count: 900_000) + #""}"#
+    let before = try checkpoints(client)
+    let begun = try client.metric("filestore_checkpoint_begun_uptime_seconds")
     var rows = 0
-    while rows < 60, try client.metric("filestore_checkpoint_begun_uptime_seconds") == 0 {
+    while rows < 60, try client.metric("filestore_checkpoint_begun_uptime_seconds") == begun {
       try #require(try client.send(.put, "/v1/tables/t/rows/\(rows)", row).status == 201)
       rows += 1
     }
-    try #require(waitUntil { try client.metric("filestore_checkpoints_total") == 1 })
+    try #require(waitUntil { try checkpoints(client) > before })
+  }
+
+  private func checkpoints(_ client: TestClient) throws -> Double {
+    try client.metric("filestore_checkpoints_total") ?? 0
   }
 
   private func passes(_ client: TestClient) throws -> Double {
@@ -77,7 +83,12 @@ import Testing
     try Data((String(repeating: "17", count: 32) + "\n").utf8).write(to: URL(fileURLWithPath: keyFile))
     chmod(keyFile, 0o600)
     let client = try started(isEncrypted ? [(.encryptionKeyFile, keyFile)] : [])
+    if isEncrypted {
+      // The first re-encryption pass takes checkpoints of its own.
+      try #require(waitUntil(seconds: 120) { try client.metric("filestore_reencryption_progress_percent") == 100 })
+    }
     try fill(client)
+    let checkpointsBefore = try checkpoints(client)
     let before = try passes(client)
     try #require(waitUntil(seconds: 60) { try passes(client) >= before + 2 })
     #expect(try client.metric("filestore_scrub_damage_total") == 0)
@@ -92,7 +103,7 @@ import Testing
     let nodes = try client.send(.get, "/v1/nodes").text
     #expect(nodes.contains(#""damage_found":1,"damage_rewritten":1"#), "\(nodes)")
     // Both superblocks are rewritten, and later passes find no more corruption.
-    try #require(waitUntil(seconds: 60) { try client.metric("filestore_checkpoints_total") ?? 0 >= 3 })
+    try #require(waitUntil(seconds: 60) { try checkpoints(client) >= checkpointsBefore + 2 })
     let (then, pages) = (try passes(client), try client.metric("filestore_scrub_pages_total") ?? 0)
     try #require(waitUntil(seconds: 60) { try passes(client) >= then + 2 })
     #expect(try client.metric("filestore_scrub_damage_total") == 1)
