@@ -98,7 +98,11 @@ extension UnsafeRawBufferPointer {
 @inlinable package func withText<Result, Failure: Error>(
   _ text: String, _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
 ) throws(Failure) -> Result {
-  try text.utf8.span.withUnsafeBytes(body)
+  // Swift 6.3 miscompiles `text.utf8.span` here (findings/swift-utf8-span-tail-call.sh).
+  var text = text
+  return try text.withUTF8 { bytes -> Swift.Result<Result, Failure> in
+    do throws(Failure) { return .success(try body(UnsafeRawBufferPointer(bytes))) } catch { return .failure(error) }
+  }.get()
 }
 
 /// Calls `body` with pointers to two byte strings. The pointers are valid only during the call.

@@ -137,7 +137,9 @@ extension RaftGroup {
   }
 
   func handleReachable(_ member: Member, into effects: inout RaftEffects) {
-    if progresses.position(of: member) != nil {
+    if let i = progresses.position(of: member) {
+      // Stay awake until the follower responds. Its node may not know the shard yet, and later may not know whom to ask.
+      progresses[i].isUnreachable = false
       if isQuiescent { wakeAll(into: &effects) }
     } else if leader == member {
       wakeFollower(into: &effects)

@@ -17,19 +17,21 @@ package final class Keyring {
   /// - Parameter directory: The id of the directory that the table must belong to, or nil to accept any.
   /// - Parameter path: The path of the `keys` file, for error messages.
   /// - Parameter keyFile: The path of the master key file, for error messages.
+  /// - Parameter mayStartPlain: Whether a new table may be created although the master key file begins with `plain`.
   /// - Parameter clock: Returns the creation time for a new key, in seconds since 1970.
   package init(
-    _ bytes: [UInt8]?, masters: MasterKeys, directory: UInt64?, path: String, keyFile: String,
+    _ bytes: [UInt8]?, masters: MasterKeys, directory: UInt64?, path: String, keyFile: String, mayStartPlain: Bool = false,
     random: @escaping (Int) -> [UInt8] = randomBytes, clock: @escaping () -> UInt64 = { 0 }
   ) throws(KeyError) {
     (self.random, self.clock) = (random, clock)
     guard let bytes else {
-      guard !masters.isPlain else {
+      guard !masters.isPlain || mayStartPlain else {
         throw KeyError(
           "\(keyFile) begins with `plain`, but this directory is not encrypted: remove the encryption-key-file setting")
       }
       (table, secrets, isChanged) = (KeyTable(directory: directory ?? 0), [], true)
       try addKey(masters)
+      adopt(masters)
       return
     }
     let found: KeyTable

@@ -34,7 +34,8 @@ package struct LaneDirectories {
   }
 
   /// Deletes the unused lanes, and creates new ones until there are `wanted`. `pages` returns the page file of a new lane.
-  package mutating func prepare(atLeast wanted: Int, pages: (LaneID) -> [UInt8]) throws(SystemError) {
+  /// The new lanes are deleted again at the next start, unless `record` has counted them by then.
+  package func prepare(atLeast wanted: Int, pages: (LaneID) -> [UInt8]) throws(SystemError) {
     for lane in try volume.lanes() where lane.index >= count { try volume.removeLane(lane) }
     for index in count..<LaneID.countMax { try remove(Self.path(of: LaneID(index: index), in: data)) }
     guard wanted > count else { return }
@@ -44,8 +45,6 @@ package struct LaneDirectories {
       try volume.addLane(lane, pages: pages(lane))
     }
     try FileSystem.synchronizeDirectory(data)
-    try Self.record(wanted, in: data)
-    count = wanted
   }
 
   /// Durably sets the number of lanes that may have replicas.

@@ -723,7 +723,7 @@ class A6_Settings(Case):
         return found
 
     def test_check_prints_the_effective_settings(self):
-        done = self.start("--check", "--config", "config.yaml", "--memory", "128MiB")
+        done = self.start("--check", "--config", "config.yaml", "--memory", "128MiB", "--cores", "1")
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertIn("memory: 128MiB", done.stdout)
         self.assertIn("# flag --memory", done.stdout)

@@ -43,7 +43,8 @@ final class QuorumRecovery {
     if let fault = lane.fault { return Reply(.failed(fault.text)) }
     if lane.isDraining { return Reply(.draining(leader: nil)) }
     do throws(Problem) {
-      let plan = try RecoveryPlan(lane: lane, replicaSet: replicaSet, heard: heard)
+      let linked = peerSet.peers.filter(\.isOpen).map(\.node)
+      let plan = try RecoveryPlan(lane: lane, replicaSet: replicaSet, heard: heard, linked: linked)
       guard let lost else { return Reply(outcome: .result, body: plan.json) }
       try plan.check(lost: lost)
       beginRecovery(plan.generation, plan.survivors)
@@ -78,7 +79,7 @@ final class QuorumRecovery {
     }
     recovery.hasPendingShards = false
     // If nodes have joined while this node was away, the recovery is over: shards that include them have lost no voter.
-    guard lane.system.raft.configuration.members.allSatisfy(recovery.survivors.contains) else { return }
+    guard lane.system.raft.configuration.members.filter(\.node.isHost).allSatisfy(recovery.survivors.contains) else { return }
     for replica in replicaSet.replicas {
       // A group that has lost no member continues unchanged, and non-members must not interfere.
       if replica.place.isElsewhere,

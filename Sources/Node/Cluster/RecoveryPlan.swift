@@ -27,7 +27,8 @@ struct RecoveryPlan {
   private let statuses: [NodeStatus]
 
   /// Computes the plan. Throws if another node has more recent knowledge of the membership.
-  init(lane: Lane, replicaSet: ReplicaSet, heard: [NodeStatus]) throws(Problem) {
+  /// - Parameter linked: The lanes with an open link. Those beyond `cores` can have replicas without being in the system shard.
+  init(lane: Lane, replicaSet: ReplicaSet, heard: [NodeStatus], linked: [NodeID]) throws(Problem) {
     try Self.checkIsFurthest(lane, of: heard)
     let candidates = heard.filter { $0.survives(beside: lane.system.raft) }.sorted { $0.node < $1.node }
     let statuses = candidates.filter { status in candidates.contains { $0.node == status.node.host } }
@@ -37,11 +38,10 @@ struct RecoveryPlan {
     generation = Generation(min(lane.generation, .last).rawValue + 1)
     let all = Set(replicaSet.replicas.flatMap(\.members.members))
     lost = Set(all.subtracting(survivors).map(\.node.host)).subtracting(survivors.map(\.node)).sorted()
-    let silent = survivors.flatMap { lane.system.raft.configuration.lanes(of: $0.node) }.first { lane in
-      !heard.contains { $0.node == lane.node }
-    }
+    let expected = survivors.flatMap { lane.system.raft.configuration.lanes(of: $0.node) }.map(\.node) + linked
+    let silent = expected.first { id in survivors.contains { $0.node == id.host } && !heard.contains { $0.node == id } }
     if let silent {
-      throw Problem(.notReady, "Lane \(silent) has not responded. Retry, or restart \(silent.node.host).")
+      throw Problem(.notReady, "Lane \(silent) has not responded. Retry, or restart \(silent.host).")
     }
     let copies = Dictionary(grouping: statuses.flatMap(\.replicas), by: \.shard)
     shards = Set(copies.keys).union(replicaSet.replicas.map(\.shard)).sorted().compactMap { id in

@@ -18,6 +18,7 @@ package struct NodeDirectory: Sendable {
   /// The catalog generation from which the directory was built.
   private(set) var catalogSeen: UInt64 = NodeDirectory.nothingSeen
 
+  private var records: [NodeRecord] = []
   /// Whether this is a copy of lane 0's directory, and the catalog is ignored.
   private var isAdopted = false
 
@@ -31,6 +32,7 @@ package struct NodeDirectory: Sendable {
   mutating func follow(_ settings: NodeSettings, _ catalog: Catalog) -> Bool {
     catalogSeen = catalog.generation
     guard !isAdopted else { return false }
+    records = catalog.nodes
     let found = NodeDirectory.overlaid(settings.addresses, by: catalog.nodes)
     let own = catalog.node(settings.me.node)
     let isRemoved = own.map { $0.isRemoved && $0.incarnation == settings.me.incarnation } ?? false
@@ -40,10 +42,13 @@ package struct NodeDirectory: Sendable {
     return true
   }
 
+  /// Returns the incarnation that has the node's address, or nil if only the configuration file lists the node.
+  package func incarnation(of node: NodeID) -> Incarnation? { records.first { $0.node == node }?.incarnation }
+
   /// Takes over lane 0's directory. Another lane cannot rely on its own catalog, which it may receive only from a node that
   /// it does not know yet.
   mutating func adopt(_ other: NodeDirectory) {
-    (addresses, isSelfRemoved, isAdopted) = (other.addresses, other.isSelfRemoved, true)
+    (addresses, records, isSelfRemoved, isAdopted) = (other.addresses, other.records, other.isSelfRemoved, true)
     generation += 1
   }
 

@@ -223,6 +223,12 @@ final class RequestRouter {
     forward(handle, request, to: leader)
   }
 
+  /// Another lane of this node gets slightly less time, so that its definite reply replaces an unknown outcome.
+  private func remainingTime(of request: PendingRequest, at target: NodeID) -> Nanoseconds {
+    let left = (request.deadline - lane.now).rawValue
+    return Nanoseconds(target.host == lane.settings.me.node.host ? left - min(left / 4, 100_000_000) : left)
+  }
+
   /// Hands a request to a flow on this node, so that nothing that happens to its shard reroutes it. Returns nil if the
   /// request has finished.
   func detach(_ handle: RequestHandle) -> PendingRequest? {
@@ -249,7 +255,7 @@ final class RequestRouter {
     lane.statistics.forwarded += 1
     peerSet.send(
       .forward(
-        request.shard, id: handle.rawValue, remaining: request.deadline - lane.now,
+        request.shard, id: handle.rawValue, remaining: remainingTime(of: request, at: leader),
         responseBytesMax: UInt32(clamping: request.responseBytesMax), request.operation), to: leader)
   }
 

@@ -75,7 +75,7 @@ package enum Boot {
     let process = ProcessParts(listenAddress: try resolveListenAddress(configuration), signals: signals)
     let first = try acquire(LaneID(0), in: nil, configuration, log)
     let volume = first.directory.volume
-    var directories = try laneDirectories(configuration, volume)
+    let directories = try laneDirectories(configuration, volume)
     log.info(
       "starting node",
       metadata: [
@@ -95,6 +95,10 @@ package enum Boot {
       return Result { () throws(StartupError) in
         try recover(try acquire(lane, in: volume, configuration, log), plan, nil, log)
       }
+    }
+    // Only now can the new lanes receive replicas. After an earlier failure, `cores` can simply be lowered again.
+    if count > directories.count {
+      try reading { () throws(SystemError) in try LaneDirectories.record(count, in: configuration.data) }
     }
     server.inbox.put(.lanesStarted(others, active: configuration.cores - 1))
     return server

@@ -24,9 +24,10 @@ package final class Encryption {
     self.keyFile = keyFile
     do throws(KeyError) {
       let masters = try Self.readMasters(keyFile)
+      // Lane 0 has shown that the key file belongs to this directory, so a new lane can adopt whatever it says.
       let keyring = try Keyring(
         exists ? try Self.read(path) : nil, masters: masters, directory: identity.directory, path: path,
-        keyFile: keyFile, clock: { wallTime() / 1_000_000_000 })
+        keyFile: keyFile, mayStartPlain: identity.lane.rawValue > 0, clock: { wallTime() / 1_000_000_000 })
       sealer = Sealer(keyring, lane: identity.lane.rawValue)
     } catch { throw StartupError("encryption-key-file: \(error)") }
   }

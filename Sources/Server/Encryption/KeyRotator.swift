@@ -89,7 +89,7 @@ final class KeyRotator {
           Problem(.conflict, "This node does not encrypt its data. Set `encryption-key-file` and restart it."))
       }
       do throws(KeyError) { try rotate() } catch {
-        return .failure(Problem(.conflict, "The keys are unchanged: \(error)."))
+        return .failure(Problem(.conflict, "The keys of \(node.settings.me.node) are unchanged: \(error)."))
       }
     }
     return .success(

@@ -87,7 +87,7 @@ final class LinkTable {
     for link in all where !wanted.contains(where: { $0.node == link.peer }) { close(link, now) }
     for (peer, address) in wanted {
       let candidates = PeerAddresses(
-        directory: address, incarnation: node.catalog.node(peer)?.incarnation,
+        directory: address, incarnation: node.nodeDirectory.incarnation(of: peer),
         configured: configured.first { $0.node == peer }?.address, announced: byNode[peer]?.candidates.announced)
       let link = byNode[peer] ?? open(peer, candidates)
       let hasMoved = link.candidates.directory != address

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FSPrimitives
 import FSSealing
+import FSVolume
 import Foundation
 
 /// `fscluster keys`: manages the encryption keys of nodes.
@@ -83,7 +84,7 @@ struct Keys: ParsableCommand {
   }
 }
 
-/// The key IDs in a node's `keys` file, which are readable without a master key. Empty if not encrypted.
+/// The key IDs in the `keys` files of a node's lanes, which are readable without a master key. Empty if not encrypted.
 struct NodeKeys: Codable, Equatable {
   struct Key: Codable, Equatable {
     var id: String
@@ -92,22 +93,27 @@ struct NodeKeys: Codable, Equatable {
   }
 
   var node: String
-  /// The data keys, oldest first.
+  /// The data keys of each lane, oldest first. Lane 0's come last.
   var keys: [Key] = []
   /// Whether new data is written unencrypted.
   var plain = false
 
   init(_ node: String, _ directory: ClusterDirectory) throws(CommandError) {
     self.node = node
-    let path = directory.data(of: node) + "/keys"
+    for index in (0..<LaneID.countMax).reversed() {
+      try read(LaneDirectories.path(of: LaneID(index: index), in: directory.data(of: node)) + "/keys")
+    }
+  }
+
+  private mutating func read(_ path: String) throws(CommandError) {
     guard FileManager.default.fileExists(atPath: path) else { return }
     guard let bytes = FileManager.default.contents(atPath: path) else {
       throw .usage("cannot read \(path)", next: "Run the command as the user who runs the node.")
     }
     do throws(DecodeError) {
       let table = try KeyTable(decoding: Array(bytes))
-      keys = table.keys.map { Key(id: keyName($0.id), master: keyName($0.master)) }
-      plain = table.isPlain
+      keys += table.keys.map { Key(id: keyName($0.id), master: keyName($0.master)) }
+      plain = plain || table.isPlain
     } catch {
       throw .failed("cannot read \(path): \(error.message)", next: "Restore the file from a copy of the directory.")
     }
