@@ -7,6 +7,7 @@ import FSSQL
 final class ConversionLog {
   fileprivate struct Table {
     var isCreated = false
+    var pendingCreations = 0
     /// Whether the write of each key has taken effect; nil if that is unknown.
     var outcomes: [Bool?] = []
   }
@@ -68,7 +69,9 @@ final class ConversionWorkload {
   private func create(_ number: Int) {
     let options = number % 2 == 0 ? "" : #","colocation":"\#(Self.prefix)""#
     let json = #"{"name":"\#(name(number))","columns":[{"name":"k","type":"int64"}],"primary_key":["k"]\#(options)}"#
+    log.tables[number].pendingCreations += 1
     clients.call(.createTable(body: Array(json.utf8)), at: clients.anyNode()) { [log] reply in
+      log.tables[number].pendingCreations -= 1
       if let reply, reply.problem?.code ?? .tableExists == .tableExists { log.tables[number].isCreated = true }
     }
   }
@@ -89,7 +92,8 @@ final class ConversionWorkload {
 
   func act(_ connection: SQLConnection) throws(SQLError) {
     let number = current
-    guard log.tables[number].isCreated else { return }
+    // A server orders a creation and a conversion by SQL's lock on the name. Simulated row API calls bypass SQL.
+    guard log.tables[number].isCreated, log.tables[number].pendingCreations == 0 else { return }
     guard below(3) > 0 else { return try insert(into: number, connection) }
     let alter = "alter table \(name(number)) add column if not exists extra integer"
     let undoes = below(5) == 0
