@@ -20,7 +20,8 @@ package final class Keyring {
   /// - Parameter mayStartPlain: Whether a new table may be created although the master key file begins with `plain`.
   /// - Parameter clock: Returns the creation time for a new key, in seconds since 1970.
   package init(
-    _ bytes: [UInt8]?, masters: MasterKeys, directory: UInt64?, path: String, keyFile: String, mayStartPlain: Bool = false,
+    _ bytes: [UInt8]?, masters: MasterKeys, directory: UInt64?, path: String, keyFile: String,
+    mayStartPlain: Bool = false,
     random: @escaping (Int) -> [UInt8] = randomBytes, clock: @escaping () -> UInt64 = { 0 }
   ) throws(KeyError) {
     (self.random, self.clock) = (random, clock)

@@ -701,8 +701,11 @@ class A6_Settings(Case):
     """Tests that an invalid configuration prevents startup and modifies nothing."""
 
     def start(self, *arguments, folder=None):
+        # A variable would override the file.
+        variables = {name: value for name, value in os.environ.items() if name != "FILESTORED_CORES"}
         return subprocess.run(
-            [os.environ["FILESTORED"], *arguments], cwd=folder or f"{cluster.path}/n1", capture_output=True, text=True, timeout=30)
+            [os.environ["FILESTORED"], *arguments], cwd=folder or f"{cluster.path}/n1", env=variables, capture_output=True,
+            text=True, timeout=30)
 
     def variant(self, change):
         path = f"{cluster.path}/n1/variant.yaml"
@@ -723,7 +726,7 @@ class A6_Settings(Case):
         return found
 
     def test_check_prints_the_effective_settings(self):
-        done = self.start("--check", "--config", "config.yaml", "--memory", "128MiB", "--cores", "1")
+        done = self.start("--check", "--config", "config.yaml", "--memory", "128MiB")
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertIn("memory: 128MiB", done.stdout)
         self.assertIn("# flag --memory", done.stdout)

@@ -133,7 +133,7 @@ class Running(DeviceTest):
         cluster.wait(is_full, "writes are rejected", 600, pause=0)
         self.assertLess(min(cluster.metric(node, "filestore_disk_available_bytes") for node in NODES), 64 << 20)
         self.assertEqual(cluster.call("GET", "/v1/tables/f/rows/0-0").status, 200)
-        cluster.wait(lambda: cluster.call("DELETE", "/v1/tables/f", headers=PATIENT).status in (200, 204, 404), "the table is dropped")
+        cluster.wait(lambda: cluster.call("DELETE", "/v1/tables/f?confirm=f", headers=PATIENT).status in (200, 204, 404), "the table is dropped")
         cluster.wait(lambda: cluster.call("PUT", "/v1/tables/t/rows/a", {"r": 1}).status < 300, "writes resume", 180)
 
     def test_a_node_needs_its_own_device_and_has_it_alone(self):

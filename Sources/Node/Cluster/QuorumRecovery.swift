@@ -79,7 +79,9 @@ final class QuorumRecovery {
     }
     recovery.hasPendingShards = false
     // If nodes have joined while this node was away, the recovery is over: shards that include them have lost no voter.
-    guard lane.system.raft.configuration.members.filter(\.node.isHost).allSatisfy(recovery.survivors.contains) else { return }
+    guard lane.system.raft.configuration.members.filter(\.node.isHost).allSatisfy(recovery.survivors.contains) else {
+      return
+    }
     for replica in replicaSet.replicas {
       // A group that has lost no member continues unchanged, and non-members must not interfere.
       if replica.place.isElsewhere,

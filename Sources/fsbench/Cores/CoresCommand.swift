@@ -40,8 +40,11 @@ struct CoresCommand: ParsableCommand {
           runs[index].append(try machine.measure { () throws(BenchError) in try node.run(seconds: seconds) })
         }
       }
-      func compare(_ name: String, _ unit: BenchMeasurement.Unit, _ values: [Double], with own: [Double]) -> BenchMeasurement {
-        BenchMeasurement(name: "cores/\(name)", value: values.median, unit: unit, reference: .init(name: "1 lane", value: own.median))
+      func compare(_ name: String, _ unit: BenchMeasurement.Unit, _ values: [Double], with own: [Double])
+        -> BenchMeasurement
+      {
+        BenchMeasurement(
+          name: "cores/\(name)", value: values.median, unit: unit, reference: .init(name: "1 lane", value: own.median))
       }
       let measurements = [
         compare("scaling", .perSecond, runs[1].map(\.rate), with: runs[0].map(\.rate)),
@@ -80,7 +83,8 @@ private final class LoadedNode {
     } catch { throw .failed("\(error)") }
     func send(_ method: ClientRequest.Method, _ path: String, _ body: String = "") throws(BenchError) -> String {
       let response: ClientResponse
-      do { response = try client.send(ClientRequest(method, path, body: Array(body.utf8), isSafeToRetry: true)) } catch {
+      do { response = try client.send(ClientRequest(method, path, body: Array(body.utf8), isSafeToRetry: true)) } catch
+      {
         throw .failed("\(path): \(error)")
       }
       guard response.status < 300 else { throw .failed("\(path) returned status \(response.status)") }
@@ -101,7 +105,9 @@ private final class LoadedNode {
   }
 
   func run(seconds: Double) throws(BenchError) -> Run {
-    guard let address = SocketAddress(numeric: cluster.endpoints[0].authority) else { preconditionFailure("loopback is numeric") }
+    guard let address = SocketAddress(numeric: cluster.endpoints[0].authority) else {
+      preconditionFailure("loopback is numeric")
+    }
     let floods = try (0..<Self.connectionCount).map { (connection) throws(BenchError) in
       let paths = (0..<ReadFlood.batchCount).map {
         "/v1/tables/t\($0 % Self.tableCount)/rows/\(($0 + 7 * connection) % Self.rowCount)"
@@ -119,14 +125,20 @@ private final class LoadedNode {
       }
       batches += floods.count
     }
-    let (elapsed, ownCPU, count) = (Clock.wall.seconds - start, Clock.cpu.seconds - startCPU, Double(batches * ReadFlood.batchCount))
+    let (elapsed, ownCPU, count) = (
+      Clock.wall.seconds - start, Clock.cpu.seconds - startCPU, Double(batches * ReadFlood.batchCount)
+    )
     let after = try metrics()
     func growth(_ name: String, _ label: String = "") -> Double {
       label.isEmpty ? after.total(name) - before.total(name) : after.total(name, label) - before.total(name, label)
     }
     guard growth("filestore_http_responses_total", #"class="2xx""#) >= count else { throw .failed("some reads failed") }
-    return Run(rate: count / elapsed, nodeCPU: growth("filestore_process_cpu_seconds_total") / count, generatorCPU: ownCPU / count)
+    return Run(
+      rate: count / elapsed, nodeCPU: growth("filestore_process_cpu_seconds_total") / count,
+      generatorCPU: ownCPU / count)
   }
 
-  private func metrics() throws(BenchError) -> MetricsPage { MetricsPage(try PlainHTTP.get(cluster.endpoints[0], "/metrics")) }
+  private func metrics() throws(BenchError) -> MetricsPage {
+    MetricsPage(try PlainHTTP.get(cluster.endpoints[0], "/metrics"))
+  }
 }

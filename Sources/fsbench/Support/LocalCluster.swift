@@ -9,12 +9,15 @@ final class LocalCluster {
   private var nodes: [Child] = []
 
   /// Creates the cluster with the programs in a directory, and waits until it is healthy. `flags` are passed to each node.
-  init(programs: String, port: UInt16, under parent: String, count: UInt16 = 3, isSecure: Bool = true, flags: [String] = [])
+  init(
+    programs: String, port: UInt16, under parent: String, count: UInt16 = 3, isSecure: Bool = true, flags: [String] = []
+  )
     throws(BenchError)
   {
     endpoints = (0..<count).map { Endpoint(isSecure: isSecure, host: "127.0.0.1", port: port + $0) }
     (fscluster, scratch) = (Program(path: programs + "/fscluster"), try Scratch(under: parent))
-    try run(["init", "--name", "bench"] + endpoints.map { "--node=\($0.authority)" } + (isSecure ? [] : ["--insecure"]))
+    try run(
+      ["init", "--name", "bench"] + endpoints.map { "--node=\($0.authority)" } + (isSecure ? [] : ["--insecure"]))
     for node in 1...count {
       let arguments = ["--config", "\(path)/n\(node)/config.yaml", "--faults", "on", "--balance", "off"]
       nodes.append(try Program(path: programs + "/filestored").background(arguments + flags))
