@@ -86,8 +86,8 @@ async def resources(sites):
 def leaks(before, after, cores):
     """Compares two results of `resources` for one check."""
     # A node opens these at their first use and keeps them: a wake-up for the SQL sessions of each thread, one for the link to the
-    # other datacenter, and libcurl's socket pair.
-    opened_once = {"anon_inode:[eventfd]": cores + 1, "other sockets": 2}
+    # other datacenter, and libcurl's socket pair in each lane.
+    opened_once = {"anon_inode:[eventfd]": cores + 1, "other sockets": 2 * cores}
     return [f"{node}: {name}: {before.get((node, name), 0)} before the load, {count} after it"
             for (node, name), count in after.items() if count > before.get((node, name), 0) + opened_once.get(name, 0)]
 
