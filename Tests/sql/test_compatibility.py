@@ -17,16 +17,19 @@ from connection import Connection
 SCRIPTS = sorted((Path(__file__).parents[1] / "SQLTests/Scripts").glob("*.sql"))
 
 
+class Scripts(unittest.TestCase):
+    def test_scripts(self):
+        """The scripts query the catalog, so they need servers without the tables of other tests."""
+        for settings in (reference.start(self.addCleanup), postgres.connection_string(Database(self.addCleanup).cluster)):
+            self.assertEqual(sum(scripts.run(settings, path, records=False) for path in SCRIPTS), 0)
+
+
 class Compatibility(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.database = Database(cls.addClassCleanup)
         cls.server = postgres.connection_string(cls.database.cluster)
         cls.reference = reference.start(cls.addClassCleanup)
-
-    def test_scripts(self):
-        for settings in (self.reference, self.server):
-            self.assertEqual(sum(scripts.run(settings, path, records=False) for path in SCRIPTS), 0)
 
     @unittest.skipUnless(os.environ.get("SQLLOGICTEST"), "SQLLOGICTEST is not set")
     def test_sqllogictest(self):
