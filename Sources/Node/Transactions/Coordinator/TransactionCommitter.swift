@@ -241,7 +241,8 @@ final class TransactionCommitter {
       switch result {
       case .success(.status(.committed(let timestamp, _), _)): done(.committed(timestamp))
       case .success(.status(.aborted, _)): done(.aborted(cause))
-      case .failure where lane.now < deadline:
+      // A removed node cannot reach the anchor again.
+      case .failure(let problem) where lane.now < deadline && problem != .removed:
         lane.resume(at: lane.now + .milliseconds(50)) { self.settleDoubt(doubtful, cause, until: deadline, then: done) }
       default: done(.inDoubt)
       }
