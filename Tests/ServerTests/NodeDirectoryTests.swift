@@ -12,50 +12,27 @@ import Testing
 
 /// Tests that links follow the node directory when nodes join, move and are removed.
 @Suite(.serialized) struct NodeDirectoryTests {
-  /// Submits node records to a running node on its own thread, by hooking into `/metrics`.
-  private final class Mailbox: Sendable {
-    private let records = Locked<[NodeRecord]>([])
-    private let slots = Locked(0)
-
-    /// The number of link slots in use at the last `/metrics` request.
-    var slotsInUse: Int { slots.withLock { $0 } }
-
-    func attach(to server: Server) {
-      let metrics = server.clients.metrics
-      server.clients.metrics = { [self, unowned server] in
-        records.withLock { waiting in
-          for record in waiting { set(record, server.clients) }
-          waiting.removeAll()
-        }
-        slots.withLock { $0 = server.links.slots.count }
-        return metrics()
-      }
-    }
-
-    /// The reply is discarded, because no connection has this number.
-    private func set(_ record: NodeRecord, _ clients: Clients) {
-      let id = clients.pending.insert(
-        PendingRequest(
-          connection: .max, slot: 0, kind: .write, isStream: false, stream: StreamHandle(rawValue: 0),
-          startedAt: clients.now))
-      clients.passToNode(
-        Request(id: id, deadline: clients.now + .seconds(30), operation: .setNode(record)), .write, slot: 0)
-    }
-
-    func put(_ record: NodeRecord) { records.withLock { $0.append(record) } }
+  /// Submits a node record on the node's thread. The reply is discarded, because no connection has this number.
+  private static func submit(_ record: NodeRecord, to clients: Clients) {
+    let id = clients.pending.insert(
+      PendingRequest(
+        connection: .max, slot: 0, kind: .write, isStream: false, stream: StreamHandle(rawValue: 0),
+        startedAt: clients.now))
+    clients.passToNode(
+      Request(id: id, deadline: clients.now + .seconds(30), operation: .setNode(record)), .write, slot: 0)
   }
 
   /// Three initial voters, of which n1 and n2 do not know the address of n3.
   private final class World {
     let cluster: TestCluster
     let client: TestClient
-    let mailbox = Mailbox()
+    let calls = NodeCalls()
 
     init() throws {
       cluster = try TestCluster(nodes: 3)
       let two = "n1=127.0.0.1:\(cluster.ports[0]),n2=127.0.0.1:\(cluster.ports[1])"
       let changes: [(Setting, String)] = [(.memory, "192MiB"), (.peers, two)]
-      try cluster.start(1, changes: changes) { [mailbox] in mailbox.attach(to: $0) }
+      try cluster.start(1, changes: changes) { [calls] in calls.attach(to: $0) }
       try cluster.start(2, changes: changes)
       try cluster.start(3, changes: [(.memory, "192MiB")])
       client = try cluster.client()
@@ -66,9 +43,9 @@ import Testing
 
     /// Writes the record of n3 and waits until n1 has applied it.
     func set(_ address: String, isRemoved: Bool = false) throws {
-      mailbox.put(
-        NodeRecord(node: NodeID(3), incarnation: cluster.incarnation(3), address: address, isRemoved: isRemoved))
-      _ = try metric("peers_rejected_total")
+      let record = NodeRecord(
+        node: NodeID(3), incarnation: cluster.incarnation(3), address: address, isRemoved: isRemoved)
+      try calls.run { submit(record, to: $0.clients) }
       let state = isRemoved ? "removed" : "member"
       try #require(
         try waitUntil {
@@ -129,7 +106,7 @@ import Testing
     #expect(try world.client.send(.get, "/v1/nodes").text.contains("https://127.0.0.1:\(port)"))
     try world.set("127.0.0.1:\(port)", isRemoved: true)
     // Only the link to n2 holds a slot; closed links do not.
-    #expect(try waitUntil { try world.isOpen(3, from: 1) == nil && world.mailbox.slotsInUse == 1 })
+    #expect(try waitUntil { try world.isOpen(3, from: 1) == nil && world.calls.run { $0.links.slots.count } == 1 })
   }
 
   /// The node had applied the record before it stopped.
@@ -147,8 +124,8 @@ import Testing
   @Test func aRemovedNodeLogsItsRemovalAndKeepsRunning() throws {
     let cluster = try TestCluster(nodes: 1)
     defer { cluster.destroy() }
-    let mailbox = Mailbox()
-    try cluster.start(1, changes: [(.memory, "192MiB")]) { mailbox.attach(to: $0) }
+    let calls = NodeCalls()
+    try cluster.start(1, changes: [(.memory, "192MiB")]) { calls.attach(to: $0) }
     let client = try cluster.client()
     try #require(client.waitUntilReady(1))
     let record = NodeRecord(
@@ -157,8 +134,7 @@ import Testing
     for address in ["127.0.0.1:1", "127.0.0.1:2"] {
       var changed = record
       changed.address = address
-      mailbox.put(changed)
-      _ = try client.send(.get, "/metrics")
+      try calls.run { [changed] in Self.submit(changed, to: $0.clients) }
       #expect(try waitUntil { try client.send(.get, "/v1/tables/fs_nodes/rows/1").text.contains(address) })
     }
     #expect(cluster.node(1).lines.components(separatedBy: text).count == 2, "once")

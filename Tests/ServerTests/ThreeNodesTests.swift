@@ -149,19 +149,7 @@ import Testing
     #expect(try one.client().send(.get, "/readyz").status == 503)
   }
 
-  /// Changes a row on this node only. The change runs on the node's thread, during its first `/metrics` request.
-  private func changeRow(of server: Server) {
-    let metrics = server.clients.metrics
-    let isChanged = Locked(false)
-    server.clients.metrics = { [unowned server] in
-      isChanged.withLock { isChanged in
-        if !isChanged { changeRow(of: server.node) }
-        isChanged = true
-      }
-      return metrics()
-    }
-  }
-
+  /// Changes a row on this node only.
   private func changeRow(of node: Node) {
     guard let table = node.lane.system.machine.catalog.table(named: "t"),
       let replica = node.replicaSet.replica(table.id.shard)
@@ -184,14 +172,15 @@ import Testing
     let cluster = try TestCluster(nodes: 3)
     defer { cluster.destroy() }
     try cluster.start(1, 2, changes: [(.memory, "192MiB")])
-    try cluster.start(3, changes: [(.memory, "192MiB")]) { [self] in changeRow(of: $0) }
+    let calls = NodeCalls()
+    try cluster.start(3, changes: [(.memory, "192MiB")]) { calls.attach(to: $0) }
     let client = try cluster.client()
     try #require(client.waitUntilReady(1, 2, 3))
     let table = #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#
     #expect(try client.send(.post, "/v1/tables", table).status == 201)
     #expect(try client.send(.put, "/v1/tables/t/rows/a", #"{"v":"one"}"#).status == 201)
     #expect(try waitUntil { try nodes(client, 1).areEqual })
-    _ = try client.metric("filestore_replies_total", node: 3)
+    try calls.run { [self] in changeRow(of: $0.node) }
     // If n3 is the leader, another node takes over during these writes.
     for number in 0..<300 { _ = try client.send(.put, "/v1/tables/t/rows/\(number)", #"{"v":"x"}"#, node: 1) }
     #expect(waitUntil { cluster.node(3).lines.contains("replica repaired") })

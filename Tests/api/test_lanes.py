@@ -1,7 +1,9 @@
 """Nodes with several cores: how connections and replicas are spread, and what a changed `cores` does."""
 
+import json
 import os
 import pathlib
+import secrets
 import subprocess
 import threading
 import unittest
@@ -143,6 +145,32 @@ class Lanes(unittest.TestCase):
         done = subprocess.run([FILESTORED, "--config", "config.yaml"], cwd=self.data(3).parent, capture_output=True, text=True, timeout=60)
         self.assertEqual(done.returncode, 1)
         self.assertIn("lane-1 is missing", done.stderr)
+
+    def test_each_lane_has_its_own_data_keys(self):
+        self.start(2)
+        self.fill()
+        key_file, key = self.data(1).parent / "master.key", secrets.token_hex(32)
+        key_file.touch(0o600)
+        key_file.write_text(f"{key}\n")
+        self.cluster.settings[1]["FILESTORED_ENCRYPTION_KEY_FILE"] = str(key_file)
+        self.restart(2)
+        listed = subprocess.check_output([FSCLUSTER, "keys", "list", "n1", "--json", "--directory", self.cluster.path])
+        self.assertEqual(len(json.loads(listed)[0]["keys"]), 2)
+        # A lane can also be added after encryption was turned off.
+        key_file.write_text(f"plain\n{key}\n")
+        self.restart(3)
+        self.check_rows()
+
+    def test_lanes_that_could_not_start_are_not_required(self):
+        self.start(1)
+        self.cluster.stop(3)
+        done = subprocess.run(
+            ["prlimit", "--nofile=200", FILESTORED, "--config", "config.yaml", "--cores", "32", "--memory", "4GiB"],
+            cwd=self.data(3).parent, capture_output=True, text=True, timeout=60)
+        self.assertEqual((done.returncode, (self.data(3) / "lane-31").exists()), (1, True), done.stderr)
+        self.cluster.start(3)
+        self.cluster.wait_ready(3)
+        self.assertEqual([path.name for path in self.data(3).glob("lane-*")], ["lane-0"])
 
     def test_pin_binds_each_lane_to_one_cpu(self):
         allowed = sorted(os.sched_getaffinity(0))
