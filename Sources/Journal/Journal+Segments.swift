@@ -150,7 +150,7 @@ extension Journal {
       preconditionFailure("the reported file must be the segment being prepared")
     }
     if isFresh { noteCreated(file) }
-    files.spare = .ready(made)
+    (files.spare, files.resized) = (.ready(made), nil)
     prepareRetryAt = nil
   }
 
@@ -171,7 +171,9 @@ extension Journal {
     }
     segments.hasChanged = true
     files.spare = .none
-    if isFresh {
+    if let old = files.resized.take() {
+      files.free.append(old)
+    } else if isFresh {
       files.unmade.append(file)
     } else {
       files.free.append(unmade)

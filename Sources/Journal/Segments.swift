@@ -102,6 +102,8 @@ struct FilePool: Sendable {
   var retiring: Deque<Retiring> = []
   /// The reusable files, least recently freed first.
   var free: Deque<JournalFile> = []
+  /// The free file that is being recreated with another size as the spare. It stays on the disk if that fails.
+  var resized: JournalFile?
   /// The numbers of files that could not be created for lack of disk space. They are reused first.
   var unmade: Deque<UInt32> = []
   /// The next new file number.
@@ -130,7 +132,8 @@ struct FilePool: Sendable {
   mutating func takeOdd(besides bytes: UInt64, forStart startBytes: UInt64) -> UInt32? {
     let startFile = free.firstIndex { $0.bytes == startBytes }
     guard let place = free.indices.first(where: { $0 != startFile && free[$0].bytes != bytes }) else { return nil }
-    return free.remove(at: place).file
+    resized = free.remove(at: place)
+    return resized?.file
   }
 
   /// Removes and returns a free file that can be deleted. One startup file is kept.
