@@ -78,6 +78,8 @@ final class Reencryptor {
     var pagesAtCheckpoint = 0
     var awaitedPage: PageID?
     var obstacle: ReencryptionStatus.Obstacle?
+    /// Whether the log had no old file at the previous step.
+    var wasLogReplaced = false
     /// The earliest times for more work on pages and on log files, and for releasing the log again.
     var pagesAt = Instant.zero
     var filesAt = Instant.zero
@@ -134,8 +136,11 @@ final class Reencryptor {
     (current.obstacle, current.awaitedPage) = (nil, nil)
     advancePages(&current)
     if lane.now >= current.filesAt { advanceLog(&current) }
+    // The last old file may have been freed in this turn. The driver deletes it only when the turn ends.
+    let isLogReplaced = current.wasLogReplaced
+    current.wasLogReplaced = lane.journal.oldFileCount == 0
     pass = current
-    guard current.stage == .finished, lane.journal.oldFileCount == 0 else { return }
+    guard current.stage == .finished, isLogReplaced else { return }
     (pass, dueAt, hasFinished) = (nil, .never, true)
     lane.effects.notices.append(.reencrypted(after: lane.now - current.begunAt))
   }
