@@ -115,6 +115,8 @@ private final class DirectoryStorage: LaneStorage {
 
   func removeSegment(_ number: UInt32) throws(SystemError) {
     try FileSystem.remove(volume.path(of: .segment(number), in: lane))
+    // A file must not return after a crash, because its data key may have been destroyed by then.
+    try FileSystem.synchronizeDirectory(volume.logPath(of: lane))
   }
 
   func completed(_ completion: Completion) -> [StorageEvent] {
