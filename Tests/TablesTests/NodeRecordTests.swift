@@ -78,7 +78,7 @@ import Testing
 
   @Test func theLongestAddressIsAcceptedAndNodeZeroIsRejected() throws {
     var shard = Shard()
-    #expect(try set(record(.max, String(repeating: "a", count: 261), incarnation: .max), in: &shard) == .nodeSet)
+    #expect(try set(record(0xFF_FFFF, String(repeating: "a", count: 261), incarnation: .max), in: &shard) == .nodeSet)
     #expect(
       rejection { () throws(Rejection) in
         var writer = CommandWriter()
