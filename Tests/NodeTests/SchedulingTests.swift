@@ -198,9 +198,8 @@ import Testing
     world.harness.pass(.seconds(1))
     #expect(try world.execute(.changeMembers(.nodes(add: [], remove: [target])), at: contacted).problem == nil)
     world.harness.pass(.seconds(1))
-    #expect(
-      try world.execute(.removeNode(target), at: contacted).problem?.detail.contains("may have moved shard 100") == true
-    )
+    let problem = try world.execute(.removeNode(target), at: contacted).problem
+    #expect(problem?.detail.contains("may have received shard 100") == true)
     world.harness.isolated = [target.rawValue]
     world.harness.pass(.seconds(3))
     #expect(try world.execute(.removeNode(target), at: contacted).problem == nil)
