@@ -33,6 +33,8 @@ import Testing
   }
 
   @Test func aHelloRoundTripsAndIgnoresTrailingBytes() throws {
+    var hello = hello
+    hello.laneCount = 4
     for extra in [[], [UInt8](repeating: 9, count: 8)] {
       let bytes = Array(hello.encoded(to: NodeID(2)).dropFirst()) + extra
       let read = try bytes.withUnsafeBytes { raw throws(DecodeError) in try Hello(decoding: raw) }

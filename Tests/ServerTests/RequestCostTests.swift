@@ -27,7 +27,7 @@ import Testing
   }
 
   @Test(arguments: [
-    ("GET", "/v1/cluster", false, true), ("DELETE", "/v1/tables/t", false, true),
+    ("GET", "/v1/cluster", false, true), ("GET", "/v1/jobs", false, true),
     ("GET", "/v1/tables/t/rows/k", false, false), ("GET", "/v1/tables/t/rows/k", true, true),
     ("POST", "/v1/transactions", false, false), ("POST", "/v1/transactions/ID/commit", false, true),
   ])
@@ -36,7 +36,7 @@ import Testing
   ) {
     let id = TransactionID(begin: Timestamp(1), coordinator: NodeID(1), user: "u").description
     let routed = route(
-      method == "GET" ? .get : method == "POST" ? .post : .delete, target.replacing("ID", with: id),
+      method == "GET" ? .get : .post, target.replacing("ID", with: id),
       isInTransaction ? [.fsTransaction: id] : [:])
     guard case .operation(let operation) = routed else {
       Issue.record("not an operation: \(routed)")
