@@ -2,6 +2,7 @@
 // soon as it is loaded, and a seccomp filter that denies that call may kill the process before `main`.
 #pragma once
 #include <asm/unistd.h>
+#include <malloc.h>
 
 extern long syscall(long number, ...);
 
@@ -30,3 +31,6 @@ static inline long fs_numa_run_on(const unsigned long *processors, unsigned long
 static inline long fs_numa_allowed(unsigned long *processors, unsigned long words) {
   return syscall(__NR_sched_getaffinity, 0L, words * sizeof *processors, processors);
 }
+
+/// Lets malloc create `count` arenas, so that a thread can have a heap of its own, on its own NUMA node.
+static inline void fs_numa_heaps(int count) { mallopt(M_ARENA_MAX, count); }

@@ -1,4 +1,5 @@
 import FSCLinux
+import FSCNuma
 import Glibc
 
 /// Tunes the C library's allocator to return free memory to the system.
@@ -13,6 +14,13 @@ package enum Allocator {
 
   /// Sets the thresholds. Call once, early in the process.
   package static func configure() { fs_malloc_settings(mappedFrom, trimmedFrom) }
+
+  /// Gives each lane an arena of its own, because threads that share one contend for its lock. Call it before any other
+  /// thread starts.
+  ///
+  /// Threads get arenas in the order of their first allocation, so some are left for other threads. A single lane keeps a
+  /// single arena, which holds the least free memory.
+  package static func separateArenas(forLanes count: Int) { fs_numa_heaps(Int32(2 * count - 1)) }
 
   /// Also returns free memory in the middle of the heap. This is slow, and so is touching those pages again.
   package static func trim() { fs_malloc_trim() }

@@ -15,6 +15,7 @@ package func runNode(config: String?, flags: [(Setting, String)], checkOnly: Boo
     printErrors(error.lines)
     return 2
   }
+  Allocator.separateArenas(forLanes: configuration.cores)
   do throws(StartupError) {
     if checkOnly {
       try Boot.check(configuration)
