@@ -29,7 +29,8 @@ final class FileStoreSystem: LoadedSystem {
 
   private static func makeTable(_ table: String, _ client: Client) throws(ClientError) {
     let columns = #"[{"name":"key","type":"text"},{"name":"value","type":"text"}]"#
-    let description = #"{"name":"\#(table)","columns":\#(columns),"primary_key":["key"]}"#
+    // The load goes to one leader, and its counters must match.
+    let description = #"{"name":"\#(table)","columns":\#(columns),"primary_key":["key"],"auto_split":false}"#
     let response = try client.send(ClientRequest(.post, "/v1/tables", body: Array(description.utf8)))
     if let problem = response.problem, problem.code != "table-exists" {
       throw .configuration("could not create table \(table): \(problem.detail)")
