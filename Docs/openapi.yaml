@@ -1479,7 +1479,9 @@ paths:
       operationId: alive
       summary: Liveness probe
       security: []
-      responses: &probe {"200": {description: Text., content: {text/plain: {schema: *text}}}, "400": *problem}
+      responses:
+        <<: &probe {"200": {description: Text., content: {text/plain: {schema: *text}}}, "400": *problem}
+        "503": *problem
   /readyz:
     get: {operationId: ready, summary: Readiness probe, security: [], responses: {<<: *probe, "503": *problem}}
   /metrics:

@@ -220,7 +220,9 @@ package final class Server {
     if node.isOnlyCatchingUp != memory.isInBackground { memory.isInBackground.toggle() }
     monitorMemory()
     if now >= nextMeasurement { measureResources() }
-    if let serviceManager, now >= serviceManager.nextDeadline { serviceManager.tick(at: now) }
+    if let serviceManager, now >= serviceManager.nextDeadline {
+      serviceManager.tick(at: now, isAlive: lanes.hung == nil)
+    }
     if now >= memory.preparesAt { memory.prepare(at: now) }
     if now >= node.nextDeadline {
       stalls.enter(.phase(.timers))
@@ -304,6 +306,7 @@ package final class Server {
     if let free = freeDiskBytes { step(.fileSystemMeasured(freeBytes: free)) }
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     keys.maintain()
+    checkOtherLanes()
     clients.sqlTables.releaseIdleThreads()
     if phase == .serving {
       clients.access.auditor.tick(at: now, isWritable: lanes.isFirst && node.isReady && !node.catalog.isFenced)
@@ -320,6 +323,13 @@ package final class Server {
       counts.requests &+ counts.entriesApplied &+ counts.snapshotBytesReceived &+ counts.snapshotBytesSent
       &+ counts.checkpoints
     if idleDetector.hasBeenIdle(work: work, at: now) { Allocator.trim() }
+  }
+
+  private func checkOtherLanes() {
+    let wasHung = lanes.hung
+    lanes.checkOthers(at: now)
+    guard lanes.isFirst, let hung = lanes.hung, hung != wasHung else { return }
+    log.error("a lane does not respond; restart the node if this lasts", metadata: ["hung-lane": "\(hung.rawValue)"])
   }
 
   /// Does the periodic work that concerns all lanes.

@@ -1,3 +1,4 @@
+import FSPrimitives
 import FileStoreClient
 import Foundation
 import TestNodes
@@ -81,6 +82,26 @@ import Testing
       $0.hasPrefix("filestore_lane_requests_total{")
     }
     #expect(requests.count == cores && !requests.contains { $0.hasSuffix(" 0") }, "\(requests)")
+  }
+
+  @Test func aHungLaneFailsTheProbes() throws {
+    let cluster = try TestCluster(nodes: 1)
+    defer { cluster.destroy() }
+    let (calls, isHeld) = (NodeCalls(), Locked(true))
+    defer { isHeld.withLock { $0 = false } }
+    try cluster.start(changes: settings(cores: 2)) { calls.attach(to: $0) }
+    let first = try cluster.client()
+    try #require(try first.waitUntilReady(1) && waitUntil { try nodes(first)[0].lanes == 2 })
+    _ = try calls.run { server in
+      server.lanes.runInOthers { _ in while isHeld.withLock({ $0 }) { Thread.sleep(forTimeInterval: 0.01) } }
+      return true
+    }
+    try #require(waitUntil(seconds: 120) { cluster.node(1).lines.contains("a lane does not respond") })
+    // This connection must not be passed to the hung lane.
+    let client = try cluster.client()
+    for path in ["/healthz", "/readyz"] { #expect(try client.send(.get, path).status == 503) }
+    isHeld.withLock { $0 = false }
+    try succeed(client, .get, "/healthz")
   }
 
   @Test func replicasMoveBetweenLanesAndLeaveThoseThatAreNoLongerWanted() throws {

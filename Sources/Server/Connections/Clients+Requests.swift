@@ -391,14 +391,20 @@ extension Clients {
   }
 
   var readiness: Problem? {
-    endOfService ?? (node.isReady ? nil : Problem(.notReady, "The node does not know of a leader."))
+    endOfService ?? hungLane ?? (node.isReady ? nil : Problem(.notReady, "The node does not know of a leader."))
+  }
+
+  private var hungLane: Problem? {
+    lanes?.hung.map { Problem(.notReady, "Lane \($0.rawValue) does not respond. Restart the node if this lasts.") }
   }
 
   private func respond(_ probe: Probe, to handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     if probe != .console { counters.probes += 1 }
     if isDraining { session.drain() }
     switch probe {
-    case .alive: responder.sendText(200, Array("ok\n".utf8), to: handle, of: session)
+    case .alive:
+      if let hungLane { return respond(hungLane, to: handle, session) }
+      responder.sendText(200, Array("ok\n".utf8), to: handle, of: session)
     case .ready:
       if let problem = readiness { return respond(problem, to: handle, session) }
       responder.sendText(200, Array("ready\n".utf8), to: handle, of: session)

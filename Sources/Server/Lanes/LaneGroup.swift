@@ -25,6 +25,8 @@ final class LaneGroup: Sendable {
     /// The size of the payloads in the mailbox.
     let queuedBytes = Atomic(0)
     let takesConnections = Atomic(false)
+    /// When the lane last called `Lanes.checkOthers`, in nanoseconds of the monotonic clock. Zero until it has started.
+    let aliveAt = Atomic<UInt64>(0)
     /// The lane's client connections and their size in bytes, and the connections in its mailbox.
     let connections = Atomic(0)
     let connectionBytes = Atomic(0)

@@ -33,6 +33,9 @@ final class Lanes {
   private let queuedBytesMax: Int
   /// The payloads that were dropped because a lane was too far behind.
   private(set) var dropped: UInt64 = 0
+  /// Another lane whose thread has not completed a turn for `hangTime`.
+  private(set) var hung: LaneID?
+  private static let hangTime = Nanoseconds.seconds(10)
 
   init(_ own: LaneID, in group: LaneGroup, ring: Ring, inbox: Inbox, queuedBytesMax: Int) {
     (self.own, self.group, self.inbox, self.queuedBytesMax) = (own, group, inbox, queuedBytesMax)
@@ -75,6 +78,21 @@ final class Lanes {
     guard slot.queuedBytes.load(ordering: .relaxed) < queuedBytesMax else { return dropped += 1 }
     slot.queuedBytes.add(payload.count, ordering: .relaxed)
     slot.mailbox.send(.payload(payload, from: sender))
+  }
+
+  /// Shows that this lane is running, and updates `hung`. Call it about once a second.
+  func checkOthers(at now: Instant) {
+    guard count > 1 else { return }
+    // Compare with the previous call, because after a pause of the whole process the others may not have run yet.
+    let previous = group.slots[own.index].aliveAt.exchange(now.nanoseconds, ordering: .relaxed)
+    hung = nil
+    for lane in others {
+      let slot = group.slots[lane.index]
+      let aliveAt = slot.aliveAt.load(ordering: .relaxed)
+      guard aliveAt > 0, aliveAt + Self.hangTime.rawValue < previous else { continue }
+      slot.takesConnections.store(false, ordering: .relaxed)
+      hung = hung ?? lane
+    }
   }
 
   // MARK: - Calls

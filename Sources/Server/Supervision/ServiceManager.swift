@@ -60,8 +60,8 @@ final class ServiceManager {
   }
 
   /// Pings the watchdog, and retries the unsent lines.
-  func tick(at now: Instant) {
-    send(pingInterval == nil ? [] : ["WATCHDOG=1"])
+  func tick(at now: Instant, isAlive: Bool) {
+    send(pingInterval == nil || !isAlive ? [] : ["WATCHDOG=1"])
     let interval = unsent.isEmpty ? pingInterval : Self.retryInterval
     nextDeadline = interval.map { now + $0 } ?? .never
   }
