@@ -22,7 +22,8 @@ final class MemoryNode {
 
   init(memoryBytes: Int = 256 << 20, spillDirectory: String? = nil) {
     engine = SQLEngine(
-      version: "test", memoryBytes: memoryBytes, resultCacheBytes: 1 << 20, nonce: 1, spillDirectory: spillDirectory)
+      version: "test", budget: StatementBudget(bytes: memoryBytes), resultCacheBytes: 1 << 20, nonce: 1,
+      spillDirectory: spillDirectory)
   }
 
   func create(_ wanted: TableDescription) {

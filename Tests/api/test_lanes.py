@@ -110,6 +110,13 @@ class Lanes(unittest.TestCase):
             == [("n1", other), ("n2", 1 - other)], "the replica has moved")
         self.assertEqual(table.get(1), 7)
 
+    def test_a_statement_may_use_the_memory_of_all_lanes(self):
+        self.start(4)
+        with postgres.connect(self.cluster) as session:
+            # About 100 MB that cannot spill, of the node's 280 MB for SQL.
+            query = "select count(distinct repeat('x', 1000) || i) from generate_series(1, 100000) i"
+            self.assertEqual(session.execute(query).fetchone(), (100_000,))
+
     def test_a_statement_is_cancelled_through_any_lane(self):
         self.start(4)
         sessions = [self.enterContext(postgres.connect(self.cluster)) for _ in range(8)]

@@ -18,6 +18,15 @@ final class MemoryPool: Sendable {
   func give(_ bytes: Int) { reserved.subtract(bytes, ordering: .relaxed) }
 }
 
+/// What all statements of a node may hold together. The engines of its lanes share one budget.
+package struct StatementBudget: Sendable {
+  let memory: MemoryPool
+  let spillSpace: MemoryPool
+
+  /// Statements may hold `bytes` in memory, and spill 64 times as much.
+  package init(bytes: Int) { (memory, spillSpace) = (MemoryPool(limit: bytes), MemoryPool(limit: 64 * bytes)) }
+}
+
 /// One session's share of the pool. The first chunk is free, so that a large statement cannot make small ones fail.
 final class MemoryAccount {
   private let pool: MemoryPool

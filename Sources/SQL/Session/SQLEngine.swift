@@ -1,7 +1,7 @@
 import FSAPI
 import Synchronization
 
-/// The state that the sessions of one node share.
+/// The state that the sessions of one lane share.
 package final class SQLEngine: Sendable {
   private struct State {
     var directory = TableDirectory(generation: 0, tables: [], isStandby: false)
@@ -27,15 +27,15 @@ package final class SQLEngine: Sendable {
 
   static let postgresVersion = (text: "15.0", number: 150_000)
 
-  /// `memoryBytes` limits what all statements hold together, and they can spill 64 times as much. The nonce must be random.
+  /// The nonce must be random.
   package init(
-    version: String, memoryBytes: Int, resultCacheBytes: Int, nonce: UInt32, spillDirectory: String? = nil,
+    version: String, budget: StatementBudget, resultCacheBytes: Int, nonce: UInt32, spillDirectory: String? = nil,
     audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil)
   ) {
     (self.audit, self.monitor) = (audit, monitor)
-    (self.spillDirectory, spillSpace) = (spillDirectory, MemoryPool(limit: 64 * memoryBytes))
+    (self.spillDirectory, spillSpace) = (spillDirectory, budget.spillSpace)
     (serverVersion, self.nonce) = ("\(Self.postgresVersion.text) (FileStore \(version))", Int64(nonce))
-    (memory, resultCache) = (MemoryPool(limit: memoryBytes), ResultCache(capacity: resultCacheBytes))
+    (memory, resultCache) = (budget.memory, ResultCache(capacity: resultCacheBytes))
   }
 
   /// The memory that statements hold now, in bytes.

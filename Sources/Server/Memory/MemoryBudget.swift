@@ -107,7 +107,7 @@ struct MemoryBudget: Equatable {
     // A heavy writer is rejected here before it fills the log's queue, which would reject all writers of its shard.
     limits.admission.requestBytes = SharedLimit(soft: Int(logWaitingBytes / 2), hard: Int(requestBytes))
     limits.linkBytesMax = Int(linkBytes)
-    limits.sqlBytesMax = Int(working / lanes / 2)
+    limits.sqlBytesMax = Int(working / 2)
   }
 
   // MARK: - Reporting

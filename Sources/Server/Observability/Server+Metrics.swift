@@ -80,7 +80,8 @@ extension Server {
   private func addTransactions(_ page: inout Exposition) {
     let (statistics, gauges) = (node.statistics, node.transactionGauges)
     page.gauge("sql_sessions", "SQL sessions, including statements over HTTP and gRPC.", UInt64(clients.sql.count))
-    page.gauge("sql_memory_bytes", "Memory that SQL statements hold.", UInt64(clients.sql.engine.reservedBytes))
+    page.gauge(
+      "sql_memory_bytes", "Memory that SQL statements hold.", UInt64(clients.sql.engine.reservedBytes), across: .first)
     page.histogram(
       "sql_statement_seconds", "Duration of SQL statements.", by: "outcome", clients.sql.shared.latencies.byOutcome,
       across: .first)

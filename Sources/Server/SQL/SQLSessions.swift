@@ -68,9 +68,9 @@ final class SQLSessions {
     processIDCount = Self.processIDsPerNode / Int32(limits.laneCount)
     firstProcessID =
       Int32(node.host.rawValue % 2_000) * Self.processIDsPerNode + Int32(node.lane.index) * processIDCount
-    let (memoryBytes, cacheBytes) = (limits.sqlBytesMax, limits.sqlBytesMax / 16)
     engine = SQLEngine(
-      version: Boot.version, memoryBytes: memoryBytes - cacheBytes, resultCacheBytes: cacheBytes,
+      version: Boot.version, budget: shared.statementBudget,
+      resultCacheBytes: shared.resultCacheBytes / limits.laneCount,
       nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory, audit: audit, monitor: shared.monitor)
   }
 

@@ -6,9 +6,14 @@ package final class SharedSessionState: Sendable {
   let latencies = StatementLatencies()
   let monitor: StatementMonitor
   let logins = SharedLogins()
+  let statementBudget: StatementBudget
+  /// The size of the result caches of all lanes together, in bytes.
+  let resultCacheBytes: Int
 
-  /// Without a directory, the audit queue is only in memory.
-  package init(directory: String? = nil) {
+  /// `sqlBytes` is the memory for statements and cached results. Without a directory, the audit queue is only in memory.
+  package init(sqlBytes: Int = EdgeLimits().sqlBytesMax, directory: String? = nil) {
+    resultCacheBytes = sqlBytes / 16
+    statementBudget = StatementBudget(bytes: sqlBytes - sqlBytes / 16)
     auditQueue = AuditQueue(directory: directory)
     monitor = StatementMonitor { [latencies] in latencies.record($0, hasFailed: $1) }
   }

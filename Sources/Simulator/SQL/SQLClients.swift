@@ -181,7 +181,8 @@ final class SQLClients: ScriptedClient {
     let machine = world.machines[anyNode()]
     if engines[machine.index]?.generation != machine.generation {
       let engine = SQLEngine(
-        version: "0", memoryBytes: 64 << 20, resultCacheBytes: 1 << 20, nonce: UInt32(truncatingIfNeeded: random.next())
+        version: "0", budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 1 << 20,
+        nonce: UInt32(truncatingIfNeeded: random.next())
       )
       engines[machine.index] = (machine.generation, engine)
     }
