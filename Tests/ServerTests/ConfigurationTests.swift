@@ -140,6 +140,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
   /// Log and pages together stay below the limit, including the extra segment for starting with a full log.
   @Test func theDiskLimitIsDividedBetweenLogAndPages() {
     #expect(DiskBudget(limit: nil).logBytesMax == 1 << 30)
+    #expect([2, 3, 32].map { DiskBudget(limit: nil, lanes: $0).logBytesMax >> 20 } == [512, 256, 256])
     #expect(DiskBudget(limit: nil).journal.reserveBytes == 128 << 20)
     for limit: UInt64 in [256 << 20, 300 << 20, 448 << 20, 1 << 30, 4 << 30, (4 << 30) - 1, 50 << 30, 1 << 50] {
       let budget = DiskBudget(limit: limit)

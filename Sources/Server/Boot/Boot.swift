@@ -300,12 +300,12 @@ package enum Boot {
     settings.limits.setCatchUpRate(configuration.catchUpRate)
     let memoryBudget = MemoryBudget(configuration, lanes: plan.group.count)
     memoryBudget.apply(to: &settings)
-    let budget = DiskBudget(limit: configuration.laneDiskLimit)
+    let budget = DiskBudget(limit: configuration.laneDiskLimit, lanes: configuration.cores)
     var journalSettings = budget.journal
     memoryBudget.apply(to: &journalSettings)
     settings.limits.checkpointLogBytes = min(settings.limits.checkpointLogBytes, budget.logBytesMax / 4)
     settings.limits.logRetainedBytesMax = budget.logBytesMax / 2
-    settings.limits.diskBytesMax = configuration.laneDiskLimit
+    settings.limits.diskBytesMax = lane.id.lane.index < configuration.cores ? configuration.laneDiskLimit : nil
     let frames = Int(memoryBudget.lanePages) / Store.pageBytes
     var limits = StoreLimits(framesMax: frames, pagesMax: budget.pages)
     limits.growPages = DiskBudget.growPages

@@ -13,6 +13,8 @@ struct DiskBudget: Equatable {
   /// The step by which a small page file grows. With the segment size, it determines the size of an empty node.
   static let growPages: UInt32 = 256
   private static let logBytesRange: ClosedRange<UInt64> = 64 << 20...1 << 30
+  /// Lanes divide the largest log between them, but each gets at least this much if `disk-limit` allows it.
+  private static let laneLogBytesMin: UInt64 = 256 << 20
   private static let segmentBytesMax: UInt64 = 8 << 20
   /// The space needed in addition to the cached pages: the smallest log, and the reserves for writes, deletes and
   /// checkpoints.
@@ -23,7 +25,11 @@ struct DiskBudget: Equatable {
   /// The largest useful page cache. A checkpoint may write the whole cache next to the existing pages.
   private(set) var cacheBytesMax = UInt64.max
 
-  init(limit: UInt64?) {
+  /// `limit` is the part of one of the node's `lanes`.
+  init(limit: UInt64?, lanes: Int = 1) {
+    while logBytesMax > Self.laneLogBytesMin, logBytesMax * UInt64(lanes) > Self.logBytesRange.upperBound {
+      logBytesMax /= 2
+    }
     guard let limit else { return }
     precondition(limit >= Self.minimumLimit, "the configuration has validated disk-limit")
     while logBytesMax > Self.logBytesRange.lowerBound, logBytesMax * 4 > limit { logBytesMax /= 2 }

@@ -66,8 +66,8 @@ final class Diagnostics {
 
   static func merge(_ reports: [[UInt8]]) -> [UInt8] {
     LaneReports.merge(
-      reports, sums: ["data_bytes", "available_bytes", "retained_bytes", "requests_per_second"],
-      maxima: ["pending_write_ms"])
+      reports, sums: ["data_bytes", "retained_bytes", "requests_per_second"],
+      minima: ["available_bytes"], maxima: ["pending_write_ms"])
   }
 
   /// Returns this lane's part of the report.

@@ -3,8 +3,10 @@ import FSEncoding
 /// Combines the JSON reports of a node's lanes into one.
 enum LaneReports {
   /// Concatenates arrays, and merges objects member by member. Otherwise the first value that is not null wins, except for the
-  /// whole numbers of the members that are named in `sums` or `maxima`.
-  static func merge(_ reports: [[UInt8]], sums: Set<String> = [], maxima: Set<String> = []) -> [UInt8] {
+  /// whole numbers of the members that are named in `sums`, `minima` or `maxima`.
+  static func merge(_ reports: [[UInt8]], sums: Set<String> = [], minima: Set<String> = [], maxima: Set<String> = [])
+    -> [UInt8]
+  {
     func merge(_ first: JSONValue, _ second: JSONValue, named name: String) -> JSONValue {
       switch (first, second) {
       case (.null, _): return second
@@ -18,9 +20,11 @@ enum LaneReports {
           }
         }
         return .object(members)
-      case (.number(let left), .number(let right)) where sums.contains(name) || maxima.contains(name):
+      case (.number(let left), .number(let right)) where [sums, minima, maxima].contains(where: { $0.contains(name) }):
         let numbers = [left, right].map { UInt64(String(decoding: $0, as: UTF8.self)) ?? 0 }
-        return .number(Array("\(sums.contains(name) ? numbers[0] &+ numbers[1] : max(numbers[0], numbers[1]))".utf8))
+        let (low, high) = (min(numbers[0], numbers[1]), max(numbers[0], numbers[1]))
+        let combined = sums.contains(name) ? low &+ high : minima.contains(name) ? low : high
+        return .number(Array("\(combined)".utf8))
       default: return first
       }
     }

@@ -43,7 +43,7 @@ struct MemoryBudget: Equatable {
   /// The `lanes` that run get equal parts of the pages and of most limits.
   init(_ configuration: Configuration, lanes: Int = 1) {
     (total, self.lanes) = (configuration.memory, UInt64(lanes))
-    disk = DiskBudget(limit: configuration.laneDiskLimit)
+    disk = DiskBudget(limit: configuration.laneDiskLimit, lanes: configuration.cores)
     connections = UInt64(configuration.connections)
     let left = total - Self.programBytes - Self.workingBytes(of: total, lanes: self.lanes)
     pages = Self.wholeMebibytes(min(left / self.lanes, disk.cacheBytesMax)) * self.lanes

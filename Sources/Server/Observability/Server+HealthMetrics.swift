@@ -20,7 +20,7 @@ extension Server {
     if let bytes = availableDiskBytes {
       page.gauge(
         "disk_available_bytes", "Bytes by which the data can grow before the disk is full or disk-limit is reached.",
-        bytes)
+        bytes, across: .min)
     }
   }
 
@@ -54,13 +54,14 @@ extension Server {
   }
 
   /// The space left for pages, without the reserves at which writes are rejected and without the space that the log may
-  /// still take. Nil if the file system cannot be queried.
+  /// still take. It is multiplied by the lanes, so that their minimum is what the node can take until one lane is full.
+  /// Nil if the file system cannot be queried.
   var availableDiskBytes: UInt64? {
     guard let fileSystem = freeDiskBytes else { return nil }
     let logGrowth = node.logBytesMax - min(node.logBytesMax, node.diskStatus.log)
     let possible = (fileSystem - min(fileSystem, logGrowth)) / UInt64(Store.pageBytes)
     let pages = node.storeFreeSpace
     let left = pages.free + pages.pendingFree + min(pages.more, Int(possible)) - pages.low
-    return UInt64(max(0, left)) * UInt64(Store.pageBytes)
+    return UInt64(max(0, left)) * UInt64(Store.pageBytes * lanes.count)
   }
 }
