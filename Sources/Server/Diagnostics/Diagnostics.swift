@@ -81,7 +81,7 @@ final class Diagnostics {
     json.add("problems", problems + (node.corruptReplicas > 0 ? ["it has corrupt replicas that await repair"] : []))
     json.add("disk", json: disk(at: now))
     node.addDiagnostics(to: &json, includesKeys: query.includesKeys)
-    json.add("stalls", stalls.recentStalls(at: now))
+    json.add("stalls", stalls.recentStalls(at: now, lane: node.settings.me.node.lane))
     guard node.settings.me.node.isHost else { return json.finish() }
     json.add("certificates", certificates.current.firstToExpire.map { self.json($0.kind, $0.certificate) })
     json.add("history", Array(history.intervals))

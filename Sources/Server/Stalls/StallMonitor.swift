@@ -81,9 +81,10 @@ final class StallMonitor {
   }
 
   /// Returns the member `stalls` of `GET /v1/diagnostics`, as JSON objects.
-  func recentStalls(at now: Instant) -> [[UInt8]] {
+  func recentStalls(at now: Instant, lane: LaneID) -> [[UInt8]] {
     history.recent(at: now).map { stall in
       var json = JSONObjectWriter()
+      json.add("lane", UInt64(lane.index))
       json.add("activity", stall.activity.name)
       json.add("cause", stall.cause.rawValue)
       json.add("duration_ms", UInt64(stall.duration.wholeMilliseconds))

@@ -83,6 +83,7 @@ struct NodeDiagnostics: Decodable {
     /// `cpu` or `off-cpu`.
     var cause: String
     var durationMs: UInt64
+    var lane: Int?
   }
 
   struct Latency: Codable, Equatable {

@@ -105,7 +105,9 @@ struct NodeRules {
 
   private var stall: Finding? {
     let stalls = report.stalls ?? []
-    let total = stalls.reduce(0) { $0 + $1.durationMs }
+    // A pause of the process stalls all lanes at once.
+    let byLane = Dictionary(stalls.map { ($0.lane, $0.durationMs) }, uniquingKeysWith: +)
+    let total = byLane.values.max() ?? 0
     guard total >= Self.stalledMilliseconds, let longest = stalls.max(by: { $0.durationMs < $1.durationMs }) else {
       return nil
     }
