@@ -5,7 +5,7 @@ struct Dump: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Print the rows in a stopped node's newest checkpoint as NDJSON.",
     discussion: """
-      Prints the rows of the newest durable checkpoint in key order. Log entries after the checkpoint are not applied: \
+      Prints the rows of the newest durable checkpoint, shard by shard. Log entries after the checkpoint are not applied: \
       they may include both acknowledged and unacknowledged writes, and only a quorum can tell them apart. Their range \
       is reported on standard error. A node writes a checkpoint after every 64 MiB of log.
 
@@ -35,7 +35,8 @@ struct Dump: ParsableCommand {
     }
     try output.finish()
     guard result.damage.isEmpty else {
-      for line in result.damage { Console.note(line) }
+      // A shard that has just moved between lanes may be only in a snapshot that the notes mention.
+      for line in result.damage + result.logNotes { Console.note(line) }
       throw .failed(
         "dump is incomplete: \(Pretty.count(result.rows, "row")) printed, \(Pretty.count(result.damage.count, "error"))",
         next: "See `fscluster verify --data \(stopped.data)`. Other nodes have the missing rows.")

@@ -122,12 +122,13 @@ extension StoppedData {
         guard let log = recovered.shards.first(where: { $0.shard == checkpoint.shard }) else { return nil }
         if let installed = log.installed {
           return
-            "this checkpoint is superseded by a snapshot through entry \(installed.index); start the node "
-            + "once, then dump again"
+            "shard \(checkpoint.shard.rawValue): this checkpoint is superseded by a snapshot through entry "
+            + "\(installed.index); start the node once, then dump again"
         }
         let last = log.lastIndex
         guard last > checkpoint.appliedIndex else { return nil }
-        return "log entries \(checkpoint.appliedIndex.next) to \(last) follow the checkpoint and are not included"
+        return "shard \(checkpoint.shard.rawValue): log entries \(checkpoint.appliedIndex.next) to \(last) "
+          + "follow the checkpoint and are not included"
       }
     } catch { return ["the log after the checkpoint is damaged: \(error.text)"] }
   }

@@ -139,8 +139,9 @@ extension StoppedData {
     result.entries += audit.entries
     for finding in audit.pages.findings { result.find(pagesFile, finding.page.fileOffset, finding.description) }
     for text in audit.problems { result.find(pagesFile, nil, text) }
-    let me = Member(node: superblock.identity.node, incarnation: superblock.identity.incarnation)
-    for (shard, record) in audit.records {
+    let identity = superblock.identity
+    let me = Member(node: identity.node.with(identity.lane), incarnation: identity.incarnation)
+    for (shard, record) in audit.records where !record.isPlaceholder && !shard.isIncoming {
       guard let note = standing(of: me, in: record.configuration) else { continue }
       result.notes.append("epoch \(superblock.epoch.rawValue), shard \(shard.rawValue): \(note)")
     }
