@@ -94,8 +94,9 @@ class N1_Names(unittest.TestCase):
         for name in TABLES:
             self.create(name)
             self.expect(201, "PUT", path(name) + "/rows/k", ROW)
-        # A split finishes only when a majority has written a checkpoint, which is what dump reads.
-        self.fscluster("split", str(self.expect(200, "GET", "/v1/shards").json["shards"][-1]["id"]), "--at", "m")
+        # A split finishes only when a majority has written a checkpoint of the shard's lane, which is what dump reads.
+        for shard in self.expect(200, "GET", "/v1/shards").json["shards"][-len(TABLES):]:
+            self.fscluster("split", str(shard["id"]), "--at", "m")
         for node in (1, 2, 3):
             self.cluster.stop(node)
         self.addCleanup(self.cluster.wait_ready)
@@ -105,6 +106,11 @@ class N1_Names(unittest.TestCase):
             done = subprocess.run([FSCLUSTER, "dump", "--data", f"{self.cluster.path}/n{node}/data", *arguments], capture_output=True)
             return [json.loads(line) for line in done.stdout.splitlines()]
 
-        node = max((1, 2, 3), key=lambda node: len(dump(node)))
-        self.assertCountEqual(dump(node), [{"table": name, "row": {KEY: "k", **ROW}} for name in TABLES])
+        # Each table is dumped from a node whose checkpoint has it.
+        dumps = {node: dump(node) for node in (1, 2, 3)}
+        self.assertEqual({line["table"] for lines in dumps.values() for line in lines}, set(TABLES))
+        source = {line["table"]: node for node, lines in dumps.items() for line in lines}
+        for name, node in source.items():
+            self.assertEqual([line["row"] for line in dumps[node] if line["table"] == name], [{KEY: "k", **ROW}])
+        node = source[DECOMPOSED]
         self.assertEqual(dump(node, "--table", DECOMPOSED), [{KEY: "k", **ROW}])
