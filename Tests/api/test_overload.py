@@ -18,7 +18,8 @@ class Overload(unittest.TestCase):
     def setUpClass(cls):
         cls.cluster = cluster = Cluster("overload")
         cls.addClassCleanup(cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
-        cluster.settings = dict.fromkeys((1, 2, 3), {"FILESTORED_FAULTS": "on"})
+        # The tests need connections that share one event loop.
+        cluster.settings = dict.fromkeys((1, 2, 3), {"FILESTORED_FAULTS": "on", "FILESTORED_CORES": "1"})
         cluster.start()
         cluster.wait_ready()
         columns = [{"name": "k", "type": "text"}, {"name": "v", "type": "text"}]
