@@ -387,7 +387,7 @@ class SQLClient(TransactionClient, Client):
                 await self.write(plan, sequence)
             is_committing = bool(sequence) and not rolls_back
             await self.execute("commit" if is_committing else "rollback")
-        except (asyncpg.PostgresError, asyncpg.InterfaceError, OSError) as error:
+        except (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, OSError) as error:
             state = getattr(error, "sqlstate", None)
             self.results.failed_attempt(f"SQL {state or type(error).__name__}")
             if state and not state.startswith(self.TRANSIENT):
@@ -423,7 +423,7 @@ class SQLClient(TransactionClient, Client):
         if state in self.ROLLED_BACK:
             try:
                 return await self.execute("rollback")
-            except (asyncpg.PostgresError, asyncpg.InterfaceError, OSError):
+            except (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, OSError):
                 pass
         self.close()
         self.node = self.node % len(self.site.nodes) + 1
