@@ -14,7 +14,7 @@ from ledger import Ledger
 TABLE = {"name": "t", "columns": [{"name": "k", "type": "text"}, {"name": "r", "type": "int64"}], "primary_key": ["k"]}
 LARGE = {"name": "f", "columns": [{"name": "k", "type": "text"}, {"name": "s", "type": "text"}], "primary_key": ["k"]}
 NODES = (1, 2, 3)
-PATIENT = {"fs-timeout-ms": "20000"}
+LONG_TIMEOUT = {"fs-timeout-ms": "20000"}
 
 
 def run(*arguments):
@@ -73,12 +73,12 @@ class DeviceTest(unittest.TestCase):
 
     def create_tables(self):
         for table in (TABLE, LARGE):
-            self.assertEqual(self.cluster.call("POST", "/v1/tables", table, PATIENT).status, 201)
+            self.assertEqual(self.cluster.call("POST", "/v1/tables", table, LONG_TIMEOUT).status, 201)
 
     def put_large(self, number):
         """Writes almost a megabyte of rows."""
         rows = [{"op": "put", "table": "f", "key": f"{number}-{part}", "row": {"s": "x" * 110_000}} for part in range(8)]
-        return self.cluster.call("POST", "/v1/batch", {"operations": rows}, PATIENT)
+        return self.cluster.call("POST", "/v1/batch", {"operations": rows}, LONG_TIMEOUT)
 
 
 class Running(DeviceTest):
@@ -133,7 +133,7 @@ class Running(DeviceTest):
         cluster.wait(is_full, "writes are rejected", 600, pause=0)
         self.assertLess(min(cluster.metric(node, "filestore_disk_available_bytes") for node in NODES), 64 << 20)
         self.assertEqual(cluster.call("GET", "/v1/tables/f/rows/0-0").status, 200)
-        cluster.wait(lambda: cluster.call("DELETE", "/v1/tables/f?confirm=f", headers=PATIENT).status in (200, 204, 404), "the table is dropped")
+        cluster.wait(lambda: cluster.call("DELETE", "/v1/tables/f?confirm=f", headers=LONG_TIMEOUT).status in (200, 204, 404), "the table is dropped")
         cluster.wait(lambda: cluster.call("PUT", "/v1/tables/t/rows/a", {"r": 1}).status < 300, "writes resume", 180)
 
     def test_a_node_needs_its_own_device_and_has_it_alone(self):

@@ -10,7 +10,7 @@ from cluster import FSCLUSTER, Cluster
 
 ROW = "/v1/tables/t/rows/a"
 JSON = ("content-type", "application/json")
-PATIENT = {"fs-timeout-ms": "30000"}
+LONG_TIMEOUT = {"fs-timeout-ms": "30000"}
 
 
 class Overload(unittest.TestCase):
@@ -23,8 +23,8 @@ class Overload(unittest.TestCase):
         cluster.start()
         cluster.wait_ready()
         columns = [{"name": "k", "type": "text"}, {"name": "v", "type": "text"}]
-        assert cluster.call("POST", "/v1/tables", {"name": "t", "columns": columns, "primary_key": ["k"]}, PATIENT).status == 201
-        assert cluster.call("PUT", ROW, {"v": "x"}, PATIENT).status == 201
+        assert cluster.call("POST", "/v1/tables", {"name": "t", "columns": columns, "primary_key": ["k"]}, LONG_TIMEOUT).status == 201
+        assert cluster.call("PUT", ROW, {"v": "x"}, LONG_TIMEOUT).status == 201
 
     def connect(self, node, probes):
         """Returns a connection whose last input was a number of probes. The fewer they were, the sooner its next input is served."""
@@ -83,7 +83,7 @@ class Overload(unittest.TestCase):
         cluster.wait_ready(node)
 
         def stall(**fault):
-            self.assertEqual(cluster.call("PUT", "/v1/faults", fault, PATIENT, node=node).status, 204)
+            self.assertEqual(cluster.call("PUT", "/v1/faults", fault, LONG_TIMEOUT, node=node).status, 204)
             stalls = cluster.call("GET", "/v1/diagnostics", node=node).json["stalls"]
             return max((one for one in stalls if one["activity"] == "client-input"), key=lambda one: one["duration_ms"])
 

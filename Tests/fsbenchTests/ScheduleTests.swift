@@ -31,7 +31,7 @@ import Testing
 
   @Test func withPatienceOldArrivalsAreDropped() {
     var plan = LoadPlan(shape: .single, amount: .seconds(1), perSecond: 1000)
-    plan.patience = .milliseconds(10)
+    plan.sendTimeout = .milliseconds(10)
     var schedule = Schedule(plan, start: start)
     #expect(schedule.begin(at: after(5)) == start)
     #expect(schedule.begin(at: after(500)) == after(490))

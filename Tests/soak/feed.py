@@ -6,7 +6,7 @@ import time
 
 from model import Mirror, broken_invariants
 from session import Reply, Session
-from sites import PATIENCE, Stuck, until
+from sites import OPERATION_TIMEOUT, Stuck, until
 
 SUBSCRIPTION = "soak"
 # Seconds. An idle feed sends a checkpoint every second, so after `SILENCE_MAX` the consumer tries another node.
@@ -35,8 +35,8 @@ class Feed:
         while True:
             await session.attempt("PATCH", f"/v1/subscriptions/{SUBSCRIPTION}", {"cursor": self._cursor})
             await asyncio.sleep(ACKNOWLEDGE_EVERY)
-            if time.monotonic() > self._advanced + PATIENCE:
-                raise Stuck(f"the feed has sent no checkpoint for {PATIENCE} s")
+            if time.monotonic() > self._advanced + OPERATION_TIMEOUT:
+                raise Stuck(f"the feed has sent no checkpoint for {OPERATION_TIMEOUT} s")
 
     async def _follow(self, session):
         while True:

@@ -103,15 +103,15 @@ class Results:
         self.interval_seconds = math.ceil(seconds / self.INTERVALS_MAX)
         self.intervals.clear()
 
-    def clock(self, moment=None):
-        seconds = int((moment or time.monotonic()) - self.start)
+    def clock(self, timestamp=None):
+        seconds = int((timestamp or time.monotonic()) - self.start)
         return f"{seconds // 3600}:{seconds // 60 % 60:02}:{seconds % 60:02}"
 
     def log(self, text):
         print(f"{self.clock()}  {text}", file=sys.stderr, flush=True)
 
-    def _index(self, moment):
-        return int((moment - self.start) / self.interval_seconds)
+    def _index(self, timestamp):
+        return int((timestamp - self.start) / self.interval_seconds)
 
     @property
     def _current(self):

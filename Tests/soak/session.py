@@ -13,7 +13,7 @@ import h2.exceptions
 
 # Seconds for one attempt of the load. Operations wait for longer than any fault lasts, because an abandoned attempt could
 # still be executed after their next step.
-ATTEMPT, PATIENT_ATTEMPT = 2, 40
+ATTEMPT, LONG_ATTEMPT = 2, 40
 # Seconds that a response may arrive after the timeout that the node was given.
 GRACE = 0.5
 # Errors that are about the data, so that there is no reason to try another node.
@@ -123,7 +123,7 @@ class Connection(asyncio.Protocol):
 class Session:
     """One client with one connection. After a failed attempt, it moves to the next node unless it `stays`."""
 
-    def __init__(self, site, token=None, node=1, seconds=PATIENT_ATTEMPT, stays=False, on_error=None):
+    def __init__(self, site, token=None, node=1, seconds=LONG_ATTEMPT, stays=False, on_error=None):
         self.site, self.node, self.connection = site, node, None
         self._token, self._seconds, self._stays, self._on_error = token or site.token, seconds, stays, on_error
 

@@ -12,7 +12,7 @@ from compare import metrics
 from session import Session, Transient
 
 # Seconds after which an operation that keeps failing counts as stuck.
-PATIENCE = 300
+OPERATION_TIMEOUT = 300
 
 
 class Stuck(Exception):
@@ -21,13 +21,13 @@ class Stuck(Exception):
 
 async def until(what, step, *arguments, pause_max=2):
     """Repeats `step` for as long as it raises `Transient`, with pauses of up to `pause_max` seconds. Returns its result."""
-    end, pause = time.monotonic() + PATIENCE, 0.1
+    end, pause = time.monotonic() + OPERATION_TIMEOUT, 0.1
     while True:
         try:
             return await step(*arguments)
         except Transient as error:
             if time.monotonic() > end:
-                raise Stuck(f"could not {what} within {PATIENCE} s: {error}") from None
+                raise Stuck(f"could not {what} within {OPERATION_TIMEOUT} s: {error}") from None
         await asyncio.sleep(pause)
         pause = min(2 * pause, pause_max)
 
@@ -117,10 +117,10 @@ class Site(Cluster):
             stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE)
         command = f"fscluster {' '.join(map(str, arguments[:2]))}"
         try:
-            async with asyncio.timeout(PATIENCE):
+            async with asyncio.timeout(OPERATION_TIMEOUT):
                 output, errors = await process.communicate()
         except TimeoutError:
-            raise Stuck(f"{command} did not end within {PATIENCE} s") from None
+            raise Stuck(f"{command} did not end within {OPERATION_TIMEOUT} s") from None
         finally:
             if process.returncode is None:
                 process.kill()

@@ -18,7 +18,7 @@ import asyncpg
 from model import ACCOUNTS, CUSTOMERS, ORDERS, Register, register_row
 from results import DEADLINE
 from session import ATTEMPT, CONFLICTS, GRACE, Session
-from sites import PATIENCE, Stuck
+from sites import OPERATION_TIMEOUT, Stuck
 
 REGISTERS_PER_CLIENT = 4
 TELLERS, SQL_CLIENTS = 24, 12
@@ -310,13 +310,13 @@ class Teller(TransactionClient, HTTPClient):
 
     async def roll_back(self, transaction):
         """Repeats a rollback until it is answered. Returns None if the transaction is aborted, or else the error code."""
-        end = time.monotonic() + PATIENCE
+        end = time.monotonic() + OPERATION_TIMEOUT
         while True:
             reply = await self.session.attempt("POST", f"/v1/transactions/{transaction}/rollback")
             if reply.code in (None, "transaction-finished", "transaction-not-found"):
                 return reply.code
             if time.monotonic() > end:
-                raise Stuck(f"could not learn the outcome of transaction {transaction} within {PATIENCE} s: {reply}")
+                raise Stuck(f"could not learn the outcome of transaction {transaction} within {OPERATION_TIMEOUT} s: {reply}")
             await asyncio.sleep(reply.pause)
 
     async def commit(self, transaction, sequence):

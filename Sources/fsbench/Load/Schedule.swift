@@ -15,7 +15,7 @@ struct LoadPlan {
   /// which saves most system calls. Latency is still measured from each request's own arrival.
   var batchWindow = Nanoseconds.zero
   /// If set, an open-loop load drops a request that could not be sent within this time of its arrival.
-  var patience: Nanoseconds?
+  var sendTimeout: Nanoseconds?
   /// The time limits for the whole load and for a period without responses.
   var secondsMax = 120.0
   var silenceSecondsMax = 15.0
@@ -34,13 +34,13 @@ struct Schedule {
   private let count: Int
   /// Nanoseconds between two arrivals.
   private let interval: Double?
-  private let patience: Nanoseconds?
+  private let sendTimeout: Nanoseconds?
   /// Includes the requests that were dropped.
   private(set) var begun = 0
 
   init(_ plan: LoadPlan, start: Instant) {
     self.start = start
-    patience = plan.patience
+    sendTimeout = plan.sendTimeout
     interval = plan.perSecond.map { 1e9 / $0 }
     switch (plan.amount, plan.perSecond) {
     case (.requests(let count), _): (self.count, end) = (count, .never)
@@ -57,8 +57,8 @@ struct Schedule {
 
   /// Starts the next request if one is due, and returns the time from which its latency is measured.
   mutating func begin(at now: Instant) -> Instant? {
-    if let patience, let interval {
-      begun = max(begun, Int((Double((now - (start + patience)).rawValue) / interval).rounded(.up)))
+    if let sendTimeout, let interval {
+      begun = max(begun, Int((Double((now - (start + sendTimeout)).rawValue) / interval).rounded(.up)))
     }
     let arrival = nextArrival ?? now
     guard arrival <= now, !isOver(at: now) else { return nil }

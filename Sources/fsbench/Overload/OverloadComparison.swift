@@ -19,7 +19,7 @@ final class OverloadComparison {
     var p99: Double
   }
 
-  private static let patience = Nanoseconds.milliseconds(10)
+  private static let sendTimeout = Nanoseconds.milliseconds(10)
   private static let batchWindow = Nanoseconds.microseconds(100)
 
   private let system: any LoadedSystem
@@ -61,7 +61,7 @@ final class OverloadComparison {
   private func overload(_ task: KeyTask, peak: Double) throws(BenchError) -> Run {
     let offered = peak * settings.factor
     var plan = LoadPlan(shape: settings.shape, amount: .seconds(settings.seconds), perSecond: offered)
-    (plan.patience, plan.batchWindow) = (Self.patience, Self.batchWindow)
+    (plan.sendTimeout, plan.batchWindow) = (Self.sendTimeout, Self.batchWindow)
     let call = DeadlineCall(system.call(task), deadline: settings.deadline)
     let load = try Load(system.endpoint, tls: tls, plan: plan)
     load.observe = { arrived, respondedAt in call.count(latency: respondedAt - arrived) }
