@@ -1172,7 +1172,7 @@ paths:
                 oldest_supported_version: *text
                 newest_supported_version: *text
                 time: {type: string, description: "Seconds since 1970, within 60 s of the receiving node's clock."}
-            example: {address: "10.0.0.4:7101", incarnation: 00000000000000ff, public_key: MFkwEwYHKoZIzj0CAQ, version: 0.1.0, time: "1800000000"}
+            example: {address: "10.0.0.4:7101", incarnation: 00000000000000ff, public_key: MFkwEwYHKoZIzj0CAQ, version: 1.0.0, time: "1800000000"}
       responses:
         <<: &joinErrors {<<: *adminErrors, "403": *problem}
         "204": {description: The node is in the node directory.}
