@@ -948,17 +948,22 @@ class B1_Failures(Case):
         responses = []
 
         def ask():
-            responses.append(self.call("PUT", "/v1/tables/t/rows/lost", {"r": 1}, {"fs-timeout-ms": "9000"}, node=node))
+            responses.append(self.call("PUT", "/v1/tables/t/rows/lost", {"r": 1}, {"fs-timeout-ms": "30000"}, node=node))
 
+        # A row lock holds the forwarded writes at the leader.
+        transaction = self.call("POST", "/v1/transactions", {}, node=node).json["id"]
+        locking = {"fs-transaction": transaction, "fs-lock": "update"}
+        self.assertEqual(self.call("POST", "/v1/lookup", {"table": "t", "keys": ["lost"]}, locking, node=node).status, 200)
         threads = [threading.Thread(target=ask) for _ in range(3)]
-        cluster.pause(leader)
         for thread in threads:
             thread.start()
-        time.sleep(0.2)
+        cluster.wait(lambda: cluster.metric(leader, "filestore_lock_waiters") == 3, "the writes wait for the lock")
         cluster.kill(leader)
         for thread in threads:
             thread.join()
         cluster.start(leader)
+        self.call("POST", f"/v1/transactions/{transaction}/rollback", node=node)
+        self.assertEqual(len(responses), 3)
         for response in responses:
             self.assertEqual((response.status, response.code, response.json["retry"]), (503, "outcome-unknown", "unknown"))
 
