@@ -1485,4 +1485,4 @@ paths:
   /readyz:
     get: {operationId: ready, summary: Readiness probe, security: [], responses: {<<: *probe, "503": *problem}}
   /metrics:
-    get: {operationId: metrics, summary: Metrics for Prometheus, security: [], responses: *probe}
+    get: {operationId: metrics, summary: Metrics for Prometheus, security: [], responses: {<<: *probe, "503": *problem}}

@@ -339,7 +339,7 @@ package final class Server {
     if phase == .serving, node.isLeader, node.catalog.table(named: StorageName.catalog) != nil {
       clients.sql.sweepIfDue(at: now)
     }
-    lanes.gather({ ($0.diagnostics.totals($0.clients.counters), $0.node.lockWaiters) }) { [unowned self] in
+    try? lanes.gather({ ($0.diagnostics.totals($0.clients.counters), $0.node.lockWaiters) }) { [unowned self] in
       diagnostics.observe($0, at: now)
     }
   }

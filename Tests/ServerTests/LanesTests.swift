@@ -99,7 +99,9 @@ import Testing
     try #require(waitUntil(seconds: 120) { cluster.node(1).lines.contains("a lane does not respond") })
     // This connection must not be passed to the hung lane.
     let client = try cluster.client()
-    for path in ["/healthz", "/readyz"] { #expect(try client.send(.get, path).status == 503) }
+    for path in ["/healthz", "/readyz", "/metrics", "/v1/transactions"] {
+      #expect(try client.send(.get, path).status == 503, "\(path)")
+    }
     isHeld.withLock { $0 = false }
     try succeed(client, .get, "/healthz")
   }

@@ -362,7 +362,9 @@ extension Clients {
     _ combine: @escaping ([Value]) -> Reply
   ) {
     let request = PendingRequest(handle, of: connection, at: now)
-    lanes?.gather(body) { [self] in respond(combine($0), to: request) }
+    do throws(Problem) {
+      try lanes?.gather(body) { [self] in respond(combine($0), to: request) }
+    } catch { respond(Reply(error), to: request) }
   }
 
   /// Lets lane 0 serve a request. If `body` returns nil, it responds later through `Lanes.respond`.
@@ -391,11 +393,8 @@ extension Clients {
   }
 
   var readiness: Problem? {
-    endOfService ?? hungLane ?? (node.isReady ? nil : Problem(.notReady, "The node does not know of a leader."))
-  }
-
-  private var hungLane: Problem? {
-    lanes?.hung.map { Problem(.notReady, "Lane \($0.rawValue) does not respond. Restart the node if this lasts.") }
+    if let problem = endOfService ?? lanes?.hangProblem { return problem }
+    return node.isReady ? nil : Problem(.notReady, "The node does not know of a leader.")
   }
 
   private func respond(_ probe: Probe, to handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
@@ -403,17 +402,19 @@ extension Clients {
     if isDraining { session.drain() }
     switch probe {
     case .alive:
-      if let hungLane { return respond(hungLane, to: handle, session) }
+      if let problem = lanes?.hangProblem { return respond(problem, to: handle, session) }
       responder.sendText(200, Array("ok\n".utf8), to: handle, of: session)
     case .ready:
       if let problem = readiness { return respond(problem, to: handle, session) }
       responder.sendText(200, Array("ready\n".utf8), to: handle, of: session)
     case .metrics:
-      lanes?.gatherMetrics { [self] text in
-        guard !connection.isEnding else { return }
-        responder.sendText(200, text, to: handle, of: session)
-        markDirty(connection)
-      }
+      do throws(Problem) {
+        try lanes?.gatherMetrics { [self] text in
+          guard !connection.isEnding else { return }
+          responder.sendText(200, text, to: handle, of: session)
+          markDirty(connection)
+        }
+      } catch { respond(error, to: handle, session) }
     case .console: serveConsole(handle, connection, session)
     }
   }

@@ -9,11 +9,14 @@ extension Server {
   /// be produced elsewhere, and put into the inbox when it is ready.
   @inline(never) func answer(_ query: DiagnosticQuery) {
     func finish(_ reply: Reply) { inbox.put(.diagnosticAnswered(query, reply)) }
-    switch query.kind {
-    case .metrics: lanes.gatherMetrics { finish(Reply(outcome: .text, body: $0)) }
-    case .activity: lanes.gather({ $0.activity }) { finish(Reply(outcome: .result, body: LaneReports.merge($0))) }
-    default: finish(report(for: query))
-    }
+    do throws(Problem) {
+      switch query.kind {
+      case .metrics: try lanes.gatherMetrics { finish(Reply(outcome: .text, body: $0)) }
+      case .activity:
+        try lanes.gather({ $0.activity }) { finish(Reply(outcome: .result, body: LaneReports.merge($0))) }
+      default: finish(report(for: query))
+      }
+    } catch { finish(Reply(error)) }
   }
 
   private var activity: [UInt8] {

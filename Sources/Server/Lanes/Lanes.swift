@@ -95,6 +95,11 @@ final class Lanes {
     }
   }
 
+  /// The error for requests that need all lanes, while one hangs.
+  var hangProblem: Problem? {
+    hung.map { Problem(.notReady, "Lane \($0.rawValue) does not respond. Restart the node if this lasts.") }
+  }
+
   // MARK: - Calls
 
   /// Runs `body` in a lane: at once if it is this one, and otherwise in a later turn of that lane.
@@ -111,7 +116,12 @@ final class Lanes {
   }
 
   /// Runs `body` in every lane, and then calls `done` in this one with the results, in the order of the lanes.
-  func gather<Value: Sendable>(_ body: @escaping @Sendable (Server) -> Value, then done: @escaping ([Value]) -> Void) {
+  ///
+  /// Throws `hangProblem` without running anything while a lane hangs, so that calls do not accumulate in its mailbox.
+  func gather<Value: Sendable>(
+    _ body: @escaping @Sendable (Server) -> Value, then done: @escaping ([Value]) -> Void
+  ) throws(Problem) {
+    if let hangProblem { throw hangProblem }
     let gathering = Gathering(count: count, done: done)
     runInAll { [origin = own] server in
       let (value, lane) = (body(server), server.lanes.own)

@@ -1,3 +1,4 @@
+import FSAPI
 import FSNode
 import FSPrimitives
 import FSRing
@@ -5,9 +6,9 @@ import FSTables
 import FSTransport
 
 extension Lanes {
-  /// Renders the node's Prometheus metrics page.
-  func gatherMetrics(then done: @escaping ([UInt8]) -> Void) {
-    gather({ $0.metrics() }) { pages in done(pages.dropFirst().reduce(into: pages[0]) { $0.merge($1) }.bytes) }
+  /// Renders the node's Prometheus metrics page. Throws while a lane hangs.
+  func gatherMetrics(then done: @escaping ([UInt8]) -> Void) throws(Problem) {
+    try gather({ $0.metrics() }) { pages in done(pages.dropFirst().reduce(into: pages[0]) { $0.merge($1) }.bytes) }
   }
 }
 
