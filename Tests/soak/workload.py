@@ -1,4 +1,4 @@
-"""The clients. Each has its own connection and its own registers, and sends requests at random times that are fixed in advance.
+"""The clients. Each has its own registers, and sends requests at random times that are fixed in advance.
 
 A slow cluster therefore does not reduce the load, and the time that a request waits for its client counts as latency.
 """
@@ -16,8 +16,9 @@ import time
 import asyncpg
 
 from model import ACCOUNTS, CUSTOMERS, ORDERS, Register, register_row
+from pool import Pool, PooledSession
 from results import DEADLINE
-from session import ATTEMPT, CONFLICTS, GRACE, Session
+from session import ATTEMPT, CONFLICTS, GRACE
 from sites import OPERATION_TIMEOUT, Stuck
 
 REGISTERS_PER_CLIENT = 4
@@ -66,37 +67,21 @@ class Client:
 
 
 class HTTPClient(Client):
-    # Idle clients reconnect a few at a time, so that they do not delay the clients that have a request.
-    _idle_handshakes = asyncio.Semaphore(2)
-
-    def __init__(self, site, seed, token):
-        super().__init__(site, seed)
-        self.session = Session(site, token, self.random.choice(site.nodes), ATTEMPT, on_error=self.results.failed_attempt)
-
-    @property
-    def is_connected(self):
-        return self.session.is_connected
-
-    async def connect(self):
-        await self.session.connect()
+    def __init__(self, pool, seed, token):
+        super().__init__(pool.site, seed)
+        self.session = PooledSession(pool, token, self.random.choice(self.site.nodes), self.results.failed_attempt)
 
     def close(self):
         self.session.close()
 
     async def wait_until(self, due):
-        """Keeps the connection open meanwhile, as a connection pool does."""
+        # Clients leave a node that fails, so some must return to it. Their connections are replaced as well.
         if self.random.random() < 0.01:
+            if self.session.is_connected:
+                self.session.connection.close()
             self.session.move(self.random.choice(self.site.nodes))
-        try:
-            async with asyncio.timeout_at(due):
-                while True:
-                    if self.is_connected:
-                        await self.session.connection.closed.wait()
-                    async with self._idle_handshakes:
-                        await self.session.connect()
-                        await asyncio.sleep(0.01)
-        except TimeoutError:
-            pass
+        self.session.close()
+        await super().wait_until(due)
 
     def error_of(self, reply, *expected):
         """Returns the reply's error as text, unless there is none or it is expected."""
@@ -116,8 +101,8 @@ class RowClient(HTTPClient):
 
     KIND = "write"
 
-    def __init__(self, site, seed, token, registers, uses_grpc):
-        super().__init__(site, seed, token)
+    def __init__(self, pool, seed, token, registers, uses_grpc):
+        super().__init__(pool, seed, token)
         self.registers, self.uses_grpc = registers, uses_grpc
 
     async def request(self, deadline):
@@ -267,8 +252,8 @@ class Teller(TransactionClient, HTTPClient):
 
     KIND = "transaction"
 
-    def __init__(self, site, seed, token, receipt):
-        super().__init__(site, seed, token)
+    def __init__(self, pool, seed, token, receipt):
+        super().__init__(pool, seed, token)
         self.receipt = receipt
 
     async def step(self, method, path, body=None, headers=None):
@@ -436,33 +421,36 @@ class Workload:
         token, count = site.token_of("app"), connections * REGISTERS_PER_CLIENT
         self.registers = [Register(key) for key in range(count + TELLERS + SQL_CLIENTS)]
         receipts = self.registers[count:]
+        self._pool = Pool(site, connections + TELLERS)
         # A client's registers are far apart, so that its batches and lookups span shards.
-        rows = [RowClient(site, f"{seed}/row/{number}", token, self.registers[number:count:connections], uses_grpc=number % 5 == 0)
+        rows = [RowClient(self._pool, f"{seed}/row/{number}", token, self.registers[number:count:connections], uses_grpc=number % 5 == 0)
                 for number in range(connections)]
-        tellers = [Teller(site, f"{seed}/teller/{one.key}", token, one) for one in receipts[:TELLERS]]
-        sql = [SQLClient(site, f"{seed}/sql/{one.key}", token, one) for one in receipts[TELLERS:]]
+        tellers = [Teller(self._pool, f"{seed}/teller/{one.key}", token, one) for one in receipts[:TELLERS]]
+        self._sql = sql = [SQLClient(site, f"{seed}/sql/{one.key}", token, one) for one in receipts[TELLERS:]]
         self._groups = ((rows, 1 - TRANSFER_SHARE - SQL_SHARE), (tellers, TRANSFER_SHARE), (sql, SQL_SHARE))
         self._clients = rows + tellers + sql
         self._tasks = {}
 
     @property
     def open_connections(self):
-        return sum(client.is_connected for client in self._clients)
+        return len(self._pool) + sum(client.is_connected for client in self._sql)
 
     async def connect(self):
-        rows, tellers, _ = (clients for clients, _ in self._groups)
-        for start in range(0, len(rows + tellers), 10):
-            await asyncio.gather(*(client.connect() for client in (rows + tellers)[start:start + 10]))
+        await self._pool.fill()
 
     async def run(self, rate):
         """Sends `rate` requests per second until `stop` is called and the requests in progress have ended."""
         try:
             async with asyncio.TaskGroup() as group:
+                maintenance = group.create_task(self._pool.maintain())
                 for clients, share in self._groups:
                     self._tasks |= {client: group.create_task(client.run(rate * share / len(clients))) for client in clients}
+                await asyncio.wait(self._tasks.values())
+                maintenance.cancel()
         finally:
             for client in self._clients:
                 client.close()
+            self._pool.close()
 
     def stop(self):
         for client, task in self._tasks.items():
