@@ -278,6 +278,41 @@ import Testing
     #expect(try away.node.lane.store.shards() == [Node.systemShard, Harness.rows])
   }
 
+  @Test func aRestartedReceiverIsOfferedTheSnapshotAgain() throws {
+    let world = try makeWorld { $0.snapshotBytesPerSecond = 4_000 }
+    let away = try makeLaggingFollower(world)
+    world.isolated = []
+    for _ in 0..<400 where away.node.statistics.snapshotBytesReceived == 0 { world.pass(.milliseconds(5)) }
+    try #require(away.node.rows.receiving.hasIncoming)
+    try world.restart(try #require(world.machines.firstIndex { $0 === away }))
+    // The rows that it requested before the restart take longer than this.
+    world.pass(.seconds(4))
+    #expect(away.node.rows.receiving.hasIncoming && away.node.statistics.snapshotBytesReceived > 0)
+  }
+
+  /// At the lower rate, the transfer takes longer than the other follower has to wait.
+  @Test(arguments: [(20_000, true), (2_000, false)] as [(UInt64, Bool)])
+  func aTransferMayFinishWhenAnotherFollowerNeedsANewerSnapshot(rate: UInt64, isFinished: Bool) throws {
+    let world = try makeWorld { $0.snapshotBytesPerSecond = rate }
+    let away = try makeLaggingFollower(world)
+    let leader = try world.leader()
+    let other = try #require(world.machines.first { $0 !== leader && $0 !== away })
+    world.isolated = []
+    for _ in 0..<400 where away.node.statistics.snapshotBytesReceived == 0 { world.pass(.milliseconds(5)) }
+    let first = try #require(leader.node.rows.sending.outgoing).record.appliedIndex
+    try put(world, 0..<1)
+    try #require(installed(away) == 0)
+    for _ in 0..<7 {
+      leader.node.snapshotSender.snapshotNeeded(leader.node.rows, leader.node.rows.position, by: other.identity.node)
+      world.pass(.seconds(1))
+    }
+    let hasFirst = away.notices.contains {
+      if case .snapshotInstalled(Harness.rows, first) = $0 { true } else { false }
+    }
+    #expect(hasFirst == isFinished)
+    #expect(try #require(leader.node.rows.sending.outgoing).record.appliedIndex > first)
+  }
+
   /// The log records the snapshot as installed, but no checkpoint has followed, so startup completes the installation.
   @Test func aRestartRightAfterTheLogRecordCompletesTheInstallation() throws {
     let world = try makeWorld()

@@ -18,6 +18,8 @@ struct OutgoingSnapshot {
   let record: ReplicaRecord
   let tree: PinnedTree
   var receivers: [SnapshotRecipient] = []
+  /// When the snapshot was first found to be too old for some follower.
+  var outdatedAt: Instant?
 }
 
 /// A recipient of a snapshot and the progress of its transfer.
@@ -92,6 +94,8 @@ final class SnapshotSender {
   private static let retryInterval = Nanoseconds.seconds(5)
   private static let catchingUpTime = Nanoseconds.seconds(30)
   private static let awayMax = Nanoseconds.seconds(10)
+  /// How long transfers in progress may delay a follower that needs a newer snapshot.
+  private static let finishingTime = Nanoseconds.seconds(5)
 
   /// Returns the next time at which sending has work to do if no event arrives.
   func snapshotSendingDeadline(_ replica: Replica) -> Instant {
@@ -121,11 +125,11 @@ final class SnapshotSender {
       replica.sending.wantsCheckpoint = true
       return
     }
-    if isHoldingTooMuch || isOutdated(replica) {
+    noteReceivers(replica)
+    if isHoldingTooMuch || needsReplacement(replica) {
       if isHoldingTooMuch { replica.sending.retryAt = lane.now + Self.retryInterval }
       return endSending(replica)
     }
-    noteReceivers(replica)
     offerSnapshot(replica)
     sendRows(replica)
   }
@@ -192,16 +196,25 @@ final class SnapshotSender {
     endSending(replica)
   }
 
-  /// Returns whether the snapshot is too old for some recipient, or the log after it was truncated before any rows were
+  /// Returns whether the snapshot is too old for some follower, or the log after it was truncated before any rows were
   /// sent.
-  private func isOutdated(_ replica: Replica) -> Bool {
+  ///
+  /// The lanes of a returning node receive the system shard at the same time. The first to finish may need another
+  /// snapshot at once, so the others get some time to finish too, unless commits are blocked.
+  private func needsReplacement(_ replica: Replica) -> Bool {
     guard let outgoing = replica.sending.outgoing else { return false }
-    let index = outgoing.record.appliedIndex
-    if replica.raft.membersAwaitingSnapshot.contains(where: { $0.match >= index }) { return true }
-    let position = LogPosition(index: index, term: outgoing.record.appliedTerm)
-    if replica.sending.needs.contains(where: { !position.isAtLeastAsUpToDate(as: $0.position) }) { return true }
-    return lane.journal.firstIndex(of: replica.shard) > index.next
-      && outgoing.receivers.allSatisfy { $0.sentBytes == 0 }
+    let hasBegun = outgoing.receivers.contains { $0.sentBytes > 0 }
+    guard let outdatedAt = outgoing.outdatedAt else {
+      return !hasBegun && lane.journal.firstIndex(of: replica.shard) > outgoing.record.appliedIndex.next
+    }
+    return !hasBegun || replica.raft.needsSnapshotToCommit || lane.now >= outdatedAt + Self.finishingTime
+  }
+
+  /// Returns the followers that need a newer snapshot than the one that ends with `record`.
+  private func followers(of replica: Replica, beyond record: ReplicaRecord) -> [NodeID] {
+    let position = LogPosition(index: record.appliedIndex, term: record.appliedTerm)
+    return replica.raft.membersAwaitingSnapshot.filter { $0.match >= position.index }.map(\.member.node)
+      + replica.sending.needs.filter { !position.isAtLeastAsUpToDate(as: $0.position) }.map(\.node)
   }
 
   func endSending(_ replica: Replica) {
@@ -219,21 +232,27 @@ final class SnapshotSender {
     }
   }
 
+  /// Makes the recipients those followers that can use the snapshot, and notes whether it is too old for others.
   private func noteReceivers(_ replica: Replica) {
-    let awaiting = receivers(of: replica)
+    guard let outgoing = replica.sending.outgoing else { return }
+    let ahead = followers(of: replica, beyond: outgoing.record)
+    replica.sending.outgoing?.outdatedAt = ahead.isEmpty ? nil : outgoing.outdatedAt ?? lane.now
+    let awaiting = receivers(of: replica).filter { !ahead.contains($0) }
     replica.sending.outgoing?.receivers.removeAll { !awaiting.contains($0.node) }
     for node in awaiting where replica.sending.outgoing?.receivers.contains(where: { $0.node == node }) == false {
       replica.sending.outgoing?.receivers.append(SnapshotRecipient(node: node, offerAt: lane.now))
     }
   }
 
+  /// The offer is repeated during a transfer, because a recipient that has restarted ignores rows until it has one.
   private func offerSnapshot(_ replica: Replica) {
     guard let outgoing = replica.sending.outgoing else { return }
-    for (i, receiver) in outgoing.receivers.enumerated() where receiver.wanted == 0 && lane.now >= receiver.offerAt {
+    for (i, receiver) in outgoing.receivers.enumerated() where lane.now >= receiver.offerAt {
       let offer = SnapshotOffer(
         id: outgoing.id, record: outgoing.record, entries: outgoing.tree.rows, bytes: outgoing.tree.bytes)
       peerSet.send(.snapshot(replica.shard, .offer(offer)), to: receiver.node)
-      replica.sending.outgoing?.receivers[i].offerAt = lane.now + Self.offerInterval
+      let interval = receiver.wanted > 0 ? Self.activeOfferInterval : Self.offerInterval
+      replica.sending.outgoing?.receivers[i].offerAt = lane.now + interval
     }
   }
 
@@ -343,7 +362,7 @@ final class SnapshotSender {
       after: receiver.begunAfter, payload: payload, checksum: crc32c(payload), endsRequest: receiver.wanted == 0,
       isLast: isLast)
     receiver.begunAfter = receiver.after
-    receiver.offerAt = lane.now + Self.activeOfferInterval
+    if receiver.wanted == 0 { receiver.offerAt = lane.now + Self.activeOfferInterval }
     peerSet.send(.snapshot(replica.shard, .rows(id: id, rows)), to: receiver.node)
     return max(1, payload.count)
   }
