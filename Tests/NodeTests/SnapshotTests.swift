@@ -291,7 +291,7 @@ import Testing
   }
 
   /// At the lower rate, the transfer takes longer than the other follower has to wait.
-  @Test(arguments: [(20_000, true), (2_000, false)] as [(UInt64, Bool)])
+  @Test(arguments: [(45_000, true), (10_000, false)] as [(UInt64, Bool)])
   func aTransferMayFinishWhenAnotherFollowerNeedsANewerSnapshot(rate: UInt64, isFinished: Bool) throws {
     let world = try makeWorld { $0.snapshotBytesPerSecond = rate }
     let away = try makeLaggingFollower(world)

@@ -18,8 +18,8 @@ struct OutgoingSnapshot {
   let record: ReplicaRecord
   let tree: PinnedTree
   var receivers: [SnapshotRecipient] = []
-  /// When the snapshot was first found to be too old for some follower.
-  var outdatedAt: Instant?
+  /// While the snapshot is too old for some follower, the time until which transfers in progress may continue.
+  var replaceAt: Instant?
 }
 
 /// A recipient of a snapshot and the progress of its transfer.
@@ -96,6 +96,8 @@ final class SnapshotSender {
   private static let awayMax = Nanoseconds.seconds(10)
   /// How long transfers in progress may delay a follower that needs a newer snapshot.
   private static let finishingTime = Nanoseconds.seconds(5)
+  /// The same for a follower that lacks its state. It must get an offer within `Salvager.salvageAfter`.
+  private static let finishingTimeBeforeRepair = Nanoseconds.seconds(1)
 
   /// Returns the next time at which sending has work to do if no event arrives.
   func snapshotSendingDeadline(_ replica: Replica) -> Instant {
@@ -104,7 +106,7 @@ final class SnapshotSender {
       // Anything else that it waits for arrives as an event, which starts a turn.
       return lane.now < replica.sending.retryAt ? replica.sending.retryAt : .never
     }
-    var earliest = Instant.never
+    var earliest = outgoing.replaceAt ?? .never
     for receiver in outgoing.receivers where !(receiver.page.map(pageLoader.isLoading) ?? false) {
       earliest = min(earliest, receiver.wanted > 0 ? rowsDueAt(replica) : receiver.offerAt)
     }
@@ -204,10 +206,10 @@ final class SnapshotSender {
   private func needsReplacement(_ replica: Replica) -> Bool {
     guard let outgoing = replica.sending.outgoing else { return false }
     let hasBegun = outgoing.receivers.contains { $0.sentBytes > 0 }
-    guard let outdatedAt = outgoing.outdatedAt else {
+    guard let replaceAt = outgoing.replaceAt else {
       return !hasBegun && lane.journal.firstIndex(of: replica.shard) > outgoing.record.appliedIndex.next
     }
-    return !hasBegun || replica.raft.needsSnapshotToCommit || lane.now >= outdatedAt + Self.finishingTime
+    return !hasBegun || replica.raft.needsSnapshotToCommit || lane.now >= replaceAt
   }
 
   /// Returns the followers that need a newer snapshot than the one that ends with `record`.
@@ -236,7 +238,9 @@ final class SnapshotSender {
   private func noteReceivers(_ replica: Replica) {
     guard let outgoing = replica.sending.outgoing else { return }
     let ahead = followers(of: replica, beyond: outgoing.record)
-    replica.sending.outgoing?.outdatedAt = ahead.isEmpty ? nil : outgoing.outdatedAt ?? lane.now
+    let isRepair = replica.sending.needs.contains { ahead.contains($0.node) }
+    let latest = lane.now + (isRepair ? Self.finishingTimeBeforeRepair : Self.finishingTime)
+    replica.sending.outgoing?.replaceAt = ahead.isEmpty ? nil : min(outgoing.replaceAt ?? .never, latest)
     let awaiting = receivers(of: replica).filter { !ahead.contains($0) }
     replica.sending.outgoing?.receivers.removeAll { !awaiting.contains($0.node) }
     for node in awaiting where replica.sending.outgoing?.receivers.contains(where: { $0.node == node }) == false {
