@@ -3,7 +3,7 @@
 import asyncio
 import collections
 
-from session import ATTEMPT, Session
+from session import ATTEMPT, Session, Transient
 
 
 class Pool:
@@ -30,15 +30,16 @@ class Pool:
         return idle.popleft() if idle else None
 
     def put(self, node, connection):
-        """Accepts a new connection or a borrowed one. Closes it if it is new and the pool is full."""
-        if connection not in self._open[node] and self._count(node) >= self._size_per_node:
-            return connection.close()
+        """Accepts a new connection or a borrowed one, even if the pool is full, because a retry may need it."""
         self._open[node].add(connection)
         self._idle[node].append(connection)
 
     async def fill(self):
-        """Opens the missing connections to the nodes that accept them."""
+        """Opens the missing connections. Raises `Transient` if a node does not accept them all."""
         await asyncio.gather(*(self._fill(node, pause=0) for node in self._open))
+        for node in self._open:
+            if self._count(node) < self._size_per_node:
+                raise Transient(f"{self.site.label(node)} accepted {self._count(node)} of {self._size_per_node} connections")
 
     async def _fill(self, node, pause):
         while self._count(node) < self._size_per_node:
@@ -49,11 +50,13 @@ class Pool:
             await asyncio.sleep(pause)
 
     async def maintain(self):
-        """Replaces closed connections until it is cancelled, slowly enough not to delay the requests."""
+        """Replaces closed connections and closes surplus ones, slowly enough not to delay the requests. Never returns."""
 
         async def maintain(node):
             while True:
                 await self._fill(node, pause=0.02)
+                if self._count(node) > self._size_per_node and (surplus := self.take(node)):
+                    surplus.close()
                 await asyncio.sleep(0.2)
 
         await asyncio.gather(*map(maintain, self._open))

@@ -19,7 +19,7 @@ from model import ACCOUNTS, CUSTOMERS, ORDERS, Register, register_row
 from pool import Pool, PooledSession
 from results import DEADLINE
 from session import ATTEMPT, CONFLICTS, GRACE
-from sites import OPERATION_TIMEOUT, Stuck
+from sites import OPERATION_TIMEOUT, Stuck, until
 
 REGISTERS_PER_CLIENT = 4
 TELLERS, SQL_CLIENTS = 24, 12
@@ -436,7 +436,7 @@ class Workload:
         return len(self._pool) + sum(client.is_connected for client in self._sql)
 
     async def connect(self):
-        await self._pool.fill()
+        await until("open the clients' connections", self._pool.fill)
 
     async def run(self, rate):
         """Sends `rate` requests per second until `stop` is called and the requests in progress have ended."""
@@ -447,6 +447,8 @@ class Workload:
                     self._tasks |= {client: group.create_task(client.run(rate * share / len(clients))) for client in clients}
                 await asyncio.wait(self._tasks.values())
                 maintenance.cancel()
+            # The load needs few connections at a time, so it would not notice a node that no longer accepts them all.
+            await self.connect()
         finally:
             for client in self._clients:
                 client.close()
