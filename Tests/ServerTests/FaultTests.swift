@@ -159,9 +159,11 @@ private final class Faults: FaultLayer, Sendable {
       defer { cluster.destroy() }
       let other = try cluster.client()
       #expect(try other.send(.get, "/v1/tables").status == 200)
+      // A multishot receive that is in flight cannot fail. A large request makes the node submit another receive.
+      let row = #"{"v":""# + String(repeating: "x", count: 100_000) + #""}"#
       faults.arm(1)
       let isBroken = waitUntil {
-        _ = try? client.send(.get, "/v1/tables")
+        _ = try? client.send(.put, "/v1/tables/t/rows/a", row)
         return faults.count == 1
       }
       #expect(isBroken)
