@@ -55,12 +55,16 @@ extension FuzzTarget {
         do throws(DecodeError) {
           let payload = try reader.take(kind, body)
           if kind == .part || kind == .lastPart { waiting += body }
+          if kind == .lane { require([reader.lane.rawValue] == body.map(UInt16.init), "a lane frame selects its lane") }
           guard kind == .lastPart || kind == .payload else {
             return require(payload == nil, "only the last part completes a payload")
           }
           require(payload == (kind == .payload ? Array(body) : waiting), "a payload is what was sent")
           if kind == .lastPart { waiting = [] }
-        } catch { require(kind == .payload && !waiting.isEmpty, "only a payload inside another one is rejected") }
+        } catch {
+          let isMisplaced = (kind == .payload || kind == .lane) && !waiting.isEmpty
+          require(isMisplaced || kind == .lane && body.count != 1, "only a misplaced or malformed frame is rejected")
+        }
       }
     }
   }
@@ -73,7 +77,7 @@ extension FuzzTarget {
     return [
       [0] + part(greeting) + part([2, 1, 2, 3]), [3] + part([3, 1]) + part([3, 2]) + part([4, 3]) + part([5]),
       [1] + part([3, 1]) + part([2, 2]), [5, 12, 4, 0, 0, 0, 1, 2, 3, 4, 9, 9, 9, 9],
-      [2, 8, 255, 255, 255, 0, 0, 0, 0, 0],
+      [2, 8, 255, 255, 255, 0, 0, 0, 0, 0], [0] + part([8, 1]) + part([3, 1]) + part([8, 2]) + part([8]),
     ]
   }
 }
