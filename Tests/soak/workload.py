@@ -379,7 +379,7 @@ class SQLClient(TransactionClient, Client):
                 self.results.check("responses", [f"SQLSTATE {state} at n{self.node}: {error}"])
             if not is_committing or state in self.ROLLED_BACK:
                 self.reject(sequence)
-            await self.recover(state)
+            await self.recover(state, str(error))
             raise Abort(f"{state or type(error).__name__}: {error}") from None
         if is_committing:
             self.receipt.acknowledge(sequence)
@@ -403,9 +403,9 @@ class SQLClient(TransactionClient, Client):
             "update orders set customer = $2, amount = $3, code = $4 where k = $1" if old else
             "insert into orders (k, customer, amount, code) values ($1, $2, $3, $4)", key, customer, amount, f"{key}-{sequence}")
 
-    async def recover(self, state):
+    async def recover(self, state, message):
         """Ends the failed transaction. After anything but a conflict, the next attempt uses another node."""
-        if state in self.ROLLED_BACK:
+        if state in self.ROLLED_BACK and not message.startswith("a shard is unavailable"):
             try:
                 return await self.execute("rollback")
             except (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, OSError):
