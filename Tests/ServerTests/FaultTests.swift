@@ -159,7 +159,7 @@ private final class Faults: FaultLayer, Sendable {
       defer { cluster.destroy() }
       let other = try cluster.client()
       #expect(try other.send(.get, "/v1/tables").status == 200)
-      // A multishot receive that is in flight cannot fail. A large request makes the node submit another receive.
+      // Faults are injected at submission. A large request ends the multishot receive, so that another is submitted.
       let row = #"{"v":""# + String(repeating: "x", count: 100_000) + #""}"#
       faults.arm(1)
       let isBroken = waitUntil {
