@@ -185,10 +185,13 @@ struct ShardLog: Sendable {
     }
   }
 
+  /// Returns whether this shard pins the oldest segment, `use`.
+  func pins(_ use: UInt64) -> Bool { coveredSpans < spans.count && spans[coveredSpans].use == use }
+
   /// Returns the live entries if this shard pins the oldest segment, `use`. They start at the first entry that a
   /// checkpoint or a voter lacks, and exclude the placeholder of a snapshot.
   func live(pinning use: UInt64) -> Range<UInt64>? {
-    guard coveredSpans < spans.count, spans[coveredSpans].use == use else { return nil }
+    guard pins(use) else { return nil }
     let from = max(spans[coveredSpans].first, min(checkpointed, held).rawValue + 1)
     return max(from, firstEntry)..<last + 1
   }

@@ -301,6 +301,11 @@ extension Journal {
   /// Whether nearly half of the cap is in use, even if the segments are sparse because each startup takes a new one.
   /// Beyond half of the cap, the log is not retained for absent replicas.
   package var isLong: Bool { isFull || isLonger(than: settings.logBytesMax / 16 * 7) }
+  /// Returns whether any shard that pins the oldest segment satisfies `predicate`, or nil if no shard pins it.
+  package func isOldestPinned(by predicate: (ShardID) -> Bool) -> Bool? {
+    guard let oldest = segments.oldest, oldest.pinCount > 0 else { return nil }
+    return shards.logs.contains { $0.pins(oldest.use) && predicate($0.shard) }
+  }
   /// The number of files, including spare and free ones.
   package var fileCount: Int { segments.count + files.count }
   package var fileBytes: UInt64 { liveBytes + files.bytes }

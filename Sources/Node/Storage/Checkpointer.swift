@@ -148,9 +148,16 @@ final class Checkpointer {
   }
 
   /// Whether the log is long and checkpoints could release segments that other nodes no longer need.
+  ///
+  /// Segments are freed oldest first. If the oldest holds only entries that are unapplied or retained for a follower,
+  /// further checkpoints would free nothing.
   private var isLogLong: Bool {
-    guard journal.isLong else { return false }
-    return replicaSet.replicas.contains { min($0.appliedIndex, $0.log.reportedHeld) > $0.checkpoints.released ?? .zero }
+    guard journal.isLong, replicaSet.replicas.contains(where: canReleaseLog) else { return false }
+    return journal.isOldestPinned { replicaSet.replica($0).map(canReleaseLog) ?? true } ?? true
+  }
+
+  private func canReleaseLog(of replica: Replica) -> Bool {
+    min(replica.appliedIndex, replica.log.reportedHeld) > replica.checkpoints.released ?? .zero
   }
 
   /// Begins a checkpoint between two commands, possibly in the middle of an entry. The record stores the exact
