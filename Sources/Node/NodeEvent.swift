@@ -110,6 +110,8 @@ package enum Notice: Equatable, Sendable {
   case lanesInUse(Int)
   /// This node dropped its rows of the shard, because other nodes store them.
   case becamePlaceholder(ShardID)
+  /// This node replaced the rest of its log of a shard that other nodes store. The log now starts after this index.
+  case logDiscarded(ShardID, LogIndex)
   /// Compaction has moved this many tree paths and overflow pages away from the end of the page file.
   case compacted(moves: Int)
   /// A re-encryption pass has finished.

@@ -121,6 +121,8 @@
     case tableLockIgnored = "table-lock-ignored"
     /// A lane beyond `cores` may be deleted as soon as it has left the system shard.
     case laneReleasedEarly = "lane-released-early"
+    /// A removed replica keeps the entries that it does not know to be committed.
+    case removedLogKept = "removed-log-kept"
 
     /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?

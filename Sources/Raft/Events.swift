@@ -22,8 +22,8 @@ package enum RaftEvent: Equatable, Sendable {
   case readRequested(UInt64)
   /// Transfer leadership to this voter.
   case transferRequested(Member)
-  /// The sender of a snapshot that ends with this entry knows that it is committed. Has an effect only if the log has
-  /// the entry.
+  /// The sender of a snapshot that ends with this entry knows that it is committed. The replica commits it if the log
+  /// has the entry, and adopts its term if that is newer.
   case knownCommitted(LogPosition)
   /// This replica's capacity has changed.
   case capacityChanged(CapacityLevel)

@@ -65,6 +65,8 @@ extension RaftGroup {
   /// Commits through `position` if the log has that entry, and therefore all earlier ones. The leader offered a
   /// snapshot only because it did not know how much of the log this follower has.
   func handleKnownCommitted(_ position: LogPosition, into effects: inout RaftEffects) {
+    // A former member does not hear of later elections in any other way.
+    if position.term > term { becomeFollower(in: position.term, leader: nil, into: &effects) }
     guard case .follower(var following) = state, position.index > log.commitIndex, position.index <= log.lastIndex,
       log.term(at: position.index) == position.term
     else { return }
@@ -82,6 +84,8 @@ extension RaftGroup {
     if mark.position.term > term { becomeFollower(in: mark.position.term, leader: nil, into: &effects) }
     precondition(wantsSnapshot(endingAt: mark.position), "an installed snapshot must advance the log")
     precondition(mark.configurationIndex <= mark.position.index, "the configuration must be from the snapshot")
+    // The snapshot's configuration may not allow this replica to campaign.
+    if role != .follower { becomeFollower(in: term, leader: nil, into: &effects) }
     log.restart(at: mark.position, request: lastPersistID + 1)
     adoptConfiguration(of: mark)
     (unsavedInstalled, pendingRestart, salvagedEntries) = (mark.position, nil, [])

@@ -9,6 +9,12 @@ import FSTables
 //     created for a split ─► placeholder ── its parent applies the split locally ────────► has the rows
 //                              ▲  └─── as a member, it requests and installs a snapshot ──►   │
 //                              └────── a leader reports that it is no longer a member ◄───────┘
+//
+// A removed replica may be left with entries that it does not know to be committed. No leader replicates to it any
+// more, so they would pin the lane's log forever. It cannot simply discard them, because its votes must still account
+// for what it has acknowledged. Instead, it requests a snapshot, and the leader offers a former member an *empty
+// snapshot*: a committed position without rows. If the replica's log leads up to that position, its entries are
+// committed and skipped. Otherwise the empty snapshot is installed like any other, and the log restarts there.
 
 extension Replica {
   /// Whether a configuration without this replica is committed and no later one is known. Indexes from different
@@ -17,6 +23,11 @@ extension Replica {
     guard place.isElsewhere, !isLeader, let report = place.report else { return false }
     return report.isCommitted && Generation(of: report.term) >= Generation(of: raft.term)
       && (report.configurationIndex >= raft.configurationIndex || isConfigurationOverruled(in: report.term))
+  }
+
+  /// Whether this is a removed replica whose log has uncommitted entries, or has lost entries to damage.
+  var needsEmptySnapshot: Bool {
+    isPlaceholder && (raft.lastIndex > raft.commitIndex || raft.hardState.promised != nil) && isRemovedFromShard
   }
 
   /// Returns whether the local configuration is an uncommitted entry of an earlier leader that the leader of `term`
@@ -44,6 +55,22 @@ extension Replica {
     }
     return report.configuration
   }
+}
+
+extension SnapshotOffer {
+  /// Creates the offer of an empty snapshot that ends at `mark`.
+  init(emptyAt mark: SnapshotMark, isHeldByAll: Bool) {
+    var record = ReplicaRecord(
+      appliedIndex: mark.position.index, appliedTerm: mark.position.term, totals: ShardTotals(),
+      configurationIndex: mark.configurationIndex, configuration: mark.configuration, hardState: HardState())
+    record.isPlaceholder = true
+    self.init(id: isHeldByAll ? 0 : 1, record: record, entries: 0, bytes: 0)
+  }
+
+  /// Whether the snapshot is only a log position, for a former member.
+  var isEmpty: Bool { record.isPlaceholder }
+  /// Whether all members have the last entry of an empty snapshot. Its ID says so, because it identifies no transfer.
+  var isHeldByAll: Bool { id == 0 }
 }
 
 extension RaftGroup.FollowerStatus {

@@ -174,9 +174,13 @@ final class ShardLifecycle {
   private static let parentSplitTimeout = Nanoseconds.seconds(1)
   private static let placeholderInterval = Nanoseconds.milliseconds(250)
 
-  /// Empties a removed replica, or requests a snapshot for a placeholder that is a member. Called at the end of a turn.
+  /// Drops the rows and the log of a removed replica, or requests a snapshot for a placeholder that is a member. Called
+  /// at the end of a turn.
   func maintainPlaceholder(_ replica: Replica) {
-    if replica.isRemovedFromShard { return convertToPlaceholder(replica) }
+    if replica.isRemovedFromShard {
+      convertToPlaceholder(replica)
+      return requestEmptySnapshotWhenDue(replica)
+    }
     guard replica.isPlaceholder, replica.raft.leader != nil else {
       return replica.membership.placeholderCheckAt = .never
     }
@@ -192,9 +196,22 @@ final class ShardLifecycle {
     if !awaitsSplit { repair.requestSnapshotFromLeader(replica) }
   }
 
+  /// Requests an empty snapshot once the leader has stopped replicating to a removed replica. The replica is not
+  /// quiescent then, so its election timer causes the turns for retries.
+  private func requestEmptySnapshotWhenDue(_ replica: Replica) {
+    #if PLANTED_BUGS
+      if PlantedBug.removedLogKept.isPlanted { return }
+    #endif
+    guard replica.needsEmptySnapshot, replica.raft.leader == nil, !replica.receiving.hasIncoming,
+      lane.now >= replica.membership.emptySnapshotRequestAt, let leader = replica.place.leader
+    else { return }
+    replica.membership.emptySnapshotRequestAt = lane.now + Self.placeholderInterval
+    repair.requestEmptySnapshot(for: replica, from: leader)
+  }
+
   private func convertToPlaceholder(_ replica: Replica) {
     replica.membership.placeholderCheckAt = .never
-    if replica.receiving.hasIncoming { replica.receiving.abort() }
+    if replica.receiving.incoming?.offer.isEmpty == false { replica.receiving.abort() }
     // Skip the entries that will never be applied. Otherwise they would stay in memory and pin journal segments.
     let through = max(replica.appliedIndex, min(replica.raft.commitIndex, replica.raft.durableIndex))
     let (hasRows, hasEntries) = (replicaSet.bytes(of: replica) != (0, 0), through > replica.appliedIndex)

@@ -143,6 +143,8 @@ struct ReplicaMembership {
   var membersAt = Instant.never
   /// When a placeholder replica is checked again.
   var placeholderCheckAt = Instant.never
+  /// The earliest time at which a removed replica requests an empty snapshot again.
+  var emptySnapshotRequestAt = Instant.zero
 }
 
 /// The state of `SharedShards` for one replica.

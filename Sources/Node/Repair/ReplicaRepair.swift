@@ -156,6 +156,13 @@ final class ReplicaRepair {
     peerSet.send(.snapshot(replica.shard, .needed(installer.neededPosition(of: replica))), to: leader)
   }
 
+  /// Requests an empty snapshot, naming the last entry that the removed replica has acknowledged (Placeholder.swift).
+  func requestEmptySnapshot(for replica: Replica, from leader: NodeID) {
+    var end = LogPosition(index: replica.raft.lastIndex, term: replica.raft.lastTerm)
+    if let promised = replica.raft.hardState.promised, promised.isAtLeastAsUpToDate(as: end) { end = promised }
+    peerSet.send(.snapshot(replica.shard, .needed(end)), to: leader)
+  }
+
   func checkInvariants(of replica: Replica) {
     precondition(!replica.isDamaged || !replica.sending.hasOutgoing, "a corrupt replica sends no snapshot")
   }

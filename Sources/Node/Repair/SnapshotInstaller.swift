@@ -97,7 +97,7 @@ final class SnapshotInstaller {
       peerSet.forgetCatalog()
       replicaSet.forgetCatalog()
     }
-    lane.statistics.snapshotsInstalled += 1
+    if !ready.offer.isEmpty { lane.statistics.snapshotsInstalled += 1 }
     lane.routesGeneration += 1
     resumeAfterInstall(replica, after: keepsLog ? nil : SnapshotMark(record))
   }
@@ -121,8 +121,12 @@ final class SnapshotInstaller {
   func resumeAfterInstall(_ replica: Replica, after mark: SnapshotMark?) {
     let applied = replica.appliedIndex
     replica.apply.applyStall = nil
-    lane.effects.notices.append(
-      mark == nil ? .replicaRestored(replica.shard, applied) : .snapshotInstalled(replica.shard, applied))
+    if replica.isPlaceholder {
+      lane.effects.notices.append(.logDiscarded(replica.shard, applied))
+    } else {
+      lane.effects.notices.append(
+        mark == nil ? .replicaRestored(replica.shard, applied) : .snapshotInstalled(replica.shard, applied))
+    }
     markRestored(replica)
     // Until a checkpoint includes the new tree, a restart would find the damaged one.
     if mark == nil { checkpointer.requestCheckpoints(2) }

@@ -19,7 +19,9 @@ import FSStore
 ///
 /// It owns `Replica.receiving`.
 ///
-/// Invariant: a snapshot waits for checkpoints only when all of its rows are stored.
+/// Invariants:
+/// - A snapshot waits for checkpoints only when all of its rows are stored.
+/// - Only a placeholder receives an empty snapshot.
 final class SnapshotReceiver {
   private let lane: Lane
   private let replicaSet: ReplicaSet
@@ -76,9 +78,9 @@ final class SnapshotReceiver {
 
   func snapshotOffered(_ replica: Replica, _ offer: SnapshotOffer, by node: NodeID) {
     let position = LogPosition(index: offer.record.appliedIndex, term: offer.record.appliedTerm)
-    guard replica.raft.leader?.node == node, !lane.isClosing, !lane.isDraining, offer.isWellFormed else {
-      return
-    }
+    guard !lane.isClosing, !lane.isDraining, offer.isWellFormed else { return }
+    guard !offer.isEmpty else { return emptySnapshotOffered(replica, offer, by: node) }
+    guard replica.raft.leader?.node == node else { return }
     guard installer.wantsSnapshot(replica, endingAt: position) else {
       return raftDriver.stepRaft(replica, .knownCommitted(position))
     }
@@ -100,6 +102,34 @@ final class SnapshotReceiver {
     if spaceBudget.lacksSpace(for: offer.bytes) { return rejectForLackOfSpace(replica, offer) }
     lane.effects.notices.append(
       .snapshotOffered(replica.shard, from: node, offer.record.appliedIndex, bytes: offer.bytes))
+  }
+
+  /// Commits a removed replica's log if it leads up to the snapshot, and otherwise starts to replace it
+  /// (Placeholder.swift).
+  private func emptySnapshotOffered(_ replica: Replica, _ offered: SnapshotOffer, by node: NodeID) {
+    let (raft, mark) = (replica.raft, SnapshotMark(offered.record))
+    let end = mark.position
+    guard replica.needsEmptySnapshot, !replica.receiving.hasIncoming,
+      Generation(of: end.term) >= Generation(of: raft.term)
+    else { return }
+    // A term has one leader, so its earlier entries are committed along with a later one.
+    let committed = end.term == raft.lastTerm ? min(end.index, raft.lastIndex) : end.index
+    raftDriver.stepRaft(replica, .knownCommitted(LogPosition(index: committed, term: end.term)))
+    // After a loss of quorum, the survivor with the longest log is elected. Avoid overtaking a member that has the rows.
+    guard replica.needsEmptySnapshot, raft.wantsSnapshot(endingAt: end), offered.isHeldByAll || isFillingLog(replica),
+      let audit = installer.audit(for: replica)
+    else { return }
+    var offer = SnapshotOffer(emptyAt: mark, isHeldByAll: offered.isHeldByAll)
+    // Only the log position changes.
+    offer.record.latestVersion = replica.latestVersion
+    (offer.record.span, offer.record.isClosed) = (replica.machine.span, replica.machine.isClosed)
+    replica.receiving.incoming = IncomingSnapshot(id: offer.id, from: node, offer: offer, hasAll: true, audit: audit)
+    replica.receiving.stall = nil
+  }
+
+  /// Returns whether the replica's entries keep a long log from being truncated.
+  private func isFillingLog(_ replica: Replica) -> Bool {
+    (lane.journal.isLong || lane.journal.isDiskFull) && lane.journal.isOldestPinned { $0 == replica.shard } == true
   }
 
   private func rejectForLackOfSpace(_ replica: Replica, _ offer: SnapshotOffer) {
@@ -144,7 +174,10 @@ final class SnapshotReceiver {
     }
     guard let position = replica.receiving.incoming?.position else { return clearLeftover(replica) }
     let isSalvage = replica.receiving.incoming?.salvage != nil
-    guard isSalvage || installer.wantsSnapshot(replica, endingAt: position) else { return replica.receiving.abort() }
+    let isWanted =
+      replica.receiving.incoming?.offer.isEmpty == true
+      ? replica.raft.wantsSnapshot(endingAt: position) : installer.wantsSnapshot(replica, endingAt: position)
+    guard isSalvage || isWanted else { return replica.receiving.abort() }
     switch replica.receiving.incoming?.phase {
     case .clearing:
       if installer.preparing(replica, { () throws(PrepareFailure) in try clear(replica) }) {
@@ -292,14 +325,16 @@ final class SnapshotReceiver {
   }
 
   func checkInvariants(of replica: Replica) {
-    guard replica.receiving.isSettling, let incoming = replica.receiving.incoming else { return }
+    guard replica.receiving.hasIncoming, let incoming = replica.receiving.incoming else { return }
+    precondition(!incoming.offer.isEmpty || replica.isPlaceholder, "an empty snapshot never replaces rows")
+    guard replica.receiving.isSettling else { return }
     precondition(incoming.hasAll && incoming.entries == incoming.offer.entries, "only a complete snapshot settles")
   }
 }
 
 extension SnapshotOffer {
   fileprivate var isWellFormed: Bool {
-    !record.isPlaceholder && record.appliedOrdinal == 0 && record.configurationIndex <= record.appliedIndex
+    record.appliedOrdinal == 0 && record.configurationIndex <= record.appliedIndex
       && record.encoded().count <= StoreLimits.metadataCountMax
   }
 }

@@ -374,13 +374,28 @@ final class SnapshotSender {
   private static let needInterval = Nanoseconds.seconds(5)
 
   func snapshotNeeded(_ replica: Replica, _ position: LogPosition, by node: NodeID) {
+    guard replica.isLeader else { return }
+    guard replica.raft.getsSnapshots(node) else { return offerEmptySnapshot(replica, covering: position, to: node) }
     // A leader without a state cannot send one, but it has to know which followers lack theirs too.
-    guard replica.isLeader, replica.lacksState || replica.position.isAtLeastAsUpToDate(as: position),
-      replica.raft.getsSnapshots(node)
-    else { return }
+    guard replica.lacksState || replica.position.isAtLeastAsUpToDate(as: position) else { return }
     replica.comparison.forget(node)
     replica.sending.needs.removeAll { $0.node == node }
     replica.sending.needs.append(SnapshotNeed(node: node, position: position, until: lane.now + Self.needInterval))
+  }
+
+  /// Tells a former member whose log ends at `end` a committed position, once its removal is applied
+  /// (Placeholder.swift). A position that all members have is preferred if it covers that log.
+  private func offerEmptySnapshot(_ replica: Replica, covering end: LogPosition, to node: NodeID) {
+    var mark = SnapshotMark(replica.record)
+    guard replica !== lane.system, !mark.configuration.members.contains(where: { $0.node == node }) else { return }
+    let held = min(replica.raft.heldByAll, mark.position.index)
+    if held >= mark.configurationIndex, let term = replica.raft.term(at: held),
+      case let position = LogPosition(index: held, term: term), position.isAtLeastAsUpToDate(as: end)
+    {
+      mark.position = position
+    }
+    let offer = SnapshotOffer(emptyAt: mark, isHeldByAll: mark.position.index == held)
+    peerSet.send(.snapshot(replica.shard, .offer(offer)), to: node)
   }
 
   func checkInvariants(of replica: Replica) {

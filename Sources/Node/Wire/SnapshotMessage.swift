@@ -23,7 +23,8 @@ package enum SnapshotMessage: Equatable, Sendable {
   case request(id: UInt64, after: [UInt8]?, bytesMax: UInt32)
   case rows(id: UInt64, SnapshotRows)
   case gone(id: UInt64)
-  /// The replica lacks its state and needs a snapshot that ends at or after this position.
+  /// The replica lacks its state and needs a snapshot that ends at or after this position. A former member sends
+  /// the end of its log, and is offered an empty snapshot.
   case needed(LogPosition)
   /// Requests a range of the current tree that the requesting replica cannot read (Salvager.swift).
   case rangeWanted(id: UInt64, [UInt8], before: [UInt8]?)

@@ -90,7 +90,7 @@ extension Notice {
     switch self {
     case .checkpointBegan, .checkpointFinished, .compacted, .scrubFinished: nil
     case .becameLeader, .leaderChanged, .steppedDown, .transferringLeadership: .leader
-    case .removed, .becamePlaceholder, .split, .lanesInUse: .shard
+    case .removed, .becamePlaceholder, .logDiscarded, .split, .lanesInUse: .shard
     case .job: .job
     case .undecodable, .peerOutdated, .clusterVersionRaised: .peer
     case .recoveryBegan, .transactionDamaged: .quorum

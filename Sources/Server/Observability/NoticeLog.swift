@@ -109,6 +109,10 @@ struct NoticeLog {
       log.info("re-encrypted all data", metadata: ["seconds": "\(time.rawValue / 1_000_000_000)"])
     case .becamePlaceholder(let shard):
       log.info("dropping the local data of a shard that is stored on other nodes", metadata: ["shard": "\(shard)"])
+    case .logDiscarded(let shard, let index):
+      log.info(
+        "discarded the log of a shard that is stored on other nodes",
+        metadata: ["shard": "\(shard)", "applied": "\(index)"])
     case .split(let shard, let new): log.info("split shard", metadata: ["shard": "\(shard)", "new": "\(new)"])
     case .job(let id, let text): log.info("\(text)", metadata: ["job": "\(id)"])
     case .salvage(let shard, let step): log.warning(step.text, metadata: ["shard": "\(shard)"])

@@ -35,6 +35,7 @@ enum InterestingState: Int, CaseIterable {
   case tableDetached
   case movedBetweenLanes, laneDeleted
   case shardSplit, shardsMerged, shardMoved, splitOrMergeAborted, jobResumed, rowsVacated, staleRoute, splitMissed
+  case logDiscarded
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
   case feedResumed, cursorTooOld, dropInFeed
@@ -110,6 +111,7 @@ enum InterestingState: Int, CaseIterable {
     case .splitOrMergeAborted: "split or merge aborted"
     case .jobResumed: "job finished by a different leader"
     case .rowsVacated: "rows deleted by a former member"
+    case .logDiscarded: "log discarded by a former member"
     case .staleRoute: "request routed to the wrong shard"
     case .splitMissed: "initial voter missed the split of its shard"
     case .crashInCheckpoint: "crash in a checkpoint"

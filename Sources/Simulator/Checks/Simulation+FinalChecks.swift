@@ -121,7 +121,7 @@ extension Simulation {
   }
 
   /// Returns a shard's voters once it has converged: it has the wanted number of voters, they have applied everything,
-  /// and no other member has its rows.
+  /// and no other member has its rows, or entries that would pin its log.
   private func holders(of shard: ShardID, as node: Node) -> [Node]? {
     guard let leader = leader(of: shard)?.node?.view(of: shard), case let configuration = leader.raft.configuration,
       configuration.isSettled
@@ -134,7 +134,9 @@ extension Simulation {
     guard !node.catalog.isShared(shard) || leader.tables.dropFirst().elementsEqual(tables) else { return nil }
     let isEven = members.allSatisfy { machine in
       guard let view = machine.node?.view(of: shard) else { return false }
-      guard configuration.contains(member(machine)) else { return view.totals.rows == 0 }
+      guard configuration.contains(member(machine)) else {
+        return view.totals.rows == 0 && view.appliedIndex == view.raft.lastIndex
+      }
       return view.raft.configuration == configuration && view.appliedIndex == leader.appliedIndex
         && view.raft.lastIndex == leader.raft.lastIndex
         && view.isBetweenEntries && !view.isPlaceholder && view.span == span

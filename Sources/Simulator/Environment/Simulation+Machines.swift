@@ -87,6 +87,9 @@ extension Simulation {
     case .compacted: counters.count(.pageFileCompacted)
     case .reencrypted: checkReencryption(machine)
     case .becamePlaceholder: counters.count(.rowsVacated)
+    case .logDiscarded:
+      counters.count(.logDiscarded)
+      if random.chance(1, outOf: 3) { crashSoonIfEnabled(machine, within: 20) }
     case .salvage(_, .matched): counters.count(.stateSalvaged)
     case .salvage(_, .matchedAfterReplay): counters.count(.stateReplayed)
     case .scrubFinished: checkRot(machine)
