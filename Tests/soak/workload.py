@@ -354,6 +354,11 @@ class SQLClient(TransactionClient, Client):
         watchdog = asyncio.get_running_loop().call_later(ATTEMPT + GRACE, self.close)
         try:
             return await (self.connection.fetchrow if parameters else self.connection.execute)(statement, *parameters)
+        except AttributeError as error:
+            # asyncpg 0.27 raises this if the connection is closed between the round trips of one statement.
+            if not self.connection.is_closed():
+                raise
+            raise ConnectionAbortedError("the connection was closed during a statement") from error
         finally:
             watchdog.cancel()
 
