@@ -211,9 +211,15 @@ package final class TableDirectory: Sendable {
   package let isStandby: Bool
   /// The dropped tables whose changes are still retained for a feed.
   package let retained: [Table]
+  /// The version at which the cluster is known to be finalized.
+  package let clusterVersion: ClusterVersion
   private let byName: [Name: Table]
 
-  package init(generation: UInt64, tables: [Table], isStandby: Bool, retained: [Table] = []) {
+  package init(
+    generation: UInt64, tables: [Table], isStandby: Bool, retained: [Table] = [],
+    clusterVersion: ClusterVersion = .first
+  ) {
+    self.clusterVersion = clusterVersion
     (self.generation, self.tables, self.isStandby, self.retained) = (generation, tables, isStandby, retained)
     byName = Dictionary(tables.map { (Name($0.name), $0) }) { first, _ in first }
   }

@@ -7,7 +7,7 @@ import FSTables
 /// A node's settings, which are fixed at startup.
 package struct NodeSettings: Sendable {
   /// The version of FileStore.
-  package static let release = "1.0.0"
+  package static let release = "1.1.0-dev"
 
   /// The cluster's human-readable name.
   package var clusterName: String

@@ -14,7 +14,7 @@ final class MemoryNode {
   var user = Role.administratorName
   fileprivate var now = Instant.zero
   fileprivate var rows = SortedRows()
-  fileprivate(set) var directory = TableDirectory(generation: 1, tables: [], isStandby: false)
+  fileprivate(set) var directory = TableDirectory(generation: 1, tables: [], isStandby: false, clusterVersion: .second)
   fileprivate var lastID: UInt32 = 100
   /// The timestamp of the last commit to each table.
   fileprivate var changedAt: [TableID: Timestamp] = [:]
@@ -75,7 +75,8 @@ final class MemoryNode {
 
   fileprivate func setTables(_ tables: [Table]) {
     directory = TableDirectory(
-      generation: directory.generation + 1, tables: tables.sorted { Name($0.name) < Name($1.name) }, isStandby: false)
+      generation: directory.generation + 1, tables: tables.sorted { Name($0.name) < Name($1.name) }, isStandby: false,
+      clusterVersion: directory.clusterVersion)
   }
 }
 

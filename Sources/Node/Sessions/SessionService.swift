@@ -129,11 +129,12 @@ final class SessionService {
     runs[run.session] = nil
     let catalog = lane.catalog
     if directorySource.map({ $0 != (catalog.generation, catalog.nextTable) }) ?? true
-      || directory.isStandby != catalog.isFenced
+      || directory.isStandby != catalog.isFenced || directory.clusterVersion != catalog.clusterVersion
     {
       directory = TableDirectory(
         generation: directory.generation + 1, tables: catalog.userTables, isStandby: catalog.isFenced,
-        retained: (catalog.dropping + catalog.retained).compactMap { catalog.table($0) })
+        retained: (catalog.dropping + catalog.retained).compactMap { catalog.table($0) },
+        clusterVersion: catalog.clusterVersion)
       directorySource = (catalog.generation, catalog.nextTable)
     }
     var reply = SessionReply(results: run.results, failure: failure, directory: directory, oldestTransaction: nil)

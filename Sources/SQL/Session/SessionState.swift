@@ -1,5 +1,6 @@
 import FSAPI
 import FSPrimitives
+import FSTables
 
 /// What a running statement can use of its session: the transaction, the settings, the clock, memory and the node.
 final class SessionState: TypeContext {
@@ -68,6 +69,22 @@ final class SessionState: TypeContext {
     throw SQLError(
       .readOnlyTransaction, "cannot execute \(command) in a read-only transaction",
       hint: isStandby ? "This cluster is a standby. Connect to the primary." : nil)
+  }
+
+  /// Whether the cluster has been finalized at `version` or later, so that its formats may be written.
+  func isFinalized(at version: ClusterVersion) throws -> Bool {
+    // The cluster may have been finalized since the last request.
+    if engine.directory.clusterVersion < version { try perform(.refreshDirectory) }
+    return engine.directory.clusterVersion >= version
+  }
+
+  /// Throws 55000 unless the cluster has been finalized at `version` or later. `feature` starts the message.
+  func require(_ version: ClusterVersion, for feature: String) throws {
+    guard try !isFinalized(at: version) else { return }
+    throw SQLError(
+      .objectNotInPrerequisiteState,
+      "\(feature) requires cluster version \(version), but the cluster is at version \(engine.directory.clusterVersion)",
+      hint: "Upgrade all nodes, and then run `fscluster upgrade finalize`.")
   }
 
   /// Runs a transaction that commits independently of the current one. It is repeated after a transient failure, and after a
