@@ -9,12 +9,14 @@ import Testing
 @Suite struct ScriptTests {
   private static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Scripts")
 
-  @Test(arguments: [
-    "alter", "expressions", "indexes", "objects", "privileges", "queries", "references", "schema", "writes",
-  ])
+  private static func names() throws -> [String] {
+    try FileManager.default.contentsOfDirectory(atPath: folder.path).filter { $0.hasSuffix(".sql") }.sorted()
+  }
+
+  @Test(arguments: try names())
   func resultsMatchPostgreSQL(name: String) throws {
     var records: [(statement: String, expected: [String])] = []
-    for line in try String(contentsOf: Self.folder.appending(path: name + ".sql"), encoding: .utf8).split(
+    for line in try String(contentsOf: Self.folder.appending(path: name), encoding: .utf8).split(
       separator: "\n")
     {
       if line.hasPrefix(">") {
