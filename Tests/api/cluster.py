@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import random
 import shutil
 import signal
 import socket
@@ -15,8 +16,9 @@ FSCLUSTER = os.environ["FSCLUSTER"]
 
 
 def free_ports(count):
-    """Returns consecutive ports that are currently unused."""
-    for first in range(21100, 32000, 10):
+    """Returns consecutive ports that are currently unused. The choice is random, so that concurrent runs rarely collide."""
+    candidates = range(21100, 32000, 10)
+    for first in random.sample(candidates, len(candidates)):
         sockets = []
         try:
             for port in range(first, first + count):
