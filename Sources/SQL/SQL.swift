@@ -7,6 +7,8 @@
 //                        and types  and joins   of vectors   and locks
 //
 // - Types/: values, their text and binary forms, and casts.
+// - DateTime/: the calendar, time zones, and the input and output of dates, times and intervals.
+// - Templates/: the templates of `to_char`, `to_date`, `to_timestamp` and `to_number`.
 // - Functions/: the table of functions, operators and aggregates.
 // - Catalog/: the definitions of objects, name resolution and sequences.
 // - SystemCatalog/: the tables of `pg_catalog` and `information_schema`.
@@ -25,9 +27,9 @@
 //
 // # Threads
 //
-// Each session runs on a thread of its own, and the code is synchronous. Its only I/O is spilling. `SessionHost` passes its
-// requests to the node's thread and blocks until the reply. No statement can therefore delay the node's heartbeats. Sessions
-// share only `SQLEngine`, whose contents are immutable or locked.
+// Each session runs on a thread of its own, and the code is synchronous. Its only I/O is spilling and reading time zones.
+// `SessionHost` passes its requests to the node's thread and blocks until the reply. No statement can therefore delay the
+// node's heartbeats. Sessions share only `SQLEngine` and `ZoneDatabase`, whose contents are immutable or locked.
 //
 // # Storage
 //

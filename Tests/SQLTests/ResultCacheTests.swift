@@ -42,6 +42,9 @@ import Testing
     #expect(sums.dropFirst() == [["4.0"], ["4.00"], ["4.0"]])
     let query = "select count(*) from t where b = '2020-01-01'"
     #expect(node.run([query, "set timezone = 3", query]) == [["1"], ["SET"], ["0"]])
+    let styled = "select count(*) from t where date '01/02/2020' < '2020-01-15'"
+    #expect(
+      node.run([styled, "set datestyle = dmy", styled, "reset datestyle"]) == [["2"], ["SET"], ["0"], ["RESET"]])
     #expect(
       node.run(["create schema s; create table s.t (a integer, b date)", query, "set search_path = s", query]).last == [
         "0"

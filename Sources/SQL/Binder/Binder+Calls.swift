@@ -48,7 +48,8 @@ extension Binder {
     }
     let arguments = try syntax.arguments.map { try bind($0, in: scope) }
     // A type's name can be called like a function.
-    if arguments.count == 1, Function.named(name).isEmpty, let type = SQLType(name: name), type.category != .pseudo,
+    if arguments.count == 1, !Function.named(name).contains(where: { $0.parameters.count == 1 }),
+      let type = SQLType(name: name), type.category != .pseudo,
       let cast = try coerce(arguments[0], to: type, in: .explicit)
     {
       return cast

@@ -53,13 +53,24 @@ extension Binder {
   }
 
   func rule(for index: IndexDescriptor, of table: TableDescriptor, columns ids: [ColumnID]) throws -> IndexRule {
-    IndexRule(
+    let rule = IndexRule(
       index: index,
       keys: try index.columns.map { key in
         try key.expression.map { try resolvingUnknown(bind($0, in: table, columns: ids)) }
           ?? reference(ids[table.position(ofColumn: key.id)])
       },
       predicate: try index.predicate.map { try condition($0, in: table, columns: ids).conjuncts } ?? [])
+    if rule.isComputed, table.indexes.contains(where: { $0.oid == index.oid }) { try checkStyle(for: rule) }
+    return rule
+  }
+
+  /// Release 1.0 had only the standard style, and therefore let an index convert dates and intervals to and from text. Its
+  /// entries would not match those computed in another style.
+  private func checkStyle(for rule: IndexRule) throws {
+    guard session.dateTimeStyle != .standard, !(rule.keys + rule.predicate).allSatisfy(\.isImmutable) else { return }
+    throw SQLError.unsupported(
+      "using the index \"\(rule.index.name)\" with this DateStyle or IntervalStyle",
+      hint: "The index converts a date or an interval to or from text. Drop it, or reset both parameters.")
   }
 
   func rules(for table: TableDescriptor, columns given: [ColumnID]? = nil) throws -> TableRules {

@@ -53,7 +53,8 @@ extension Binder {
       }
       // A name must be resolved in the catalog for which the plan is made.
       let context: any TypeContext =
-        base == .regclass || base == .regnamespace ? NamingContext(session: session, names: names) : session
+        base == .regclass || base == .regnamespace
+        ? NamingContext(session: session, names: names) : styleContext(for: literal, as: type, modifier: modifier)
       do {
         typed = Expression(
           literal.isNull ? .null : try TextFormat.parse(literal.bytes, as: type, modifier: modifier, context),
@@ -69,6 +70,23 @@ extension Binder {
     }
     typed.location = value.location
     return typed
+  }
+
+  /// Returns the context in which a literal is read, and notes whether the session's style changes its meaning.
+  ///
+  /// A view is stored as it was written, so every session reads its literals in the standard style.
+  private func styleContext(for literal: Datum, as type: SQLType, modifier: Int32) -> any TypeContext {
+    let category = (type.element ?? type).category
+    guard category == .dateTime || category == .timespan, session.dateTimeStyle != .standard, !literal.isNull else {
+      return session
+    }
+    let standard = StandardStyleContext(session)
+    guard view == nil else { return standard }
+    let texts = [session, standard].map { (context: any TypeContext) in
+      try? TextFormat.format(TextFormat.parse(literal.bytes, as: type, modifier: modifier, context), as: type, standard)
+    }
+    if texts[0] != texts[1] { styleDependentLiteral = String(utf8: literal.bytes) }
+    return session
   }
 
   /// A stored expression has ranks in place of labels.
@@ -146,6 +164,7 @@ private final class NamingContext: TypeContext {
   init(session: SessionState, names: NameResolver) { (self.session, self.names) = (session, names) }
 
   var timeZone: SQLTimeZone { session.timeZone }
+  var dateTimeStyle: DateTimeStyle { session.dateTimeStyle }
   var extraFloatDigits: Int { session.extraFloatDigits }
   var transactionTime: Int64 { session.transactionTime }
   func oid(named name: String, as type: SQLType) throws -> OID { try names.oid(named: name, as: type) }

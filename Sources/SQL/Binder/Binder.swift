@@ -30,6 +30,8 @@ final class Binder {
   var readsSystemTables = false
   var hasSessionValues = false
   var hasClockValues = false
+  /// A literal that would mean something else with the default `DateStyle` and `IntervalStyle`.
+  var styleDependentLiteral: String?
   /// Whether the expression that is being bound comes from the catalog, and so has numbers in place of names.
   var isBindingStored = false
   /// The view whose query is being bound. Its names refer to what they did when it was created.

@@ -282,7 +282,7 @@ extension TableDescriptor {
     let (description, oid) = (table.description, Self.firstNativeOID &+ 3 &* table.id.rawValue)
     let columns = description.columns.map { column in
       let (type, value) = (SQLType(column.type), Datum(column.defaultValue))
-      let text = value.isNull ? nil : try? TextFormat.format(value, as: type, context)
+      let text = value.isNull ? nil : try? TextFormat.format(value, as: type, StandardStyleContext(context))
       return ColumnDescriptor(
         id: column.id, name: column.name, type: type, isNotNull: !column.nullable,
         defaultValue: text.map {

@@ -4,6 +4,11 @@ enum DateTimeFields {
     "dow", "doy", "epoch", "isodow", "isoyear", "julian", "timezone", "timezone_hour", "timezone_minute",
   ]
 
+  /// Other spellings of fields. Never iterated.
+  private static let aliases = [
+    "j": "julian", "jd": "julian", "mm": "minute", "timezone_h": "timezone_hour", "timezone_m": "timezone_minute",
+  ]
+
   private static func unknownUnit(_ name: String, _ type: SQLType) -> SQLError {
     guard TimeUnit(name: name) != nil || otherFields.contains(name) else {
       return .invalidParameter("unit \"\(name)\" not recognized for type \(type.displayName)")
@@ -13,7 +18,8 @@ enum DateTimeFields {
 
   /// Returns nil for a field of an infinite value that has no limit, such as the month.
   static func extract(_ name: String, from value: Datum, of type: SQLType, in zone: SQLTimeZone) throws -> Numeric? {
-    let name = name.asciiLowercased
+    let written = name.asciiLowercased
+    let name = aliases[written] ?? written
     let result: Numeric?
     switch type {
     case .interval: result = field(name, of: value.interval)

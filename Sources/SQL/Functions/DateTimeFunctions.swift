@@ -11,6 +11,7 @@ extension FunctionTable {
     addIntervalArithmetic()
     for type in [SQLType.timestamp, .timestamptz] { addTimestampFunctions(type, type == .timestamptz ? .stable : []) }
     for type in [SQLType.date, .time, .timestamp, .timestamptz, .interval] { addExtraction(type) }
+    for type in [SQLType.time, .timestamp, .timestamptz] { addOverlaps(type) }
     addConstructors()
     addTimeZoneConversion()
     add("now transaction_timestamp", [], .timestamptz, .stable) { .int($0.session.transactionTime) }
@@ -108,17 +109,19 @@ extension FunctionTable {
       "date_trunc", [.text, type] + (type == .timestamptz ? [.text] : []), type, traits,
       optional: type == .timestamptz ? 1 : 0
     ) { call in
-      let zone = try call.optional(2).map { try SQLTimeZone.named($0.string) } ?? zone(call.session)
+      let zone = try call.optional(2).map { try SQLTimeZone.named($0.string).region } ?? zone(call.session)
       return .int(try DateTimeFields.truncate(call[1].int, of: type, to: call[0].string, in: zone))
     }
     add("date_bin", [.interval, type, type], type) { call in
       guard !call[1].int.isInfiniteTime else { return call[1] }
       try checkFinite([call[2]])
       guard call[0].interval.months == 0 else { throw SQLError.unsupported("a stride with months or years") }
-      guard call[0].interval.span > 0 else {
-        throw SQLError(.datetimeFieldOverflow, "stride must be greater than zero")
+      guard let stride = Int64(exactly: call[0].interval.span) else { throw SQLError.outOfRange(.interval) }
+      guard stride > 0 else { throw SQLError(.datetimeFieldOverflow, "stride must be greater than zero") }
+      guard let distance = Int64(exactly: Int128(call[1].int) - Int128(call[2].int)) else {
+        throw SQLError.outOfRange(.interval)
       }
-      let offset = (Int128(call[1].int) - Int128(call[2].int)).floorDivided(by: call[0].interval.span).remainder
+      let offset = Int128(distance.floorDivided(by: stride).remainder)
       return .int(try DateTimeValue.timestamp(Int128(call[1].int) - offset))
     }
     let series = Function.Body.rows(fields: []) { call in
@@ -141,6 +144,28 @@ extension FunctionTable {
       return try DateTimeFields.extract(call[0].string, from: midnight, of: .timestamp, in: .utc).map {
         .float($0.double)
       } ?? .null
+    }
+  }
+
+  /// `(start, end) OVERLAPS (start, end)`, where each end can also be given as a length.
+  private mutating func addOverlaps(_ type: SQLType) {
+    @Sendable func period(_ call: Call, at position: Int) throws -> Period? {
+      let start = call[position].isNull ? nil : call[position].int
+      let end = call[position + 1]
+      guard call.types[position + 1] == .interval else { return Period(start, end.isNull ? nil : end.int) }
+      guard let start, !end.isNull else { return Period(start, nil) }
+      guard type == .time else { return Period(start, try DateTimeValue.add(end.interval, to: start, in: call.zone)) }
+      let length = end.interval.microseconds % Microseconds.day
+      return Period(start, (start + length).floorDivided(by: Microseconds.day).remainder)
+    }
+    for first in [type, .interval] {
+      for second in [type, .interval] {
+        let usesZone = type == .timestamptz && (first == .interval || second == .interval)
+        add("overlaps", [type, first, type, second], .bool, usesZone ? [.acceptsNull, .stable] : .acceptsNull) { call in
+          guard let a = try period(call, at: 0), let b = try period(call, at: 2) else { return .null }
+          return a.overlaps(b).map(Datum.bool) ?? .null
+        }
+      }
     }
   }
 
@@ -171,9 +196,13 @@ extension FunctionTable {
     add("make_time", [.int4, .int4, .float8], .time) { .int(try time($0[0], $0[1], $0[2])) }
     add("make_timestamp", fields, .timestamp) { .int(try timestamp($0)) }
     add("make_timestamptz", fields + [.text], .timestamptz, .stable, optional: 1) { call in
-      .int(
-        try (call.optional(6).map { try SQLTimeZone.named($0.string) } ?? call.session.timeZone).absolute(
-          timestamp(call)))
+      let zone = try call.optional(6).map { try SQLTimeZone.offsetOrNamed($0.string) } ?? call.session.timeZone
+      return .int(try zone.absolute(timestamp(call)))
+    }
+    add("timestamp", [.date, .time], .timestamp) { .int(try DateTimeValue.timestamp(days: $0[0].int, time: $0[1].int)) }
+    add("timestamptz", [.date, .time], .timestamptz, .stable) { call in
+      call[0].int.isInfiniteTime
+        ? call[0] : .int(try call.session.timeZone.absolute(days: call[0].int, time: call[1].int))
     }
     add("make_interval", [.int4] + fields, .interval, optional: 7) { call in
       let (parts, seconds) = ((0..<6).map { Int128(call.optional($0)?.int ?? 0) }, call.optional(6)?.float ?? 0)
@@ -198,7 +227,7 @@ extension FunctionTable {
       guard offset.months == 0, offset.days == 0, offset.microseconds.magnitude < Microseconds.day else {
         throw SQLError.invalidParameter("an interval time zone must be shorter than a day")
       }
-      return SQLTimeZone(offset: Int(offset.microseconds / Microseconds.second), name: "")
+      return SQLTimeZone(offset: Int(offset.microseconds / Microseconds.second))
     }
     for type in [SQLType.text, .interval] {
       add("timezone", [type, .timestamp], .timestamptz) { .int(try zone($0).absolute($0[1].int)) }
@@ -206,5 +235,28 @@ extension FunctionTable {
         $0[1].int.isInfiniteTime ? $0[1] : .int(try DateTimeValue.timestamp(Int128(zone($0).local($0[1].int))))
       }
     }
+  }
+}
+
+/// An operand of OVERLAPS. It includes its start, and excludes its end unless that is the same instant.
+private struct Period {
+  let start: Int64
+  /// Nil if it is unknown.
+  let end: Int64?
+
+  /// The bounds can be in either order. Returns nil if both are unknown.
+  init?(_ a: Int64?, _ b: Int64?) {
+    let known = [a, b].compactMap(\.self).sorted()
+    guard let first = known.first else { return nil }
+    start = first
+    end = known.dropFirst().first
+  }
+
+  /// Returns nil if the answer depends on an unknown bound.
+  func overlaps(_ other: Period) -> Bool? {
+    guard start <= other.start else { return other.overlaps(self) }
+    guard let end else { return nil }
+    if start < other.start, other.start < end { return true }
+    return other.end == nil ? nil : start == other.start
   }
 }

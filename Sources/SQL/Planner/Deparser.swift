@@ -121,7 +121,7 @@ struct Deparser {
     if type.isFloat { return FloatText.format(value.float, as: type, extraDigits: 1) }
     if type.isEnum || type == .regclass { return Array(String(value.int).utf8) }
     guard type.enumeration != nil, case .array(var array) = value else {
-      return try TextFormat.format(value, as: type, session)
+      return try TextFormat.format(value, as: type, StandardStyleContext(session))
     }
     array.elementType = .int8
     return try TextFormat.format(.array(array), as: .int8.arrayType(), session)

@@ -35,7 +35,7 @@ final class CachedQuery {
       parameters: values, database: transaction.database, catalogVersion: catalog.stored.version,
       directoryGeneration: catalog.directory?.generation ?? 0,
       settings: ([session.user, session.loginUser, settings.timeZone.name, String(settings.extraFloatDigits)]
-        + settings.searchPath).map {
+        + [settings.dateTimeStyle.dates.name, settings.dateTimeStyle.intervals.rawValue] + settings.searchPath).map {
           Name($0)
         })
     (self.session, cache, storage, byteCount) = (session, session.engine.resultCache, transaction.storage, size)

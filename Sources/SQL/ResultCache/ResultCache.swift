@@ -27,7 +27,7 @@ final class ResultCache: Sendable {
     let database: DatabaseDescriptor
     let catalogVersion: [UInt8]?
     let directoryGeneration: UInt64
-    /// The user, the time zone, the digits of floats, and the search path.
+    /// The user, the time zone, the digits of floats, the styles of dates and intervals, and the search path.
     let settings: [Name]
 
     func hash(into hasher: inout Hasher) {

@@ -42,6 +42,11 @@ struct ViewEditor {
     guard statement.sideEffects.isEmpty else {
       throw SQLError.unsupported("a view with a data-modifying statement in WITH")
     }
+    if let literal = binder.styleDependentLiteral {
+      throw SQLError.unsupported(
+        "a view with the literal \"\(literal)\", whose meaning depends on DateStyle or IntervalStyle,",
+        hint: "Write dates as YYYY-MM-DD, and give each field of an interval its own sign.")
+    }
     var used: Set<ColumnID> = []
     statement.plan.forEachNested { node in
       used.formUnion(node.usedColumns)

@@ -12,7 +12,7 @@ final class PreparedStatement {
   var parameterTypes: [SQLType]?
   /// The result's columns as they were described to the client. They must not change.
   var description: [ResultColumn]??
-  private var cached: (plan: StatementPlan, catalog: Catalog, searchPath: [OID])?
+  private var cached: (plan: StatementPlan, catalog: Catalog, searchPath: [OID], style: DateTimeStyle)?
   private let memory: MemoryReservation
 
   /// Estimates of the memory of a syntax tree and a plan, and of the parser's intermediate results, per byte of text.
@@ -59,7 +59,9 @@ final class PreparedStatement {
   func plan(_ syntax: Syntax.Statement, _ session: SessionState, isOptimized: Bool = true) throws -> StatementPlan {
     let names = session.cachedNames
     let searchPath = names.existingSchemas.map(\.oid)
-    if let cached, cached.catalog.isSame(as: names.catalog), cached.searchPath == searchPath {
+    if let cached, cached.catalog.isSame(as: names.catalog), cached.searchPath == searchPath,
+      cached.style == session.dateTimeStyle
+    {
       return cached.plan
     }
     let binder = Binder(session, names: names, parameterTypes: parameterTypes)
@@ -72,7 +74,7 @@ final class PreparedStatement {
         return bound
       }
       let plan = try Optimizer.optimize(bound, session)
-      cached = plan.hasSessionValues ? nil : (plan, names.catalog, searchPath)
+      cached = plan.hasSessionValues ? nil : (plan, names.catalog, searchPath, session.dateTimeStyle)
       return plan
     } catch let error as SQLError where binder.usesCatalog && error.mayStemFromOldCatalog {
       try Self.requireCurrent(names.catalog, session, refreshesDirectory: true)

@@ -238,6 +238,7 @@ final class SessionState: TypeContext {
   }
 
   var timeZone: SQLTimeZone { settings.current.timeZone }
+  var dateTimeStyle: DateTimeStyle { settings.current.dateTimeStyle }
   var extraFloatDigits: Int { settings.current.extraFloatDigits }
 
   func oid(named name: String, as type: SQLType) throws -> OID {

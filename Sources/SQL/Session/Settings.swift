@@ -27,6 +27,7 @@ struct Settings {
   /// The values that differ from the initial ones, by lower-case name. Never iterated.
   private var values: [String: String] = [:]
   private(set) var timeZone = SQLTimeZone.utc
+  private(set) var dateTimeStyle = DateTimeStyle.standard
   private(set) var extraFloatDigits = 1
   private(set) var searchPath = ["$user", "public"]
   private(set) var statementTimeout: Nanoseconds?
@@ -76,17 +77,15 @@ struct Settings {
     Definition("search_path", "\"$user\", public") { Quoting.identifiers(in: $0, separator: ",") == nil ? nil : $0 },
     Definition("traceparent", "") { $0.isEmpty || TraceParent($0.utf8) != nil ? $0 : nil },
     Definition("work_mem", "64MB", memory),
-    Definition("TimeZone", "UTC") { timeZone($0)?.name },
+    Definition("TimeZone", "UTC") { try SQLTimeZone.find(setting: $0)?.name },
+    Definition("DateStyle", "ISO, MDY") { DateStyle().applying($0) == nil ? nil : $0 },
+    Definition("IntervalStyle", "postgres") { IntervalStyle(rawValue: $0.asciiLowercased)?.rawValue },
 
     Definition("bytea_output", only: "hex"),
     Definition("client_encoding", only: "UTF8", accepts: isUTF8),
-    Definition("DateStyle", only: "ISO, MDY") {
-      Quoting.identifiers(in: $0, separator: ",")?.allSatisfy(["iso", "mdy", "us"].contains) ?? false
-    },
     Definition("default_table_access_method", only: "heap"),
     Definition("default_tablespace", only: ""),
     Definition("idle_in_transaction_session_timeout", only: "0"),
-    Definition("IntervalStyle", only: "postgres"),
     Definition("password_encryption", only: "scram-sha-256"),
     Definition("standard_conforming_strings", only: "on") { TextFormat.boolean($0) == true },
     Definition("transaction_timeout", only: "0"),
@@ -153,15 +152,6 @@ struct Settings {
     return "\(total / unit.kilobytes)\(unit.name)"
   }
 
-  /// A plain number counts hours east of Greenwich.
-  private static func timeZone(_ value: String) -> SQLTimeZone? {
-    guard let hours = Double(value), abs(hours) < 24 else { return SQLTimeZone(name: value) }
-    var (east, west) = ([UInt8](), [UInt8]())
-    DateTimeValue.appendOffset(seconds: Int(hours * 60) * 60, to: &east)
-    DateTimeValue.appendOffset(seconds: -Int(hours * 60) * 60, to: &west)
-    return SQLTimeZone(name: "<\(String(utf8: east))>\(String(utf8: west))")
-  }
-
   private static func unknown(_ name: String) -> SQLError {
     guard !Unsupported.isSetting(name.asciiLowercased) else { return .unsupported("the parameter \"\(name)\"") }
     return SQLError(.undefinedObject, "unrecognized configuration parameter \"\(name)\"")
@@ -197,7 +187,12 @@ struct Settings {
     values[key] = canonical
     let timeout = Self.milliseconds(canonical).flatMap { $0 > 0 ? Nanoseconds.milliseconds(UInt64($0)) : nil }
     switch key {
-    case "timezone": timeZone = SQLTimeZone(name: canonical) ?? .utc
+    case "timezone": timeZone = try SQLTimeZone.find(fullName: canonical) ?? .utc
+    case "datestyle":
+      // A value can name only the format or only the order, and then keeps the other.
+      dateTimeStyle.dates = dateTimeStyle.dates.applying(canonical) ?? DateStyle()
+      values[key] = dateTimeStyle.dates.name
+    case "intervalstyle": dateTimeStyle.intervals = IntervalStyle(rawValue: canonical) ?? .postgres
     case "extra_float_digits": extraFloatDigits = Int(canonical) ?? 1
     case "enable_result_cache": usesResultCache = canonical == "on"
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []

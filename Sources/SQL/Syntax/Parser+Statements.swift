@@ -94,7 +94,7 @@ extension Parser {
     let (name, isLocal) = (string(set.name), set.is_local != 0)
     switch set.kind {
     case PG_QUERY__VARIABLE_SET_KIND__VAR_SET_VALUE:
-      return .set(name: name, values: try words(set.n_args, set.args), isLocal: isLocal, tag: "SET")
+      return .set(name: name, values: try nodes(set.n_args, set.args).map(settingValue), isLocal: isLocal, tag: "SET")
     case PG_QUERY__VARIABLE_SET_KIND__VAR_SET_DEFAULT:
       return .set(name: name, values: nil, isLocal: isLocal, tag: "SET")
     case PG_QUERY__VARIABLE_SET_KIND__VAR_RESET, PG_QUERY__VARIABLE_SET_KIND__VAR_RESET_ALL:
@@ -104,6 +104,14 @@ extension Parser {
         .configure(settings: try transactionSettings(set.n_args, set.args), isForSession: name != "TRANSACTION"))
     default: throw unsupported("SET TRANSACTION SNAPSHOT or SET … FROM CURRENT")
     }
+  }
+
+  /// The only value with a type is that of `SET TIME ZONE INTERVAL '2' HOUR`.
+  private static func settingValue(_ node: Node) throws -> String {
+    guard node.pointee.node_case == PG_QUERY__NODE__NODE_TYPE_CAST else { return try word(node) }
+    let modifier = try TypeModifier.encode(typeName(node.pointee.type_cast.pointee.type_name).modifiers, for: .interval)
+    let interval = try IntervalParser.parse(Array(word(node).utf8), modifier: modifier, style: .postgres)
+    return "INTERVAL '\(String(utf8: IntervalText.format(try interval.fitted(to: modifier), style: .postgres)))'"
   }
 
   // MARK: - Cursors and locks

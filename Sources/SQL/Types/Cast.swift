@@ -54,6 +54,7 @@ enum Cast {
     guard source != target else { return false }
     if source.isEnum || target.isEnum || source == .timestamptz || target == .timestamptz { return true }
     guard source.category == .string || target.category == .string else { return false }
+    if [.date, .timestamp, .interval].contains(source) || target == .interval { return true }
     return source == .record || source.isFloat || source.isOID || target.isOID || target.category == .dateTime
   }
 
@@ -116,7 +117,7 @@ enum Cast {
     }
   }
 
-  private static func convert(_ number: Numeric, to target: SQLType) throws -> Datum {
+  static func convert(_ number: Numeric, to target: SQLType) throws -> Datum {
     if target == .numeric { return .numeric(number) }
     if target.isFloat { return .float(try FloatText.parse(number.text, as: target)) }
     guard number.isFinite else {
@@ -143,8 +144,8 @@ enum Cast {
   {
     if source == .time { return .interval(Interval(microseconds: value)) }
     guard !value.isInfiniteTime else { return target == .time ? .null : .int(value) }
-    let local =
-      source == .date ? try DateTimeValue.timestamp(days: value) : source == .timestamp ? value : zone.local(value)
+    if source == .date { return .int(try (target == .timestamp ? .utc : zone).absolute(days: value, time: 0)) }
+    let local = source == .timestamp ? value : zone.local(value)
     switch target {
     case .date: return .int(local.floorDivided(by: Microseconds.day).quotient)
     case .time: return .int(local.floorDivided(by: Microseconds.day).remainder)

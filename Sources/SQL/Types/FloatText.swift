@@ -36,6 +36,14 @@ enum FloatText {
     return out + Numeric(Magnitude(digits: digits), isNegative: false, scale: digits.count - 1 - exponent).text
   }
 
+  /// Returns the value with this many digits after the point, and without an exponent.
+  static func fixed(_ value: Double, places: Int) -> [UInt8] {
+    value.isFinite ? printed(value, "%.*f", precision: places) : format(value, as: .float8, extraDigits: 0)
+  }
+
+  /// Returns a finite value with one digit before the point, this many after it, and an exponent.
+  static func scientific(_ value: Double, places: Int) -> [UInt8] { printed(value, "%.*e", precision: places) }
+
   /// Returns the significant digits, and the power of ten of the first one.
   private static func shortest(_ value: Double, isSingle: Bool) -> (digits: [UInt8], exponent: Int) {
     var found = split(Array((isSingle ? Float(value).description : value.description).utf8))
@@ -65,8 +73,10 @@ enum FloatText {
   }
 
   private static func printed(_ value: Double, _ format: String, precision: Int) -> [UInt8] {
-    var buffer = [CChar](repeating: 0, count: 48)
-    let count = withVaList([Int32(precision), value]) { vsnprintf(&buffer, 48, format, $0) }
+    // The largest value has 309 digits before the point.
+    let capacity = precision + 320
+    var buffer = [CChar](repeating: 0, count: capacity)
+    let count = withVaList([Int32(precision), value]) { vsnprintf(&buffer, capacity, format, $0) }
     return buffer.prefix(Int(count)).map(UInt8.init(bitPattern:))
   }
 }

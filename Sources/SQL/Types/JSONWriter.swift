@@ -59,7 +59,7 @@ struct JSONWriter {
   }
 
   private func scalarText(_ value: Datum, _ type: SQLType) throws -> [UInt8] {
-    guard type == .timestamp || type == .timestamptz else { return try TextFormat.format(value, as: type, context) }
-    return DateTimeValue.format(value.int, as: type, in: context.timeZone, forJSON: true)
+    guard type.category == .dateTime, type != .time else { return try TextFormat.format(value, as: type, context) }
+    return DateTimeText.format(value.int, as: type, in: context.timeZone, forJSON: true)
   }
 }

@@ -257,6 +257,7 @@ package struct SQLType: Hashable, Sendable, Codable {
 /// The session's state on which the text form of a value can depend.
 protocol TypeContext: AnyObject {
   var timeZone: SQLTimeZone { get }
+  var dateTimeStyle: DateTimeStyle { get }
   var extraFloatDigits: Int { get }
   /// The start of the transaction, in microseconds since 2000.
   var transactionTime: Int64 { get }

@@ -19,7 +19,8 @@ enum TextFormat {
     case .bytea: return .bytes(try bytea(text))
     case .uuid: return .bytes(try uuid(text))
     case .date, .time, .timestamp, .timestamptz: return .int(try DateTimeParser.parse(text, as: type, context))
-    case .interval: return .interval(try IntervalParser.parse(text, modifier: modifier))
+    case .interval:
+      return .interval(try IntervalParser.parse(text, modifier: modifier, style: context.dateTimeStyle.intervals))
     case .json:
       _ = try JSONDocument(text, decodesStrings: false)
       return .bytes(text)
@@ -53,7 +54,7 @@ enum TextFormat {
       return Array([0..<4, 4..<6, 6..<8, 8..<10, 10..<16].map { Hex.encode(bytes[$0]) }.joined(separator: "-").utf8)
     case .bytes(let bytes), .padded(let bytes): return bytes
     case .numeric(let number): return number.text
-    case .interval(let interval): return interval.text
+    case .interval(let interval): return IntervalText.format(interval, style: context.dateTimeStyle.intervals)
     case .jsonb(let json): return json.text
     case .array(let array):
       let texts = try formatAll(array.elements.lazy.map { ($0, array.elementType) }, context)
@@ -77,10 +78,11 @@ enum TextFormat {
 
   private static func format(_ value: Int64, as type: SQLType, _ context: any TypeContext) throws -> [UInt8] {
     switch type {
-    case .date, .timestamp, .timestamptz: return DateTimeValue.format(value, as: type, in: context.timeZone)
+    case .date, .timestamp, .timestamptz:
+      return DateTimeText.format(value, as: type, in: context.timeZone, style: context.dateTimeStyle.dates)
     case .time:
       var out: [UInt8] = []
-      DateTimeValue.appendTime(UInt64(value), to: &out)
+      DateTimeText.appendTime(UInt64(value), to: &out)
       return out
     case .regproc, .regclass, .regtype, .regnamespace:
       return Array((value == 0 ? "-" : try context.name(of: OID(value), as: type) ?? String(value)).utf8)

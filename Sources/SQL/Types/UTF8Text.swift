@@ -17,6 +17,9 @@ extension UInt8 {
   var isLetter: Bool { (self | 0x20) &- 0x61 < 26 }
   var isSpace: Bool { self == 0x20 || self &- 9 < 5 }
   var lowercased: UInt8 { self &- 0x41 < 26 ? self | 0x20 : self }
+  var uppercased: UInt8 { self &- 0x61 < 26 ? self & ~0x20 : self }
+  /// Whether the byte is a visible ASCII character other than a letter or a digit.
+  var isPunctuation: Bool { self > 0x20 && self < 0x7F && !isLetter && !isDigit }
   var startsCharacter: Bool { self & 0xC0 != 0x80 }
 
   static func ~= (pattern: Unicode.Scalar, byte: UInt8) -> Bool { pattern.value == byte }

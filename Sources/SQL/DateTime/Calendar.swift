@@ -66,6 +66,12 @@ struct CivilDate {
     return (thursday.year, (thursday.dayOfYear + 6) / 7)
   }
 
+  /// The Monday that starts a week of ISO 8601. The first week is the one with 4 January.
+  init(isoYear: Int, week: Int) {
+    let fourth = CivilDate(year: isoYear, month: 1, day: 4)
+    self.init(days: fourth.days + Int64(1 - fourth.isoWeekday + 7 * (week - 1)))
+  }
+
   /// Adds months. A day that the new month lacks becomes its last day.
   func adding(months: Int) -> CivilDate {
     let (years, index) = (month - 1 + months).floorDivided(by: 12)
@@ -73,17 +79,9 @@ struct CivilDate {
     date.day = min(day, date.daysInMonth)
     return date
   }
-
-  func append(to out: inout [UInt8]) {
-    out.append(number: displayYear, width: 4)
-    for part in [month, day] {
-      out.append("-")
-      out.append(number: part, width: 2)
-    }
-  }
 }
 
-/// Range checks, arithmetic and output of dates and timestamps.
+/// Range checks and arithmetic of dates and timestamps.
 enum DateTimeValue {
   private static let dates = -CivilDate.julianEpoch..<2_145_031_949
   private static let timestamps: Range<Int64> = -211_813_488_000_000_000..<9_223_371_331_200_000_000
@@ -117,50 +115,8 @@ enum DateTimeValue {
     var result = timestamp
     for (months, days) in [(interval.months, 0), (0, interval.days)] where months != 0 || days != 0 {
       let (date, time) = split(zone.local(result))
-      result = try zone.absolute(self.timestamp(days: date.adding(months: Int(months)).days + Int64(days), time: time))
+      result = try zone.absolute(days: date.adding(months: Int(months)).days + Int64(days), time: time)
     }
     return try self.timestamp(Int128(result) + Int128(interval.microseconds))
-  }
-
-  /// Appends `hh:mm:ss` with as many fractional digits as necessary.
-  static func appendTime(_ microseconds: UInt64, to out: inout [UInt8]) {
-    let seconds = microseconds / 1_000_000
-    for (position, part) in [seconds / 3600, seconds / 60 % 60, seconds % 60].enumerated() {
-      if position > 0 { out.append(":") }
-      out.append(number: part, width: 2)
-    }
-    guard microseconds % 1_000_000 != 0 else { return }
-    out.append(".")
-    out.append(number: microseconds % 1_000_000, width: 6)
-    while out.last == 0x30 { out.removeLast() }
-  }
-
-  /// Appends `+hh`, with minutes and seconds if necessary.
-  static func appendOffset(seconds: Int, forcingMinutes: Bool = false, to out: inout [UInt8]) {
-    out.append(seconds < 0 ? "-" : "+")
-    out.append(number: abs(seconds) / 3600, width: 2)
-    for (part, isShown) in [
-      (abs(seconds) / 60 % 60, forcingMinutes || seconds % 3600 != 0), (abs(seconds) % 60, seconds % 60 != 0),
-    ]
-    where isShown {
-      out.append(":")
-      out.append(number: part, width: 2)
-    }
-  }
-
-  /// Returns the ISO form of a date or a timestamp. JSON uses a `T` between the date and the time.
-  static func format(_ value: Int64, as type: SQLType, in zone: SQLTimeZone, forJSON: Bool = false) -> [UInt8] {
-    guard !value.isInfiniteTime else { return Array((value < 0 ? "-infinity" : "infinity").utf8) }
-    let (date, time) =
-      type == .date ? (CivilDate(days: value), 0) : split(type == .timestamp ? value : zone.local(value))
-    var out: [UInt8] = []
-    date.append(to: &out)
-    if type != .date {
-      out.append(forJSON ? "T" : " ")
-      appendTime(UInt64(time), to: &out)
-    }
-    if type == .timestamptz { appendOffset(seconds: zone.offset(at: value), forcingMinutes: forJSON, to: &out) }
-    if date.year <= 0 { out.append(" BC") }
-    return out
   }
 }

@@ -1,0 +1,31 @@
+import Foundation
+import Testing
+
+@testable import TestSQL
+
+/// What the scripts `dates.sql` and `templates.sql` cannot compare with PostgreSQL.
+@Suite struct DateTimeTests {
+  @Test func aViewRefusesALiteralThatOtherSessionsWouldReadDifferently() {
+    let results = MemoryNode().run([
+      "set datestyle = dmy; set intervalstyle = sql_standard",
+      "create view v as select date '01/02/2024'", "create view v as select interval '-1 2:00'",
+      "create view v as select date '2024-02-01', interval '-1 -2:00'",
+    ])
+    #expect(results.dropFirst() == [["ERROR 0A000"], ["ERROR 0A000"], ["CREATE VIEW"]])
+  }
+
+  @Test func theMachinesOwnZoneHasNoName() {
+    #expect(MemoryNode().run("set timezone = 'localtime'") == ["ERROR 22023"])
+  }
+
+  @Test func aMissingDatabaseHasNoRegions() throws {
+    #expect(try ZoneDatabase(directory: "/nonexistent").zone(named: "Asia/Tokyo") == nil)
+  }
+
+  @Test func aTruncatedZoneFileIsRejected() throws {
+    let bytes = Array(try Data(contentsOf: URL(filePath: "/usr/share/zoneinfo/Asia/Tokyo")))
+    #expect(ZoneRules(tzif: bytes)?.type(at: 0) == LocalTimeType(offset: 9 * 3_600, abbreviation: "JST"))
+    let footerBytes = "\nJST-9\n".utf8.count
+    for count in 0..<bytes.count - footerBytes { #expect(ZoneRules(tzif: Array(bytes[..<count])) == nil) }
+  }
+}
