@@ -65,6 +65,7 @@ struct Filestored: ParsableCommand {
   @Option(help: "Log format: text or json.") var logFormat: String?
   @Option(help: "Log the SQL statements that take at least this long, such as 250ms, or off.")
   var slowStatement: String?
+  @Option(help: "Refresh the statistics of SQL tables automatically: on or off.") var autoAnalyze: String?
 
   func run() throws {
     let code = runNode(config: config, flags: flags, checkOnly: check)
@@ -83,6 +84,7 @@ struct Filestored: ParsableCommand {
       (.connections, connections), (.logFormat, logFormat), (.transactionIdleTimeout, transactionIdleTimeout),
       (.otlpEndpoint, otlpEndpoint), (.otlpCA, otlpCa), (.traceSample, traceSample),
       (.transactionTimeout, transactionTimeout), (.transactionSize, transactionSize), (.slowStatement, slowStatement),
+      (.autoAnalyze, autoAnalyze),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }
   }

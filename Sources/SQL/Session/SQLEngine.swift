@@ -17,7 +17,7 @@ package final class SQLEngine: Sendable {
   let spillDirectory: String?
   let spillSpace: MemoryPool
   let resultCache: ResultCache
-  let staleStatistics = StaleStatistics()
+  let staleStatistics: StaleStatistics
   let policies = PolicyCache()
   let audit: AuditSink
   package let monitor: StatementMonitor
@@ -27,11 +27,13 @@ package final class SQLEngine: Sendable {
 
   static let postgresVersion = (text: "15.0", number: 150_000)
 
-  /// The nonce must be random.
+  /// The nonce must be random. Without `autoAnalyze`, only ANALYZE refreshes statistics.
   package init(
     version: String, budget: StatementBudget, resultCacheBytes: Int, nonce: UInt32, spillDirectory: String? = nil,
-    audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil)
+    audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil),
+    autoAnalyze: Bool = true
   ) {
+    staleStatistics = StaleStatistics(isEnabled: autoAnalyze)
     (self.audit, self.monitor) = (audit, monitor)
     (self.spillDirectory, spillSpace) = (spillDirectory, budget.spillSpace)
     (serverVersion, self.nonce) = ("\(Self.postgresVersion.text) (FileStore \(version))", Int64(nonce))

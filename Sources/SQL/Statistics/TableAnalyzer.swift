@@ -83,6 +83,7 @@ final class StaleStatistics: Sendable {
     var stale: [Table] = []
   }
 
+  private let isEnabled: Bool
   private let state = Mutex(State())
 
   /// Statistics are stale once this many rows, and this share of the table, have changed.
@@ -90,9 +91,13 @@ final class StaleStatistics: Sendable {
   private static let changedShare = 0.2
   private static let tablesMax = 100_000
 
+  /// Unless it is enabled, no table ever becomes stale.
+  init(isEnabled: Bool) { self.isEnabled = isEnabled }
+
   /// Returns true if a table has just become stale.
   func note(_ changes: [OID: Int], in database: DatabaseDescriptor, _ catalog: StoredCatalog) -> Bool {
-    state.withLock { state in
+    guard isEnabled else { return false }
+    return state.withLock { state in
       let count = state.stale.count
       if state.changedRows.count > Self.tablesMax { state.changedRows = [:] }
       for (oid, rows) in changes {

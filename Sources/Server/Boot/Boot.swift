@@ -165,7 +165,8 @@ package enum Boot {
       cluster: first.identity.cluster, node: configuration.node, to: configuration.node,
       incarnation: first.identity.incarnation, boot: first.start.boot.number, nonce: first.start.boot.nonce)
     (hello.address, hello.laneCount) = (configuration.advertise, laneCount)
-    let sessions = SharedSessionState(sqlBytes: edge.sqlBytesMax, directory: configuration.data)
+    let sessions = SharedSessionState(
+      sqlBytes: edge.sqlBytesMax, directory: configuration.data, autoAnalyze: configuration.autoAnalyze)
     sessions.monitor.setSlowThreshold(configuration.slowStatement)
     let group = try reading { () throws(SystemError) in
       try LaneGroup(count: laneCount, activeCount: configuration.cores, eventLog: eventLog, sessions: sessions)

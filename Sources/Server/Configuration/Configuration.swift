@@ -51,6 +51,8 @@ package struct Configuration: Sendable {
   package var scrubEvery = Nanoseconds.seconds(168 * 3600)
   /// SQL statements that take at least this long are logged. Nil disables this.
   package var slowStatement: Nanoseconds? = .seconds(1)
+  /// Whether the node refreshes the statistics of the tables that its SQL sessions have changed.
+  package var autoAnalyze = true
   /// The rate limit for snapshots, in bytes per second. The other catch-up rates are derived from it.
   package var catchUpRate = NodeLimits().snapshotBytesPerSecond
   /// The raw device that holds the page file and the log. Nil if they are in the data directory.
@@ -186,6 +188,7 @@ package struct Configuration: Sendable {
     case .changeRetentionSize: changes.retainedBytesMax = try parseSize(text)
     case .scrubEvery: scrubEvery = try parseScrubTime(text)
     case .slowStatement: slowStatement = try parseSlowStatement(text)
+    case .autoAnalyze: autoAnalyze = try parseSwitch(text)
     case .catchUpRate: catchUpRate = try parseRate(text)
     case .device: device = text == "none" ? nil : text
     case .diskLimit: diskLimit = text == "none" ? nil : try parseSize(text)
@@ -400,6 +403,7 @@ extension Configuration {
       case .balance: balance ? "on" : "off"
       case .deadAfter: formatTime(deadAfter)
       case .slowStatement: slowStatement.map { "\($0.wholeMilliseconds)ms" } ?? "off"
+      case .autoAnalyze: autoAnalyze ? "on" : "off"
       case .otlpEndpoint: tracing.endpoint.map(formatText) ?? "none"
       case .otlpCA: tracing.authorityFile.map(formatText) ?? "none"
       case .traceSample: String(tracing.sampleRatio)

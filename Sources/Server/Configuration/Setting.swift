@@ -24,6 +24,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case faults, insecure, log
   case logFormat = "log-format"
   case slowStatement = "slow-statement"
+  case autoAnalyze = "auto-analyze"
 
   /// `FILESTORED_DISK_LIMIT` for `disk-limit`.
   package var environmentName: String {

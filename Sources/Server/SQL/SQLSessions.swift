@@ -71,7 +71,8 @@ final class SQLSessions {
     engine = SQLEngine(
       version: Boot.version, budget: shared.statementBudget,
       resultCacheBytes: shared.resultCacheBytes / limits.laneCount,
-      nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory, audit: audit, monitor: shared.monitor)
+      nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory, audit: audit, monitor: shared.monitor,
+      autoAnalyze: shared.autoAnalyze)
   }
 
   /// The number of clients' sessions.

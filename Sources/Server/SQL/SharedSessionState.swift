@@ -9,9 +9,12 @@ package final class SharedSessionState: Sendable {
   let statementBudget: StatementBudget
   /// The size of the result caches of all lanes together, in bytes.
   let resultCacheBytes: Int
+  /// The setting `auto-analyze`.
+  let autoAnalyze: Bool
 
   /// `sqlBytes` is the memory for statements and cached results. Without a directory, the audit queue is only in memory.
-  package init(sqlBytes: Int = EdgeLimits().sqlBytesMax, directory: String? = nil) {
+  package init(sqlBytes: Int = EdgeLimits().sqlBytesMax, directory: String? = nil, autoAnalyze: Bool = true) {
+    self.autoAnalyze = autoAnalyze
     resultCacheBytes = sqlBytes / 16
     statementBudget = StatementBudget(bytes: sqlBytes - sqlBytes / 16)
     auditQueue = AuditQueue(directory: directory)
