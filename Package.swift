@@ -115,7 +115,7 @@ let package = Package(
     target(
       "FSSQL", ["FSAPI", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables", "FSCPgQuery", "FSCPCRE2", "FSCOpenSSL"],
       hot),
-    target("FSPGWire", ["FSSQL", "FSEncoding"], hot),
+    target("FSPGWire", ["FSSQL", "FSEncoding", "FSPrimitives"], hot),
 
     // I/O and cryptography
     target("FSRing", ["FSPrimitives", "FSCLinux", "FSCURing", "FSCNuma"]),

@@ -1,10 +1,13 @@
 import FSEncoding
+import FSPrimitives
 import FSSQL
 
 /// An authenticated connection, as the session's thread sees it.
 package protocol WireStream: AnyObject {
   /// Blocks until there is input. Returns nil if the connection is closed or the session has to end.
   func read() -> [UInt8]?
+  /// Blocks until `read` would not block. Returns false if the deadline passes first.
+  func waitForInput(until deadline: Instant) -> Bool
   /// Blocks while too much output is waiting. Returns false if the connection is closed.
   func write(_ bytes: [UInt8]) -> Bool
 }
@@ -22,6 +25,8 @@ package final class Backend {
   private var messageMemory: AnyObject?
   /// After an error in an extended query, messages are discarded until Sync.
   private var skipsToSync = false
+  /// When the session ends unless a whole message has arrived. Set only while it is ready for a query.
+  private var idleDeadline: Instant?
 
   /// Enough for the largest value, with its encoding.
   private static let messageBytesMax = 2 * SQLLimits.valueBytesMax + 65_536
@@ -64,6 +69,7 @@ package final class Backend {
 
   private func fill(to count: Int) throws {
     while input.count - offset < count {
+      if let idleDeadline, let session, !stream.waitForInput(until: idleDeadline) { throw session.idleTimeoutError }
       guard let more = stream.read() else { throw Self.closed }
       if offset == input.count {
         input = more
@@ -92,6 +98,7 @@ package final class Backend {
       }
     }
     try fill(to: 1 + length)
+    idleDeadline = nil
     defer { offset += 1 + length }
     return (Unicode.Scalar(input[offset]), input[(offset + 5)..<(offset + 1 + length)])
   }
@@ -107,6 +114,7 @@ package final class Backend {
       $0.append(UInt8(ascii: session.status == .idle ? "I" : session.status == .inBlock ? "T" : "E"))
     }
     try flush()
+    idleDeadline = session.idleDeadline
   }
 
   // MARK: - Messages

@@ -66,6 +66,10 @@ struct Filestored: ParsableCommand {
   @Option(help: "Log the SQL statements that take at least this long, such as 250ms, or off.")
   var slowStatement: String?
   @Option(help: "Refresh the statistics of SQL tables automatically: on or off.") var autoAnalyze: String?
+  @Option(help: "End an SQL session that is idle in a transaction for this long, such as 5m, or off.")
+  var idleInTransactionSessionTimeout: String?
+  @Option(help: "End an SQL session that is idle outside a transaction for this long, such as 8h, or off.")
+  var idleSessionTimeout: String?
 
   func run() throws {
     let code = runNode(config: config, flags: flags, checkOnly: check)
@@ -84,7 +88,8 @@ struct Filestored: ParsableCommand {
       (.connections, connections), (.logFormat, logFormat), (.transactionIdleTimeout, transactionIdleTimeout),
       (.otlpEndpoint, otlpEndpoint), (.otlpCA, otlpCa), (.traceSample, traceSample),
       (.transactionTimeout, transactionTimeout), (.transactionSize, transactionSize), (.slowStatement, slowStatement),
-      (.autoAnalyze, autoAnalyze),
+      (.autoAnalyze, autoAnalyze), (.idleInTransactionSessionTimeout, idleInTransactionSessionTimeout),
+      (.idleSessionTimeout, idleSessionTimeout),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }
   }

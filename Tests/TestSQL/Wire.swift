@@ -1,4 +1,5 @@
 import FSPGWire
+import FSPrimitives
 import FSSQL
 import Foundation
 
@@ -70,6 +71,7 @@ private final class RecordedStream: WireStream, @unchecked Sendable {
   var output: [UInt8] = []
 
   func read() -> [UInt8]? { input.take() }
+  func waitForInput(until deadline: Instant) -> Bool { true }
 
   func write(_ bytes: [UInt8]) -> Bool {
     output += bytes

@@ -1,4 +1,5 @@
 import FSAPI
+import FSPrimitives
 
 /// One client's session. Its methods correspond to the messages of PostgreSQL's protocol, and must be called on one thread with
 /// a stack of `SQLLimits.stackBytes`.
@@ -62,6 +63,22 @@ package final class Session {
   }
 
   package var status: Status { blocks.status }
+
+  /// The time by which a client that is idle from now on must send its next message, or nil if there is no limit.
+  package var idleDeadline: Instant? {
+    let timeout =
+      status == .idle ? state.settings.current.idleSessionTimeout : state.settings.current.idleInTransactionTimeout
+    return timeout.map { state.host.now + $0 }
+  }
+
+  /// The fatal error that ends the session at `idleDeadline`.
+  package var idleTimeoutError: SQLError {
+    let error =
+      status == .idle
+      ? SQLError(.idleSessionTimeout, "terminating connection due to idle-session timeout")
+      : SQLError(.idleInTransactionSessionTimeout, "terminating connection due to idle-in-transaction timeout")
+    return error.with(severity: .fatal)
+  }
 
   /// Counts memory against the node's budget until the result is released. Throws 53200.
   package func reserveMemory(_ bytes: Int) throws -> AnyObject {

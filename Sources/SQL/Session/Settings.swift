@@ -32,6 +32,8 @@ struct Settings {
   private(set) var searchPath = ["$user", "public"]
   private(set) var statementTimeout: Nanoseconds?
   private(set) var lockTimeout: Nanoseconds?
+  private(set) var idleInTransactionTimeout: Nanoseconds?
+  private(set) var idleSessionTimeout: Nanoseconds?
   private(set) var slowStatementThreshold: Nanoseconds?
   private(set) var isolation = Isolation.readCommitted
   private(set) var isReadOnly = false
@@ -70,6 +72,8 @@ struct Settings {
     Definition("default_transaction_deferrable", "off", boolean),
     Definition("enable_result_cache", "on", boolean),
     Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
+    Definition("idle_in_transaction_session_timeout", "0", duration),
+    Definition("idle_session_timeout", "0", duration),
     Definition("lock_timeout", "0", duration),
     Definition("role", "none") { $0 },
     Definition("log_min_duration_statement", "-1") { $0 == "-1" ? $0 : duration($0) },
@@ -85,7 +89,6 @@ struct Settings {
     Definition("client_encoding", only: "UTF8", accepts: isUTF8),
     Definition("default_table_access_method", only: "heap"),
     Definition("default_tablespace", only: ""),
-    Definition("idle_in_transaction_session_timeout", only: "0"),
     Definition("password_encryption", only: "scram-sha-256"),
     Definition("standard_conforming_strings", only: "on") { TextFormat.boolean($0) == true },
     Definition("transaction_timeout", only: "0"),
@@ -200,6 +203,8 @@ struct Settings {
     case "statement_timeout": statementTimeout = timeout
     case "traceparent": traceParent = TraceParent(canonical.utf8)
     case "lock_timeout": lockTimeout = timeout
+    case "idle_in_transaction_session_timeout": idleInTransactionTimeout = timeout
+    case "idle_session_timeout": idleSessionTimeout = timeout
     case "log_min_duration_statement": slowStatementThreshold = canonical == "-1" ? nil : timeout ?? .zero
     case "work_mem": workMemory = (Self.kilobytes(canonical) ?? 64) << 10
     case "default_transaction_isolation": isolation = Isolation(sql: canonical) ?? .readCommitted

@@ -160,6 +160,8 @@ package enum Boot {
     budget.apply(to: &edge)
     edge = limits ?? edge
     (edge.spillDirectory, edge.laneCount) = (configuration.data, laneCount)
+    edge.sqlIdleInTransactionTime = configuration.idleInTransactionSessionTimeout
+    edge.sqlIdleTime = configuration.idleSessionTimeout
     limitConnections(&edge, log)
     var hello = Hello(
       cluster: first.identity.cluster, node: configuration.node, to: configuration.node,

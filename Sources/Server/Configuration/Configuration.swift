@@ -53,6 +53,9 @@ package struct Configuration: Sendable {
   package var slowStatement: Nanoseconds? = .seconds(1)
   /// Whether the node refreshes the statistics of the tables that its SQL sessions have changed.
   package var autoAnalyze = true
+  /// The defaults of the SQL parameters with these names. Nil means no limit.
+  package var idleInTransactionSessionTimeout: Nanoseconds?
+  package var idleSessionTimeout: Nanoseconds?
   /// The rate limit for snapshots, in bytes per second. The other catch-up rates are derived from it.
   package var catchUpRate = NodeLimits().snapshotBytesPerSecond
   /// The raw device that holds the page file and the log. Nil if they are in the data directory.
@@ -188,6 +191,8 @@ package struct Configuration: Sendable {
     case .changeRetentionSize: changes.retainedBytesMax = try parseSize(text)
     case .scrubEvery: scrubEvery = try parseScrubTime(text)
     case .slowStatement: slowStatement = try parseSlowStatement(text)
+    case .idleInTransactionSessionTimeout: idleInTransactionSessionTimeout = try parseIdleTime(text)
+    case .idleSessionTimeout: idleSessionTimeout = try parseIdleTime(text)
     case .autoAnalyze: autoAnalyze = try parseSwitch(text)
     case .catchUpRate: catchUpRate = try parseRate(text)
     case .device: device = text == "none" ? nil : text
@@ -249,6 +254,13 @@ extension Configuration {
   private func parseLongTime(_ text: String) throws(ValueError) -> Nanoseconds {
     if let time = parseTime(text), Self.longTimeRange.contains(time) { return time }
     throw ValueError("expected a duration from 1s to 168h, such as 30s, 5m or 2h")
+  }
+
+  /// Returns nil for `off`.
+  private func parseIdleTime(_ text: String) throws(ValueError) -> Nanoseconds? {
+    if text == "off" { return nil }
+    if let time = parseTime(text), Self.longTimeRange.contains(time) { return time }
+    throw ValueError("expected `off` or a duration from 1s to 168h, such as 30s, 5m or 2h")
   }
 
   private func parseDeadTime(_ text: String) throws(ValueError) -> Nanoseconds {
@@ -403,6 +415,8 @@ extension Configuration {
       case .balance: balance ? "on" : "off"
       case .deadAfter: formatTime(deadAfter)
       case .slowStatement: slowStatement.map { "\($0.wholeMilliseconds)ms" } ?? "off"
+      case .idleInTransactionSessionTimeout: idleInTransactionSessionTimeout.map(formatTime) ?? "off"
+      case .idleSessionTimeout: idleSessionTimeout.map(formatTime) ?? "off"
       case .autoAnalyze: autoAnalyze ? "on" : "off"
       case .otlpEndpoint: tracing.endpoint.map(formatText) ?? "none"
       case .otlpCA: tracing.authorityFile.map(formatText) ?? "none"

@@ -24,6 +24,8 @@ package enum Setting: String, CaseIterable, Sendable {
   case faults, insecure, log
   case logFormat = "log-format"
   case slowStatement = "slow-statement"
+  case idleInTransactionSessionTimeout = "idle-in-transaction-session-timeout"
+  case idleSessionTimeout = "idle-session-timeout"
   case autoAnalyze = "auto-analyze"
 
   /// `FILESTORED_DISK_LIMIT` for `disk-limit`.

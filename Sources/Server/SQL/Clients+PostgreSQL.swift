@@ -220,6 +220,7 @@ extension Clients {
     guard admit(connection), let handshake = state.handshake else {
       throw SQLError(.tooManyConnections, "sorry, too many clients already")
     }
+    let request = withDefaultParameters(request)
     let thread: SessionThread
     do {
       thread = try sql.start(.connection, deliver: { [unowned self] in deliver($0, state, connection) }) {
@@ -230,6 +231,19 @@ extension Clients {
     sendHandshakeOutput(state, connection)
     (state.handshake, state.thread, connection.isOpened) = (nil, thread, true)
     state.isInputFull = !thread.deliver(input: handshake.input)
+  }
+
+  /// Puts the node's defaults before the client's parameters, which then take precedence.
+  private func withDefaultParameters(_ request: StartupRequest) -> StartupRequest {
+    let timeouts = [
+      ("idle_in_transaction_session_timeout", limits.sqlIdleInTransactionTime),
+      ("idle_session_timeout", limits.sqlIdleTime),
+    ]
+    var request = request
+    for case (let name, let timeout?) in timeouts {
+      request.parameters.insert((name, "\(timeout.wholeMilliseconds)ms"), at: 0)
+    }
+    return request
   }
 
   private func deliver(_ message: SessionThread.Message, _ state: PostgreSQLConnection, _ connection: Connection) {

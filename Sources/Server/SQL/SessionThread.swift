@@ -146,6 +146,11 @@ extension SessionThread: WireStream {
     return interruption == .terminated ? nil : bytes
   }
 
+  func waitForInput(until deadline: Instant) -> Bool {
+    func isReady() -> Bool { !input.isEmpty || interruption == .terminated }
+    return condition.wait(until: isReady, atMost: deadline - now, then: isReady)
+  }
+
   func write(_ bytes: [UInt8]) -> Bool {
     let isOpen = condition.wait(until: { unsentBytes <= Self.bufferBytesMax || isDisconnected }) {
       unsentBytes += bytes.count
