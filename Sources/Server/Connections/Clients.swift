@@ -17,7 +17,7 @@ import Logging
 /// have completed and its queued input has been handled. A peer's input is never queued.
 /// Each request gets exactly one response, unless its stream has closed. `EdgeLimits` bounds
 /// everything: a client that does not read its responses is not read from, and a client that does not finish a
-/// handshake, a request or a read in time is disconnected.
+/// handshake, a request or a read of a response in time is disconnected.
 package final class Clients {
   let ring: Ring
   let node: Node
@@ -412,6 +412,11 @@ package final class Clients {
       logThrottled(.info, "closed a connection: handshake timed out")
       return end(connection)
     }
+    if let state = connection.postgreSQL, state.thread != nil {
+      checkCredentials(state, connection)
+      // Its client may pause for any time, as pg_dump does when its output is not read, unless others need the buffer.
+      guard admission.isBufferFull else { return }
+    }
     if connection.socket.isSending && now - connection.sendingSince > limits.stalledTime || isWindowClosed(connection) {
       counters.stalled += 1
       logThrottled(.info, "closed a connection: the client stopped reading")
@@ -421,7 +426,7 @@ package final class Clients {
       if now - connection.lastReceived > Link.silenceMax { end(connection) }
       return
     }
-    if let state = connection.postgreSQL { return checkCredentials(state, connection) }
+    guard connection.postgreSQL == nil else { return }
     if let session = connection.transport.session, session.openStreams > 0 {
       serveHealthWatches(connection)
       checkFeeds(connection, session)

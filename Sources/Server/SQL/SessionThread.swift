@@ -44,6 +44,8 @@ final class SessionThread: @unchecked Sendable {
 
   /// The bytes that may wait in each direction.
   private static let bufferBytesMax = 128 << 10
+  /// A terminated session may exceed the limit by a message of this size, so that the client can read why it has ended.
+  private static let lastMessageBytesMax = 1 << 10
   /// Statements must not take the processor from the node's thread.
   private static let niceness: Int32 = 10
 
@@ -152,9 +154,13 @@ extension SessionThread: WireStream {
   }
 
   func write(_ bytes: [UInt8]) -> Bool {
-    let isOpen = condition.wait(until: { unsentBytes <= Self.bufferBytesMax || isDisconnected }) {
+    // A terminated session does not wait for a client that has stopped reading.
+    let isOpen = condition.wait(until: { unsentBytes <= Self.bufferBytesMax || interruption == .terminated }) {
+      guard !isDisconnected, unsentBytes <= Self.bufferBytesMax || bytes.count <= Self.lastMessageBytesMax else {
+        return false
+      }
       unsentBytes += bytes.count
-      return !isDisconnected
+      return true
     }
     if isOpen { queue.send((id, .output(bytes))) }
     return isOpen
