@@ -20,6 +20,13 @@ extension Clients {
       isAdministrator: connection.cachedToken.isAdministrator)
   }
 
+  /// Whether the user of an authenticated request is a superuser, as far as the node knows. This decides only who gets
+  /// reserved capacity, and grants no right.
+  func isSuperuser(_ view: RequestView, _ connection: Connection) -> Bool {
+    let caller = caller(view, connection)
+    return caller.isAdministrator || access.lease.policy.role(named: caller.user)?.isSuperuser == true
+  }
+
   private var cannotReadPolicy: Bool { access.lease.isCutOff(at: now) || !node.knowsSystemLeader }
 
   /// Processes a request again later, unless its deadline has passed.
@@ -186,7 +193,7 @@ extension Clients {
       if case .replied(let reply) = message { respond(reply, to: request) }
     }
     if let problem = endOfService { return respond(problem, to: handle, session) }
-    guard sql.count(of: .statement) < limits.sqlRequestsMax,
+    guard canStartStatement(view, connection),
       (try? sql.start(.statement, deliver: deliver) { [call = known] thread, engine, _ in
         thread.reply(
           AccessService(engine: engine, host: thread, user: user, timeout: .milliseconds(timeout)).serve(call))

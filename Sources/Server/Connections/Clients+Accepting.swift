@@ -122,8 +122,8 @@ extension Clients {
   func admit(_ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) -> Bool {
     connection.isAuthenticated = true
     if isDraining { session.drain() }
-    if connection.isInReserve, reachedConnectionLimit != nil, ConnectionReserve.serves(view),
-      reserve.admitsOperatorRequest
+    if connection.isInReserve, reachedConnectionLimit != nil, reserve.admitsOperatorRequest,
+      ConnectionReserve.serves(view, isSuperuser: isSuperuser(view, connection))
     {
       return true
     }

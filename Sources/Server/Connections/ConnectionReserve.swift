@@ -22,6 +22,9 @@ struct ConnectionReserve {
   private static let idleTime = Nanoseconds.milliseconds(500)
   private static let totalTime = Nanoseconds.seconds(2)
 
+  /// As with PostgreSQL's `superuser_reserved_connections`.
+  static let superuserSessionsMax = 3
+
   init(capacity: Int) { self.capacity = capacity }
 
   var count: Int { connections.count { $0.peer == nil } }
@@ -30,6 +33,11 @@ struct ConnectionReserve {
   /// Whether another operator request may start. Such a request protects its connection from eviction for as long as it
   /// waits, so half of the reserve is left to probes and peers.
   var admitsOperatorRequest: Bool { connections.count(where: \.awaitsReply) <= capacity / 2 }
+
+  /// Whether another superuser may start an SQL session, which then stays in the reserve until it ends.
+  var admitsSuperuserSession: Bool {
+    admitsOperatorRequest && connections.count { $0.postgreSQL?.thread != nil } < Self.superuserSessionsMax
+  }
 
   mutating func add(_ connection: Connection) {
     connection.isInReserve = true
@@ -54,13 +62,15 @@ struct ConnectionReserve {
     }
   }
 
-  /// Returns whether a request is about the cluster rather than its data. Watches are not, because they never end.
-  static func serves(_ view: RequestView) -> Bool {
+  /// Returns whether a request is about the cluster rather than its data. Watches are not, because they never end. A
+  /// superuser's SQL is served too, because that is how sessions are ended and users are locked out.
+  static func serves(_ view: RequestView, isSuperuser: Bool) -> Bool {
     if CallFraming.hasCallType(view) { return view.path.starts(with: "/filestore.v1.Cluster/") }
     switch Router.route(RequestHead(view)) {
     case .operation(let operation): return serves(operation)
     case .probe, .certificates, .encryption, .linkIdentity, .faults, .diagnostics: return true
-    case .stream, .watchShards, .feed, .sql, .access, .openAPI, .profile, .rejected: return false
+    case .sql, .access: return isSuperuser
+    case .stream, .watchShards, .feed, .openAPI, .profile, .rejected: return false
     }
   }
 
@@ -69,6 +79,7 @@ struct ConnectionReserve {
     case .clusterStatus, .nodesStatus, .listShards, .listJobs, .job, .transferLeadership, .setNode, .removeNode,
       .changeMembers, .recover, .revoke, .listTables, .listSnapshots, .releaseSnapshot, .diagnostics:
       true
+    case .transaction(let call): call.action == .list
     case .scan(let query): query.table == "fs_nodes"
     default: false
     }

@@ -40,6 +40,8 @@ package struct EdgeLimits: Sendable {
   package var sqlBytesMax = 256 << 20
   /// The SQL statements from HTTP and gRPC that may run at once. Each has a thread.
   package var sqlRequestsMax = 256
+  /// The further statements that only superusers may run.
+  package var superuserRequestsMax = 8
   /// The defaults of `idle_in_transaction_session_timeout` and `idle_session_timeout`. Nil means no limit.
   package var sqlIdleInTransactionTime: Nanoseconds?
   package var sqlIdleTime: Nanoseconds?

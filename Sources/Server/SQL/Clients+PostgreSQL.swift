@@ -206,19 +206,23 @@ extension Clients {
       throw SQLError(.invalidAuthorization, message)
     }
     (state.user, state.incarnation) = (request.user, role.incarnation)
-    try startSession(request, state, connection)
+    try startSession(request, isSuperuser: role.isSuperuser, state, connection)
     if access.isAuditing {
       access.auditor.record(.login, state.credentials.method, user: request.user, address: connection.address)
     }
     return true
   }
 
-  private func startSession(_ request: StartupRequest, _ state: PostgreSQLConnection, _ connection: Connection) throws {
+  private func startSession(
+    _ request: StartupRequest, isSuperuser: Bool, _ state: PostgreSQLConnection, _ connection: Connection
+  ) throws {
     guard !isDraining else {
       throw SQLError(.cannotConnectNow, "the node is shutting down", hint: "Connect to another node.")
     }
-    guard admit(connection), let handshake = state.handshake else {
-      throw SQLError(.tooManyConnections, "sorry, too many clients already")
+    guard admit(connection) || isSuperuser && reserve.admitsSuperuserSession, let handshake = state.handshake else {
+      throw SQLError(
+        .tooManyConnections, "sorry, too many clients already",
+        hint: "Connect to another node. A superuser can end sessions with `fscluster sql` and pg_terminate_backend.")
     }
     let request = withDefaultParameters(request)
     let thread: SessionThread

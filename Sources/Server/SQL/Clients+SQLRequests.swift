@@ -27,9 +27,7 @@ extension Clients {
   ) {
     if let problem = endOfService ?? overload(.scan, connection) { return respond(problem, to: handle, session) }
     let tooMany = Problem.overloaded("too many SQL statements are running")
-    guard sql.count(of: .statement) < limits.sqlRequestsMax else {
-      return respond(tooMany, to: handle, session)
-    }
+    guard canStartStatement(view, connection) else { return respond(tooMany, to: handle, session) }
     let timeout: UInt64
     switch scheduler.admit(
       .statement(bytes: view.body.count),
@@ -55,6 +53,13 @@ extension Clients {
     } catch { return respond(tooMany, to: handle, session) }
     connection.statements[handle.rawValue] = response
     session.dropBody(handle)
+  }
+
+  /// Whether a thread is available for this request's statement. Some are reserved for superusers.
+  func canStartStatement(_ view: RequestView, _ connection: Connection) -> Bool {
+    let running = sql.count(of: .statement)
+    return running < limits.sqlRequestsMax
+      || running < limits.sqlRequestsMax + limits.superuserRequestsMax && isSuperuser(view, connection)
   }
 
   private func deliver(
