@@ -102,6 +102,9 @@ final class StatementTracker {
     }
   }
 
+  /// Shows the database to which the session has connected.
+  func noteDatabase() { publish(at: session.host.wallTime) }
+
   /// Shows a change of state that happened outside a statement.
   func noteIdle() {
     guard published.map({ $0 != (session.settingsVersion, blocks.status) }) ?? true else { return }

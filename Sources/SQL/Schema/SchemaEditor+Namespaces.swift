@@ -45,9 +45,8 @@ extension SchemaEditor {
     return schema
   }
 
-  /// Databases share the namespace of schema 1, which does not exist.
   private func lockDatabase(_ name: String) throws -> DatabaseDescriptor? {
-    try lock([.name(schema: 1, name)])
+    try lock([.databaseName(name)])
     return names.catalog.stored.databases.first { $0.name == name }
   }
 
@@ -65,7 +64,7 @@ extension SchemaEditor {
     try ObjectAccess(session).created(Securable(database), owner: owner)
   }
 
-  func dropDatabase(_ name: String, ifExists: Bool) throws {
+  func dropDatabase(_ name: String, ifExists: Bool, forces: Bool) throws {
     guard let database = try lockDatabase(name) else {
       return try skip(SQLError(.invalidCatalogName, "database \"\(name)\" does not exist"), if: ifExists)
     }
@@ -73,6 +72,9 @@ extension SchemaEditor {
     guard let token = database.token, database != session.database else {
       throw SQLError(.objectInUse, "cannot drop the default or the currently open database")
     }
+    let occupancy = DatabaseOccupancy(session)
+    try occupancy.requireVacancy(of: database, terminates: forces)
+    try occupancy.seal(database)
     try ObjectAccess(session).dropped(Securable(database))
     try write(.object(database.oid), nil)
     try write(.droppedDatabase(token), [])

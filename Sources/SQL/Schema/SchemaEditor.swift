@@ -56,7 +56,7 @@ struct SchemaEditor {
     case .drop(let kind, let names, let ifExists, let cascades):
       try ObjectDropper(self, cascades: cascades).drop(kind, names, ifExists: ifExists)
     case .createDatabase(let name, let owner): try createDatabase(name, owner: owner.name(in: session))
-    case .dropDatabase(let name, let ifExists): try dropDatabase(name, ifExists: ifExists)
+    case .dropDatabase(let name, let ifExists, let forces): try dropDatabase(name, ifExists: ifExists, forces: forces)
     }
     return definition.tag
   }

@@ -52,14 +52,17 @@ package final class Session {
   }
 
   private func use(_ database: String) throws {
-    guard let found = try state.databases().first(where: { $0.name == database }) else {
+    let exists = try DatabaseOccupancy(state).enter(database) { found in
+      state.database = found
+      tracker.noteDatabase()
+    }
+    guard exists else {
       // Tools connect to this database in order to create or drop another.
       if database == "postgres" { return }
       throw SQLError(
         .invalidCatalogName, "database \"\(database)\" does not exist",
         hint: "The default database is \(state.database.name).")
     }
-    state.database = found
   }
 
   package var status: Status { blocks.status }

@@ -108,9 +108,7 @@ final class Transaction {
   /// Returns nil if no object has ever been created in the default database.
   private func existingCatalogTable() throws -> CatalogTable? {
     let table = CatalogTable(database, in: session.engine.directory)
-    guard table != nil || database == .standard else {
-      throw SQLError(.invalidCatalogName, "database \"\(database.name)\" was dropped").with(severity: .fatal)
-    }
+    guard table != nil || database == .standard else { throw SQLError.dropped(database) }
     return table
   }
 
@@ -205,6 +203,7 @@ final class Transaction {
   private func loadCatalog() throws {
     let loaded =
       try existingCatalogTable().map { try StoredCatalog.load($0, through: storage, reusing: stored) } ?? .empty
+    guard loaded.version != DatabaseOccupancy.sealedVersion else { throw SQLError.dropped(database) }
     (stored, isCatalogChecked, needsReload) = (
       changesCatalog ? loaded : session.engine.publish(loaded, of: database), true, false
     )
@@ -320,7 +319,8 @@ final class Transaction {
     try policyChange.write(session)
     if changesCatalog {
       storage.beginStatement()
-      _ = try storage.lock([catalogTable().key(.version)], SessionLock(.update))
+      let version = try storage.lock([catalogTable().key(.version)], SessionLock(.update))[0]
+      guard version != DatabaseOccupancy.sealedVersion else { throw SQLError.dropped(database) }
       // The timestamp alone could recur in a cluster that was restored from a backup.
       try writeCatalog(.version, Array("\(storage.beginTimestamp ?? .zero)/\(session.host.random())".utf8))
     }

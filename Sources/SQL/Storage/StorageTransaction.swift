@@ -172,6 +172,12 @@ final class StorageTransaction {
     try execute([.rollBackTo(savepoint: name)])
   }
 
+  /// Makes `commit` merely release the locks, which needs no Raft command. The transaction must not have written.
+  func abandonLocks() {
+    precondition(!hasWritten, "a transaction that abandons its locks has no writes")
+    mustCommit = false
+  }
+
   /// Throws 40003 if the outcome is unknown. After any other error, the transaction was rolled back.
   func commit() throws {
     if let failure { throw failure }

@@ -34,8 +34,9 @@ extension Parser {
         cascades: truncate.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE)
     case PG_QUERY__NODE__NODE_CREATEDB_STMT: return try createDatabase(node.createdb_stmt.pointee)
     case PG_QUERY__NODE__NODE_DROPDB_STMT:
-      return .dropDatabase(
-        string(node.dropdb_stmt.pointee.dbname) ?? "", ifExists: node.dropdb_stmt.pointee.missing_ok != 0)
+      // FORCE is the only option in the grammar.
+      let drop = node.dropdb_stmt.pointee
+      return .dropDatabase(string(drop.dbname) ?? "", ifExists: drop.missing_ok != 0, forces: drop.n_options > 0)
     default: return try otherDefinition(pointer)
     }
   }

@@ -37,7 +37,7 @@ extension Syntax {
     case drop(ObjectKind, [Name], ifExists: Bool, cascades: Bool)
     case truncate([Name], restartsIdentity: Bool, cascades: Bool)
     case createDatabase(String, owner: RoleName)
-    case dropDatabase(String, ifExists: Bool)
+    case dropDatabase(String, ifExists: Bool, forces: Bool)
   }
 
   struct Column: Sendable {
