@@ -20,12 +20,15 @@ struct DatabaseOccupancy {
   static let sealedVersion = KeyValueTable.row(Array("dropped".utf8))
   /// How long a drop waits for sessions that are about to end, as in PostgreSQL.
   private static let exitTime = Nanoseconds.seconds(5)
+  private static let nameBytesMax = 63
   private static let pollInterval = Nanoseconds.milliseconds(100)
 
   init(_ session: SessionState) { self.session = session }
 
   /// Finds a database for a new session, and calls `register` with it before it can be dropped. Returns false if there is none.
   func enter(_ name: String, register: (DatabaseDescriptor) -> Void) throws -> Bool {
+    // Other names cannot exist, and would not be valid keys.
+    guard name.utf8.count <= Self.nameBytesMax, !name.utf8.contains(0) else { return false }
     guard let table = CatalogTable(.standard, in: session.engine.directory) else { return false }
     return try session.autonomously { storage in
       if !session.isStandby {
