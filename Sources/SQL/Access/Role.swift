@@ -12,7 +12,7 @@ package struct Role: Codable, Sendable {
   var name: String
   /// Distinguishes this role from a dropped one of the same name.
   package internal(set) var incarnation: UInt64 = 0
-  var isSuperuser = false
+  package internal(set) var isSuperuser = false
   var inherits = true
   var createsRoles = false
   var createsDatabases = false

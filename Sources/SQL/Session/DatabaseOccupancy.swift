@@ -1,5 +1,6 @@
 import FSAPI
 import FSPrimitives
+import FSSchema
 
 /// Keeps a database from being dropped while sessions are connected to it.
 ///
