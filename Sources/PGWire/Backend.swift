@@ -36,12 +36,15 @@ package final class Backend {
   package init(_ stream: any WireStream) { self.stream = stream }
 
   /// Runs until the client leaves or a fatal error occurs. An open transaction is rolled back.
-  package func run(engine: SQLEngine, host: any SessionHost, user: String, request: StartupRequest, key: CancelKey) {
+  package func run(
+    engine: SQLEngine, host: any SessionHost, user: String, credential: LoginCredential = .token,
+    request: StartupRequest, key: CancelKey
+  ) {
     do {
       output.message("R") { $0.appendBigEndian(Int32(0)) }
       let session = try Session(
         engine: engine, host: host, client: self, user: user, database: request.database,
-        parameters: request.parameters, processID: key.processID)
+        parameters: request.parameters, processID: key.processID, credential: credential)
       self.session = session
       defer { session.close() }
       output.message("K") { out in

@@ -87,6 +87,27 @@ import Testing
       ])
   }
 
+  @Test func anErrorInTheActionOfAForeignKeyShowsNoRowThatTheClientCannotRead() {
+    node.run("create role ann login; create table p (id integer primary key); insert into p values (1)")
+    node.run("create table c (id integer not null references p on delete set null, s text)")
+    node.run("insert into c values (1, 'hidden'); grant delete on p to ann")
+    func showsRow() -> Bool { node.exchange([.query("delete from p")])[0][0].body.contains("hidden".utf8) }
+    #expect(showsRow())
+    node.user = "ann"
+    #expect(node.run("delete from p") == ["ERROR 23502"])
+    #expect(!showsRow())
+  }
+
+  @Test func aVerifierWithTooManyIterationsIsNeitherStoredNorComputed() {
+    let key = String(repeating: "A", count: 43) + "="
+    func create(iterations: Int) -> [String] {
+      node.run("create role r\(iterations) password 'SCRAM-SHA-256$\(iterations):AAAA$\(key):\(key)'")
+    }
+    #expect(create(iterations: 100_000) == ["CREATE ROLE"])
+    #expect(create(iterations: 100_001) == ["ERROR 22023"])
+    #expect(!ScramVerifier(password: [1], salt: [2], iterations: 100_001).matches([1]))
+  }
+
   /// The proof and the signature were computed with Python's hashlib.
   @Test func scramAcceptsOnlyTheRightProof() throws {
     let salt = try #require(Array("W22ZaJ0SNY7soEsUEjb6gQ==".utf8).withUnsafeBytes(Base64.standard.decode))

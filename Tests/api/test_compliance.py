@@ -103,6 +103,8 @@ class AccessCommands(SecurityTest):
         self.fscluster("users", "create", "cy", "--password-stdin", input="it's: one\n")
         self.assertIn("cy", self.sql("select current_user", env=first).stdout)
         self.assertIn("401", self.sql("select 1", env=second, code=1).stderr)
+        holder = self.remote(FS_TOKEN=self.cluster.make_token("cy"))
+        self.assertIn("token", self.fscluster("users", "passwd", "cy", "--password-stdin", input="two\n", env=holder, code=1).stderr)
         self.assertNotIn("two", self.type_passwords(["users", "passwd", "cy"], first, "two", "two"))
         self.sql("select 1", env=second)
         self.sql("select 1", env=first, code=1)

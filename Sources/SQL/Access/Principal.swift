@@ -30,6 +30,14 @@ package final class Principal {
   /// Whether it may use SET ROLE, which needs no inheritance.
   func isMember(of role: String) -> Bool { isSuperuser || policy.roles(of: name, onlyInherited: false).contains(role) }
 
+  /// Whether it may grant a role to others because of WITH ADMIN OPTION, which needs no inheritance.
+  func hasAdminOption(on role: String) -> Bool {
+    isSuperuser
+      || policy.roles(of: name, onlyInherited: false).contains { member in
+        policy.role(named: member)?.memberships.contains { $0.role == role && $0.isAdministrator } == true
+      }
+  }
+
   func inherits(_ role: String, in database: OID) -> Bool {
     inherits(
       role == PredefinedRole.databaseOwner.rawValue ? policy.owner(of: Securable(database: database, name: "")) : role)

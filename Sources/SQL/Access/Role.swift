@@ -80,3 +80,8 @@ package struct IssuedToken: Codable, Sendable {
   var created: UInt64
   package internal(set) var expires: UInt64
 }
+
+/// What a user has presented in order to log in.
+package enum LoginCredential: String, Sendable {
+  case certificate, password, token
+}

@@ -52,12 +52,26 @@ struct RoleEditor {
     try require("permission denied") {
       $0.isSuperuser || $0.manages(name) || setsOnlyPassword && $0.name == name
     }
+    for case .password in options { try checkPasswordChange(of: role) }
     try apply(options, to: &role)
     guard name != Role.administratorName || role.isSuperuser && role.canLogIn else {
       throw SQLError(
         .insufficientPrivilege, "permission denied: role \"\(name)\" must remain a superuser that can log in")
     }
     try editor.save(role, isRestrictive: true)
+  }
+
+  /// A token must not replace or remove its own user's password: a thief could then issue tokens that outlast the stolen one.
+  /// A superuser can issue those anyway.
+  private func checkPasswordChange(of role: Role) throws {
+    guard session.credential == .token, role.password != nil, [session.loginUser, session.user].contains(role.name)
+    else {
+      return
+    }
+    try session.access.require(
+      "a session that has logged in with a token cannot change the password of role \"\(role.name)\"",
+      hint: "Log in with the current password, or ask an administrator to reset it."
+    ) { $0.isSuperuser }
   }
 
   private func apply(_ options: [Syntax.RoleOption], to role: inout Role) throws {
@@ -84,7 +98,8 @@ struct RoleEditor {
     }
     if let verifier = ScramVerifier(text: text) { return verifier }
     guard !text.hasPrefix(ScramExchange.mechanism + "$") else {
-      throw SQLError.invalidParameter("the SCRAM verifier is invalid, or has too many iterations")
+      throw SQLError.invalidParameter(
+        "the SCRAM verifier is invalid, or has more than \(ScramVerifier.iterationsMax) iterations")
     }
     guard text.utf8.allSatisfy({ $0 < 0x80 }), text.utf8.count != 35 || !text.hasPrefix("md5") else {
       throw SQLError.unsupported(
@@ -101,11 +116,8 @@ struct RoleEditor {
   private func administered(_ name: String) throws -> Role {
     let role = try editor.role(named: name)
     try require("must be superuser to alter superusers") { $0.isSuperuser || !role.isSuperuser }
-    try require("must have admin option on role \"\(name)\"") { principal in
-      principal.isSuperuser || principal.manages(name) && !role.isPredefined
-        || principal.policy.roles(of: principal.name, onlyInherited: false).contains { member in
-          principal.policy.role(named: member)?.memberships.contains { $0.role == name && $0.isAdministrator } == true
-        }
+    try require("must have admin option on role \"\(name)\"") {
+      $0.hasAdminOption(on: name) || $0.manages(name) && !role.isPredefined
     }
     return role
   }

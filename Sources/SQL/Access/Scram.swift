@@ -37,7 +37,7 @@ package struct ScramVerifier: Codable, Equatable, Sendable {
 
   private static let standardIterations = 4_096
   /// Bounds the work that a client can cause by sending a password over HTTP.
-  private static let iterationsMax = 1_000_000
+  static let iterationsMax = 100_000
 
   /// Hashes a password, which takes milliseconds.
   init(password: [UInt8], salt: [UInt8], iterations: Int = standardIterations) {
@@ -69,9 +69,11 @@ package struct ScramVerifier: Codable, Equatable, Sendable {
     (storedKey, serverKey) = ([], [])
   }
 
-  /// Hashes the password, which takes milliseconds.
+  /// Hashes the password, which takes milliseconds. No password matches a verifier with too many iterations, which
+  /// release 1.0.0 may have stored. Such a verifier still works with SCRAM, where the client does the hashing.
   package func matches(_ password: [UInt8]) -> Bool {
-    Digest.areEqual(Self(password: password, salt: salt, iterations: iterations).storedKey, storedKey)
+    iterations <= Self.iterationsMax
+      && Digest.areEqual(Self(password: password, salt: salt, iterations: iterations).storedKey, storedKey)
   }
 
   fileprivate var challenge: String { "s=\(String(utf8: Base64.standard.encode(salt))),i=\(iterations)" }

@@ -14,12 +14,43 @@ final class SessionAccess {
   private unowned let session: SessionState
   /// Whether the policy has been read since the statement began.
   var isConfirmed = false
+  /// The table's owner, while the session evaluates that table's stored expressions on the owner's behalf.
+  private(set) var actingOwner: String?
   private var cached: (principal: Principal, loginUser: String)?
 
   init(_ session: SessionState) { self.session = session }
 
   /// Whether nothing has to be checked.
   var isAdministrator: Bool { session.loginUser == Role.administratorName && session.user == Role.administratorName }
+
+  // MARK: - Acting as an owner
+
+  /// Runs `body` with the rights of a table's owner, who also becomes `current_user`.
+  ///
+  /// An owner chooses a table's defaults, checks and index expressions. Where another user's statement evaluates them without
+  /// naming the table as its target, they must neither gain that user's rights nor fail for lack of them.
+  func acting<Result>(asOwnerOf table: TableDescriptor, _ body: () throws -> Result) throws -> Result {
+    precondition(table.native == nil, "the descriptor of a table of the row API does not name its owner")
+    return try acting(as: table.owner, body)
+  }
+
+  private func acting<Result>(as owner: String?, _ body: () throws -> Result) rethrows -> Result {
+    let outer = actingOwner
+    actingOwner = owner
+    defer { actingOwner = outer }
+    return try body()
+  }
+
+  /// Whether the client may see the rows of an object, for example in an error. An acting owner's rights do not count.
+  func clientCanRead(_ object: Securable) throws -> Bool {
+    try acting(as: nil) { try allows { $0.privileges(on: object).contains(.select) } }
+  }
+
+  /// Throws while the session acts as an owner, whose expressions could otherwise choose any role of the client.
+  func checkRoleCanChange(_ parameter: String) throws {
+    guard actingOwner != nil else { return }
+    throw SQLError(.insufficientPrivilege, "cannot set parameter \"\(parameter)\" while acting as a table's owner")
+  }
 
   // MARK: - The policy
 
@@ -69,6 +100,7 @@ final class SessionAccess {
 
   /// Returns the current role. It has no rights if the user who logged in may no longer act as it.
   func principal(in policy: AccessPolicy) -> Principal {
+    if let actingOwner { return Principal(actingOwner, in: policy) }
     if let cached, cached.principal.policy.version == policy.version, cached.principal.name == session.user,
       cached.loginUser == session.loginUser
     {

@@ -48,21 +48,22 @@ struct Reference {
         event.values.compactMap(parentKey).map(layout.keyShareLock), SessionLock(.update))
     }
     let columns = key.columns.map { Quoting.identifier(child.column($0).name) }
-    // An action needs no privilege, but it is audited.
-    func record(_ privileges: Privileges) throws {
-      try session.access.recordAccess(
-        [Requirement(object: session.securable(.table(child)), privileges: privileges)],
+    // An action needs privileges of the table's owner, not of the client.
+    func authorize(_ privileges: Privileges) throws {
+      let object = session.securable(.table(child))
+      try session.access.authorize(
+        [Requirement(object: object, privileges: privileges, role: child.owner)],
         statement: "action of foreign key \(Quoting.identifier(key.name))")
     }
     func assign(_ value: (Int) -> String) throws {
-      try record(.update)
+      try authorize(.update)
       let assignments = columns.enumerated().map { "\($1) = \(value($0))" }.joined(separator: ", ")
       _ = try run("UPDATE \(table) c SET \(assignments) FROM", event.values, replacements: event.replacements)
     }
     let action = event.kind == .deleted ? key.options.onDelete : key.options.onUpdate
     switch action {
     case .cascade where event.kind == .deleted:
-      try record(.delete)
+      try authorize(.delete)
       _ = try run("DELETE FROM \(table) c USING", event.values)
     case .cascade: try assign { "k.v\(columns.count + $0)" }
     case .setNull: try assign { _ in "NULL" }
@@ -84,7 +85,8 @@ struct Reference {
 
   private var table: String { session.cachedNames.displayName(.table(child), isQualified: true) }
 
-  /// Runs a statement that joins the referencing table `c` with the values `k`. It sees everything that has committed.
+  /// Runs a statement that joins the referencing table `c` with the values `k`. It sees everything that has committed,
+  /// and has the rights of that table's owner.
   private func run(_ start: String, _ list: [[Datum]], replacements: [[Datum]] = [], suffix: String = "") throws
     -> Batch?
   {
@@ -105,7 +107,9 @@ struct Reference {
       transaction.storage.beginStatement()
       guard let syntax = statement.syntax else { preconditionFailure("the text is a statement") }
       let parameters = types.enumerated().map { position, type in Datum.list(rows.map { $0[position] }, of: type) }
-      return try Execution(statement.plan(syntax, session), parameters: parameters, session).next(1)
+      return try session.access.acting(asOwnerOf: child) {
+        try Execution(statement.plan(syntax, session), parameters: parameters, session).next(1)
+      }
     }
   }
 

@@ -55,9 +55,10 @@ struct TableRebuilder {
     }
     let writer = try IndexWriter(rule, of: rules, Evaluator(context))
     let entries = try zip(rows, values(rows, of: table)).flatMap { row, values in
-      try naming(values, of: table) { try writer.entries(of: values, rowKey: row.key) }.map {
-        (entry: $0, rowKey: row.key)
+      let entries = try naming(values, of: table) {
+        try session.access.acting(asOwnerOf: table) { try writer.entries(of: values, rowKey: row.key) }
       }
+      return entries.map { (entry: $0, rowKey: row.key) }
     }
     for start in stride(from: 0, to: entries.count, by: Batch.sizeMax) {
       let part = entries[start...].prefix(Batch.sizeMax)
@@ -77,11 +78,17 @@ struct TableRebuilder {
     }
   }
 
+  /// Moves all rows to the storage of `new`. As in PostgreSQL, the computed values and the checks on their columns are
+  /// evaluated with the caller's rights, and the index entries with the owner's. Other checks are not evaluated.
   func copy(_ old: TableDescriptor, to new: TableDescriptor, values computed: (ids: [ColumnID], list: [Expression])?)
     throws
   {
     var checked = new
-    checked.checks.removeAll { !$0.isValidated }
+    let changed = new.columns.indices.filter { position in
+      guard let computed else { return false }
+      return position >= computed.ids.count || computed.list[position].column != computed.ids[position]
+    }.map { new.columns[$0].id }
+    checked.checks.removeAll { !$0.isValidated || !$0.expression.columns.contains(where: changed.contains) }
     let (rules, evaluator) = (try rules(for: checked), Evaluator(context))
     var writer = try TableWriter(rules, context)
     writer.checksForeignKeys = false
@@ -97,9 +104,9 @@ struct TableRebuilder {
         }
       }
       try ConstraintChecker(rules, evaluator).check(rows, isExisting: true)
-      do { try writer.apply(rows.map { TableWriter.Change(new: $0) }) } catch let error as SQLError
-        where error.state == .uniqueViolation
-      {
+      do {
+        _ = try session.access.acting(asOwnerOf: new) { try writer.apply(rows.map { TableWriter.Change(new: $0) }) }
+      } catch let error as SQLError where error.state == .uniqueViolation {
         throw duplicate(in: error.constraint ?? "", of: new, error.detail)
       }
       try context.flushWrites()

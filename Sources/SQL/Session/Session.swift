@@ -31,10 +31,11 @@ package final class Session {
   package init(
     engine: SQLEngine, host: any SessionHost, client: any SessionClient, user: String, database: String?,
     parameters: [(String, String)],
-    processID: Int32
+    processID: Int32, credential: LoginCredential = .token
   ) throws {
     let state = SessionState(engine: engine, host: host, user: user, processID: processID)
     (self.state, self.client, blocks) = (state, client, TransactionBlocks(state))
+    state.credential = credential
     runner = StatementRunner(state, blocks: blocks, client: client)
     tracker = StatementTracker(state, blocks: blocks)
     defer { tracker.noteIdle() }

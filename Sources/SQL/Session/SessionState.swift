@@ -9,7 +9,9 @@ final class SessionState: TypeContext {
   /// The user who has logged in.
   var loginUser: String
   /// The role whose privileges apply.
-  var user: String { settings.current.role ?? loginUser }
+  var user: String { access.actingOwner ?? settings.current.role ?? loginUser }
+  /// What `loginUser` has presented.
+  var credential = LoginCredential.token
   private(set) lazy var access = SessionAccess(self)
   let processID: Int32
   var database = DatabaseDescriptor.standard
@@ -287,6 +289,7 @@ final class SessionState: TypeContext {
     if ["transaction_isolation", "transaction_read_only", "transaction_deferrable"].contains(key) {
       return try transaction.configure(key, value ?? settings.current.get("default_" + key).value)
     }
+    if key == "role" || key == "session_authorization" { try access.checkRoleCanChange(key) }
     if value == nil, key == "session_authorization" { return try set("role", to: nil, isLocal: isLocal) }
     if key == "role", let value, value != "none" { try access.checkSetRole(value) }
     let value = value ?? (try? initialSettings.get(name).value) ?? ""

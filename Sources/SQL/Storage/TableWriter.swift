@@ -221,7 +221,7 @@ extension SQLError {
     (error.table, error.schema) = (table.name, session.transaction.catalog.schema(table.schema)?.name)
     // The detail shows values of the row.
     let object = session.securable(.table(table))
-    if (try? session.access.allows { $0.privileges(on: object).contains(.select) }) != true { error.detail = nil }
+    if (try? session.access.clientCanRead(object)) != true { error.detail = nil }
     return error
   }
 }

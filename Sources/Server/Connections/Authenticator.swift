@@ -53,9 +53,12 @@ package final class Authenticator {
 
     /// These describe the last request that was authenticated.
     func hasPassword(_ view: RequestView) -> Bool { view.header(.authorization) != nil && isStored && proof != .token }
+    func credential(_ view: RequestView) -> LoginCredential {
+      view.header(.authorization) == nil ? .certificate : hasPassword(view) ? .password : .token
+    }
     func method(_ view: RequestView) -> String {
-      view.header(.authorization) == nil
-        ? "certificate" : hasPassword(view) ? "password" : "token \(claims?.serial ?? "")"
+      let credential = credential(view)
+      return credential == .token ? "token \(claims?.serial ?? "")" : credential.rawValue
     }
 
     fileprivate mutating func set(

@@ -30,11 +30,11 @@ private enum Credentials {
   case token([UInt8])
   case scram(ScramExchange)
 
-  var method: String {
+  var kind: LoginCredential {
     switch self {
-    case .certificate: "certificate"
-    case .token: "token"
-    case .scram: "password"
+    case .certificate: .certificate
+    case .token: .token
+    case .scram: .password
     }
   }
 }
@@ -208,7 +208,7 @@ extension Clients {
     (state.user, state.incarnation) = (request.user, role.incarnation)
     try startSession(request, isSuperuser: role.isSuperuser, state, connection)
     if access.isAuditing {
-      access.auditor.record(.login, state.credentials.method, user: request.user, address: connection.address)
+      access.auditor.record(.login, state.credentials.kind.rawValue, user: request.user, address: connection.address)
     }
     return true
   }
@@ -226,10 +226,12 @@ extension Clients {
     }
     let request = withDefaultParameters(request)
     let thread: SessionThread
+    let credential = state.credentials.kind
     do {
       thread = try sql.start(.connection, deliver: { [unowned self] in deliver($0, state, connection) }) {
         thread, engine, key in
-        Backend(thread).run(engine: engine, host: thread, user: request.user, request: request, key: key)
+        Backend(thread).run(
+          engine: engine, host: thread, user: request.user, credential: credential, request: request, key: key)
       }
     } catch { throw SQLError(.tooManyConnections, "could not start a session: \(error)") }
     sendHandshakeOutput(state, connection)

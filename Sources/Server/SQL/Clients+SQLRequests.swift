@@ -38,6 +38,7 @@ extension Clients {
     case .shed(let reason): return shed(reason, handle, session)
     }
     let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
+    let credential = connection.cachedToken.credential(view)
     let response = SQLResponse(request.format)
     let parent = view.traceParent
     do {
@@ -48,7 +49,8 @@ extension Clients {
         thread.spans?.beginSpan("sql", under: parent)
         defer { thread.spans?.endSpan() }
         SQLResultWriter.run(
-          request, user: user, timeoutMilliseconds: timeout, engine: engine, thread: thread, processID: key.processID)
+          request, user: user, credential: credential, timeoutMilliseconds: timeout, engine: engine, thread: thread,
+          processID: key.processID)
       }
     } catch { return respond(tooMany, to: handle, session) }
     connection.statements[handle.rawValue] = response

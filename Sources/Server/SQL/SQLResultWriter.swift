@@ -25,7 +25,8 @@ final class SQLResultWriter {
 
   /// Sends `output` messages, and finally `completed`.
   static func run(
-    _ request: SQLRequest, user: String, timeoutMilliseconds: UInt64, engine: SQLEngine, thread: SessionThread,
+    _ request: SQLRequest, user: String, credential: LoginCredential, timeoutMilliseconds: UInt64, engine: SQLEngine,
+    thread: SessionThread,
     processID: Int32
   ) {
     let writer = SQLResultWriter(request.format, thread)
@@ -33,7 +34,7 @@ final class SQLResultWriter {
     do {
       session = try Session(
         engine: engine, host: thread, client: writer, user: user, database: request.database,
-        parameters: [("statement_timeout", "\(timeoutMilliseconds)")], processID: processID)
+        parameters: [("statement_timeout", "\(timeoutMilliseconds)")], processID: processID, credential: credential)
       try session?.runAlone(request.statement, parameters: request.parameters, begin: writer.begin)
       thread.complete(.success(writer.output))
     } catch {

@@ -44,7 +44,11 @@ struct Users: ParsableCommand {
   /// `fscluster users passwd NAME`
   struct Passwd: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Set or remove a user's password.", discussion: "Only a hash of the password is sent to the cluster.")
+      abstract: "Set or remove a user's password.",
+      discussion: """
+        Only a hash of the password is sent to the cluster. To change your own password, log in with the current one \
+        (FS_USER and FS_PASSWORD) or with a certificate. A token does not suffice, unless you are a superuser.
+        """)
 
     @Argument(help: "The user's name.") var name: SQLName
     @Flag(help: "Read the password from the first line of standard input, instead of asking.") var passwordStdin = false
