@@ -9,6 +9,12 @@ extension FunctionTable {
         guard let privilege = Privileges(name: name), kind.privileges.contains(privilege) else {
           throw SQLError.invalidParameter("unrecognized privilege type: \"\(request)\"")
         }
+        guard principal.name != AccessList.Item.everyone else {
+          return name == request
+            && principal.policy.list(of: object).items.contains {
+              $0.grantee == principal.name && $0.privileges.contains(privilege)
+            }
+        }
         return name == request
           ? principal.privileges(on: object).contains(privilege)
           : !principal.grantor(of: privilege, on: object).privileges.isEmpty
@@ -16,6 +22,8 @@ extension FunctionTable {
     }
     addInquiry("pg_has_role") { principal, value, type, request, session in
       guard let role = try principal.policy.role(value, type) else { return nil }
+      let adminOptions = ["usage", "member"].flatMap { [$0 + Self.grantOption, $0 + " with admin option"] }
+      guard !adminOptions.contains(request) else { return principal.hasAdminOption(on: role.name) }
       guard request == "usage" || request == "member" else {
         throw SQLError.invalidParameter("unrecognized privilege type: \"\(request)\"")
       }
@@ -36,9 +44,11 @@ extension FunctionTable {
       for object in [name == "pg_has_role" ? SQLType.name : .text, .oid] {
         add(name, user + [object, .text], .bool, .stable) { call in
           let policy = try call.session.access.currentPolicy()
-          guard let role = try user.isEmpty ? call.session.user : policy.role(call[0], user[0])?.name else {
-            return .null
-          }
+          let isPublic = user == [.name] && name != "pg_has_role" && call[0].string == AccessList.Item.everyone
+          let role =
+            try user.isEmpty
+            ? call.session.user : isPublic ? AccessList.Item.everyone : policy.role(call[0], user[0])?.name
+          guard let role else { return .null }
           let results = try call[user.count + 1].string.split(separator: ",").map { request in
             let words = request.split(separator: " ").joined(separator: " ").asciiLowercased
             return try test(Principal(role, in: policy), call[user.count], object, words, call.session)
@@ -75,6 +85,9 @@ extension SessionState {
     case .table, .view, .sequence:
       let relation =
         try type == .oid ? names.catalog.relation(OID(value.int)) : names.relation(Syntax.Name(text: value.string))
+      if let relation, kind == .sequence, relation.kind != .sequence {
+        throw SQLError.wrongKind(Syntax.Name(name: relation.identity.name), .sequence)
+      }
       return relation.map(securable)
     }
     guard found != nil || type == .oid else {

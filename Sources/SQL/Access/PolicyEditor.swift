@@ -140,7 +140,10 @@ struct ObjectAccess {
       list.items = []
       for item in sources.flatMap({ editor.policy.list(of: $0).items }) { list.add(item) }
     }
-    try editor.write(object.key, .init(list: list), isRestrictive: list.mentions(PredefinedRole.audited.rawValue))
+    // A node with the earlier policy has no list for the object, and so assumes that the owner has all privileges.
+    let ownPrivileges = Privileges(list.items.filter { $0.grantee == owner }.map(\.privileges))
+    let isRestrictive = ownPrivileges != object.kind.privileges || list.mentions(PredefinedRole.audited.rawValue)
+    try editor.write(object.key, .init(list: list), isRestrictive: isRestrictive)
   }
 
   /// `object` still has its previous owner.

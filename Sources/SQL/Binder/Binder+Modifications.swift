@@ -27,8 +27,10 @@ extension Binder {
       (change.source, change.recheck, change.mayRepeatRows) = (scan, conditions, !syntax.from.isEmpty)
       input = source.plan.filtered(by: conditions)
       privileges = if case .update = syntax.action { .update } else { .delete }
-      // A column that keeps its value is not read.
-      used = conditions + zip(change.values ?? [], scan.columns).filter { $0.column != $1 }.map(\.0)
+      used = conditions
+      if case .update(let assignments) = syntax.action, let values = change.values {
+        used += try assignments.flatMap(\.columns).flatMap { values[try table.position(of: $0)].assignedOperands }
+      }
     }
     let outputs = try bind(syntax.returning, in: scope, clause: .returning)
     let reads = (used + outputs.map(\.value)).contains { !$0.freeColumns.isDisjoint(with: scan.columns) }
@@ -245,5 +247,18 @@ extension Binder {
       throw SQLError(.syntaxError, "number of columns does not match number of values")
     }
     return values
+  }
+}
+
+extension Expression {
+  /// The parts of a column's new value that the SET clause has written. An assignment to an element does not read the array.
+  fileprivate var assignedOperands: [Expression] {
+    var operands: [Expression] = []
+    var array = self
+    while array.operation == .replaceElement {
+      operands += array.arguments.dropFirst()
+      array = array.arguments[0]
+    }
+    return operands.isEmpty ? [self] : operands
   }
 }

@@ -88,7 +88,9 @@ extension Binder {
   }
 
   func defaultValue(of column: ColumnDescriptor) throws -> Expression {
-    try assign(column.defaultValue.map { try bind($0) } ?? Expression(.null, type: .unknown), to: column)
+    var value = try column.defaultValue.map { try bind($0) } ?? Expression(.null, type: .unknown)
+    if column.identity != nil { value = Expression(.call(Sequences.nextIdentity), value.arguments, type: .int8) }
+    return try assign(value, to: column)
   }
 
   // MARK: - Names

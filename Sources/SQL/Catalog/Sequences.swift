@@ -15,7 +15,8 @@ final class Sequences {
   private var cached: [OID: [Int64]] = [:]
   /// The last value of each sequence in this session. Never iterated.
   private var latest: [OID: Int64] = [:]
-  private var lastValue: Int64?
+  /// The sequence from which `nextval` has last taken a value.
+  private var lastUsed: OID?
 
   private static let cachedMax: Int64 = 10_000
 
@@ -28,11 +29,25 @@ final class Sequences {
     return sequence
   }
 
+  /// The default of an identity column. Unlike `nextval`, it needs no privilege on the sequence, so no statement can name it.
+  static let nextIdentity = Function(
+    "nextval", [.regclass], .int8, .volatile,
+    .scalar { call in
+      let sequences = call.session.sequences
+      let sequence = try sequences.descriptor(OID(call[0].int), call.session)
+      return .int(try sequences.take(from: sequence, expecting: call.remaining, call.session))
+    })
+
   /// `expected` further calls are certain to follow, and their values are taken at the same time.
   func next(_ oid: OID, expecting expected: Int, _ session: SessionState) throws -> Int64 {
-    try session.checkWritable("nextval()")
     let sequence = try descriptor(oid, session)
-    try authorizeNext(sequence, session)
+    try session.access.require(anyOf: [.usage, .update], on: session.securable(.sequence(sequence)))
+    return try take(from: sequence, expecting: expected, session)
+  }
+
+  private func take(from sequence: SequenceDescriptor, expecting expected: Int, _ session: SessionState) throws -> Int64
+  {
+    try session.checkWritable("nextval()")
     if cached[sequence.counter, default: []].isEmpty {
       let count = max(min(sequence.cache, Self.cachedMax), Int64(expected) + 1)
       var values: [Int64] = []
@@ -50,18 +65,9 @@ final class Sequences {
       throw SQLError(
         .sequenceLimitExceeded, "nextval: reached \(limit.0) value of sequence \"\(sequence.name)\" (\(limit.1))")
     }
-    (latest[oid], lastValue) = (value, value)
+    latest[sequence.oid] = value
+    lastUsed = sequence.oid
     return value
-  }
-
-  /// An identity column's sequence needs no privilege of its own.
-  private func authorizeNext(_ sequence: SequenceDescriptor, _ session: SessionState) throws {
-    if let column = sequence.column, let table = session.transaction.catalog.table(column.table),
-      table.columns.contains(where: { $0.id == column.column && $0.identity != nil })
-    {
-      return try session.access.require(anyOf: [.insert, .update], on: session.securable(.table(table)))
-    }
-    try session.access.require(anyOf: [.usage, .update], on: session.securable(.sequence(sequence)))
   }
 
   func current(_ oid: OID, _ session: SessionState) throws -> Int64 {
@@ -75,13 +81,20 @@ final class Sequences {
   }
 
   /// Forgets the values that `currval` and `lastval` return.
-  func forgetLatest() { (latest, lastValue) = ([:], nil) }
+  func forgetLatest() {
+    latest = [:]
+    lastUsed = nil
+  }
 
-  func last() throws -> Int64 {
-    guard let lastValue else {
+  /// Forgets the values that were taken in advance, after the sequence's definition has changed.
+  func forgetCached(of sequence: SequenceDescriptor) { cached[sequence.counter] = nil }
+
+  /// Implements `lastval`, which is `currval` of the sequence that was last used.
+  func last(_ session: SessionState) throws -> Int64 {
+    guard let lastUsed, try session.names().catalog.relation(lastUsed) != nil else {
       throw SQLError(.objectNotInPrerequisiteState, "lastval is not yet defined in this session")
     }
-    return lastValue
+    return try current(lastUsed, session)
   }
 
   func set(_ oid: OID, to value: Int64, isUsed: Bool, _ session: SessionState) throws {

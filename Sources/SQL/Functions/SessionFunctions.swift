@@ -37,7 +37,7 @@ extension FunctionTable {
       .int(try $0.session.sequences.next(OID($0[0].int), expecting: $0.remaining, $0.session))
     }
     add("currval", [.regclass], .int8, .volatile) { .int(try $0.session.sequences.current(OID($0[0].int), $0.session)) }
-    add("lastval", [], .int8, .volatile) { .int(try $0.session.sequences.last()) }
+    add("lastval", [], .int8, .volatile) { .int(try $0.session.sequences.last($0.session)) }
     add("setval", [.regclass, .int8, .bool], .int8, .volatile, optional: 1) { call in
       try call.session.sequences.set(
         OID(call[0].int), to: call[1].int, isUsed: call.optional(2)?.isTrue ?? true, call.session)
