@@ -388,7 +388,71 @@ class Detours(unittest.TestCase):
         self.assertEqual(status(as_user("none"), "GET", "/v1/tables/reused/rows"), 403)
 
 
+class Locks(unittest.TestCase):
+    """A role cannot block the users of a table by a statement that it may not run."""
+
+    @classmethod
+    def setUpClass(cls):
+        admin.execute("create role low login; create type mood as enum ('calm'); create table orders (id integer primary key, m mood)")
+
+    def setUp(self):
+        self.low = postgres.connect(cluster, 2, user="low", password=cluster.make_token("low"))
+        self.addCleanup(self.low.close)
+
+    def assert_unlocked(self):
+        with admin.transaction(force_rollback=True):
+            admin.execute("lock orders nowait")
+
+    def test_a_refused_statement_neither_waits_for_a_lock_nor_keeps_one(self):
+        statements = [
+            "grant select on orders to low", "revoke select on orders from low", "grant select on all tables in schema public to low",
+            "grant create on schema public to low with grant option; create table n ()", "create view n as select * from orders",
+            "create table n (m mood)", "create table n as select m from orders", "truncate orders", "lock orders",
+            "alter table orders add v integer", "create index on orders (m)", "drop table orders", "comment on table orders is 'x'",
+            "alter type mood add value 'angry'", "delete from orders", "select from orders for update"]
+        self.low.execute("set lock_timeout = '5s'")
+        for statement in statements:
+            with self.subTest(statement=statement, order="the owner is second"):
+                self.low.execute("rollback; begin; savepoint s")
+                self.assertRaises(psycopg.errors.InsufficientPrivilege, self.low.execute, statement)
+                self.assert_unlocked()
+            self.low.execute("rollback")
+            with self.subTest(statement=statement, order="the owner is first"), admin.transaction(force_rollback=True):
+                admin.execute("lock orders; comment on type mood is 'x'; comment on schema public is 'x'")
+                self.assertRaises(psycopg.errors.InsufficientPrivilege, self.low.execute, statement)
+
+    def test_a_grant_that_changes_nothing_takes_no_lock(self):
+        admin.execute("grant select on orders to low")
+        self.addCleanup(admin.execute, "revoke select on orders from low")
+        self.low.execute("begin; grant select on orders to public")
+        self.assert_unlocked()
+
+    def test_an_error_releases_only_the_locks_since_the_last_savepoint(self):
+        admin.execute("create table earlier (); grant update on earlier to low; create table later (); grant update on later to low")
+        self.assertRaises(psycopg.errors.DivisionByZero, self.low.execute, "begin; lock earlier; savepoint s; lock later; select 1 / 0")
+        with admin.transaction(force_rollback=True):
+            admin.execute("lock later nowait")
+            self.assertRaises(psycopg.errors.LockNotAvailable, admin.execute, "lock earlier nowait")
+
+    def test_locking_a_view_locks_its_tables(self):
+        admin.execute("create view open_orders as select id from orders; grant update on open_orders to low")
+        self.addCleanup(admin.execute, "drop view open_orders")
+        self.addCleanup(self.low.execute, "rollback")
+        self.low.execute("begin; lock open_orders")
+        self.assertRaises(psycopg.errors.LockNotAvailable, self.assert_unlocked)
+
+
 class Revocation(unittest.TestCase):
+    def test_default_privileges_restrict_the_owner_of_a_new_table_at_once(self):
+        admin.execute("create role keeper login; grant create on schema public to keeper")
+        admin.execute("alter default privileges for role keeper revoke delete on tables from keeper")
+        sessions = [postgres.connect(cluster, node, user="keeper", password=cluster.make_token("keeper")) for node in (1, 2)]
+        for session in sessions:
+            self.addCleanup(session.close)
+        sessions[0].execute("create table journal (id integer)")
+        for session in sessions:
+            self.assertRaises(psycopg.errors.InsufficientPrivilege, session.execute, "delete from journal")
+
     def test_a_revocation_takes_effect_on_open_connections_and_feeds(self):
         admin.execute("create role leaver login in role fs_changes; grant select on native, items to leaver")
         token = cluster.make_token("leaver")
@@ -470,6 +534,26 @@ class Logins(unittest.TestCase):
         secrets = [PASSWORD, issued["token"], verifier, cluster.token]
         visible = [json.dumps(audit_log())] + [cluster.log_end(node, 100000) + cluster.http1(node, "/metrics")[1].decode() for node in NODES]
         self.assertEqual([secret for secret in secrets if any(secret in text for text in visible)], [])
+
+    def test_a_token_cannot_replace_or_remove_its_users_password(self):
+        admin.execute("create role erin login createrole")
+        token = cluster.make_token("erin")
+
+        def change(authorization, password):
+            return status(client(authorization), "POST", "/v1/sql", {"statement": f"alter role erin password {password}"})
+
+        with postgres.connect(cluster, 2, user="erin", password=token) as session:
+            session.execute("alter role erin password 'first'; create role deputy createrole role erin")
+            for statement in ("alter role erin password 'stolen'", "alter role current_user password null",
+                              "set role deputy; alter role erin password 'stolen'"):
+                with self.assertRaisesRegex(psycopg.errors.InsufficientPrivilege, "Log in with the current password"):
+                    session.execute(statement)
+        self.assertEqual(change(f"Bearer {token}", "'stolen'"), 403)
+        self.assertEqual(change(basic("erin", "first"), "'second'"), 200)
+        with postgres.connect(cluster, 3, user="erin", password="second") as session:
+            session.execute("alter role erin password 'third'")
+        self.assertEqual(change(f"Bearer {cluster.token}", "'reset'"), 200)
+        postgres.connect(cluster, user="erin", password="reset").close()
 
     def test_guessing_is_throttled(self):
         admin.execute(f"create role target login password '{PASSWORD}'")

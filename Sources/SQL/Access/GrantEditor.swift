@@ -8,12 +8,7 @@ struct GrantEditor {
   init(_ session: SessionState) { self.session = session }
 
   func run(_ grant: Syntax.Grant) throws {
-    let objects = try lock(grant.target)
-    for object in objects {
-      try session.access.require("permission denied for \(object.description)") {
-        $0.owns(object) || !$0.privileges(on: object).isEmpty
-      }
-    }
+    let objects = try lockObjects(of: grant)
     let editor = try PolicyEditor(session)
     let grantees = grant.grantees.map { $0.name(in: session) }
     for name in grantees where name != AccessList.Item.everyone { _ = try editor.role(named: name) }
@@ -53,13 +48,31 @@ struct GrantEditor {
     }
   }
 
-  /// Returns the objects, and keeps them from being dropped or given away until the transaction ends.
-  private func lock(_ target: Syntax.Grant.Target) throws -> [Securable] {
-    let found = try resolve(target)
-    try SchemaEditor(session).lock(found.compactMap(\.oid).map { .object($0) }, SessionLock(.share))
-    let current = try resolve(target)
-    guard current.map(\.oid) == found.map(\.oid) else { throw SQLError.droppedConcurrently }
+  /// Returns the objects, and keeps those whose privileges will change from being dropped or given away until the transaction
+  /// ends. A role that can change nothing gets no lock, with which it could block the owner's schema changes.
+  private func lockObjects(of grant: Syntax.Grant) throws -> [Securable] {
+    let found = try resolve(grant.target)
+    let changed = try grantableObjects(among: found, grant)
+    try SchemaEditor(session).lock(changed.map { .object($0) }, SessionLock(.share))
+    let current = try resolve(grant.target)
+    guard current.map(\.oid) == found.map(\.oid), try grantableObjects(among: current, grant) == changed else {
+      throw SQLError.droppedConcurrently
+    }
     return current.map(\.object)
+  }
+
+  /// Returns the OIDs of the objects on which the current role can grant some of the privileges. Throws 42501 if it has no
+  /// privilege at all on one of them.
+  private func grantableObjects(among objects: [(oid: OID?, object: Securable)], _ grant: Syntax.Grant) throws -> [OID]
+  {
+    let principal = session.access.principal(in: try session.access.currentPolicy())
+    return try objects.compactMap { oid, object in
+      try session.access.require("permission denied for \(object.description)") {
+        $0.owns(object) || !$0.privileges(on: object).isEmpty
+      }
+      return principal.grantor(of: grant.privileges ?? object.kind.privileges, on: object).privileges.isEmpty
+        ? nil : oid
+    }
   }
 
   private func schema(_ name: String) throws -> SchemaDescriptor {

@@ -101,6 +101,8 @@ struct CheckDescriptor: Codable, Sendable {
   var expression: StoredExpression
   /// False after NOT VALID: older rows may violate the constraint.
   var isValidated = true
+  /// True after NO INHERIT, and otherwise nil.
+  var isNoInherit: Bool?
   var comment: String?
 }
 

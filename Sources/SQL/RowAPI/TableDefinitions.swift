@@ -101,7 +101,7 @@ struct TableDefinitions {
       else {
         throw Problem(.invalidArgument, "The request does not describe a change of a table.")
       }
-      if case .drop(.index, let names, _, _) = definition,
+      if case .drop(.index, let names, _, _, _) = definition,
         case .index(_, let owner)? = try session.cachedNames.find(names[0]), owner.oid != table
       {
         throw Problem(.invalidArgument, "Index \(names[0].name) belongs to table \(owner.name).")

@@ -9,16 +9,38 @@ struct ColumnEditor {
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
+  /// PostgreSQL's tables have these columns, so it could not restore a table that has one of its own.
+  private static let systemColumns = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"]
+
+  /// Throws 42701 if a table's column cannot have this name.
+  static func checkName(_ name: String) throws {
+    guard systemColumns.contains(name) else { return }
+    throw SQLError(.duplicateColumn, "column name \"\(name)\" conflicts with a system column name")
+  }
+
   private static func serialType(_ type: Syntax.TypeName) -> SQLType? {
-    type.isArray || type.name.schema != nil ? nil : serialTypes[type.name.name]
+    type.name.schema == nil ? serialTypes[type.name.name] : nil
   }
 
   /// Returns a column without its default.
   func descriptor(_ column: Syntax.Column, id: UInt16) throws -> ColumnDescriptor {
-    let (type, modifier) =
-      try Self.serialType(column.type).map { ($0, -1) } ?? Binder(session, names: editor.names).resolve(column.type)
+    var syntax = column.type
+    if let integer = Self.serialType(syntax) {
+      guard !syntax.isArray else { throw SQLError.unsupported("an array of serial", at: syntax.name.location) }
+      syntax.name.name = integer.name
+    }
+    let (type, modifier) = try resolve(syntax, hasCollation: column.hasCollation)
     return ColumnDescriptor(
       id: id, name: column.name.name, type: type, modifier: modifier, isNotNull: column.isNotNull == true)
+  }
+
+  /// Throws 42804 for a COLLATE clause on a type that is not text.
+  private func resolve(_ syntax: Syntax.TypeName, hasCollation: Bool) throws -> (type: SQLType, modifier: Int32) {
+    let (type, modifier) = try Binder(session, names: editor.names).resolve(syntax)
+    guard !hasCollation || (type.element ?? type).category == .string else {
+      throw SQLError(.datatypeMismatch, "collations are not supported by type \(type.displayName)")
+    }
+    return (type, modifier)
   }
 
   /// Checks the columns of a relation, and keeps their types from being dropped.
@@ -38,15 +60,23 @@ struct ColumnEditor {
     try editor.depend(on: columns.compactMap { $0.type.enumeration?.descriptor.oid })
   }
 
-  func addDefault(of column: Syntax.Column, at position: Int, to table: inout TableDescriptor) throws {
-    guard column.identity != nil || Self.serialType(column.type) != nil else {
-      return try setDefault(column.defaultValue, of: &table.columns[position])
+  /// Gives the last columns of a table their defaults. The sequences come first, because any default may refer to them.
+  func addDefaults(of columns: [Syntax.Column], to table: inout TableDescriptor) throws {
+    let added = Array(zip(table.columns.indices.suffix(columns.count), columns))
+    for (position, column) in added {
+      let isSerial = Self.serialType(column.type) != nil
+      guard isSerial || column.identity != nil else { continue }
+      guard column.defaultValue == nil, column.isNotNull != false, !isSerial || column.identity == nil else {
+        throw SQLError(
+          .syntaxError, "conflicting declarations for column \"\(column.name.name)\" of table \"\(table.name)\"")
+      }
+      try addSequence(to: position, of: &table, identity: column.identity)
     }
-    guard column.defaultValue == nil, column.isNotNull != false else {
-      throw SQLError(
-        .syntaxError, "conflicting declarations for column \"\(column.name.name)\" of table \"\(table.name)\"")
+    guard columns.contains(where: { $0.defaultValue != nil }) else { return }
+    try editor.refresh()
+    for (position, column) in added where column.defaultValue != nil {
+      try setDefault(column.defaultValue, of: &table.columns[position])
     }
-    try addSequence(to: position, of: &table, identity: column.identity)
   }
 
   /// Returns false if the column exists and `ifNotExists` is set. Rows are rewritten only for a default that differs between them.
@@ -58,11 +88,12 @@ struct ColumnEditor {
         if: ifNotExists)
       return false
     }
+    try Self.checkName(syntax.name.name)
     var (table, position) = (old, old.columns.count)
     table.lastColumn += 1
     table.columns.append(try descriptor(syntax, id: table.lastColumn))
     try check(table.columns)
-    try addDefault(of: syntax, at: position, to: &table)
+    try addDefaults(of: [syntax], to: &table)
     try editor.refresh()
     let binder = Binder(session, names: editor.names)
     let (ids, value) = (binder.scope(for: old).columns, try binder.defaultValue(of: table.columns[position]))
@@ -86,7 +117,7 @@ struct ColumnEditor {
     let position = try table.position(of: Syntax.Name(name: name))
     let (column, place) = (table.columns[position], "column \"\(name)\" of relation \"\(table.name)\"")
     switch change {
-    case .setType(let type, let using): return try setTypes([(name, type, using)], of: oid)
+    case .setType(let change): return try setTypes([(name, change)], of: oid)
     case .setDefault(let value):
       guard column.identity == nil else { throw SQLError(.syntaxError, "\(place) is an identity column") }
       try setDefault(value, of: &table.columns[position])
@@ -107,6 +138,9 @@ struct ColumnEditor {
       try addSequence(to: position, of: &table, identity: identity)
     case .setIdentity(let options):
       guard let sequence = identitySequence(of: column) else { throw notIdentity(place) }
+      guard options.count(where: { $0.name == "generated" }) <= 1 else {
+        throw SQLError(.syntaxError, "conflicting or redundant options")
+      }
       for option in options where option.name == "generated" {
         table.columns[position].identity = option.values == ["97"] ? .always : .byDefault
       }
@@ -133,20 +167,29 @@ struct ColumnEditor {
 
   // MARK: - Types
 
+  /// Returns the names of the columns that the USING clauses of some type changes read.
+  func columnsRead(by changes: [Syntax.TypeChange], in table: TableDescriptor) throws -> [String] {
+    let binder = Binder(session, names: editor.names)
+    let (scope, ids) = binder.scope(for: table)
+    let read = try changes.compactMap(\.using).map { try binder.bind($0, in: scope, clause: .transform).freeColumns }
+    return zip(table.columns, ids).filter { _, id in read.contains { $0.contains(id) } }.map(\.0.name)
+  }
+
   /// Applies the type changes of one statement together, so each USING clause sees the original row.
-  func setTypes(_ changes: [(column: String, type: Syntax.TypeName, using: Syntax.Expression?)], of oid: OID) throws {
+  func setTypes(_ changes: [(column: String, change: Syntax.TypeChange)], of oid: OID) throws {
     let old = try editor.lockTable(oid)
     // The pending checks hold values of the old types.
     try editor.transaction.foreignKeys.checkPending()
     var (table, binder) = (old, Binder(session, names: editor.names))
     let (scope, ids) = binder.scope(for: old)
     var (values, changed) = (ids.map(binder.reference), [Int]())
-    for change in changes {
-      let position = try old.position(of: Syntax.Name(name: change.column))
+    for (name, change) in changes {
+      let position = try old.position(of: Syntax.Name(name: name))
       guard !changed.contains(position) else {
-        throw SQLError(.featureNotSupported, "cannot alter type of column \"\(change.column)\" twice")
+        throw SQLError(.featureNotSupported, "cannot alter type of column \"\(name)\" twice")
       }
-      (table.columns[position].type, table.columns[position].modifier) = try binder.resolve(change.type)
+      (table.columns[position].type, table.columns[position].modifier) = try resolve(
+        change.type, hasCollation: change.hasCollation)
       let source = try change.using.map { try binder.bind($0, in: scope, clause: .transform) } ?? values[position]
       values[position] = try conversion(of: source, to: table.columns[position], of: oid, binder)
       changed.append(position)
@@ -253,8 +296,12 @@ struct ColumnEditor {
     guard column.type.isInteger else {
       throw SQLError.invalidParameter("identity column type must be smallint, integer, or bigint")
     }
-    let name = try editor.claimName(
-      options.first { $0.name == "sequence_name" }?.values.last, of: table, [column.name], "seq")
+    let given = try options.filter { $0.name == "sequence_name" }.map { try Parser.name($0.values) }
+    guard given.count <= 1 else { throw SQLError(.syntaxError, "conflicting or redundant options") }
+    guard given.allSatisfy({ $0.schema == nil || $0.schema == editor.names.catalog.schema(table.schema)?.name }) else {
+      throw SQLError.unsupported("an identity sequence in another schema than its table")
+    }
+    let name = try editor.claimName(given.first?.name, of: table, [column.name], "seq")
     var sequence = try editor.makeSequence(
       name, in: table.schema,
       [Syntax.Option(name: "as", values: [column.type.name], location: -1)]

@@ -13,8 +13,8 @@ struct ConstraintEditor {
     }
     let isValidated = isEmpty || constraint.checksExistingRows
     switch constraint.kind {
-    case .check(let syntax):
-      let name = try addCheck(constraint.name, syntax, to: &table, isValidated: isValidated)
+    case .check(let syntax, let isNoInherit):
+      let name = try addCheck(constraint.name, syntax, to: &table, isValidated: isValidated, isNoInherit: isNoInherit)
       if isValidated, !isEmpty { try TableRebuilder(session).validate(table, checks: [name]) }
     case .unique(let syntax):
       var index = try IndexEditor(editor).define(syntax, on: table, label: "key")
@@ -53,7 +53,7 @@ struct ConstraintEditor {
 
   /// Returns the constraint's name.
   private func addCheck(
-    _ given: String?, _ syntax: Syntax.Expression, to table: inout TableDescriptor, isValidated: Bool
+    _ given: String?, _ syntax: Syntax.Expression, to table: inout TableDescriptor, isValidated: Bool, isNoInherit: Bool
   ) throws -> String {
     let binder = Binder(session, names: editor.names)
     let condition = try binder.require(
@@ -61,7 +61,9 @@ struct ConstraintEditor {
     let (used, stored) = (condition.freeColumns.map { binder.columns[$0].name }, try binder.stored(condition))
     let name = try name(given, in: table, used.count == 1 ? used : [], "check")
     table.checks.append(
-      CheckDescriptor(oid: try editor.allocateOID(), name: name, expression: stored, isValidated: isValidated))
+      CheckDescriptor(
+        oid: try editor.allocateOID(), name: name, expression: stored, isValidated: isValidated,
+        isNoInherit: isNoInherit ? true : nil))
     table.sortChecks()
     try editor.depend(on: stored.objects)
     // A stored expression must be readable again.

@@ -30,7 +30,8 @@ struct EnumEditor {
       try editor.lock([.object(type.oid)])
       locked = type.oid
     }
-    try editor.skip(SQLError(.undefinedObject, "type \"\(name.description)\" does not exist"), if: ifExists)
+    let error = SQLError(.undefinedObject, "type \"\(name.description)\" does not exist")
+    try editor.skip(editor.missingSchema(of: name) ?? error, if: ifExists)
     return nil
   }
 

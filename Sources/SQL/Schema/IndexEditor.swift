@@ -94,7 +94,7 @@ struct IndexEditor {
     switch (try editor.lockRelation(object.name), object.kind) {
     case (.table(let table)?, .table): return (table.oid, table.indexes.filter(\.isValid))
     case (.index(let index, let table)?, .index): return (table.oid, index.storage == nil ? [] : [index])
-    case (nil, _): throw SQLError(.undefinedTable, "relation \"\(object.name.description)\" does not exist")
+    case (nil, _): throw editor.missingRelation(object.name)
     default: throw SQLError.wrongKind(object.name, object.kind)
     }
   }

@@ -26,7 +26,7 @@ struct ObjectDropper {
         let error = SQLError(
           kind == .index ? .undefinedObject : .undefinedTable, "\(kind.rawValue) \"\(name.description)\" does not exist"
         )
-        try editor.skip(error, if: ifExists)
+        try editor.skip(editor.missingSchema(of: name) ?? error, if: ifExists)
       }
     }
     try remove(oids)
@@ -150,6 +150,16 @@ struct ObjectDropper {
       return try editor.skip(
         SQLError(.undefinedColumn, "column \"\(name)\" of relation \"\(table.name)\" does not exist"), if: ifExists)
     }
+    try dropDependents(ofColumn: name, of: oid)
+    try editor.updateTable(oid) { $0.columns.removeAll { $0.id == id } }
+    try editor.refresh()
+    try remove(catalog.sequences.filter { $0.column == SequenceDescriptor.Owner(table: oid, column: id) }.map(\.oid))
+  }
+
+  /// Drops the views, constraints and indexes that use a column.
+  func dropDependents(ofColumn name: String, of oid: OID) throws {
+    let table = try editor.lockTable(oid)
+    let id = table.columns[try table.position(of: Syntax.Name(name: name))].id
     let views = catalog.views.filter { $0.uses(column: id, of: oid) }.map(\.oid)
     for view in views { try cascade(to: describe(view), from: "column \(name) of table \(table.name)") }
     try remove(views)
@@ -157,12 +167,7 @@ struct ObjectDropper {
     for index in table.indexes + (table.primaryKey.map { [$0] } ?? []) where index.usedColumns.contains(id) {
       try removeIndex(index, of: oid, as: "column \(name) of table \(table.name)")
     }
-    try editor.updateTable(oid) { table in
-      table.checks.removeAll { $0.expression.columns.contains(id) }
-      table.columns.removeAll { $0.id == id }
-    }
-    try editor.refresh()
-    try remove(catalog.sequences.filter { $0.column == SequenceDescriptor.Owner(table: oid, column: id) }.map(\.oid))
+    try editor.updateTable(oid) { $0.checks.removeAll { $0.expression.columns.contains(id) } }
   }
 
   func dropConstraint(_ name: String, of oid: OID, ifExists: Bool) throws {

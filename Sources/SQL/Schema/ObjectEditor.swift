@@ -16,7 +16,14 @@ struct ObjectEditor {
     try update(object) { label, kind in
       switch kind {
       case .schema: _ = try editor.claimSchema(name)
-      case nil: break
+      case nil:
+        if case .column = object.part, try editor.names.find(object.name)?.kind == .table {
+          try ColumnEditor.checkName(name)
+        }
+        guard name != label.name else {
+          let state: SQLState = if case .column = object.part { .duplicateColumn } else { .duplicateObject }
+          throw SQLError(state, "\"\(name)\" of relation \"\(object.name.name)\" already exists")
+        }
       default: try claim(name, in: label.schema, kind: kind)
       }
       label.name = name
@@ -24,7 +31,11 @@ struct ObjectEditor {
   }
 
   func comment(on object: Syntax.Object, _ text: String?) throws {
-    try update(object) { label, _ in label.comment = text }
+    try update(object) { label, kind in
+      // Unlike ALTER TABLE, COMMENT ON TABLE applies to no other kind of relation.
+      if case .whole = object.part, kind != object.kind { throw SQLError.wrongKind(object.name, object.kind) }
+      label.comment = text
+    }
   }
 
   /// An index has the owner of its table, and a table takes its sequences along.
@@ -34,6 +45,7 @@ struct ObjectEditor {
     if object.kind == .schema, let schema = try editor.lockSchema(object.name.name, ifExists: false) {
       try access.transfer(session.securable(schema), to: owner)
     } else if object.kind != .type, let relation = try editor.lockRelation(object.name), relation.kind != .index {
+      if relation.owner != owner { try checkIsIndependent(relation, "change the owner of") }
       try requireCreation(in: relation.identity.schema, by: owner)
       try access.transfer(session.securable(relation), to: owner)
       if case .table(let table) = relation, table.native != nil { return }
@@ -46,6 +58,14 @@ struct ObjectEditor {
     try update(object) { label, _ in label.owner = owner }
   }
 
+  /// Throws 0A000 for a sequence that belongs to a column, and so follows that column's table.
+  private func checkIsIndependent(_ relation: Relation, _ action: String) throws {
+    guard case .sequence(let sequence) = relation, sequence.column != nil else { return }
+    throw SQLError(
+      .featureNotSupported, "cannot \(action) sequence \"\(sequence.name)\", which belongs to a table",
+      hint: "Change the table, and its sequences follow.")
+  }
+
   /// Only a superuser can give an object to a role that could not have created it.
   private func requireCreation(in oid: OID, by owner: String) throws {
     guard let schema = editor.names.catalog.schema(oid).map(editor.session.securable) else { return }
@@ -56,7 +76,17 @@ struct ObjectEditor {
 
   /// A table takes its indexes and its sequences along.
   func move(_ object: Syntax.Object, to name: String) throws {
-    let schema = try editor.names.creationSchema(for: Syntax.Name(schema: name, name: object.name.name)).oid
+    if object.kind != .type {
+      guard let relation = try editor.lockRelation(object.name) else {
+        return try editor.skip(editor.missingRelation(object.name), if: object.ifExists)
+      }
+      try checkIsIndependent(relation, "move")
+    }
+    try moveWithSequences(object, to: name)
+  }
+
+  private func moveWithSequences(_ object: Syntax.Object, to name: String) throws {
+    let schema = try editor.creationSchema(for: Syntax.Name(schema: name, name: object.name.name)).oid
     let table =
       object.kind == .table
       ? try editor.lockRelation(object.name).flatMap { editor.names.catalog.table($0.identity.oid) } : nil
@@ -67,7 +97,7 @@ struct ObjectEditor {
       label.schema = schema
     }
     for sequence in editor.names.catalog.sequences where table != nil && sequence.column?.table == table?.oid {
-      try move(Syntax.Object(kind: .sequence, name: editor.qualifiedName(.sequence(sequence))), to: name)
+      try moveWithSequences(Syntax.Object(kind: .sequence, name: editor.qualifiedName(.sequence(sequence))), to: name)
     }
   }
 
@@ -101,8 +131,7 @@ struct ObjectEditor {
       return try editor.save(.enumeration(type))
     }
     guard let relation = try editor.lockRelation(object.name) else {
-      return try editor.skip(
-        SQLError(.undefinedTable, "relation \"\(object.name.description)\" does not exist"), if: object.ifExists)
+      return try editor.skip(editor.missingRelation(object.name), if: object.ifExists)
     }
     // As in PostgreSQL, ALTER TABLE applies to any relation.
     guard object.kind == .table || object.kind == relation.kind else {

@@ -16,7 +16,7 @@ extension SchemaEditor {
 
   func alterSequence(_ name: Syntax.Name, _ options: [Syntax.Option], ifExists: Bool) throws {
     guard let relation = try lockRelation(name) else {
-      return try skip(SQLError(.undefinedTable, "relation \"\(name.description)\" does not exist"), if: ifExists)
+      return try skip(missingRelation(name), if: ifExists)
     }
     guard case .sequence(var sequence) = relation else {
       throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a sequence")
@@ -25,14 +25,17 @@ extension SchemaEditor {
     if options.contains(where: { $0.name == "restart" }) {
       try write(.claim(sequence.counter), nil)
       sequence.counter = try allocateStorageID()
+    } else {
+      try checkBounds(of: Sequences.read(sequence, session).value, "current", in: sequence)
     }
+    session.sequences.forgetCached(of: sequence)
     try save(.sequence(sequence))
   }
 
   private func apply(_ options: [Syntax.Option], to sequence: inout SequenceDescriptor, isNew: Bool) throws {
     let known = ["as", "increment", "minvalue", "maxvalue", "start", "restart", "cache", "cycle", "owned_by"]
     if let other = options.first(where: { !known.contains($0.name) }) {
-      throw SQLError.unsupported("the sequence option \(other.name)", at: other.location)
+      throw SQLError(.syntaxError, "invalid sequence option \(other.name)", at: other.location)
     }
     guard Set(options.map(\.name)).count == options.count else {
       throw SQLError(.syntaxError, "conflicting or redundant options")
@@ -46,7 +49,8 @@ extension SchemaEditor {
     func limit(_ type: SQLType) -> Int64 { Int64.max >> (64 - 8 * Int64(type.length)) }
     let oldLimit = limit(sequence.type)
     if let name = given["as"]?.first {
-      guard let type = SQLType(name: name), type.isInteger else {
+      let type = try Binder(session, names: names).resolve(Syntax.TypeName(name: Syntax.Name(name: name))).type
+      guard type.isInteger else {
         throw SQLError.invalidParameter("sequence type must be smallint, integer, or bigint")
       }
       sequence.type = type
@@ -70,18 +74,42 @@ extension SchemaEditor {
         "MINVALUE (\(sequence.minimum)) must be less than MAXVALUE (\(sequence.maximum)), and both must fit the sequence's type"
       )
     }
-    for value in [sequence.start] + (given["restart"] == nil ? [] : [sequence.first])
-    where value < sequence.minimum || value > sequence.maximum {
-      throw SQLError.invalidParameter(
-        "START value (\(value)) must lie between MINVALUE (\(sequence.minimum)) and MAXVALUE (\(sequence.maximum))")
+    try checkBounds(of: sequence.start, "START", in: sequence)
+    if given["restart"] != nil { try checkBounds(of: sequence.first, "RESTART", in: sequence) }
+    guard let path = given["owned_by"] else { return }
+    let owner = path == ["none"] ? nil : try owningColumn(path, for: sequence)
+    guard !names.catalog.isIdentity(sequence) else {
+      throw SQLError(.featureNotSupported, "cannot change ownership of identity sequence \"\(sequence.name)\"")
     }
-    if let path = given["owned_by"] { sequence.column = path == ["none"] ? nil : try owner(path) }
+    sequence.column = owner
   }
 
-  private func owner(_ path: [String]) throws -> SequenceDescriptor.Owner? {
+  private func checkBounds(of value: Int64, _ label: String, in sequence: SequenceDescriptor) throws {
+    guard value < sequence.minimum || value > sequence.maximum else { return }
+    throw SQLError.invalidParameter(
+      "\(label) value (\(value)) must lie between MINVALUE (\(sequence.minimum)) and MAXVALUE (\(sequence.maximum))")
+  }
+
+  /// Resolves the column of OWNED BY, and locks its table.
+  private func owningColumn(_ path: [String], for sequence: SequenceDescriptor) throws -> SequenceDescriptor.Owner? {
     guard let column = path.last, path.count > 1 else { throw SQLError(.syntaxError, "invalid OWNED BY option") }
-    return try lockTable(Parser.name(path.dropLast())).map {
-      SequenceDescriptor.Owner(table: $0.oid, column: $0.columns[try $0.position(of: Syntax.Name(name: column))].id)
+    let name = try Parser.name(path.dropLast())
+    guard try names.find(name)?.kind != .view else { throw SQLError.unsupported("a sequence that a view owns") }
+    guard let table = try lockTable(name) else { return nil }
+    guard table.owner == sequence.owner, table.schema == sequence.schema else {
+      throw SQLError(
+        .objectNotInPrerequisiteState, "sequence must have the same owner and schema as the table it is linked to")
     }
+    let position = try table.position(of: Syntax.Name(name: column))
+    return SequenceDescriptor.Owner(table: table.oid, column: table.columns[position].id)
+  }
+}
+
+extension Catalog {
+  /// Whether a sequence provides the values of an identity column.
+  fileprivate func isIdentity(_ sequence: SequenceDescriptor) -> Bool {
+    sequence.column.flatMap { table($0.table) }?.columns.contains {
+      $0.identity != nil && $0.defaultValue?.objects == [sequence.oid]
+    } ?? false
   }
 }

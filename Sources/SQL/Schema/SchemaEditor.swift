@@ -10,6 +10,7 @@ struct SchemaEditor {
 
   /// The OIDs that one autonomous transaction reserves.
   private static let oidsPerReservation: OID = 16
+  private static let temporarySchema = "pg_temp"
 
   var transaction: Transaction { session.transaction }
   var names: NameResolver { session.cachedNames }
@@ -53,7 +54,7 @@ struct SchemaEditor {
     case .setSchema(let object, let schema): try ObjectEditor(self).move(object, to: schema)
     case .setOwner(let object, let owner): try ObjectEditor(self).setOwner(of: object, to: owner.name(in: session))
     case .comment(let object, let text): try ObjectEditor(self).comment(on: object, text)
-    case .drop(let kind, let names, let ifExists, let cascades):
+    case .drop(let kind, let names, let ifExists, let cascades, _):
       try ObjectDropper(self, cascades: cascades).drop(kind, names, ifExists: ifExists)
     case .createDatabase(let name, let owner): try createDatabase(name, owner: owner.name(in: session))
     case .dropDatabase(let name, let ifExists, let forces): try dropDatabase(name, ifExists: ifExists, forces: forces)
@@ -116,7 +117,7 @@ struct SchemaEditor {
   {
     guard let relation = try lockRelation(name, for: right) else {
       try transaction.checkForMissedConversion(session)
-      try skip(SQLError(.undefinedTable, "relation \"\(name.description)\" does not exist"), if: ifExists)
+      try skip(missingRelation(name), if: ifExists)
       return nil
     }
     guard case .table(let table) = relation else { throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a table") }
@@ -164,10 +165,33 @@ struct SchemaEditor {
       session.securable(relation), schema: relation.identity.schema, owner: relation.owner)
   }
 
-  /// Reserves a name for a new relation. Returns nil if it exists and `ifNotExists` is set.
-  func claim(_ name: Syntax.Name, ifNotExists: Bool = false) throws -> SchemaDescriptor? {
+  /// Returns the schema of a new object. Throws 42501 unless the current role may create one there, so a statement calls this
+  /// before it locks anything that the object depends on.
+  func creationSchema(for name: Syntax.Name) throws -> SchemaDescriptor {
+    let searchPath = session.settings.current.searchPath.map { $0 == "$user" ? session.user : $0 }
+    let first = searchPath.first { $0 == Self.temporarySchema || names.catalog.schema(named: $0) != nil }
+    guard name.schema ?? first != Self.temporarySchema else {
+      throw SQLError.unsupported("an object in the temporary schema", at: name.location)
+    }
     let schema = try names.creationSchema(for: name)
     try session.access.require(anyOf: .create, on: session.securable(schema))
+    return schema
+  }
+
+  /// Returns the error for a name that refers to no relation.
+  func missingRelation(_ name: Syntax.Name) -> SQLError {
+    missingSchema(of: name) ?? SQLError(.undefinedTable, "relation \"\(name.description)\" does not exist")
+  }
+
+  /// Returns an error if the name is qualified with a schema that does not exist.
+  func missingSchema(of name: Syntax.Name) -> SQLError? {
+    guard let schema = name.schema, names.catalog.schema(named: schema) == nil else { return nil }
+    return SQLError(.invalidSchemaName, "schema \"\(schema)\" does not exist")
+  }
+
+  /// Reserves a name for a new relation. Returns nil if it exists and `ifNotExists` is set.
+  func claim(_ name: Syntax.Name, ifNotExists: Bool = false) throws -> SchemaDescriptor? {
+    let schema = try creationSchema(for: name)
     _ = try transaction.storage.lock([transaction.catalogTable().key(.object(schema.oid))], SessionLock(.share))
     try lock([.name(schema: schema.oid, name.name)])
     guard names.catalog.schema(schema.oid) != nil else {

@@ -9,21 +9,26 @@ struct TableEditor {
   func create(_ name: Syntax.Name, _ columns: [Syntax.Column], _ constraints: [Syntax.Constraint], ifNotExists: Bool)
     throws
   {
+    guard try isNeeded(name, ifNotExists: ifNotExists) else { return }
     let columnEditor = ColumnEditor(editor)
     let descriptors = try columns.enumerated().map { try columnEditor.descriptor($1, id: UInt16(clamping: $0 + 1)) }
     guard let oid = try start(name, descriptors, ifNotExists: ifNotExists) else { return }
-    try editor.updateTable(oid) { table in
-      for (position, column) in columns.enumerated() {
-        try columnEditor.addDefault(of: column, at: position, to: &table)
-      }
-    }
+    try editor.updateTable(oid) { try columnEditor.addDefaults(of: columns, to: &$0) }
     for constraint in constraints.sorted(by: { $0.rank < $1.rank }) {
       try ConstraintEditor(editor).add(constraint, to: oid, isEmpty: true)
     }
   }
 
+  /// Checks the right to create a table. Returns false if the name is taken and `ifNotExists` is set; the definition is then
+  /// not examined.
+  private func isNeeded(_ name: Syntax.Name, ifNotExists: Bool) throws -> Bool {
+    _ = try editor.creationSchema(for: name)
+    return try !ifNotExists || editor.claim(name, ifNotExists: true) != nil
+  }
+
   /// Returns nil if the table exists and `ifNotExists` is set.
   private func start(_ name: Syntax.Name, _ columns: [ColumnDescriptor], ifNotExists: Bool) throws -> OID? {
+    for column in columns { try ColumnEditor.checkName(column.name) }
     try ColumnEditor(editor).check(columns)
     guard let schema = try editor.claim(name, ifNotExists: ifNotExists) else { return nil }
     let table = TableDescriptor(
@@ -38,7 +43,9 @@ struct TableEditor {
     -> Int?
   {
     let result = try Binder(editor.session, names: editor.names).bind(.query(query)).result ?? []
-    guard let oid = try start(name, result.descriptors(named: columns), ifNotExists: ifNotExists), hasData else {
+    guard try isNeeded(name, ifNotExists: ifNotExists),
+      let oid = try start(name, result.descriptors(named: columns), ifNotExists: ifNotExists), hasData
+    else {
       return nil
     }
     let target = editor.qualifiedName(.table(try editor.lockTable(oid)))
@@ -59,14 +66,30 @@ struct TableEditor {
   }
 
   func alter(_ name: Syntax.Name, _ changes: [Syntax.TableChange], ifExists: Bool) throws {
-    guard let oid = try editor.lockTable(name, ifExists: ifExists)?.oid else { return }
-    let (columns, constraints) = (ColumnEditor(editor), ConstraintEditor(editor))
-    var types = changes.compactMap {
-      if case .alterColumn(let name, .setType(let type, let using)) = $0 { (name, type, using) } else { nil }
+    if case .view? = try editor.names.find(name), changes.allSatisfy(\.changesDefault) {
+      throw SQLError.unsupported("a default for a column of a view")
     }
+    guard let table = try editor.lockTable(name, ifExists: ifExists) else { return }
+    let oid = table.oid
+    let (columns, constraints) = (ColumnEditor(editor), ConstraintEditor(editor))
+    var types = changes.compactMap { change -> (column: String, change: Syntax.TypeChange)? in
+      if case .alterColumn(let name, .setType(let type)) = change { (name, type) } else { nil }
+    }
+    // A USING clause sees the original row, so a dropped column that it reads remains until the types have changed.
+    let stillRead = try columns.columnsRead(by: types.map(\.change), in: table).filter { name in
+      !types.contains { $0.column == name }
+    }
+    var postponedDrops: [(column: String, ifExists: Bool, cascades: Bool)] = []
     for change in changes.sorted(by: { $0.pass < $1.pass }) {
       switch change {
-      case .alterColumn(_, .setType): if !types.isEmpty { try columns.setTypes(exchange(&types, with: []), of: oid) }
+      case .dropColumn(let name, let ifExists, let cascades) where stillRead.contains(name):
+        try ObjectDropper(editor, cascades: cascades).dropDependents(ofColumn: name, of: oid)
+        postponedDrops.append((name, ifExists, cascades))
+      case .alterColumn(_, .setType):
+        if !types.isEmpty { try columns.setTypes(exchange(&types, with: []), of: oid) }
+        for drop in exchange(&postponedDrops, with: []) {
+          try ObjectDropper(editor, cascades: drop.cascades).dropColumn(drop.column, of: oid, ifExists: drop.ifExists)
+        }
       case .addColumn(let column, let own, let ifNotExists):
         guard try columns.add(column, to: oid, ifNotExists: ifNotExists) else { continue }
         for constraint in own.sorted(by: { $0.rank < $1.rank }) {
@@ -88,7 +111,10 @@ struct TableEditor {
   func truncate(_ names: [Syntax.Name], restartsIdentity: Bool, cascades: Bool) throws {
     var oids: [OID] = []
     for name in names {
-      _ = try editor.lockRelation(name, for: .privilege(.truncate))
+      if let relation = try editor.lockRelation(name, for: .privilege(.truncate)), relation.kind != .table {
+        throw SQLError.wrongKind(name, .table)
+      }
+      if let error = editor.missingSchema(of: name) { throw error }
       let table = try editor.names.table(name)
       if table.native == nil {
         oids.append(table.oid)
@@ -157,6 +183,8 @@ extension Syntax.Constraint {
 }
 
 extension Syntax.TableChange {
+  fileprivate var changesDefault: Bool { if case .alterColumn(_, .setDefault) = self { true } else { false } }
+
   /// As in PostgreSQL, one statement first drops, then changes types, then adds columns, and finally does the rest.
   fileprivate var pass: Int {
     switch self {

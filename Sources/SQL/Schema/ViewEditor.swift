@@ -7,12 +7,12 @@ struct ViewEditor {
   func create(_ name: Syntax.Name, columns: [String], text: String, replaces: Bool) throws {
     // The query is bound again once nothing that it uses can change.
     let dependencies = try define(columns: columns, text: text).references.map(\.oid)
+    let target = Syntax.Name(schema: try editor.creationSchema(for: name).name, name: name.name)
+    if replaces, let existing = try editor.names.find(target) { try editor.require(.ownership, to: existing) }
     try editor.depend(on: dependencies.filter { $0 >= 16_384 })
     var view = try define(columns: columns, text: text)
     guard view.references.map(\.oid) == dependencies else { throw SQLError.droppedConcurrently }
     try ColumnEditor(editor).check(view.columns, areStored: false)
-    var target = name
-    target.schema = try editor.names.creationSchema(for: name).name
     if replaces, let existing = try editor.lockRelation(target) {
       guard case .view(var old) = existing else { throw SQLError.wrongKind(name, .view) }
       try checkReplacement(of: old.columns, by: view.columns)

@@ -278,7 +278,7 @@ final class SessionState: TypeContext {
     case "audit_log": return (key, try access.currentPolicy().isAuditing ? "on" : "off")
     case "transaction_isolation": return (key, transaction.storage.isolation.sql)
     case "transaction_read_only": return (key, transaction.isReadOnly || isStandby ? "on" : "off")
-    case "transaction_deferrable": return (key, "off")
+    case "transaction_deferrable": return (key, try transaction.isDeferrable() ? "on" : "off")
     default: return try settings.current.get(name)
     }
   }

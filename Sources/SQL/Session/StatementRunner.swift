@@ -105,6 +105,9 @@ final class StatementRunner {
         definition, text: statement.auditedText(hidesConstants: false))
       return StatementResult(tag: definition.tag)
     case .definition(let definition):
+      if case .drop(_, _, _, _, isConcurrent: true) = definition {
+        try blocks.requireNoBlock("DROP INDEX CONCURRENTLY")
+      }
       return StatementResult(tag: try define(definition, of: statement))
     case .access(let change):
       try withCatalog {
@@ -145,7 +148,8 @@ final class StatementRunner {
       if tag == "VACUUM" { try blocks.requireNoBlock(tag) }
       try session.perform(.refreshDirectory)
       try withCatalog {
-        try analyzes ? TableAnalyzer(session).analyze(tables) : tables.forEach { _ = try session.names().relation($0) }
+        try analyzes
+          ? TableAnalyzer(session).analyze(tables) : tables.forEach { _ = try session.names().relation($0.table) }
       }
       return StatementResult(tag: tag)
     case .cursor(let command): return try run(command, of: statement, parameters)
@@ -155,7 +159,7 @@ final class StatementRunner {
       return StatementResult(tag: "SET CONSTRAINTS")
     case .lock(let tables, let mode, let waits):
       try blocks.requireTransaction("LOCK TABLE")
-      try withCatalog { try lock(tables, mode, waits: waits) }
+      try withCatalog { try TableLocker(session, mode: mode).lock(tables, waits: waits) }
       return StatementResult(tag: "LOCK TABLE")
     case .withoutEffect(let tag): return StatementResult(tag: tag)
     case .unsupported(let error): throw error
@@ -169,22 +173,6 @@ final class StatementRunner {
         .schemaChange, definition.tag, statement: statement.auditedText(hidesConstants: false)
       ) { try SchemaEditor(session).run(definition) }
     }
-  }
-
-  private func lock(_ tables: [Syntax.Name], _ mode: LockMode?, waits: Bool) throws {
-    try session.perform(.refreshDirectory)
-    let relations = try tables.map(session.names().relation)
-    let sufficient: Privileges = mode == nil ? .select : mode == .share ? .insert : []
-    for relation in relations {
-      try session.access.authorize(session.cachedNames.usage(ofSchemaOf: relation, session))
-      try session.access.require(anyOf: [sufficient, .update, .delete, .truncate], on: session.securable(relation))
-    }
-    guard let mode else { return }
-    try session.checkWritable("LOCK TABLE")
-    for case .table(let table) in relations where table.native != nil {
-      throw SQLError.unsupported("locking a table that was created through the row API")
-    }
-    try SchemaEditor(session).lock(relations.map { .object($0.identity.oid) }, SessionLock(mode, waits: waits))
   }
 
   private func run(_ command: Syntax.CursorCommand, of statement: PreparedStatement, _ parameters: [Datum]) throws
@@ -287,7 +275,13 @@ final class StatementRunner {
     case .to(let inner):
       let query = statement.inner(inner)
       return try CopyWriter(options, client, session).write(
-        withCatalog { try execute(inner, of: query, [], rowsWanted: Batch.sizeMax) })
+        withCatalog {
+          if let name = copy.source, let kind = try session.names().find(name)?.kind, kind != .table {
+            throw SQLError(
+              .wrongObjectType, "cannot copy from \(kind.rawValue) \"\(name.name)\"", hint: "Use COPY (SELECT …) TO.")
+          }
+          return try execute(inner, of: query, [], rowsWanted: Batch.sizeMax)
+        })
     case .from(let name, let columns):
       try session.perform(.refreshDirectory)
       let (plan, targets) = try withCatalog {

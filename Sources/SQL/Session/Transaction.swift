@@ -21,6 +21,8 @@ final class Transaction {
   /// In microseconds since 2000.
   let startTime: Int64
   private(set) var isReadOnly: Bool
+  /// The choice of DEFERRABLE or NOT DEFERRABLE, if one was made.
+  private var deferral: Bool?
   /// The number of statements that have run with a snapshot.
   private var statementCount = 0
   private let initialSettings: Settings
@@ -85,12 +87,22 @@ final class Transaction {
       return
     }
     guard let isOn = TextFormat.boolean(value) else { throw invalid }
-    // A read-only transaction never fails with a conflict, so it need not be deferred.
-    guard name == "transaction_read_only" else { return }
+    guard name == "transaction_read_only" else {
+      guard isEarly else {
+        throw SQLError(.activeTransaction, "SET TRANSACTION [NOT] DEFERRABLE must be called before any query")
+      }
+      deferral = isOn
+      return
+    }
     guard isEarly || isOn || !isReadOnly else {
       throw SQLError(.activeTransaction, "transaction read-write mode must be set before any query")
     }
     isReadOnly = isOn
+  }
+
+  /// The value of `transaction_deferrable`. A read-only transaction never fails with a conflict, so it never has to wait.
+  func isDeferrable() throws -> Bool {
+    try deferral ?? (initialSettings.get("default_transaction_deferrable").value == "on")
   }
 
   /// Whether rolling back and starting again would lose nothing.
@@ -288,7 +300,10 @@ final class Transaction {
   }
 
   func release(savepoint name: String) throws {
-    savepoints.removeSubrange(try position(ofSavepoint: name)...)
+    let position = try position(ofSavepoint: name)
+    // SET TRANSACTION READ ONLY lasts only as long as the savepoint within which it was run.
+    isReadOnly = savepoints[position].isReadOnly
+    savepoints.removeSubrange(position...)
     try storage.addDeferred(.release(savepoint: name))
   }
 
@@ -305,6 +320,13 @@ final class Transaction {
     (lockedTables, pendingLocks, needsReload) = ([:], [], changesCatalog)
     policyChange = savepoints[position].policyChange
     foreignKeys.restore(savepoints[position].foreignKeys)
+  }
+
+  /// Rolls back what cannot be continued after an error: the work since the last savepoint, or all if there is none.
+  func abandonFailedWork() {
+    guard let last = savepoints.last else { return storage.rollBack() }
+    // If this fails, the client's ROLLBACK TO SAVEPOINT repeats it and reports the error.
+    try? rollBack(toSavepoint: last.name)
   }
 
   // MARK: - Ending

@@ -50,11 +50,11 @@ final class TransactionBlocks {
     (status, endings) = (.idle, endings + 1)
   }
 
-  /// Without a savepoint to return to, the locks are released at once.
+  /// Releases at once the locks that no savepoint can return to, because the client may stay idle for long.
   func fail() {
     guard status != .idle else { return rollBack() }
     status = .failed
-    if session.transaction.savepointCount == 0 { session.transaction.storage.rollBack() }
+    session.transaction.abandonFailedWork()
   }
 
   /// Returns the command tag.
@@ -106,8 +106,8 @@ final class TransactionBlocks {
     if status == .idle {
       session.notify("there is no transaction in progress", .noActiveTransaction, severity: .warning)
     }
-    let kept =
-      chains ? try ["transaction_isolation", "transaction_read_only"].map { ($0, try session.show($0).value) } : []
+    let characteristics = ["transaction_isolation", "transaction_read_only", "transaction_deferrable"]
+    let kept = chains ? try characteristics.map { ($0, try session.show($0).value) } : []
     if commits { try commit() } else { rollBack() }
     if chains { _ = try run(.begin(settings: kept, tag: "")) }
     return tag

@@ -14,12 +14,11 @@ struct TableAnalyzer {
 
   init(_ session: SessionState) { self.session = session }
 
-  /// No names mean all tables.
-  func analyze(_ names: [Syntax.Name]) throws {
+  /// No targets mean all tables. A table's columns are analyzed together, also if only some are listed.
+  func analyze(_ targets: [Syntax.MaintenanceTarget]) throws {
     try SchemaEditor(session).begin("ANALYZE")
     let relations =
-      names.isEmpty
-      ? session.cachedNames.catalog.tables.map(Relation.table) : try names.map(session.cachedNames.relation)
+      targets.isEmpty ? session.cachedNames.catalog.tables.map(Relation.table) : try targets.map(resolve)
     for case .table(let table) in relations {
       let objects = [session.securable(.table(table)), Securable(session.transaction.database)]
       if try session.access.allows({ objects.contains(where: $0.owns) }) {
@@ -29,6 +28,17 @@ struct TableAnalyzer {
           "skipping \"\(table.name)\" --- only table or database owner can analyze it", .warning, severity: .warning)
       }
     }
+  }
+
+  /// Throws 42P01, or 42703 or 42701 for the list of columns.
+  private func resolve(_ target: Syntax.MaintenanceTarget) throws -> Relation {
+    let relation = try session.cachedNames.relation(target.table)
+    try session.access.authorize(session.cachedNames.usage(ofSchemaOf: relation, session))
+    if case .table(let table) = relation {
+      let columns = target.columns.map { Syntax.Name(name: $0) }
+      _ = try Binder(session, names: session.cachedNames).positions(of: columns, in: table)
+    }
+    return relation
   }
 
   /// Does nothing if the table has been dropped.

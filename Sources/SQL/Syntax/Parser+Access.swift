@@ -19,7 +19,13 @@ extension Parser {
       return .alterRole(role(alter.role), options)
     case PG_QUERY__NODE__NODE_DROP_ROLE_STMT:
       let drop = node.drop_role_stmt.pointee
-      return .dropRoles(roles(nodes(drop.n_roles, drop.roles)), ifExists: drop.missing_ok != 0)
+      let specifiers = nodes(drop.n_roles, drop.roles)
+      guard
+        specifiers.allSatisfy({ $0.pointee.role_spec.pointee.roletype == PG_QUERY__ROLE_SPEC_TYPE__ROLESPEC_CSTRING })
+      else {
+        throw SQLError.invalidParameter("cannot use special role specifier in DROP ROLE")
+      }
+      return .dropRoles(roles(specifiers), ifExists: drop.missing_ok != 0)
     case PG_QUERY__NODE__NODE_GRANT_ROLE_STMT:
       let grant = node.grant_role_stmt.pointee
       guard grant.grantor == nil else { throw unsupported("GRANTED BY") }
@@ -132,6 +138,8 @@ extension Parser {
       nodes(alter.n_options, alter.options).map(\.pointee.def_elem.pointee).filter { string($0.defname) == name }
         .flatMap { items($0.arg) }
     }
+    let clauses = nodes(alter.n_options, alter.options).map { string($0.pointee.def_elem.pointee.defname) }
+    guard Set(clauses).count == clauses.count else { throw SQLError(.syntaxError, "conflicting or redundant options") }
     let action = alter.action.pointee
     return try grant(
       action, on: .defaults(securableKind(action), owners: roles(list("roles")), schemas: list("schemas").map(word)))

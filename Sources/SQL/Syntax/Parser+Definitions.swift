@@ -51,6 +51,10 @@ extension Parser {
         try name(words(create.n_type_name, create.type_name)), labels: try words(create.n_vals, create.vals))
     case PG_QUERY__NODE__NODE_ALTER_ENUM_STMT:
       let (alter, label) = (node.alter_enum_stmt.pointee, string(node.alter_enum_stmt.pointee.new_val) ?? "")
+      // The parse tree does not distinguish an empty label from an absent one.
+      guard alter.new_val_is_after != 0 || string(alter.old_val) != nil || string(alter.new_val_neighbor) != nil else {
+        throw unsupported("renaming an empty enum label, or adding a label before it")
+      }
       let added = Syntax.EnumChange.add(
         label, neighbor: string(alter.new_val_neighbor), isAfter: alter.new_val_is_after != 0,
         ifNotExists: alter.skip_if_new_val_exists != 0)
@@ -106,7 +110,9 @@ extension Parser {
   /// Returns the parts of a name that is a list, a word or a type's name.
   private static func parts(_ node: Node?) throws -> [String] {
     guard let node, node.pointee.node_case == PG_QUERY__NODE__NODE_TYPE_NAME else { return try items(node).map(word) }
-    return try words(node.pointee.type_name.pointee.n_names, node.pointee.type_name.pointee.names)
+    let type = node.pointee.type_name.pointee
+    guard type.n_array_bounds == 0 else { throw unsupported("changing an array type", type.location) }
+    return try words(type.n_names, type.names)
   }
 
   private static func object(
@@ -146,11 +152,15 @@ extension Parser {
       string(comment.comment))
   }
 
-  /// Readers take no locks, so DROP INDEX CONCURRENTLY is the same as DROP INDEX.
+  /// Readers take no locks, so DROP INDEX CONCURRENTLY differs from DROP INDEX only in its restrictions.
   private static func drop(_ drop: PgQuery__DropStmt) throws -> Syntax.Definition {
-    .drop(
+    let cascades = drop.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE
+    guard drop.concurrent == 0 || drop.n_objects == 1 && !cascades else {
+      throw unsupported("DROP INDEX CONCURRENTLY with several indexes or with CASCADE")
+    }
+    return .drop(
       try kind(drop.remove_type, in: "DROP"), try nodes(drop.n_objects, drop.objects).map { try name(parts($0)) },
-      ifExists: drop.missing_ok != 0, cascades: drop.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE)
+      ifExists: drop.missing_ok != 0, cascades: cascades, isConcurrent: drop.concurrent != 0)
   }
 
   /// `source` is the text of the statement.

@@ -29,13 +29,7 @@ extension Parser {
       let execute = node.execute_stmt.pointee
       return .execute(string(execute.name) ?? "", try expressions(execute.n_params, execute.params))
     case PG_QUERY__NODE__NODE_DEALLOCATE_STMT: return .deallocate(string(node.deallocate_stmt.pointee.name))
-    case PG_QUERY__NODE__NODE_VACUUM_STMT:
-      let vacuum = node.vacuum_stmt.pointee
-      let tables = try nodes(vacuum.n_rels, vacuum.rels).map { try name($0.pointee.vacuum_relation.pointee.relation) }
-      return .maintenance(
-        tag: vacuum.is_vacuumcmd != 0 ? "VACUUM" : "ANALYZE", tables,
-        analyzes: try vacuum.is_vacuumcmd == 0
-          || options(vacuum.n_options, vacuum.options).contains { $0.name == "analyze" })
+    case PG_QUERY__NODE__NODE_VACUUM_STMT: return try maintenance(node.vacuum_stmt.pointee)
     case PG_QUERY__NODE__NODE_DECLARE_CURSOR_STMT: return .cursor(try declare(node.declare_cursor_stmt.pointee))
     case PG_QUERY__NODE__NODE_FETCH_STMT: return .cursor(fetch(node.fetch_stmt.pointee))
     case PG_QUERY__NODE__NODE_CLOSE_PORTAL_STMT:
@@ -67,7 +61,8 @@ extension Parser {
       Syntax.Target(expression: Syntax.Expression($0))
     }
     let select = Syntax.Select(targets: targets, from: [.table(try name(relation), nil)])
-    return Syntax.Copy(direction: .to(.query(Syntax.Query(.select(select)))), options: options)
+    return Syntax.Copy(
+      direction: .to(.query(Syntax.Query(.select(select)))), options: options, source: try name(relation))
   }
 
   private static func transactionSettings(_ count: Int, _ items: NodeList) throws -> [(String, String)] {
@@ -137,9 +132,36 @@ extension Parser {
   }
 
   private static func lock(_ lock: PgQuery__LockStmt) throws -> Syntax.Statement {
-    // The modes are ACCESS SHARE, ROW SHARE, ROW EXCLUSIVE and then the stronger ones, from 1.
-    .lock(
-      try names(lock.n_relations, lock.relations), lock.mode == 1 ? nil : lock.mode <= 3 ? .share : .update,
-      waits: lock.nowait == 0)
+    guard let mode = TableLockMode(rawValue: lock.mode) else { throw unsupported("this lock mode") }
+    return .lock(try names(lock.n_relations, lock.relations), mode, waits: lock.nowait == 0)
+  }
+
+  // MARK: - VACUUM and ANALYZE
+
+  private static func maintenance(_ vacuum: PgQuery__VacuumStmt) throws -> Syntax.Statement {
+    let tag = vacuum.is_vacuumcmd != 0 ? "VACUUM" : "ANALYZE"
+    // These tune how PostgreSQL removes old versions, which is automatic here.
+    let hints = ["full", "freeze", "disable_page_skipping", "index_cleanup", "process_toast", "truncate", "parallel"]
+    var analyzes = tag == "ANALYZE"
+    for option in try options(vacuum.n_options, vacuum.options) {
+      func isOn() throws -> Bool {
+        guard let isOn = TextFormat.boolean(option.values.first ?? "on") else {
+          throw SQLError(.syntaxError, "\(option.name) requires a Boolean value", at: option.location)
+        }
+        return isOn
+      }
+      switch option.name {
+      case "verbose": _ = try isOn()
+      case "skip_locked": if try isOn() { throw SQLError.unsupported("\(tag) with SKIP_LOCKED", at: option.location) }
+      case "analyze" where tag == "VACUUM": analyzes = try isOn()
+      case let name where tag == "VACUUM" && hints.contains(name): break
+      default: throw SQLError(.syntaxError, "unrecognized \(tag) option \"\(option.name)\"", at: option.location)
+      }
+    }
+    let targets = try nodes(vacuum.n_rels, vacuum.rels).map(\.pointee.vacuum_relation.pointee).map {
+      Syntax.MaintenanceTarget(table: try name($0.relation), columns: try words($0.n_va_cols, $0.va_cols))
+    }
+    guard analyzes || targets.allSatisfy(\.columns.isEmpty) else { throw unsupported("a column list without ANALYZE") }
+    return .maintenance(tag: tag, targets, analyzes: analyzes)
   }
 }

@@ -8,9 +8,35 @@ extension Parser {
     throws
   {
     guard string(tablespace) ?? "pg_default" == "pg_default" else { throw unsupported("a tablespace") }
-    for option in try options(count, items) where option.name != "fillfactor" && !option.name.hasPrefix("autovacuum_") {
-      throw SQLError.unsupported("the storage parameter \"\(option.name)\"", at: option.location)
+    for option in try options(count, items) {
+      guard option.name == "fillfactor" || autovacuumParameters.contains(option.name) else {
+        throw SQLError.unsupported("the storage parameter \"\(option.name)\"", at: option.location)
+      }
+      let percent = option.values.first.flatMap(Double.init)?.rounded(.toNearestOrEven) ?? 0
+      guard option.name != "fillfactor" || (10...100).contains(percent) else {
+        throw SQLError.invalidParameter("fillfactor must be a number between 10 and 100")
+      }
     }
+  }
+
+  private static let autovacuumParameters = [
+    "enabled", "vacuum_threshold", "vacuum_scale_factor", "vacuum_insert_threshold", "vacuum_insert_scale_factor",
+    "analyze_threshold", "analyze_scale_factor", "vacuum_cost_delay", "vacuum_cost_limit", "freeze_min_age",
+    "freeze_max_age", "freeze_table_age", "multixact_freeze_min_age", "multixact_freeze_max_age",
+    "multixact_freeze_table_age",
+  ].map { "autovacuum_" + $0 }
+
+  /// Returns the name of a new table. Throws 0A000 for a temporary one, and 42P16 for ON COMMIT on any other.
+  private static func newTableName(
+    _ relation: UnsafeMutablePointer<PgQuery__RangeVar>, onCommit: PgQuery__OnCommitAction
+  )
+    throws -> Syntax.Name
+  {
+    let name = try name(relation)
+    guard onCommit == PG_QUERY__ON_COMMIT_ACTION__ONCOMMIT_NOOP || name.schema == "pg_temp" else {
+      throw SQLError(.invalidTableDefinition, "ON COMMIT can only be used on temporary tables", at: name.location)
+    }
+    return name
   }
 
   static func createTable(_ into: PgQuery__IntoClause, as query: Syntax.Query, ifNotExists: Bool) throws
@@ -19,7 +45,8 @@ extension Parser {
     try checkStorageParameters(into.n_options, into.options, tablespace: into.table_space_name)
     guard string(into.access_method) ?? "heap" == "heap" else { throw unsupported("a table access method") }
     return .createTableAs(
-      try name(into.rel), columns: try words(into.n_col_names, into.col_names), query, hasData: into.skip_data == 0,
+      try newTableName(into.rel, onCommit: into.on_commit), columns: try words(into.n_col_names, into.col_names), query,
+      hasData: into.skip_data == 0,
       ifNotExists: ifNotExists)
   }
 
@@ -28,7 +55,7 @@ extension Parser {
       throw unsupported("table inheritance or partitioning")
     }
     guard string(create.access_method) ?? "heap" == "heap" else { throw unsupported("a table access method") }
-    guard create.oncommit == PG_QUERY__ON_COMMIT_ACTION__ONCOMMIT_NOOP else { throw unsupported("ON COMMIT") }
+    let name = try newTableName(create.relation, onCommit: create.oncommit)
     try checkStorageParameters(create.n_options, create.options, tablespace: create.tablespacename)
     var (columns, constraints) = ([Syntax.Column](), [Syntax.Constraint]())
     for element in nodes(create.n_table_elts, create.table_elts) {
@@ -40,7 +67,7 @@ extension Parser {
       default: throw unsupported(element)
       }
     }
-    return .createTable(try name(create.relation), columns, constraints, ifNotExists: create.if_not_exists != 0)
+    return .createTable(name, columns, constraints, ifNotExists: create.if_not_exists != 0)
   }
 
   private static func column(_ definition: PgQuery__ColumnDef, adding constraints: inout [Syntax.Constraint]) throws
@@ -48,9 +75,10 @@ extension Parser {
   {
     let name = Syntax.Name(name: string(definition.colname) ?? "", location: Int(definition.location))
     var column = Syntax.Column(name: name, type: try typeName(definition.type_name))
-    try checkCollation(definition)
+    column.hasCollation = try hasCollation(definition)
     guard string(definition.compression) == nil else { throw unsupported("COMPRESSION", definition.location) }
-    for item in nodes(definition.n_constraints, definition.constraints).map(\.pointee.constraint.pointee) {
+    guard definition.n_fdwoptions == 0 else { throw unsupported("OPTIONS for a column", definition.location) }
+    for item in try columnConstraints(definition) {
       func conflict(_ message: String) -> SQLError {
         SQLError(.syntaxError, "\(message) for column \"\(name.name)\"", at: Int(item.location))
       }
@@ -67,9 +95,6 @@ extension Parser {
         }
         column.defaultValue = try optionalExpression(item.raw_expr)
         if column.defaultValue == nil { column.identity = try identity(item) }
-      case PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRABLE, PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRED:
-        try addAttribute(item, to: &constraints)
-      case PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_NOT_DEFERRABLE, PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_IMMEDIATE: break
       default: constraints.append(try constraint(item, on: name))
       }
     }
@@ -95,7 +120,8 @@ extension Parser {
       switch item.contype {
       case PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY: .primaryKey(index)
       case PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE: .unique(index)
-      case PG_QUERY__CONSTR_TYPE__CONSTR_CHECK: .check(try expression(item.raw_expr))
+      case PG_QUERY__CONSTR_TYPE__CONSTR_CHECK:
+        .check(try expression(item.raw_expr), isNoInherit: item.is_no_inherit != 0)
       case PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN:
         .foreignKey(
           Syntax.ForeignKey(
@@ -120,14 +146,42 @@ extension Parser {
       isDeferrable: item.deferrable != 0, isInitiallyDeferred: item.initdeferred != 0)
   }
 
-  /// In a column's definition, DEFERRABLE and INITIALLY DEFERRED are separate items after their constraint.
-  private static func addAttribute(_ item: PgQuery__Constraint, to constraints: inout [Syntax.Constraint]) throws {
-    guard case .foreignKey(var key)? = constraints.last?.kind else {
-      throw unsupported("a deferrable constraint other than a foreign key", item.location)
+  /// Returns a column's constraints. The grammar makes [NOT] DEFERRABLE and INITIALLY … separate items, which are merged
+  /// here into the constraint that they follow.
+  private static func columnConstraints(_ definition: PgQuery__ColumnDef) throws -> [PgQuery__Constraint] {
+    let keys = [
+      PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY, PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE,
+      PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN,
+    ]
+    var constraints: [PgQuery__Constraint] = []
+    var isDeferrable: Bool?
+    var isDeferred: Bool?
+    for item in nodes(definition.n_constraints, definition.constraints).map(\.pointee.constraint.pointee) {
+      let isRepeated: Bool
+      switch item.contype {
+      case PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRABLE, PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_NOT_DEFERRABLE:
+        isRepeated = isDeferrable != nil
+        isDeferrable = item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRABLE
+      case PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRED, PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_IMMEDIATE:
+        isRepeated = isDeferred != nil
+        isDeferred = item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRED
+      default:
+        constraints.append(item)
+        isDeferrable = nil
+        isDeferred = nil
+        continue
+      }
+      guard let last = constraints.indices.last, keys.contains(constraints[last].contype), !isRepeated else {
+        throw SQLError(.syntaxError, "misplaced DEFERRABLE or INITIALLY clause", at: Int(item.location))
+      }
+      guard isDeferrable != false || isDeferred != true else {
+        throw SQLError(
+          .syntaxError, "constraint declared INITIALLY DEFERRED must be DEFERRABLE", at: Int(item.location))
+      }
+      constraints[last].deferrable = isDeferrable == true || isDeferred == true ? 1 : 0
+      constraints[last].initdeferred = isDeferred == true ? 1 : 0
     }
-    key.options.isDeferrable = true
-    if item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRED { key.options.isInitiallyDeferred = true }
-    constraints[constraints.count - 1].kind = .foreignKey(key)
+    return constraints
   }
 
   private static func identity(_ item: PgQuery__Constraint) throws -> Syntax.Identity {
@@ -160,8 +214,10 @@ extension Parser {
     switch change.subtype {
     case PG_QUERY__ALTER_TABLE_TYPE__AT_AlterColumnType:
       let definition = change.def.pointee.column_def.pointee
-      try checkCollation(definition)
-      return .setType(try typeName(definition.type_name), using: try optionalExpression(definition.raw_default))
+      return .setType(
+        Syntax.TypeChange(
+          type: try typeName(definition.type_name), hasCollation: try hasCollation(definition),
+          using: try optionalExpression(definition.raw_default)))
     case PG_QUERY__ALTER_TABLE_TYPE__AT_ColumnDefault: return .setDefault(try optionalExpression(change.def))
     case PG_QUERY__ALTER_TABLE_TYPE__AT_SetNotNull: return .setNotNull(true)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropNotNull: return .setNotNull(false)
@@ -175,10 +231,11 @@ extension Parser {
     }
   }
 
-  private static func checkCollation(_ definition: PgQuery__ColumnDef) throws {
-    if let clause = definition.coll_clause?.pointee {
-      try Collation.check(name(words(clause.n_collname, clause.collname)))
-    }
+  /// Throws 0A000 for a collation that is not supported.
+  private static func hasCollation(_ definition: PgQuery__ColumnDef) throws -> Bool {
+    guard let clause = definition.coll_clause?.pointee else { return false }
+    try Collation.check(name(words(clause.n_collname, clause.collname)))
+    return true
   }
 
   static func indexColumns(_ count: Int, _ items: NodeList) throws -> [Syntax.IndexColumn] {
@@ -198,6 +255,16 @@ extension Parser {
       throw unsupported("the index method \(string(create.access_method) ?? "")")
     }
     try checkStorageParameters(create.n_options, create.options, tablespace: create.table_space)
+    for element in nodes(create.n_index_including_params, create.index_including_params).map(
+      \.pointee.index_elem.pointee)
+    {
+      guard element.n_collation == 0, element.n_opclass == 0, element.ordering == PG_QUERY__SORT_BY_DIR__SORTBY_DEFAULT,
+        element.nulls_ordering == PG_QUERY__SORT_BY_NULLS__SORTBY_NULLS_DEFAULT
+      else {
+        throw SQLError(
+          .invalidObjectDefinition, "an included column cannot have a collation, an operator class or an order")
+      }
+    }
     let included = try indexColumns(create.n_index_including_params, create.index_including_params).map { column in
       guard case .column(let parts) = column.value.kind else { throw unsupported("an expression in INCLUDE") }
       return try name(parts)

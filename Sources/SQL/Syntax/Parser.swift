@@ -100,7 +100,12 @@ enum Parser {
     case PG_QUERY__NODE__NODE_FLOAT: return string(node.pointee.float_.pointee.fval) ?? ""
     case PG_QUERY__NODE__NODE_BOOLEAN: return node.pointee.boolean.pointee.boolval != 0 ? "true" : "false"
     case PG_QUERY__NODE__NODE_A_STAR: return "*"
-    case PG_QUERY__NODE__NODE_TYPE_NAME: return try typeName(node.pointee.type_name).name.name
+    case PG_QUERY__NODE__NODE_TYPE_NAME:
+      let type = try typeName(node.pointee.type_name)
+      guard !type.isArray else {
+        throw unsupported("an array type in an option", node.pointee.type_name.pointee.location)
+      }
+      return type.name.name
     case PG_QUERY__NODE__NODE_TYPE_CAST: return try word(node.pointee.type_cast.pointee.arg)
     default:
       switch try expression(node).kind {

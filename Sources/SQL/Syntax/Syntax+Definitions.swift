@@ -34,7 +34,7 @@ extension Syntax {
     case setSchema(Object, String)
     case setOwner(Object, RoleName)
     case comment(Object, String?)
-    case drop(ObjectKind, [Name], ifExists: Bool, cascades: Bool)
+    case drop(ObjectKind, [Name], ifExists: Bool, cascades: Bool, isConcurrent: Bool)
     case truncate([Name], restartsIdentity: Bool, cascades: Bool)
     case createDatabase(String, owner: RoleName)
     case dropDatabase(String, ifExists: Bool, forces: Bool)
@@ -47,6 +47,7 @@ extension Syntax {
     var isNotNull: Bool?
     var defaultValue: Expression?
     var identity: Identity?
+    var hasCollation = false
   }
 
   struct Identity: Sendable {
@@ -84,7 +85,7 @@ extension Syntax {
     enum Kind: Sendable {
       case primaryKey(Index)
       case unique(Index)
-      case check(Expression)
+      case check(Expression, isNoInherit: Bool)
       case foreignKey(ForeignKey)
     }
 
@@ -105,8 +106,14 @@ extension Syntax {
     case alterConstraint(String, isDeferrable: Bool, isInitiallyDeferred: Bool)
   }
 
+  struct TypeChange: Sendable {
+    var type: TypeName
+    var hasCollation: Bool
+    var using: Expression?
+  }
+
   enum ColumnChange: Sendable {
-    case setType(TypeName, using: Expression?)
+    case setType(TypeChange)
     case setDefault(Expression?)
     case setNotNull(Bool)
     case addIdentity(Identity)
@@ -138,7 +145,7 @@ extension Syntax.Definition {
     case .rename(let object, _), .setSchema(let object, _), .setOwner(let object, _):
       "ALTER " + object.kind.rawValue.uppercased()
     case .comment: "COMMENT"
-    case .drop(let kind, _, _, _): "DROP " + kind.rawValue.uppercased()
+    case .drop(let kind, _, _, _, _): "DROP " + kind.rawValue.uppercased()
     case .truncate: "TRUNCATE TABLE"
     case .createDatabase: "CREATE DATABASE"
     case .dropDatabase: "DROP DATABASE"

@@ -203,16 +203,21 @@ enum Syntax {
     /// Nil means all prepared statements.
     case deallocate(String?)
     /// VACUUM or ANALYZE.
-    case maintenance(tag: String, [Name], analyzes: Bool)
+    case maintenance(tag: String, [MaintenanceTarget], analyzes: Bool)
     case cursor(CursorCommand)
     /// SET CONSTRAINTS. No names mean all constraints.
     case setConstraints([Name], isDeferred: Bool)
-    /// LOCK TABLE. The mode is nil if it only excludes schema changes, which never disturb a reader.
-    case lock([Name], LockMode?, waits: Bool)
+    case lock([Name], TableLockMode, waits: Bool)
     /// A statement that has nothing to act on, such as UNLISTEN.
     case withoutEffect(tag: String)
     /// A statement that parses but is not supported. The error is raised only when it is reached.
     case unsupported(SQLError)
+  }
+
+  struct MaintenanceTarget: Sendable {
+    var table: Name
+    /// Empty for all columns.
+    var columns: [String]
   }
 
   struct Option: Sendable {
@@ -268,6 +273,8 @@ enum Syntax {
 
     var direction: Direction
     var options: [Option]
+    /// The table of `COPY table TO`, which the query of the direction reads.
+    var source: Name?
   }
 
   enum TransactionControl: Sendable {

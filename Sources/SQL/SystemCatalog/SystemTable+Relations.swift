@@ -205,7 +205,8 @@ extension SystemTable {
     }
     let checks = table.checks.map {
       row(
-        $0.oid, $0.name, "c", $0.expression.columns, isValidated: $0.isValidated, ["conbin": .text($0.expression.text)])
+        $0.oid, $0.name, "c", $0.expression.columns, isValidated: $0.isValidated,
+        ["conbin": .text($0.expression.text), "connoinherit": .bool($0.isNoInherit == true)])
     }
     let references = table.foreignKeys.map { key in
       let own: Row = [

@@ -93,7 +93,7 @@ struct SystemView {
     for table in catalog.tables {
       if let check = table.checks.first(where: { $0.oid == oid }) {
         return "CHECK (\(try display(check.expression, in: table, isPretty: isPretty)))"
-          + (check.isValidated ? "" : " NOT VALID")
+          + (check.isNoInherit == true ? " NO INHERIT" : "") + (check.isValidated ? "" : " NOT VALID")
       }
       if let key = table.foreignKeys.first(where: { $0.oid == oid }) { return definition(key, of: table) }
       guard let index = table.allIndexes.first(where: { $0.constraint == oid }) else { continue }

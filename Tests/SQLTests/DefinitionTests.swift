@@ -1,0 +1,18 @@
+import Testing
+
+@testable import TestSQL
+
+@Suite struct DefinitionTests {
+  /// PostgreSQL accepts these, so the scripts that were recorded from it cannot have them.
+  @Test(arguments: [
+    "alter table v alter a set default 1", "alter view v alter a set default 1", "create table pg_temp.n (a int)",
+    "create view pg_temp.n as select 1", "set search_path = pg_temp, public; create table n (a int)",
+    "create sequence n owned by v.a", "analyze (skip_locked) t", "comment on type e[] is 'x'",
+    "alter type e rename value '' to 'b'", "alter type e add value 'b' before ''",
+  ])
+  func aClauseThatIsNotImplementedIsRejected(statement: String) {
+    let node = MemoryNode()
+    node.run("create table t (a int); create view v as select a from t; create type e as enum ('')")
+    #expect(node.run(statement).last == "ERROR 0A000")
+  }
+}

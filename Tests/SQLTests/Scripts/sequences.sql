@@ -1,0 +1,85 @@
+-- Sequences and the session's values.
+create sequence s
+> CREATE SEQUENCE
+create sequence other
+> CREATE SEQUENCE
+select nextval('s')
+> 1
+select setval('s', 50)
+> 50
+select lastval()
+> 50
+select setval('other', 7)
+> 7
+select lastval()
+> 50
+select setval('s', 60, false)
+> 60
+select lastval()
+> 50
+drop sequence s
+> DROP SEQUENCE
+select lastval()
+> ERROR 55000
+-- A default can refer to a sequence of its own table.
+create table doc (first int default pg_typeof('doc_id_seq'::regclass)::oid::int, id serial, root int default currval('doc_id_seq'))
+> CREATE TABLE
+insert into doc default values returning id, root
+> 1|1
+> INSERT 0 1
+-- A change of the definition applies at once, and must fit the current value.
+create sequence cached cache 10
+> CREATE SEQUENCE
+select nextval('cached')
+> 1
+alter sequence cached increment 100
+> ALTER SEQUENCE
+select nextval('cached')
+> 110
+alter sequence cached maxvalue 5
+> ERROR 22023
+alter sequence cached maxvalue 5 restart
+> ALTER SEQUENCE
+create sequence bad as nothing
+> ERROR 42704
+create sequence bad as text
+> ERROR 22023
+create sequence bad sequence name x
+> ERROR 42601
+-- A sequence that belongs to a column follows its table.
+create table t (id int generated always as identity, n serial, k int)
+> CREATE TABLE
+alter sequence t_id_seq owned by none
+> ERROR 0A000
+alter sequence t_id_seq owned by t.k
+> ERROR 0A000
+create schema script_other
+> CREATE SCHEMA
+create role keeper
+> CREATE ROLE
+alter sequence t_n_seq set schema script_other
+> ERROR 0A000
+alter sequence t_n_seq owner to keeper
+> ERROR 0A000
+alter sequence t_n_seq owner to current_user
+> ALTER SEQUENCE
+create sequence script_other.far owned by t.k
+> ERROR 55000
+alter sequence other owner to keeper
+> ALTER SEQUENCE
+alter sequence other owned by t.k
+> ERROR 55000
+alter table t set schema script_other
+> ALTER TABLE
+select pg_get_serial_sequence('script_other.t', 'n')
+> script_other.t_n_seq
+alter sequence script_other.t_n_seq owned by none
+> ALTER SEQUENCE
+alter sequence script_other.t_n_seq set schema script
+> ALTER SEQUENCE
+drop schema script_other cascade
+> DROP SCHEMA
+drop sequence other
+> DROP SEQUENCE
+drop role keeper
+> DROP ROLE
