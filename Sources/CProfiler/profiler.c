@@ -1,5 +1,6 @@
 #define _GNU_SOURCE
 #include "profiler.h"
+#include "walk.h"
 #include <dlfcn.h>
 #include <errno.h>
 #include <link.h>
@@ -45,7 +46,7 @@ static int read_word(struct window *window, uintptr_t address, uintptr_t *word) 
 // A larger step between two frames means that the value is not a frame pointer.
 #define FRAME_BYTES_MAX (1 << 20)
 
-static size_t walk(const ucontext_t *context, uintptr_t *frames) {
+size_t fs_walk_stack(const ucontext_t *context, uintptr_t *frames) {
 #if defined(__x86_64__)
   const greg_t *registers = context->uc_mcontext.gregs;
   uintptr_t code = registers[REG_RIP], lowest = registers[REG_RSP], frame = registers[REG_RBP];
@@ -75,7 +76,7 @@ static void take_sample(int number, siginfo_t *information, void *context) {
   handlers++;
   if (is_sampling) {
     uintptr_t frames[FS_PROFILE_DEPTH_MAX];
-    size_t depth = walk(context, frames);
+    size_t depth = fs_walk_stack(context, frames);
     size_t start = atomic_fetch_add(&used, depth + 1);
     if (start + depth + 1 <= buffer_words) {
       buffer[start] = depth | (fs_thread_id() == marked ? FS_PROFILE_MARKED : 0);
@@ -143,7 +144,7 @@ static void watch_stack(int number, siginfo_t *information, void *context) {
   struct timespec now;
   if (began != 0 && clock_gettime(CLOCK_BOOTTIME, &now) == 0 &&
       (uint64_t)now.tv_sec * 1000000000 + now.tv_nsec >= began + watch.age_min) {
-    watch.depth = walk(context, watch.frames);
+    watch.depth = fs_walk_stack(context, watch.frames);
     watch.sample_began = began;
   }
   errno = saved;

@@ -75,7 +75,9 @@ final class HelperThreads: @unchecked Sendable {
     let code = pthread_create(
       &thread, nil,
       { argument in
-        if let argument { Unmanaged<HelperThreads>.fromOpaque(argument).takeUnretainedValue().run() }
+        if let argument {
+          SignalStack.provide(during: Unmanaged<HelperThreads>.fromOpaque(argument).takeUnretainedValue().run)
+        }
         return nil
       }, me)
     if code == 0 { threads.append(thread) }

@@ -23,7 +23,7 @@ package final class DetachedThread: Sendable {
         Processors.unbind()
         // On Linux, this applies only to the calling thread.
         if niceness != 0 { _ = nice(niceness) }
-        body()
+        SignalStack.provide(during: body)
       })
     let code = pthread_create(
       &thread, &attributes,

@@ -1,3 +1,4 @@
+import FSCProfiler
 import FSRing
 import FSTransport
 import Glibc
@@ -8,6 +9,10 @@ import struct FSTables.VersionRange
 /// Runs `filestored` after its arguments have been parsed. Returns the exit code: 0 on success, 1 if the node could not
 /// start or failed, 2 if the configuration is invalid.
 package func runNode(config: String?, flags: [(Setting, String)], checkOnly: Bool) -> Int32 {
+  SignalStack.provide { configureAndRun(config: config, flags: flags, checkOnly: checkOnly) }
+}
+
+private func configureAndRun(config: String?, flags: [(Setting, String)], checkOnly: Bool) -> Int32 {
   Signals.prepareIfFirstProcess()
   Allocator.configure()
   let configuration: Configuration
@@ -54,6 +59,7 @@ private func run(_ configuration: Configuration) throws(StartupError) -> Never {
   do throws(SystemError) { output = try LogOutput(file: configuration.log.file) } catch {
     throw StartupError("log: \(error)")
   }
+  fs_crash_report_install(output.descriptor, configuration.logFormat == .json ? 1 : 0)
   let (level, recentLog) = (configuration.log.level.level, RecentLog())
   let log = Logger(label: "filestored") { _ in
     MultiplexLogHandler([
