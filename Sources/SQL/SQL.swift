@@ -43,4 +43,4 @@
 //    request to the node checks that catalog's version.
 // 2. A transaction that writes to a table holds a shared lock on its descriptor, so its indexes cannot change before the commit.
 // 3. A statement does not see its own writes.
-// 4. All errors are `SQLError`s, and no input causes a trap or unbounded recursion (`SQLLimits`).
+// 4. All errors are `SQLError`s, and no input causes a trap or unbounded recursion (`SQLLimits`, `StackGuard`).

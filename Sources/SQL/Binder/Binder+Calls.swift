@@ -70,6 +70,8 @@ extension Binder {
       guard !syntax.hasStar, !syntax.isDistinct, order.isEmpty, syntax.filter == nil, syntax.window == nil else {
         throw SQLError(.wrongObjectType, "\(name) is not an aggregate or window function")
       }
+      // Each level of nested set-returning calls adds a node to the plan.
+      if function.returnsSet, result.arguments.contains(where: \.returnsSet) { try countRelation() }
       return result
     }
   }

@@ -16,6 +16,7 @@ extension Binder {
   }
 
   func bind(_ syntax: Syntax.Expression, in scope: Scope) throws -> Expression {
+    try StackGuard.check()
     do {
       var expression = try bind(syntax.kind, at: syntax.location, in: scope)
       // A parameter is identified by its own location, also if it is the result of a cast.
@@ -177,6 +178,7 @@ extension Binder {
 
   /// Also compares two row constructors field by field.
   func operation(_ symbol: String, _ operands: [Expression]) throws -> Expression {
+    try StackGuard.check()
     guard let comparison = Comparison(rawValue: symbol), let pairs = try fieldPairs(operands) else {
       return try call(symbol, operands)
     }
@@ -206,6 +208,7 @@ extension Binder {
   }
 
   private func isDistinct(_ left: Expression, _ right: Expression) throws -> Expression {
+    try StackGuard.check()
     if let other = [(left, right), (right, left)].first(where: {
       $0.0.type == .unknown && $0.0.constant?.isNull == true
     })?.1 {

@@ -84,6 +84,7 @@ extension Binder {
       }
       let (plan, outputs) = try materialize(query)
       let table = CommonTable(alias.name, plan, columns: outputs)
+      guard table.height <= SQLLimits.heightMax else { throw SQLError.tooComplex }
       named.columns = try Self.rename(outputs.map { Output(name: columns[$0].name, value: reference($0)) }, alias)
       named.state = verb != "SELECT" && outputs.isEmpty ? .withoutResult : .bound(table)
       if verb != "SELECT" { sideEffects.append(table) }
@@ -99,6 +100,7 @@ extension Binder {
     guard case .query(let query) = statement,
       case .setOperation(.union, let isAll, let leftSyntax, let rightSyntax) = query.body
     else { return nil }
+    try StackGuard.check()
     let scope = try bind(query.with, in: parent, isTopLevel: false)
     var left = try bind(leftSyntax, in: scope)
     let workTable = newColumn(named.name, type: .int8, depth: -1)

@@ -1,3 +1,5 @@
+import FSTables
+
 // Type names, conversions and common types.
 
 extension SQLType {
@@ -62,6 +64,7 @@ extension Binder {
       } catch {
         throw SQLError(error).located(at: value.location)
       }
+      if type.category != .string, let constant = typed.constant { try count(constant: constant) }
       if type == .regclass, view == nil, !isBindingStored, case .int(let oid)? = typed.constant,
         literal.bytes.first?.isDigit == false
       {
@@ -169,6 +172,7 @@ private final class NamingContext: TypeContext {
   var transactionTime: Int64 { session.transactionTime }
   func oid(named name: String, as type: SQLType) throws -> OID { try names.oid(named: name, as: type) }
   func name(of oid: OID, as type: SQLType) throws -> String? { names.name(of: oid, as: type) }
+  func require(_ version: ClusterVersion, for feature: String) throws { try session.require(version, for: feature) }
 }
 
 extension NameResolver {

@@ -42,6 +42,14 @@ final class Binder {
   var primaryKeys: Set<OID> = []
   private var relationCount = 0
   private var nodeCount = 0
+  /// The estimated size of the expressions, with their constants.
+  private var nodeBytes = 0
+  /// Pays for the plan, which takes it over.
+  private lazy var memory = MemoryReservation(session.memory)
+
+  /// An estimate of the plan nodes for one table or subquery.
+  private static let relationBytes = 2 << 10
+  private static let unchargedBytesMax = 64 << 10
 
   init(_ session: SessionState, names: NameResolver, parameterTypes: [SQLType]? = nil) {
     (self.session, resolver, self.parameterTypes) = (session, names, parameterTypes)
@@ -69,6 +77,7 @@ final class Binder {
     }
     let (plan, outputs) = try materialize(query)
     try checkParameters()
+    try chargeMemory()
     let rereads = lockedTables.contains { locked in referencedTables.count { $0 == locked.table.oid } > 1 }
     var readsWhileWriting = query.outputs.contains(where: \.value.hasSubquery)
     if case .modify = query.plan.operation {
@@ -80,7 +89,7 @@ final class Binder {
       columns: columns, lockedTables: lockedTables, holdsWrites: !sideEffects.isEmpty || rereads && readsWhileWriting,
       usesCatalog: usesCatalog, readsSystemTables: readsSystemTables, hasSessionValues: hasSessionValues,
       hasClockValues: hasClockValues,
-      namedObjects: references.map(\.oid), requirements: requirements)
+      namedObjects: references.map(\.oid), requirements: requirements, memory: memory)
   }
 
   func bind(_ statement: Syntax.Statement, in scope: Scope, isTopLevel: Bool) throws -> (
@@ -112,12 +121,15 @@ final class Binder {
 
   // MARK: - Limits
 
+  /// Every query, view and item in FROM passes through here, so this also guards their recursion.
   func countRelation() throws {
+    try StackGuard.check()
     relationCount += 1
     guard relationCount <= SQLLimits.relationsMax else {
       throw SQLError(
         .statementTooComplex, "a statement can have at most \(SQLLimits.relationsMax) tables and subqueries")
     }
+    try chargeMemory()
   }
 
   func count(_ expression: Expression) throws {
@@ -127,7 +139,24 @@ final class Binder {
     else {
       throw SQLError(.statementTooComplex, "a statement can have at most \(SQLLimits.expressionSizeMax) expressions")
     }
+    guard expression.height <= SQLLimits.heightMax else { throw SQLError.tooComplex }
+    nodeBytes += max(expression.arguments.count, 1) * MemoryLayout<Expression>.stride
+    if case .constant(let constant) = expression.operation { nodeBytes += constant.value.byteCount }
+    if nodeBytes - memory.bytes > Self.unchargedBytesMax { try chargeMemory() }
     if nodeCount % 4_096 == 0 { try session.checkInterrupt() }
+  }
+
+  /// Counts the value of a literal, which can be much larger than its text. Throws 53200.
+  func count(constant: Datum) throws {
+    nodeBytes += constant.byteCount
+    try chargeMemory()
+    try session.checkInterruptOccasionally()
+  }
+
+  /// Charges the estimated size of the plan so far. Throws 53200.
+  private func chargeMemory() throws {
+    let columnBytes = MemoryLayout<ColumnInfo>.stride + MemoryLayout<Projection>.stride
+    try memory.resize(to: nodeBytes + columns.count * columnBytes + relationCount * Self.relationBytes)
   }
 
   // MARK: - Columns

@@ -33,6 +33,13 @@ final class ForeignKeyChecks {
     /// The choices of SET CONSTRAINTS. Never iterated.
     fileprivate var defersAll: Bool?
     fileprivate var defers: [OID: Bool] = [:]
+
+    /// The memory that a copy takes in addition to the values, which all copies share.
+    var copyBytes: Int {
+      deferred.reduce(16 * defers.count) {
+        $0 + MemoryLayout<Event>.stride + 8 * ($1.values.count + $1.replacements.count)
+      }
+    }
   }
 
   private unowned let session: SessionState

@@ -99,6 +99,7 @@ final class Aggregation {
       return order.reduce(0) { $0.or($1.1.compare(a[$1.0], b[$1.0])) } < 0
     }
     for row in rows {
+      try call.session.checkInterruptOccasionally()
       call.values = Array(row[..<count])
       if !aggregate.isDistinct || call.values != previous { try state.accumulator.add(call, to: aggregate.function) }
       previous = call.values

@@ -59,6 +59,7 @@ struct Evaluator {
 
   func evaluate(_ expression: Expression, _ rows: Rows) throws -> [Datum] {
     guard rows.count > 0 else { return [] }
+    try StackGuard.check()
     func operand(_ position: Int) throws -> [Datum] { try evaluate(expression.arguments[position], rows) }
     switch expression.operation {
     case .constant(let constant): return Array(repeating: constant.value, count: rows.count)
@@ -78,7 +79,11 @@ struct Evaluator {
       }
     case .isTruth(let wanted, let isNegated):
       return try operand(0).map { .bool(($0 == (wanted.map(Datum.bool) ?? .null)) != isNegated) }
-    case .isDistinct: return try zip(operand(0), operand(1)).map { .bool($0 != $1) }
+    case .isDistinct:
+      return try zip(operand(0), operand(1)).map {
+        try context.session.checkInterruptOccasionally()
+        return .bool($0 != $1)
+      }
     case .nullIf:
       // Unless the comparison was folded, its first operand is the value, which must be evaluated only once.
       let (values, test) = (try operand(0), expression.arguments[1])
@@ -115,8 +120,9 @@ struct Evaluator {
   private func call(_ function: Function, _ expression: Expression, _ rows: Rows) throws -> [Datum] {
     let operands = try expression.arguments.map { try evaluate($0, rows) }
     if let comparison = function.comparison {
-      return zip(operands[0], operands[1]).map {
-        $0.isNull || $1.isNull ? .null : .bool(comparison.holds(for: $0.compare($1)))
+      return try zip(operands[0], operands[1]).map {
+        try context.session.checkInterruptOccasionally()
+        return $0.isNull || $1.isNull ? .null : .bool(comparison.holds(for: $0.compare($1)))
       }
     }
     guard case .scalar(let body) = function.body else {
@@ -145,6 +151,7 @@ struct Evaluator {
     let isSame = Cast.preservesValues(from: source, to: target)
     guard !isSame || expression.modifier >= 0 else { return values }
     return try values.map { value in
+      try context.session.checkInterruptOccasionally()
       let converted =
         isSame || value.isNull ? value : try Cast.convert(value, from: source, to: target, context.session)
       return try counted(TypeModifier.apply(expression.modifier, to: converted, of: target, isExplicit: isExplicit))

@@ -27,6 +27,8 @@ final class Execution {
 
   deinit { context.close() }
 
+  var parameterBytes: Int { context.parameters.reduce(0) { $0 + $1.byteCount } }
+
   /// Returns up to `wanted` rows, with one vector for each column of the result.
   func next(_ wanted: Int) throws -> Batch? {
     guard !isFinished else { return try root.next(wanted) }
@@ -53,6 +55,7 @@ final class Execution {
     }
     try context.flushWrites()
     (root, isFinished) = (try rows.reader(), true)
+    context.releaseOuterRows()
     if !statement.lockedTables.isEmpty { try context.session.transaction.foreignKeys.finishStatement() }
   }
 }

@@ -42,6 +42,13 @@ final class ExecutionContext {
     for column in columns { if let vector = batch[column] { outerValues[column] = vector[row] } }
   }
 
+  /// Releases the rows that no reservation pays for. A cursor can keep the context long after its last row was computed.
+  func releaseOuterRows() {
+    guard !outerValues.isEmpty else { return }
+    outerValues = [:]
+    workTables = [:]
+  }
+
   /// Releases the operators that refer back to this context.
   func close() { commonTables = [:] }
 }

@@ -43,7 +43,9 @@ final class MemoryAccount {
     guard needed <= 0 || pool.take(needed) else {
       throw SQLError(
         .outOfMemory, "out of memory", detail: "The statements on this node can hold \(pool.limit >> 20) MiB together.",
-        hint: "Process fewer rows at a time, add an index, or increase the node's memory setting.")
+        hint:
+          "Process fewer rows at a time, add an index, close unused cursors and prepared statements, or increase the node's memory setting."
+      )
     }
     (used, taken) = (used + bytes, taken + max(needed, 0))
   }
@@ -62,6 +64,13 @@ final class MemoryReservation {
   private(set) var bytes = 0
 
   init(_ account: MemoryAccount) { self.account = account }
+
+  /// Throws 53200 if the node's budget is exhausted.
+  convenience init(_ account: MemoryAccount, bytes: Int) throws {
+    self.init(account)
+    try add(bytes)
+  }
+
   deinit { releaseAll() }
 
   /// Throws 53200 if the node's budget is exhausted.
@@ -71,6 +80,16 @@ final class MemoryReservation {
   }
 
   func add(row: [Datum]) throws { try add(row.reduce(64) { $0 + $1.byteCount }) }
+
+  /// Changes the reservation to `total` bytes. Throws 53200 only if it grows.
+  func resize(to total: Int) throws { if total > bytes { try add(total - bytes) } else { shrink(to: total) } }
+
+  /// Releases what exceeds `total` bytes.
+  func shrink(to total: Int) {
+    guard total < bytes else { return }
+    account.remove(bytes - total)
+    bytes = total
+  }
 
   func releaseAll() {
     account.remove(bytes)

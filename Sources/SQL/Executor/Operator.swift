@@ -38,6 +38,7 @@ final class Operator {
 
   /// Returns between 1 and `wanted` rows, or nil at the end.
   func next(_ wanted: Int = Batch.sizeMax) throws -> Batch? {
+    try StackGuard.check()
     try session.checkInterrupt()
     while offset == pending.count {
       guard let batch = try produce?(wanted) else {
@@ -74,6 +75,7 @@ extension ExecutionContext {
   func measured(_ plan: Plan, _ source: Operator) -> Operator { profile?.measuring(source, as: plan.id) ?? source }
 
   private func makeOperator(_ plan: Plan) throws -> Operator {
+    try StackGuard.check()
     let evaluator = Evaluator(self)
     switch plan.operation {
     case .values(let columns, let rows): return values(columns, rows)

@@ -30,35 +30,38 @@ private struct ExactSums: Sendable {
 
   var sum: Numeric { decimals + Numeric(integers) }
 
-  mutating func add(_ value: Datum, withSquare: Bool = false) throws {
+  /// The sums may exceed the range of `numeric`. Only a result has to fit.
+  mutating func add(_ value: Datum) {
     count += 1
-    if case .int(let integer) = value, !withSquare { return integers += Int128(integer) }
-    let number = if case .int(let integer) = value { Numeric(integer) } else { value.numeric }
-    decimals = try (decimals + number).checked()
-    if withSquare { squares = squares + number * number }
+    if case .int(let integer) = value { integers += Int128(integer) } else { decimals = decimals + value.numeric }
+  }
+
+  mutating func addWithSquare(_ call: Call) throws {
+    add(call[0])
+    let number = if case .int(let integer) = call[0] { Numeric(integer) } else { call[0].numeric }
+    squares = try squares + number.multiplied(by: number, call.session.checkInterrupt)
   }
 
   /// Adds the sum of several numbers.
-  mutating func add(sum: Datum, count: Int64) throws {
-    try add(sum)
+  mutating func add(sum: Datum, count: Int64) {
+    add(sum)
     self.count += count - 1
   }
 
   func total(_ call: Call) throws -> Datum {
-    count == 0 ? .null : try Cast.convert(.numeric(sum), from: .numeric, to: call.resultType, call.session)
+    count == 0 ? .null : try Cast.convert(.numeric(sum.checked()), from: .numeric, to: call.resultType, call.session)
   }
 
   func average() throws -> Datum { count == 0 ? .null : .numeric(try sum.divided(by: Numeric(count))) }
 
-  func variance(isSample: Bool, root: Bool) throws -> Datum {
+  func variance(isSample: Bool, root: Bool, _ checkInterrupt: InterruptCheck) throws -> Datum {
     guard count > (isSample ? 1 : 0) else { return .null }
     guard sum.isFinite else { return .numeric(.nan) }
-    let (numerator, denominator) = (
-      Numeric(count) * squares - sum * sum, Numeric(count) * Numeric(count - (isSample ? 1 : 0))
-    )
+    let numerator = try Numeric(count) * squares - sum.multiplied(by: sum, checkInterrupt)
+    let denominator = Numeric(count) * Numeric(count - (isSample ? 1 : 0))
     guard numerator.sign > 0 else { return .numeric(.zero) }
-    let variance = try numerator.divided(by: denominator).checked()
-    return .numeric(root ? try variance.squareRoot(places: variance.scale) : variance)
+    let variance = try numerator.divided(by: denominator)
+    return .numeric(try (root ? variance.squareRoot(places: variance.scale, checkInterrupt) : variance).checked())
   }
 }
 
@@ -141,8 +144,8 @@ extension FunctionTable {
   private mutating func addSums() {
     for type in [SQLType.int2, .int4, .int8, .numeric] {
       let result: SQLType = type == .int2 || type == .int4 ? .int8 : .numeric
-      addAggregate("sum", [type], result, initial: ExactSums(), step: { try $0.add($1[0]) }) { try $0.total($1) }
-      addAggregate("avg", [type], .numeric, initial: ExactSums(), step: { try $0.add($1[0]) }) { sums, _ in
+      addAggregate("sum", [type], result, initial: ExactSums(), step: { $0.add($1[0]) }) { try $0.total($1) }
+      addAggregate("avg", [type], .numeric, initial: ExactSums(), step: { $0.add($1[0]) }) { sums, _ in
         try sums.average()
       }
     }
@@ -169,7 +172,7 @@ extension FunctionTable {
     table.addAggregate("count", parameters, .int8, initial: Int64(0), step: { $0 += $1[0].int }) { count, _ in
       .int(count)
     }
-    let step: @Sendable (inout ExactSums, Call) throws -> Void = { try $0.add(sum: $1[1], count: $1[0].int) }
+    let step: @Sendable (inout ExactSums, Call) throws -> Void = { $0.add(sum: $1[1], count: $1[0].int) }
     table.addAggregate("sum", parameters, .numeric, initial: ExactSums(), step: step) { try $0.total($1) }
     table.addAggregate("avg", parameters, .numeric, initial: ExactSums(), step: step) { sums, _ in try sums.average() }
     return table
@@ -182,9 +185,9 @@ extension FunctionTable {
     ]
     for (names, isSample, root) in kinds {
       for type in [SQLType.int2, .int4, .int8, .numeric] {
-        addAggregate(names, [type], .numeric, initial: ExactSums(), step: { try $0.add($1[0], withSquare: true) }) {
-          sums, _ in
-          try sums.variance(isSample: isSample, root: root)
+        addAggregate(names, [type], .numeric, initial: ExactSums(), step: { try $0.addWithSquare($1) }) {
+          sums, call in
+          try sums.variance(isSample: isSample, root: root, call.session.checkInterrupt)
         }
       }
       for type in [SQLType.float4, .float8] {
@@ -249,9 +252,10 @@ extension FunctionTable {
           ? low : .float(low.float + (position - position.rounded(.down)) * (high.float - low.float))
       }
     }
-    addCollection("mode", [.anyElement], .anyElement) { rows, _ in
+    addCollection("mode", [.anyElement], .anyElement) { rows, call in
       var (best, run) = ((value: Datum.null, count: 0), (value: Datum.null, count: 0))
       for row in rows where !row[0].isNull {
+        try call.session.checkInterruptOccasionally()
         run = row[0] == run.value ? (run.value, run.count + 1) : (row[0], 1)
         if run.count > best.count { best = run }
       }

@@ -17,11 +17,24 @@ extension FunctionTable {
     let pair: [SQLType] = [.numeric, .numeric]
     add("+", pair, .numeric) { .numeric(try ($0[0].numeric + $0[1].numeric).checked()) }
     add("-", pair, .numeric) { .numeric(try ($0[0].numeric - $0[1].numeric).checked()) }
-    add("*", pair, .numeric) { .numeric(try ($0[0].numeric * $0[1].numeric).checked()) }
-    add("/", pair, .numeric) { .numeric(try $0[0].numeric.divided(by: $0[1].numeric).checked()) }
-    add("% mod", pair, .numeric) { .numeric(try $0[0].numeric.remainder(dividingBy: $0[1].numeric)) }
+    add("*", pair, .numeric) {
+      .numeric(try $0[0].numeric.multiplied(by: $0[1].numeric, $0.session.checkInterrupt).checked())
+    }
+    add("/", pair, .numeric) {
+      .numeric(try $0[0].numeric.divided(by: $0[1].numeric, $0.session.checkInterrupt).checked())
+    }
+    add("% mod", pair, .numeric) {
+      .numeric(try $0[0].numeric.remainder(dividingBy: $0[1].numeric, $0.session.checkInterrupt))
+    }
     add("div", pair, .numeric) {
-      .numeric(try $0[0].numeric.divided(by: $0[1].numeric, places: 0, truncating: true).checked())
+      .numeric(
+        try $0[0].numeric.divided(by: $0[1].numeric, places: 0, truncating: true, $0.session.checkInterrupt).checked())
+    }
+    add("gcd", pair, .numeric) {
+      .numeric(try $0[0].numeric.greatestCommonDivisor(with: $0[1].numeric, $0.session.checkInterrupt))
+    }
+    add("lcm", pair, .numeric) {
+      .numeric(try $0[0].numeric.leastCommonMultiple(with: $0[1].numeric, $0.session.checkInterrupt))
     }
     add("+", [.numeric], .numeric) { $0[0] }
     add("-", [.numeric], .numeric) { .numeric(-$0[0].numeric) }
@@ -105,7 +118,8 @@ extension FunctionTable {
         throw Self.invalidBuckets
       }
       guard (value - low).sign * (high - low).sign >= 0 else { return .int(0) }
-      let bucket = try ((value - low) * Numeric(count)).divided(by: high - low, places: 0, truncating: true)
+      let bucket = try ((value - low) * Numeric(count)).divided(
+        by: high - low, places: 0, truncating: true, call.session.checkInterrupt)
       return try .checked(min(bucket.int64 ?? count, count) + 1, as: .int4)
     }
   }
@@ -119,7 +133,10 @@ extension FunctionTable {
       ("round", .toNearestOrEven), ("trunc", .towardZero), ("floor", .down), ("ceil ceiling", .up),
     ]
     for (name, rule) in rules { add(name, [.float8], .float8) { .float($0[0].float.rounded(rule)) } }
-    @Sendable func places(_ call: Call) -> Int { max(-2000, min(call.optional(1)?.index ?? 0, 2000)) }
+    // Beyond these positions no number has a digit, even after rounding up.
+    @Sendable func places(_ call: Call) -> Int {
+      max(-Numeric.integerDigitsMax - 1, min(call.optional(1)?.index ?? 0, Numeric.scaleMax))
+    }
     add("round", [.numeric, .int4], .numeric, optional: 1) {
       .numeric(try $0[0].numeric.rounded(to: places($0)).checked())
     }
@@ -134,12 +151,18 @@ extension FunctionTable {
   }
 
   private mutating func addPowers() {
-    add("sqrt", [.numeric], .numeric) { .numeric(try $0[0].numeric.squareRoot()) }
-    add("exp", [.numeric], .numeric) { .numeric(try $0[0].numeric.exponential()) }
-    add("ln", [.numeric], .numeric) { .numeric(try $0[0].numeric.logarithm()) }
-    add("log log10", [.numeric], .numeric) { .numeric(try $0[0].numeric.logarithm(base: Numeric(10))) }
-    add("log", [.numeric, .numeric], .numeric) { .numeric(try $0[1].numeric.logarithm(base: $0[0].numeric)) }
-    add("^ power pow", [.numeric, .numeric], .numeric) { .numeric(try $0[0].numeric.power($0[1].numeric)) }
+    add("sqrt", [.numeric], .numeric) { .numeric(try $0[0].numeric.squareRoot($0.session.checkInterrupt)) }
+    add("exp", [.numeric], .numeric) { .numeric(try $0[0].numeric.exponential($0.session.checkInterrupt)) }
+    add("ln", [.numeric], .numeric) { .numeric(try $0[0].numeric.logarithm($0.session.checkInterrupt)) }
+    add("log log10", [.numeric], .numeric) {
+      .numeric(try $0[0].numeric.logarithm(base: Numeric(10), $0.session.checkInterrupt))
+    }
+    add("log", [.numeric, .numeric], .numeric) {
+      .numeric(try $0[1].numeric.logarithm(base: $0[0].numeric, $0.session.checkInterrupt))
+    }
+    add("^ power pow", [.numeric, .numeric], .numeric) {
+      .numeric(try $0[0].numeric.power($0[1].numeric, $0.session.checkInterrupt))
+    }
     add("sqrt |/", [.float8], .float8) { call in
       if call[0].float < 0 { throw Numeric.negativeRoot }
       return .float(call[0].float.squareRoot())

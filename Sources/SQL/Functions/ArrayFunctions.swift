@@ -44,10 +44,14 @@ extension FunctionTable {
         ? call[1] : call[0].isNull ? .null : try first.with(first.elements + second.elements)
     }
     add("array_remove", [array, element], array, .acceptsNull) { call in
-      call[0].isNull ? .null : try call[0].array.with(Self.comparable(call[0]).filter { $0 != call[1] })
+      guard !call[0].isNull else { return .null }
+      return try call[0].array.with(zip(call[0].array.elements, Self.matches(call)).filter { !$0.1 }.map(\.0))
     }
     add("array_replace", [array, element, element], array, .acceptsNull) { call in
-      call[0].isNull ? .null : try call[0].array.with(Self.comparable(call[0]).map { $0 == call[1] ? call[2] : $0 })
+      guard !call[0].isNull else { return .null }
+      let matches = try Self.matches(call)
+      try Self.checkSize(of: call[2], repeated: matches.count(where: \.self))
+      return try call[0].array.with(zip(call[0].array.elements, matches).map { $1 ? call[2] : $0 })
     }
     add("trim_array", [.anyArray, .int4], .anyArray) { call in
       let array = call[0].array
@@ -63,7 +67,22 @@ extension FunctionTable {
       guard sizes.count <= 1 else { throw SQLError.multidimensionalArray }
       let count = sizes.first?.index ?? 0
       try SQLLimits.checkArrayLength(count < 0 ? .max : count)
+      try Self.checkSize(of: call[0], repeated: count)
       return .list(Array(repeating: call[0], count: count), of: call.types[0])
+    }
+  }
+
+  /// Throws 54000 if an array with these copies is too large. They share their storage, so even measuring the array would take
+  /// much longer than building it.
+  private static func checkSize(of element: Datum, repeated count: Int) throws {
+    try SQLLimits.checkLength(element.byteCount * count / 8)
+  }
+
+  /// Returns whether each element of the first argument equals the second argument.
+  private static func matches(_ call: Call) throws -> [Bool] {
+    try comparable(call[0]).map { element in
+      try call.session.checkInterruptOccasionally()
+      return element == call[1]
     }
   }
 
@@ -79,7 +98,7 @@ extension FunctionTable {
       Set(try Self.comparable(array).filter { !$0.isNull })
     }
     @Sendable func positions(_ call: Call) throws -> [Int] {
-      zip(call[0].array.lowerBound..., try Self.comparable(call[0])).filter { $0.1 == call[1] }.map(\.0)
+      zip(call[0].array.lowerBound..., try Self.matches(call)).filter(\.1).map(\.0)
     }
     add("@>", [.anyArray, .anyArray], .bool) { .bool(try present($0[0]).isSuperset(of: $0[1].array.elements)) }
     add("<@", [.anyArray, .anyArray], .bool) { .bool(try present($0[1]).isSuperset(of: $0[0].array.elements)) }
@@ -90,6 +109,19 @@ extension FunctionTable {
         throw SQLError(.nullValueNotAllowed, "initial position must not be null")
       }
       return try positions(call).first { $0 >= call.optional(2)?.index ?? .min }.map(Datum.integer) ?? .null
+    }
+    add("width_bucket", [.anyCompatible, .anyCompatibleArray], .int4) { call in
+      let thresholds = try Self.comparable(call[1])
+      guard !thresholds.contains(where: \.isNull) else {
+        throw SQLError(.nullValueNotAllowed, "thresholds array must not contain NULLs")
+      }
+      // A binary search for the number of thresholds that do not exceed the operand.
+      var range = thresholds.indices
+      while !range.isEmpty {
+        let middle = (range.lowerBound + range.upperBound) / 2
+        range = call[0] < thresholds[middle] ? range.lowerBound..<middle : (middle + 1)..<range.upperBound
+      }
+      return .integer(range.lowerBound)
     }
     add("array_positions", [.anyCompatibleArray, .anyCompatible], SQLType.int4.array ?? .anyArray, .acceptsNull) {
       $0[0].isNull ? .null : .list(try positions($0).map(Datum.integer), of: .int4)

@@ -9,9 +9,15 @@ extension FunctionTable {
     }
     add("like_escape", [.text, .text], .text) { .bytes(try Like.usingBackslash($0[0].bytes, escape: $0[1].bytes)) }
     add("similar_to_escape", [.text, .text], .text, optional: 1) {
-      try .checked(RegularExpression.translate(similarTo: $0[0].bytes, escape: $0.optional(1)?.bytes ?? [0x5C]))
+      try .checked(SimilarPattern($0[0].bytes, escape: $0.optional(1)?.bytes ?? [0x5C]).regularExpression)
+    }
+    add("substring", [.text, .text, .text], .text) {
+      try SimilarPattern($0[1].bytes, escape: $0[2].bytes).substring(of: $0[0].bytes, $0.session).map(Datum.bytes)
+        ?? .null
     }
     addRegularExpressionFunctions()
+    addPositionalSearches()
+    addReplacements()
   }
 
   private mutating func addMatching(_ type: SQLType) {
@@ -25,35 +31,23 @@ extension FunctionTable {
       }
       for (suffix, flags) in [("", ""), ("*", "i")] {
         add(prefix + "~" + suffix, [type, .text], .bool) { call in
-          let pattern = try call.session.regularExpression(call[1].bytes, flags: flags)
-          return .bool(try (pattern.match(call[0].bytes, from: 0) != nil) == wanted)
+          let pattern = try call.session.regularExpressions.expression(call[1].bytes, flags: flags)
+          return .bool(try (pattern.match(call[0].bytes[...], call.session) != nil) == wanted)
         }
       }
     }
   }
 
   private mutating func addRegularExpressionFunctions() {
-    /// Returns the first match, or all of them if the flags contain `g` or `findsAll` is set.
-    @Sendable func matches(_ call: Call, flags position: Int, allowsAll: Bool = false, findsAll: Bool = false) throws
-      -> [RegularExpression.Match]
-    {
-      let flags = call.optional(position)?.string ?? ""
-      guard allowsAll || !flags.contains("g") else {
-        throw SQLError.invalidParameter("this function does not support the \"global\" option")
-      }
-      let pattern = try call.session.regularExpression(call[1].bytes, flags: flags)
-      guard findsAll || flags.contains("g") else { return try pattern.match(call[0].bytes, from: 0).map { [$0] } ?? [] }
-      return try pattern.matches(call[0].bytes, step: call.session.checkInterrupt)
-    }
     @Sendable func groups(_ match: RegularExpression.Match, _ call: Call) throws -> [Datum] {
-      let ranges = match.groups.isEmpty ? [match.range] : match.groups
+      let ranges = match.captures
       try SQLLimits.checkLength(ranges.reduce(0) { $0 + ($1?.count ?? 0) })
       return ranges.map { $0.map { .bytes(Array(call[0].bytes[$0])) } ?? .null }
     }
     @Sendable func split(_ call: Call) throws -> [Datum] {
       var (parts, start) = ([Datum](), 0)
       let text = call[0].bytes
-      for match in try matches(call, flags: 2, findsAll: true)
+      for match in try call.matches(flags: 2, countMax: .max)
       where match.range.lowerBound < text.count && match.range.upperBound > start {
         parts.append(.bytes(Array(text[start..<match.range.lowerBound])))
         start = match.range.upperBound
@@ -62,32 +56,96 @@ extension FunctionTable {
     }
     let three: [SQLType] = [.text, .text, .text]
     add("substring", [.text, .text], .text) { call in
-      try matches(call, flags: 2).first.map { try groups($0, call)[0] } ?? .null
+      try call.matches(flags: 2).first.map { try groups($0, call)[0] } ?? .null
     }
-    add("regexp_like", three, .bool, optional: 1) { .bool(try !matches($0, flags: 2).isEmpty) }
-    add("regexp_count", [.text, .text], .int4) { .integer(try matches($0, flags: 2, findsAll: true).count) }
-    add("regexp_substr", [.text, .text], .text) { call in
-      try matches(call, flags: 2).first.map { .bytes(Array(call[0].bytes[$0.range])) } ?? .null
-    }
+    add("regexp_like", three, .bool, optional: 1) { .bool(try !$0.matches(flags: 2).isEmpty) }
     add("regexp_match", three, .textArray, optional: 1) { call in
-      try matches(call, flags: 2).first.map { .list(try groups($0, call), of: .text) } ?? .null
+      try call.matches(flags: 2).first.map { .list(try groups($0, call), of: .text) } ?? .null
     }
     let allMatches = Function.Body.rows(fields: []) { call in
-      var found = try matches(call, flags: 2, allowsAll: true).makeIterator()
+      var found = try call.matches(flags: 2, allowsGlobal: true, countMax: call.isGlobal(flags: 2) ? .max : 1)
+        .makeIterator()
       return { try found.next().map { [.list(try groups($0, call), of: .text)] } }
     }
     add("regexp_matches", three, .textArray, optional: 1, body: allMatches)
     add("regexp_split_to_array", three, .textArray, optional: 1) { .list(try split($0), of: .text) }
     addRows("regexp_split_to_table", three, .text, optional: 1) { try split($0).map { [$0] } }
-    add("regexp_replace", three + [.text], .text, optional: 1) { call in
-      var (out, start) = ([UInt8](), 0)
-      for match in try matches(call, flags: 3, allowsAll: true) {
+  }
+
+  /// Adds the functions that take a start position and the number of a match.
+  private mutating func addPositionalSearches() {
+    /// Returns the range of a group in the numbered match. Group 0 is the whole match.
+    @Sendable func find(_ call: Call, flags: Int) throws -> Range<Int>? {
+      let number = try call.parameter("n", at: 3, atLeast: 1)
+      let start = try call.parameter("start", at: 2, atLeast: 1)
+      let group = try call.parameter("subexpr", at: flags + 1, atLeast: 0)
+      let matches = try call.matches(flags: flags, start: start, countMax: number)
+      guard matches.count == number, let match = matches.last else { return nil }
+      return group == 0 ? match.range : match.captures.element(wrapping: group - 1) ?? nil
+    }
+    add("regexp_count", [.text, .text, .int4, .text], .int4, optional: 2) {
+      .integer(try $0.matches(flags: 3, start: $0.parameter("start", at: 2, atLeast: 1), countMax: .max).count)
+    }
+    add("regexp_substr", [.text, .text, .int4, .int4, .text, .int4], .text, optional: 4) { call in
+      try find(call, flags: 4).map { .bytes(Array(call[0].bytes[$0])) } ?? .null
+    }
+    add("regexp_instr", [.text, .text, .int4, .int4, .int4, .text, .int4], .int4, optional: 5) { call in
+      let returnsEnd = try call.parameter("endoption", at: 4, atLeast: 0, atMost: 1) == 1
+      guard let range = try find(call, flags: 5) else { return .int(0) }
+      return .integer(call[0].bytes[..<(returnsEnd ? range.upperBound : range.lowerBound)].characterCount + 1)
+    }
+  }
+
+  private mutating func addReplacements() {
+    @Sendable func replace(_ matches: ArraySlice<RegularExpression.Match>, _ call: Call) throws -> Datum {
+      var out: [UInt8] = []
+      var start = 0
+      for match in matches {
+        try call.session.checkInterruptOccasionally()
         out += call[0].bytes[start..<match.range.lowerBound]
         try match.expand(call[2].bytes, in: call[0].bytes, to: &out)
         start = match.range.upperBound
       }
       return try .checked(out + call[0].bytes[start...])
     }
+    add("regexp_replace", [.text, .text, .text, .text], .text, optional: 1) {
+      try replace($0.matches(flags: 3, allowsGlobal: true, countMax: $0.isGlobal(flags: 3) ? .max : 1)[...], $0)
+    }
+    add("regexp_replace", [.text, .text, .text, .int4, .int4, .text], .text, optional: 2) { call in
+      let start = try call.parameter("start", at: 3, atLeast: 1)
+      // The number 0 stands for all matches.
+      let number = try call.optional(4) == nil ? 1 : call.parameter("n", at: 4, atLeast: 0)
+      let matches = try call.matches(flags: 5, allowsGlobal: true, start: start, countMax: number == 0 ? .max : number)
+      return try replace(matches.dropFirst(max(number - 1, 0)), call)
+    }
+  }
+}
+
+extension Call {
+  fileprivate func isGlobal(flags position: Int) -> Bool { optional(position)?.bytes.contains { $0.is("g") } ?? false }
+
+  /// Returns the matches of the second argument in the first. `start` counts characters from 1.
+  fileprivate func matches(flags position: Int, allowsGlobal: Bool = false, start: Int = 1, countMax: Int = 1) throws
+    -> [RegularExpression.Match]
+  {
+    guard allowsGlobal || !isGlobal(flags: position) else {
+      throw SQLError.invalidParameter("this function does not support the \"global\" option")
+    }
+    let pattern = try session.regularExpressions.expression(self[1].bytes, flags: optional(position)?.string ?? "")
+    let text = self[0].bytes
+    guard start == 1 || start - 1 <= text.characterCount else { return [] }
+    return try pattern.matches(text, from: text.offset(ofCharacter: start - 1), countMax: countMax, session)
+  }
+
+  /// Returns an integer argument, or its least value if it was omitted. Throws 22023 if it is out of range.
+  fileprivate func parameter(_ name: String, at position: Int, atLeast least: Int, atMost most: Int = .max) throws
+    -> Int
+  {
+    let value = optional(position)?.index ?? least
+    guard (least...most).contains(value) else {
+      throw SQLError.invalidParameter("invalid value for parameter \"\(name)\": \(value)")
+    }
+    return value
   }
 }
 
@@ -112,7 +170,7 @@ enum Like {
         (t, p) = (t + 1, p + (isEscaped ? 2 : 1))
       } else {
         guard let last = retry else { return false }
-        if t - last.text > 64 { try session.checkInterrupt() }
+        try session.checkInterruptOccasionally()
         (t, p) = (following(last.text), last.pattern)
         retry = (t, p)
       }

@@ -7,6 +7,9 @@ final class RegularExpression {
     /// The parenthesized groups; nil for one that did not take part.
     let groups: [Range<Int>?]
 
+    /// The groups, or the whole match if the pattern has none.
+    var captures: [Range<Int>?] { groups.isEmpty ? [range] : groups }
+
     /// Appends a replacement, in which `\1` to `\9` stand for the groups and `\&` for the whole match.
     func expand(_ replacement: [UInt8], in text: [UInt8], to out: inout [UInt8]) throws {
       var scanner = TextScanner(replacement)
@@ -27,37 +30,54 @@ final class RegularExpression {
     }
   }
 
-  private let code: OpaquePointer
-  private let data: OpaquePointer?
-  private let limits = pcre2_match_context_create_8(nil)
+  /// The state of one call of PCRE2, which its callouts reach through a pointer.
+  private struct Search {
+    let session: SessionState
+    var interruption: (any Error)?
+  }
 
-  /// Throws 2201B for an invalid pattern, and 22023 for an unknown flag.
+  private let code: OpaquePointer
+  private var data: OpaquePointer?
+  private let context = pcre2_match_context_create_8(nil)
+
+  /// PCRE2 keeps its backtracking stack from one match to the next. A match that exceeds the first limit is repeated with
+  /// the larger ones, each charged to the session, and the stack is freed afterwards.
+  private static let retainedStackKiB: UInt32 = 32
+  private static let largerStacksKiB: [UInt32] = [512, 16 << 10]
+
+  /// Throws 2201B for an invalid pattern, and 22023 for an unknown flag. The flag `g` is left to the caller.
   init(_ pattern: [UInt8], flags: String) throws {
-    var options = PCRE2_UTF | PCRE2_UCP | PCRE2_DOTALL | PCRE2_DOLLAR_ENDONLY | PCRE2_NEVER_BACKSLASH_C
-    for flag in flags {
-      switch flag {
-      case "i": options |= PCRE2_CASELESS
-      case "c": options &= ~PCRE2_CASELESS
-      case "n", "m": options = options & ~PCRE2_DOTALL | PCRE2_MULTILINE
-      case "x": options |= PCRE2_EXTENDED
-      case "g", "s", "t": break
-      case "b", "e", "p", "q", "w": throw SQLError.unsupported("the regular expression option \"\(flag)\"")
-      default: throw SQLError.invalidParameter("invalid regular expression option: \"\(flag)\"")
-      }
+    var given = RegularExpressionTranslator.Options()
+    for flag in flags.unicodeScalars where try flag != "g" && !given.apply(flag) {
+      throw SQLError.invalidParameter("invalid regular expression option: \"\(flag)\"")
     }
-    let translated = try Self.translateEscapes(pattern)
-    var (error, offset) = (Int32(0), 0)
-    guard let code = pcre2_compile_8(translated + [0], translated.count, options, &error, &offset, nil) else {
-      throw Self.error(error, "invalid regular expression")
+    let translation = try RegularExpressionTranslator(pattern, given)
+    // ALT_CIRCUMFLEX lets `^` match after a final newline.
+    var options = PCRE2_UTF | PCRE2_UCP | PCRE2_DOTALL | PCRE2_DOLLAR_ENDONLY | PCRE2_ALT_CIRCUMFLEX
+    if translation.options.ignoresCase { options |= PCRE2_CASELESS }
+    if translation.options.anchorsAtLines { options |= PCRE2_MULTILINE }
+    var error: Int32 = 0
+    var offset = 0
+    guard let code = pcre2_compile_8(translation.output, translation.output.count, options, &error, &offset, nil) else {
+      throw error == PCRE2_ERROR_LOOKBEHIND_NOT_FIXED_LENGTH
+        ? SQLError.unsupported("a lookbehind constraint of variable length")
+        : Self.error(error, "invalid regular expression")
     }
-    (self.code, data) = (code, pcre2_match_data_create_from_pattern_8(code, nil))
-    pcre2_set_heap_limit_8(limits, 16 << 10)
+    self.code = code
+    data = pcre2_match_data_create_from_pattern_8(code, nil)
   }
 
   deinit {
-    pcre2_match_context_free_8(limits)
+    pcre2_match_context_free_8(context)
     pcre2_match_data_free_8(data)
     pcre2_code_free_8(code)
+  }
+
+  /// The memory that the expression holds between matches, in bytes.
+  var byteCount: Int {
+    var codeBytes = 0
+    pcre2_pattern_info_8(code, UInt32(PCRE2_INFO_SIZE), &codeBytes)
+    return codeBytes + pcre2_get_match_data_size_8(data) + Int(Self.retainedStackKiB) << 10
   }
 
   private static func error(_ code: Int32, _ prefix: String) -> SQLError {
@@ -66,35 +86,17 @@ final class RegularExpression {
     return SQLError(.invalidRegularExpression, "\(prefix): \(String(utf8: message.prefix(max(Int(count), 0))))")
   }
 
-  /// Replaces the escapes that mean something else in PCRE2, and rejects those that PostgreSQL does not have.
-  private static func translateEscapes(_ pattern: [UInt8]) throws -> [UInt8] {
-    let replacements: [Unicode.Scalar: String] = [
-      "y": "\\b", "Y": "\\B", "m": "\\b(?=\\w)", "M": "\\b(?<=\\w)", "Z": "\\z", "b": "\\x08", "B": "\\\\",
-      "v": "\\x0B",
-    ]
-    var (scanner, out) = (TextScanner(pattern), [UInt8]())
-    while !scanner.isAtEnd {
-      guard !scanner.next.is("(") || !scanner.peek(1).is("*") else {
-        throw SQLError(.invalidRegularExpression, "invalid regular expression: quantifier operand invalid")
-      }
-      let isEscape = scanner.next.is("\\") && scanner.peek(1) != 0
-      if isEscape, let replacement = replacements[Unicode.Scalar(scanner.peek(1))] {
-        out.append(replacement)
-      } else {
-        guard !isEscape || !scanner.peek(1).isLetter || "aAcdDefnrsStuUwWx".utf8.contains(scanner.peek(1)) else {
-          throw SQLError(.invalidRegularExpression, "invalid regular expression: invalid escape \\ sequence")
-        }
-        out += isEscape ? [scanner.next, scanner.peek(1)] : [scanner.next]
-      }
-      scanner.offset += isEscape ? 2 : 1
+  /// Returns the first match at or after an offset, which like the ranges of the match counts bytes from the start of `text`.
+  /// Throws 2201B if the search exceeds its limits, and the session's interruption.
+  func match(_ text: ArraySlice<UInt8>, from start: Int = 0, _ session: SessionState) throws -> Match? {
+    var result = try search(text, from: start, stackKiB: Self.retainedStackKiB, session)
+    let isDeep = result == PCRE2_ERROR_HEAPLIMIT
+    defer { if isDeep { freeStack() } }
+    for stackKiB in Self.largerStacksKiB where result == PCRE2_ERROR_HEAPLIMIT {
+      let memory = try MemoryReservation(session.memory, bytes: Int(stackKiB) << 10)
+      defer { memory.releaseAll() }
+      result = try search(text, from: start, stackKiB: stackKiB, session)
     }
-    return out
-  }
-
-  /// Returns the first match at or after an offset. Throws 2201B if the search exceeds its limits.
-  func match(_ text: [UInt8], from start: Int) throws -> Match? {
-    let result = pcre2_match_8(
-      code, text.isEmpty ? [0] : text, text.count, start, start > 0 ? PCRE2_NO_UTF_CHECK : 0, data, limits)
     guard result != PCRE2_ERROR_NOMATCH else { return nil }
     guard result > 0, let offsets = pcre2_get_ovector_pointer_8(data) else {
       throw Self.error(result, "regular expression failed")
@@ -105,37 +107,83 @@ final class RegularExpression {
     return ranges[0].map { Match(range: $0, groups: Array(ranges.dropFirst())) }
   }
 
-  func matches(_ text: [UInt8], step: () throws -> Void) throws -> [Match] {
-    var (all, start, size) = ([Match](), 0, 0)
-    while let found = try match(text, from: start) {
+  private func freeStack() {
+    pcre2_match_data_free_8(data)
+    data = pcre2_match_data_create_from_pattern_8(code, nil)
+  }
+
+  /// Returns PCRE2's result code.
+  private func search(_ text: ArraySlice<UInt8>, from start: Int, stackKiB: UInt32, _ session: SessionState) throws
+    -> Int32
+  {
+    var search = Search(session: session)
+    pcre2_set_heap_limit_8(context, stackKiB)
+    let result = withUnsafeMutablePointer(to: &search) { search in
+      pcre2_set_callout_8(context, Self.callout, search)
+      // An empty array may have no address. All text is valid UTF-8.
+      return (text.isEmpty ? [0] : text).withUnsafeBufferPointer {
+        pcre2_match_8(code, $0.baseAddress, text.count, start, PCRE2_NO_UTF_CHECK, data, context)
+      }
+    }
+    if let interruption = search.interruption { throw interruption }
+    return result
+  }
+
+  private static let callout:
+    @Sendable @convention(c) (UnsafeMutablePointer<pcre2_callout_block_8>?, UnsafeMutableRawPointer?) -> Int32 = {
+      _, argument in
+      guard let search = argument?.assumingMemoryBound(to: Search.self) else {
+        preconditionFailure("a callout has its search")
+      }
+      do { try search.pointee.session.checkInterruptOccasionally() } catch {
+        search.pointee.interruption = error
+        return PCRE2_ERROR_CALLOUT
+      }
+      return 0
+    }
+
+  /// Returns up to `countMax` successive matches at or after an offset.
+  func matches(_ text: [UInt8], from first: Int = 0, countMax: Int = .max, _ session: SessionState) throws -> [Match] {
+    var all: [Match] = []
+    var start = first
+    while all.count < countMax, let found = try match(text[...], from: start, session) {
       all.append(found)
-      size += 1 + found.groups.count
-      try SQLLimits.checkArrayLength(size)
-      try step()
+      try SQLLimits.checkArrayLength(all.count * (1 + found.groups.count))
       guard !found.range.isEmpty || found.range.upperBound < text.count else { break }
       start = text.offset(ofCharacter: found.range.isEmpty ? 1 : 0, from: found.range.upperBound)
     }
     return all
   }
+}
 
-  /// Converts a pattern of SIMILAR TO to a regular expression.
-  static func translate(similarTo pattern: [UInt8], escape: [UInt8]) throws -> [UInt8] {
-    let escape = try Like.escapeCharacter(escape)
-    var (out, isEscaped, isInClass) = ("^(?:", false, false)
-    for scalar in pattern.scalars {
-      if isEscaped {
-        (out, isEscaped) = (out + "\\\(scalar)", false)
-      } else if scalar == escape {
-        isEscaped = true
-      } else if isInClass || scalar == "[" {
-        (out, isInClass) = (out + (scalar == "\\" ? "\\\\" : String(scalar)), scalar != "]")
-      } else {
-        let replacements: [Unicode.Scalar: String] = [
-          "%": ".*", "_": ".", "(": "(?:", "\\": "\\\\", ".": "\\.", "^": "\\^", "$": "\\$",
-        ]
-        out += replacements[scalar] ?? String(scalar)
-      }
+/// The regular expressions that a session has compiled most recently.
+final class RegularExpressionCache {
+  private struct Entry {
+    let pattern: [UInt8]
+    let flags: String
+    let compiled: RegularExpression
+    let memory: MemoryReservation
+  }
+
+  private let account: MemoryAccount
+  private var entries: [Entry] = []
+
+  private static let countMax = 16
+  private static let patternBytesMax = 4_096
+
+  init(_ account: MemoryAccount) { self.account = account }
+
+  func expression(_ pattern: [UInt8], flags: String = "") throws -> RegularExpression {
+    if let cached = entries.first(where: { $0.pattern == pattern && $0.flags == flags }) { return cached.compiled }
+    let compiled = try RegularExpression(pattern, flags: flags)
+    let keyBytes = pattern.count + flags.utf8.count
+    // Without memory for its entry, the expression is still usable.
+    if keyBytes <= Self.patternBytesMax,
+      let memory = try? MemoryReservation(account, bytes: keyBytes + compiled.byteCount)
+    {
+      entries =
+        [Entry(pattern: pattern, flags: flags, compiled: compiled, memory: memory)] + entries.prefix(Self.countMax - 1)
     }
-    return Array((out + ")$").utf8)
+    return compiled
   }
 }

@@ -4,21 +4,42 @@
 /// AND and OR that a constant rules out.
 struct ConstantFolder {
   private let evaluator: Evaluator
+  /// Pays for the constants in the results.
+  private let memory: MemoryReservation
+  /// Pays for all large values while one expression is folded.
+  private let intermediates: MemoryReservation
 
-  init(_ session: SessionState) { evaluator = Evaluator(ExecutionContext(session, parameters: [])) }
+  /// A value up to this size takes no more memory than the call that it replaces.
+  private static let smallValueBytes = 256
 
+  init(_ session: SessionState, charging memory: MemoryReservation) {
+    evaluator = Evaluator(ExecutionContext(session, parameters: []))
+    self.memory = memory
+    intermediates = MemoryReservation(session.memory)
+  }
+
+  /// Throws 53200 if the constants do not fit in the node's budget.
   func fold(_ expression: Expression) throws -> Expression {
+    let result = try simplify(expression)
+    guard intermediates.bytes > 0 else { return result }
+    intermediates.releaseAll()
+    try result.forEach { try memory.add($0.constant?.byteCount ?? 0) }
+    return result
+  }
+
+  private func simplify(_ expression: Expression) throws -> Expression {
+    try StackGuard.check()
     switch expression.operation {
     case .constant, .column, .parameter: return expression
     case .and, .or: return try foldLogic(expression)
     case .conditional: return try foldConditional(expression)
     case .coalesce: return try foldCoalesce(expression)
     case .rowComparison:
-      for field in expression.arguments.dropFirst() { _ = try fold(field) }
-      return try fold(expression.arguments[0])
+      for field in expression.arguments.dropFirst() { _ = try simplify(field) }
+      return try simplify(expression.arguments[0])
     default: break
     }
-    let folded = expression.with(try expression.arguments.map(fold))
+    let folded = expression.with(try expression.arguments.map(simplify))
     let isNull = folded.arguments.contains { $0.constant?.isNull == true }
     switch folded.operation {
     case .subquery: return folded
@@ -30,8 +51,10 @@ struct ConstantFolder {
     case .cast: guard isNull || !Cast.isStable(from: folded.arguments[0].type, to: folded.type) else { return folded }
     default: break
     }
-    return folded.arguments.allSatisfy { $0.constant != nil }
-      ? constant(try evaluator.value(of: folded), like: folded) : folded
+    guard folded.arguments.allSatisfy({ $0.constant != nil }) else { return folded }
+    let value = try evaluator.value(of: folded)
+    if case let bytes = value.byteCount, bytes > Self.smallValueBytes { try intermediates.add(bytes) }
+    return constant(value, like: folded)
   }
 
   /// Compares a date column with midnight as dates, so that its index and its statistics apply.
@@ -54,7 +77,7 @@ struct ConstantFolder {
     let decisive = expression.operation == .or
     var kept: [Expression] = []
     for argument in expression.arguments {
-      let folded = try fold(argument)
+      let folded = try simplify(argument)
       if folded.constant == .bool(decisive) { return folded }
       if folded.constant != .bool(!decisive) {
         kept += folded.operation == expression.operation ? folded.arguments : [folded]
@@ -69,20 +92,20 @@ struct ConstantFolder {
   private func foldConditional(_ expression: Expression) throws -> Expression {
     var (kept, otherwise) = ([Expression](), expression.arguments[expression.arguments.count - 1])
     for position in stride(from: 0, to: expression.arguments.count - 1, by: 2) {
-      let condition = try fold(expression.arguments[position])
+      let condition = try simplify(expression.arguments[position])
       if condition.constant?.isTrue == true {
         otherwise = expression.arguments[position + 1]
         break
       }
-      if condition.constant == nil { kept += [condition, try fold(expression.arguments[position + 1])] }
+      if condition.constant == nil { kept += [condition, try simplify(expression.arguments[position + 1])] }
     }
-    return kept.isEmpty ? try fold(otherwise) : expression.with(kept + [try fold(otherwise)])
+    return kept.isEmpty ? try simplify(otherwise) : expression.with(kept + [try simplify(otherwise)])
   }
 
   private func foldCoalesce(_ expression: Expression) throws -> Expression {
     var kept: [Expression] = []
     for argument in expression.arguments where kept.last?.constant == nil {
-      let folded = try fold(argument)
+      let folded = try simplify(argument)
       if folded.constant?.isNull != true { kept.append(folded) }
     }
     return kept.isEmpty ? constant(.null, like: expression) : kept.count == 1 ? kept[0] : expression.with(kept)

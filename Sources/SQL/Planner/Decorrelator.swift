@@ -10,25 +10,26 @@ struct Decorrelator {
   private var visited: Set<ObjectIdentifier> = []
 
   /// `newColumn` returns a reference to a new column for the values of an expression.
-  static func rewrite(_ plan: Plan, newColumn: @escaping (Expression) -> Expression) -> Plan {
+  static func rewrite(_ plan: Plan, newColumn: @escaping (Expression) -> Expression) throws -> Plan {
     var decorrelator = Decorrelator(newColumn: newColumn)
     plan.forEachNested { node in
       for subquery in node.expressions.flatMap(\.subqueries) {
         decorrelator.occurrences[ObjectIdentifier(subquery), default: 0] += 1
       }
     }
-    return decorrelator.occurrences.isEmpty ? plan : decorrelator.rewrite(plan)
+    return decorrelator.occurrences.isEmpty ? plan : try decorrelator.rewrite(plan)
   }
 
-  private mutating func rewrite(_ original: Plan) -> Plan {
+  private mutating func rewrite(_ original: Plan) throws -> Plan {
+    try StackGuard.check()
     var plan = original
-    plan.inputs = plan.inputs.map { rewrite($0) }
+    plan.inputs = try plan.inputs.map { try rewrite($0) }
     if case .commonTable(let table, _) = plan.operation, visited.insert(ObjectIdentifier(table)).inserted {
-      table.plan = rewrite(table.plan)
+      table.plan = try rewrite(table.plan)
     }
     let subqueries = plan.expressions.flatMap(\.subqueries)
     for subquery in subqueries where visited.insert(ObjectIdentifier(subquery)).inserted {
-      subquery.plan = rewrite(subquery.plan)
+      subquery.plan = try rewrite(subquery.plan)
     }
     // A join would not keep the order.
     guard !subqueries.isEmpty, !plan.isSorted else { return plan }
@@ -102,7 +103,8 @@ struct Decorrelator {
       subquery.plan, Expression(.column(subquery.columns[0]), type: .unknown), Set(input.outputColumns)
     )
     while case .project(let projections) = top.operation, !projections.contains(where: \.value.hasSubquery) {
-      value = value.replacing { node in projections.first { $0.column == node.column }?.value }
+      guard let inlined = value.inlining(projections) else { return nil }
+      value = inlined
       top = top.inputs[0]
     }
     guard case .aggregate([], let calls) = top.operation,

@@ -33,6 +33,7 @@ struct Deparser {
 
   /// `outer` is the precedence of the enclosing operator.
   private func text(_ expression: Expression, within outer: Int) throws -> String {
+    try StackGuard.check()
     let arguments = expression.arguments
     func operand(_ position: Int) throws -> String { try text(arguments[position], within: 9) }
     func wrapped(_ precedence: Int, _ text: String) -> String { isPretty && precedence > outer ? text : "(\(text))" }

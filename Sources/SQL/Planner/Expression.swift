@@ -47,6 +47,8 @@ struct Expression: Equatable {
   let arguments: [Expression]
   let type: SQLType
   var modifier: Int32
+  /// The number of levels, including those of subqueries. It bounds the depth of every recursion over the expression.
+  let height: Int32
   /// The fields of a record, if they are known.
   var fields: [Field] = []
   var location = -1
@@ -56,6 +58,8 @@ struct Expression: Equatable {
   init(_ operation: Operation, _ arguments: [Expression] = [], type: SQLType, modifier: Int32 = -1) {
     (self.operation, self.arguments, self.type, self.modifier) = (operation, arguments, type, modifier)
     size = min(arguments.reduce(1) { $0 + $1.size }, 1 << 40)
+    let subqueryHeight: Int32 = if case .subquery(let subquery) = operation { subquery.height } else { 0 }
+    height = 1 + arguments.reduce(subqueryHeight) { max($0, $1.height) }
   }
 
   init(_ value: Datum, type: SQLType, modifier: Int32 = -1) {
@@ -111,6 +115,15 @@ struct Expression: Equatable {
   func replacing(_ replacement: (Expression) throws -> Expression?) rethrows -> Expression {
     try replacement(self) ?? (arguments.isEmpty ? self : with(arguments.map { try $0.replacing(replacement) }))
   }
+
+  /// Replaces the columns that `projections` compute by their values. Returns nil if the result is too large: a chain of
+  /// projections can double its size at each step.
+  func inlining(_ projections: [Projection]) -> Expression? {
+    let result = replacing { node in projections.first { $0.column == node.column }?.value }
+    return result.size <= Self.inlinedSizeMax ? result : nil
+  }
+
+  private static let inlinedSizeMax = 1_000
 
   /// The columns that must be available to evaluate the expression.
   var freeColumns: Set<ColumnID> {
@@ -182,10 +195,13 @@ final class Subquery: Equatable {
   /// The columns of enclosing queries that it uses, in ascending order.
   let outerColumns: [ColumnID]
   let isVolatile: Bool
+  /// The height of the plan as it was bound.
+  let height: Int32
 
   init(_ kind: Kind, _ plan: Plan, columns: [ColumnID]) {
     (self.kind, self.plan, self.columns) = (kind, plan, columns)
     (outerColumns, isVolatile) = (plan.freeColumns.sorted(), plan.isVolatile)
+    height = plan.height
   }
 
   static func == (a: Subquery, b: Subquery) -> Bool { a === b }

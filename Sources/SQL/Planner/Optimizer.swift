@@ -12,15 +12,15 @@ final class Optimizer {
   private var commonTables: [CommonTable] = []
 
   static func optimize(_ statement: StatementPlan, _ session: SessionState) throws -> StatementPlan {
-    let optimizer = Optimizer(columns: statement.columns, session)
+    let optimizer = Optimizer(columns: statement.columns, statement.memory, session)
     var result = statement
     optimizer.used = Set(statement.outputs)
     // A locked row is checked again with the original conditions, so these must stay as they are.
     if statement.lockedTables.isEmpty {
-      result.plan = Decorrelator.rewrite(result.plan, newColumn: optimizer.newColumn)
+      result.plan = try Decorrelator.rewrite(result.plan, newColumn: optimizer.newColumn)
     }
-    result.plan = optimizer.prune(result.plan)
-    for table in statement.sideEffects { optimizer.note(table) }
+    result.plan = try optimizer.prune(result.plan)
+    for table in statement.sideEffects { try optimizer.note(table) }
     result.plan = try optimizer.finish(result.plan)
     for subquery in optimizer.subqueries {
       subquery.plan = try optimizer.finish(subquery.plan, isLimited: subquery.kind == .exists)
@@ -54,8 +54,8 @@ final class Optimizer {
     return !plan.expressions.contains { $0.contains(where: \.dependsOnSession) } && plan.inputs.allSatisfy(isImmutable)
   }
 
-  private init(columns: [ColumnInfo], _ session: SessionState) {
-    (self.columns, self.session, folder) = (columns, session, ConstantFolder(session))
+  private init(columns: [ColumnInfo], _ memory: MemoryReservation, _ session: SessionState) {
+    (self.columns, self.session, folder) = (columns, session, ConstantFolder(session, charging: memory))
   }
 
   /// Returns whether a plan reads no row, or one by its primary key. If that row is changed without any further condition, the scan
@@ -87,12 +87,13 @@ final class Optimizer {
   // MARK: - Unused columns
 
   /// Works from the top down, so every use of a column is known before the node that produces it is reached.
-  private func prune(_ original: Plan) -> Plan {
+  private func prune(_ original: Plan) throws -> Plan {
+    try StackGuard.check()
     var plan = original
     switch plan.operation {
     case .project(let projections):
       let needed = projections.filter { used.contains($0.column) || $0.value.isVolatile }
-      guard !needed.isEmpty else { return prune(plan.inputs[0]) }
+      guard !needed.isEmpty else { return try prune(plan.inputs[0]) }
       plan.operation = .project(needed)
     case .scan(var scan):
       (scan.positions, scan.returnsStoredRow) = (
@@ -101,32 +102,32 @@ final class Optimizer {
       plan.operation = .scan(scan)
     case .commonTable(let table, let outputs):
       guard table.references > 1 || table.plan.isVolatile else {
-        return prune(
+        return try prune(
           table.plan.projecting(zip(outputs, table.columns).map { Projection(column: $0, value: reference($1)) }))
       }
-      note(table)
+      try note(table)
     default: break
     }
     used.formUnion(plan.usedColumns)
-    for expression in plan.expressions { expression.forEach(noteUses) }
+    for expression in plan.expressions { try expression.forEach(noteUses) }
     // A lateral input on the right uses columns of the left one.
-    for position in plan.inputs.indices.reversed() { plan.inputs[position] = prune(plan.inputs[position]) }
+    for position in plan.inputs.indices.reversed() { plan.inputs[position] = try prune(plan.inputs[position]) }
     return plan
   }
 
-  private func noteUses(_ expression: Expression) {
+  private func noteUses(_ expression: Expression) throws {
     if let column = expression.column { used.insert(column) }
     guard let subquery = expression.subquery, !subqueries.contains(subquery) else { return }
     subqueries.append(subquery)
     used.formUnion(subquery.columns + subquery.outerColumns)
-    subquery.plan = prune(subquery.plan)
+    subquery.plan = try prune(subquery.plan)
   }
 
-  private func note(_ table: CommonTable) {
+  private func note(_ table: CommonTable) throws {
     guard !commonTables.contains(where: { $0 === table }) else { return }
     commonTables.append(table)
     used.formUnion(table.columns + table.outerColumns)
-    table.plan = prune(table.plan)
+    table.plan = try prune(table.plan)
   }
 
   private func reference(_ id: ColumnID) -> Expression {
@@ -170,6 +171,7 @@ final class Optimizer {
   private func rewrite(_ original: Plan, _ conditions: [Expression], order: [SortColumn], isLimited: Bool) throws
     -> Plan
   {
+    try StackGuard.check()
     try session.checkInterrupt()
     var plan = original
     try plan.updateExpressions(folder.fold)
@@ -316,6 +318,7 @@ final class Optimizer {
   private func optimizeInnerJoins(_ plan: Plan, _ outer: [Expression]) throws -> Plan {
     var (leaves, all) = ([Plan](), [Expression]())
     func flatten(_ plan: Plan) throws {
+      try StackGuard.check()
       guard case .join(let join) = plan.operation, join.kind == .inner else { return leaves.append(plan) }
       for input in plan.inputs { try flatten(input) }
       all += try join.conditions.flatMap { try folder.fold($0).factoredConjuncts }
@@ -411,11 +414,9 @@ final class Optimizer {
   )? {
     guard let (scan, conditions, projections) = input.plan.tableScan, !scan.access.isPoint,
       let arrayType = key.type.array,
-      let equals = Function.named("=").first
+      let equals = Function.named("=").first,
+      let value = projections.reversed().reduce(Optional(key), { $0?.inlining($1) })
     else { return nil }
-    let value = projections.reversed().reduce(key) { key, list in
-      key.replacing { node in list.first { $0.column == node.column }?.value }
-    }
     let (column, list) = (columns.count, Expression(.column(columns.count), type: arrayType))
     let condition = Expression(.arrayComparison(equals, isAll: false), [value, list], type: .bool)
     estimator.listLengths[column] = count

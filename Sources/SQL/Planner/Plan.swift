@@ -159,6 +159,14 @@ struct Plan {
     return used.subtracting(bound)
   }
 
+  /// The number of levels, including those of expressions, subqueries and common tables.
+  var height: Int32 {
+    var below = expressions.reduce(0) { max($0, $1.height) }
+    if case .commonTable(let table, _) = operation { below = max(below, table.height) }
+    for input in inputs { below = max(below, input.height) }
+    return below + 1
+  }
+
   /// Whether running the plan twice could give different results or has effects.
   var isVolatile: Bool {
     switch operation {
@@ -304,10 +312,13 @@ final class CommonTable {
   var plan: Plan
   let columns: [ColumnID]
   let outerColumns: [ColumnID]
+  /// The height of the plan as it was bound.
+  let height: Int32
   var references = 0
 
   init(_ name: String, _ plan: Plan, columns: [ColumnID]) {
     (self.name, self.plan, self.columns, outerColumns) = (name, plan, columns, plan.freeColumns.sorted())
+    height = plan.height
   }
 }
 
@@ -385,6 +396,8 @@ struct StatementPlan {
   /// The OIDs of the relations and types that the statement names.
   var namedObjects: [OID]
   var requirements: [Requirement]
+  /// Pays for the plan and its constants, for as long as a prepared statement or an execution holds it.
+  let memory: MemoryReservation
   /// False if the statement reads at most one row, by its primary key.
   var needsSnapshot = true
   /// Whether the statement is a query whose result is determined by its parameters, the settings and the rows of its tables.

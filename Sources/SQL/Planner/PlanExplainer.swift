@@ -69,6 +69,8 @@ struct PlanExplainer {
 
   /// Filters and projections are shown as properties of the node below them.
   private mutating func add(_ top: Plan, indent: Int) throws {
+    try StackGuard.check()
+    try deparser.session.checkInterrupt()
     var (plan, merged) = (top, [Plan]())
     while plan.isProperty { (merged, plan) = (merged + [plan], plan.inputs[0]) }
     let (start, inner) = (lines.count, indent == 0 ? 2 : indent + 6)

@@ -46,9 +46,6 @@ struct PushdownPlanner {
   let reference: (ColumnID) -> Expression
   let newColumn: (SQLType) -> Expression
 
-  /// Bounds the work of inlining projections.
-  private static let expressionSizeMax = 1_000
-
   func annotated(_ original: Plan, conditions: [Expression] = []) -> Plan {
     var plan = original
     switch plan.operation {
@@ -85,10 +82,8 @@ struct PushdownPlanner {
     else { return nil }
     let kinds = calls.compactMap(Self.kind)
     var values = keys.map(reference) + calls.map { $0.arguments.first ?? Expression(.bool(true), type: .bool) }
-    for list in projections.reversed() where values.allSatisfy({ $0.size <= Self.expressionSizeMax }) {
-      values = values.map { $0.replacing { node in list.first { $0.column == node.column }?.value } }
-    }
-    guard kinds.count == calls.count, values.allSatisfy({ $0.size <= Self.expressionSizeMax }) else { return nil }
+    for list in projections.reversed() { values = values.compactMap { $0.inlining(list) } }
+    guard kinds.count == calls.count, values.count == keys.count + calls.count else { return nil }
 
     var compiler = ProgramCompiler(scan)
     let pushed = conditions.filter { compiler.require($0) }

@@ -49,6 +49,7 @@ final class Cursor {
   let isBinary: Bool
   fileprivate let isHeld: Bool
   fileprivate var hasCommitted = false
+  private let account: MemoryAccount
   private var result: StatementResult
   private var all: (rows: Batch, memory: MemoryReservation)?
   /// The number of the current row, from 1. It is 0 before the first row, and one more than their count after the last.
@@ -56,7 +57,9 @@ final class Cursor {
   private var isAtEnd = false
 
   init(_ result: StatementResult, scrolls: Bool, isHeld: Bool, isBinary: Bool, _ session: SessionState) throws {
+    account = session.memory
     (self.result, columns, self.isHeld, self.isBinary) = (result, result.columns ?? [], isHeld, isBinary)
+    try self.result.chargeRetention(session)
     if scrolls {
       let memory = MemoryReservation(session.memory)
       all = (try Operator(session) { [unowned self] in try self.result.next($0) }.collect(memory), memory)
@@ -71,7 +74,9 @@ final class Cursor {
   func move(_ movement: Syntax.CursorCommand.Movement) throws -> (_ wanted: Int) throws -> Batch? {
     if let rows = all?.rows {
       var rest = scroll(movement, count: rows.count)[...]
+      let memory = try MemoryReservation(account, bytes: rest.count * MemoryLayout<Int>.stride)
       return { wanted in
+        defer { withExtendedLifetime(memory) {} }
         defer { rest = rest.dropFirst(wanted) }
         return rest.isEmpty ? nil : rows.selecting(rest.prefix(wanted))
       }

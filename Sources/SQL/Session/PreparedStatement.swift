@@ -13,11 +13,16 @@ final class PreparedStatement {
   /// The result's columns as they were described to the client. They must not change.
   var description: [ResultColumn]??
   private var cached: (plan: StatementPlan, catalog: Catalog, searchPath: [OID], style: DateTimeStyle)?
+  /// Pays for the text and the syntax. The statements of one text share it.
   private let memory: MemoryReservation
+  /// Pays for the name and the description of a named statement.
+  private var registration: MemoryReservation?
 
   /// Estimates of the memory of a syntax tree and a plan, and of the parser's intermediate results, per byte of text.
   private static let retainedBytesPerByte = 24
   private static let parsingBytesPerByte = 48
+  /// A plan that is out of proportion to its text is not kept, so that idle sessions do not hold large constants.
+  private static let cachedPlanBytes = (base: 1 << 20, perByte: 128)
 
   private init(
     _ syntax: Syntax.Statement?, text: [UInt8], position: Int, source: ArraySlice<UInt8>, _ memory: MemoryReservation
@@ -37,6 +42,14 @@ final class PreparedStatement {
   /// Returns a statement that is part of this one, as in PREPARE.
   func inner(_ syntax: Syntax.Statement) -> PreparedStatement {
     PreparedStatement(syntax, text: text, position: position, source: source, memory)
+  }
+
+  /// Charges what the session keeps for a statement with this name and these result columns. Throws 53200.
+  func chargeRegistration(as name: String, columns: [ResultColumn]?, _ session: SessionState) throws {
+    let bytes =
+      name.utf8.count + (parameterTypes?.count ?? 0) * MemoryLayout<SQLType>.stride
+      + (columns?.count ?? 0) * MemoryLayout<ResultColumn>.stride
+    registration = try MemoryReservation(session.memory, bytes: bytes)
   }
 
   /// Returns one element for each statement in the text, or one without syntax if there is none.
@@ -74,7 +87,10 @@ final class PreparedStatement {
         return bound
       }
       let plan = try Optimizer.optimize(bound, session)
-      cached = plan.hasSessionValues ? nil : (plan, names.catalog, searchPath, session.dateTimeStyle)
+      let bytesMax = Self.cachedPlanBytes.base + Self.cachedPlanBytes.perByte * source.count
+      cached =
+        plan.hasSessionValues || plan.memory.bytes > bytesMax
+        ? nil : (plan, names.catalog, searchPath, session.dateTimeStyle)
       return plan
     } catch let error as SQLError where binder.usesCatalog && error.mayStemFromOldCatalog {
       try Self.requireCurrent(names.catalog, session, refreshesDirectory: true)
@@ -120,11 +136,13 @@ final class Portal {
   var state = State.ready
   private let memory: MemoryReservation
 
-  init(_ statement: PreparedStatement, parameters: [Datum], formats: [Bool], _ session: SessionState) throws {
+  init(_ statement: PreparedStatement, name: String = "", parameters: [Datum], formats: [Bool], _ session: SessionState)
+    throws
+  {
     (self.statement, self.parameters, self.formats, memory) = (
       statement, parameters, formats, MemoryReservation(session.memory)
     )
-    try memory.add(parameters.reduce(512) { $0 + $1.byteCount })
+    try memory.add(parameters.reduce(512 + name.utf8.count + formats.count) { $0 + $1.byteCount })
   }
 }
 
@@ -140,12 +158,24 @@ struct StatementResult {
   var tag: String
   /// Whether the tag ends with the number of rows that were sent.
   var countsRows = false
+  /// Set once the result outlives the statement that began it.
+  private var memory: MemoryReservation?
+
+  /// An estimate of an execution and its operators.
+  private static let overheadBytes = 2 << 10
 
   init(tag: String) { self.tag = tag }
 
   init(tag: String, columns: [String], rows: [[String]]) {
     (self.tag, self.columns) = (tag, columns.map { ResultColumn(name: $0, type: .text) })
     pending = Batch(columns: Array(columns.indices), rows: rows.map { $0.map(Datum.text) })
+  }
+
+  /// Charges the pending rows and the parameters, because a cursor or a suspended portal is about to keep them. Throws 53200.
+  mutating func chargeRetention(_ session: SessionState) throws {
+    guard memory == nil else { return }
+    let bytes = Self.overheadBytes + (pending?.byteCount ?? 0) + (execution?.parameterBytes ?? 0)
+    memory = try MemoryReservation(session.memory, bytes: bytes)
   }
 
   /// Returns up to `wanted` rows.

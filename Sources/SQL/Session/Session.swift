@@ -200,7 +200,7 @@ package final class Session {
         ? try BinaryFormat.parse(bytes, as: types[position])
         : try TextFormat.parse(bytes.validatedText(), as: types[position], state)
     }
-    portals[name] = try Portal(statement, parameters: parameters, formats: resultFormats, state)
+    portals[name] = try Portal(statement, name: name, parameters: parameters, formats: resultFormats, state)
   }
 
   /// The columns are nil if the statement returns no rows.
@@ -248,6 +248,7 @@ package final class Session {
   {
     state.startStatementTimer()
     defer { state.stopStatementTimer() }
+    defer { StackGuard.releaseUnusedPages() }
     do {
       for (_, portal) in portals.count > 1 ? portals.sorted(by: { $0.key < $1.key }) : Array(portals)
       where portal !== resuming {
@@ -295,6 +296,7 @@ package final class Session {
       }
       state.counters.rows += sent
       guard sent < rowsMax else {
+        try result.chargeRetention(state)
         portal.state = .running(result)
         return false
       }

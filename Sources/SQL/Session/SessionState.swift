@@ -28,6 +28,9 @@ final class SessionState: TypeContext {
   var initialSettings = Settings()
   /// The current settings, and those that remain after a commit, which SET LOCAL does not change.
   var settings = (current: Settings(), committed: Settings())
+  /// Pays for `settings`.
+  private(set) lazy var settingsMemory = MemoryReservation(memory)
+  var settingsBytes: Int { settings.current.byteCount + settings.committed.byteCount }
   /// Increases when a reported parameter may have changed.
   var settingsVersion = 0
   var notices: [SQLError] = []
@@ -40,10 +43,9 @@ final class SessionState: TypeContext {
   private var deadline: Instant?
   private var stepsUntilCheck = 0
   private(set) var oldestTransaction: Timestamp?
-  private var regularExpressions: [(pattern: [UInt8], flags: String, compiled: RegularExpression)] = []
+  private(set) lazy var regularExpressions = RegularExpressionCache(memory)
 
   private static let noticesMax = 1_000
-  private static let regularExpressionsMax = 16
 
   init(engine: SQLEngine, host: any SessionHost, user: String, processID: Int32) {
     (self.engine, self.host, loginUser, self.processID, memory) = (
@@ -297,23 +299,13 @@ final class SessionState: TypeContext {
     try settings.current.set(name, to: value)
     if !isLocal { try settings.committed.set(name, to: value) }
     settingsVersion += 1
+    try settingsMemory.resize(to: settingsBytes)
   }
 
   func notify(_ message: String, _ state: SQLState = .successfulCompletion, severity: SQLError.Severity = .notice) {
     if settings.current.shows(severity), notices.count < Self.noticesMax {
       notices.append(SQLError(state, message).with(severity: severity))
     }
-  }
-
-  func regularExpression(_ pattern: [UInt8], flags: String) throws -> RegularExpression {
-    if let cached = regularExpressions.first(where: { $0.pattern == pattern && $0.flags == flags }) {
-      return cached.compiled
-    }
-    let compiled = try RegularExpression(pattern, flags: flags)
-    if pattern.count <= 4_096 {
-      regularExpressions = [(pattern, flags, compiled)] + regularExpressions.prefix(Self.regularExpressionsMax - 1)
-    }
-    return compiled
   }
 }
 

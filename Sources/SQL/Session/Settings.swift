@@ -213,6 +213,9 @@ struct Settings {
     }
   }
 
+  /// The approximate memory of the changed values, in bytes.
+  var byteCount: Int { values.reduce(0) { $0 + 128 + $1.key.utf8.count + $1.value.utf8.count } }
+
   func shows(_ severity: SQLError.Severity) -> Bool {
     Self.messageLevels.firstIndex(of: severity.rawValue.asciiLowercased) ?? .max >= Self.messageLevels.firstIndex(
       of: values["client_min_messages"] ?? "notice") ?? 0

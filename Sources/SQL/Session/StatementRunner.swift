@@ -54,6 +54,7 @@ final class StatementRunner {
     case .unsupported(let error): throw error
     default: columns = nil
     }
+    if !name.isEmpty { try statement.chargeRegistration(as: name, columns: columns, session) }
     (statement.description, statements[name]) = (.some(columns), statement)
   }
 

@@ -13,6 +13,8 @@ final class Transaction {
     let convertedNative: [Table]
     let foreignKeys: ForeignKeyChecks.State
     let policyChange: PolicyChange
+    /// Pays for the copies above, which stop sharing storage with the originals when those change.
+    let memory: MemoryReservation
   }
 
   private unowned let session: SessionState
@@ -283,10 +285,12 @@ final class Transaction {
   // MARK: - Savepoints
 
   func addSavepoint(_ name: String) throws {
+    let bytes = 2 * MemoryLayout<Savepoint>.stride + session.settingsBytes + foreignKeys.state.copyBytes
+    let memory = try MemoryReservation(session.memory, bytes: bytes)
     savepoints.append(
       Savepoint(
         name: name, settings: session.settings, isReadOnly: isReadOnly, droppedNative: droppedNative,
-        convertedNative: convertedNative, foreignKeys: foreignKeys.state, policyChange: policyChange))
+        convertedNative: convertedNative, foreignKeys: foreignKeys.state, policyChange: policyChange, memory: memory))
     try storage.addDeferred(.savepoint(name))
   }
 
@@ -372,6 +376,9 @@ final class Transaction {
     session.advisoryLocks.transactionEnded()
     if changesCatalog || auditRecordCount > 0 { session.host.requestSweep() }
     session.settings = (settings, settings)
-    if session.settingsVersion != initialSettingsVersion { session.settingsVersion += 1 }
+    if session.settingsVersion != initialSettingsVersion {
+      session.settingsVersion += 1
+      session.settingsMemory.shrink(to: session.settingsBytes)
+    }
   }
 }

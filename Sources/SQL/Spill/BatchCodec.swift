@@ -63,6 +63,7 @@ struct BatchCodec {
   }
 
   private mutating func append(_ values: [Datum], shape: [Field], to writer: inout ByteWriter) throws {
+    try StackGuard.check()
     if !shapes.contains(shape) { shapes.append(shape) }
     writer.writeVarint(UInt64(shapes.firstIndex(of: shape) ?? 0))
     writer.writeVarint(UInt64(values.count))

@@ -148,6 +148,13 @@ final class RowBuffer {
 
   func reader() throws -> Operator {
     let first = Operator(session, all: { [self] _ in rows })
-    return try file.map { Operator(session, concatenating: [first, try $0.reader()]) } ?? first
+    guard let file else { return first }
+    // A cursor keeps the current block for as long as it is open.
+    let block = MemoryReservation(session.memory)
+    let rest = try file.reader().map { batch in
+      try block.resize(to: batch.byteCount)
+      return batch
+    }
+    return Operator(session, concatenating: [first, rest])
   }
 }

@@ -23,6 +23,9 @@ package protocol SessionHost: AnyObject {
   var tracer: (any StatementTracer)? { get }
 }
 
+/// Called between the steps of a long computation. Throws if the statement has to stop.
+typealias InterruptCheck = () throws -> Void
+
 package enum Interruption: Sendable {
   /// The client has cancelled the current statement.
   case cancelled

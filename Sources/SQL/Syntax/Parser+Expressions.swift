@@ -12,6 +12,7 @@ extension Parser {
   }
 
   static func expression(_ node: Node) throws -> Syntax.Expression {
+    try StackGuard.check()
     let (kind, location) = try convert(node)
     return Syntax.Expression(kind, at: Int(location))
   }

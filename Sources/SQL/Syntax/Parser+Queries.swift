@@ -5,6 +5,7 @@ extension Parser {
   static func query(_ pointer: UnsafeMutablePointer<PgQuery__SelectStmt>, allowsInto: Bool = false) throws
     -> Syntax.Query
   {
+    try StackGuard.check()
     let select = pointer.pointee
     guard allowsInto || select.into_clause == nil else {
       throw SQLError(.syntaxError, "SELECT ... INTO is not allowed here")
@@ -82,6 +83,7 @@ extension Parser {
   }
 
   private static func source(_ pointer: Node) throws -> Syntax.Source {
+    try StackGuard.check()
     let node = pointer.pointee
     switch node.node_case {
     case PG_QUERY__NODE__NODE_RANGE_VAR:

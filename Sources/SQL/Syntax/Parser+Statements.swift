@@ -2,6 +2,7 @@ import FSCPgQuery
 
 extension Parser {
   static func statement(_ pointer: Node) throws -> Syntax.Statement {
+    try StackGuard.check()
     let node = pointer.pointee
     switch node.node_case {
     case PG_QUERY__NODE__NODE_SELECT_STMT:

@@ -23,6 +23,7 @@ enum Parser {
     guard text.count < SQLLimits.depthMax || NestingEstimate.of(text) <= SQLLimits.depthMax else {
       throw SQLError.tooComplex
     }
+    try StackGuard.check()
     ParserThread.initializeIfNeeded()
     let result = pg_query_parse_protobuf(String(utf8: text))
     defer { pg_query_free_protobuf_parse_result(result) }

@@ -72,7 +72,7 @@ enum BinaryFormat {
     switch type {
     case .text, .varchar, .unknown: return .bytes(try bytes.validatedText())
     case .name: return .bytes(try bytes.validatedText().truncated(toBytes: 63))
-    case .byte where bytes.count == 1: return .bytes(bytes[0] &- 1 < 0x7F ? bytes : [])
+    case .byte where bytes.count == 1: return .bytes(bytes[0] == 0 ? [] : bytes)
     case .bpchar: return .padded(try bytes.validatedText())
     case .bytea: return .bytes(bytes)
     case .uuid where bytes.count == 16: return .bytes(bytes)

@@ -27,7 +27,7 @@ enum Cast {
       (.interval, .time), (.json, .jsonb), (.jsonb, .json), (.text, .byte), (.varchar, .byte), (.bpchar, .byte),
       (.name, .varchar), (.name, .bpchar):
       return .assignment
-    case (.int4, .bool), (.bool, .int4), (.jsonb, .bool), (.byte, .int4): return .explicit
+    case (.int4, .bool), (.bool, .int4), (.jsonb, .bool), (.byte, .int4), (.int4, .byte): return .explicit
     case (.jsonb, _) where target.isNumber: return .explicit
     default:
       // Any type can be converted to and from a string through its text form.
@@ -41,8 +41,7 @@ enum Cast {
     if source == target || source.isOID && target.isOID { return true }
     switch (source, target) {
     case (.int2, .int4), (.int2, .int8), (.int4, .int8), (.float4, .float8), (.varchar, .text), (.text, .varchar),
-      (.name, .text),
-      (.byte, .text):
+      (.name, .text):
       return true
     default: return false
     }
@@ -77,11 +76,15 @@ enum Cast {
     case .bool(let value): return .int(value ? 1 : 0)
     case .int(let value) where source.category == .dateTime:
       return try convertTime(value, from: source, to: target, context.timeZone)
+    case .int(let value) where target == .byte:
+      guard let byte = Int8(exactly: value) else { throw SQLError(.numericValueOutOfRange, "\"char\" out of range") }
+      return try SingleByte.value(UInt8(bitPattern: byte), context)
     case .int(let value): return try convert(value, from: source, to: target)
     case .float(let value): return try convert(value, from: source, to: target)
     case .numeric(let number): return try convert(number, to: target)
     case .interval(let interval): return .int(interval.microseconds.floorDivided(by: Microseconds.day).remainder)
-    case .bytes(let text): return source == .byte ? .integer(text.first ?? 0) : .jsonb(try JSONB(text: text))
+    case .bytes(let text):
+      return source == .byte ? .integer(Int8(bitPattern: text.first ?? 0)) : .jsonb(try JSONB(text: text))
     case .jsonb(let json): return try convert(json, to: target)
     case .array(var array):
       guard let element = target.element else { preconditionFailure("an array is cast to an array") }

@@ -144,7 +144,10 @@ extension Datum: Hashable, Comparable {
     case .float(let value): hasher.combine(value.isNaN ? 1 : value)
     case .bytes(let bytes): bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
     case .padded(let bytes): bytes.withoutPadding.withUnsafeBytes { hasher.combine(bytes: $0) }
-    case .numeric(let number): hasher.combine(number.normalized.magnitude.limbs)
+    case .numeric(let number):
+      let normalized = number.normalized
+      hasher.combine(normalized.magnitude.limbs)
+      hasher.combine(normalized.scale)
     case .interval(let value): hasher.combine(value.span)
     case .jsonb(let json): json.hash(into: &hasher)
     case .array(let array): hasher.combine(array.elements)

@@ -27,6 +27,7 @@ package enum JSONB: Sendable {
 
   /// The budget limits the digits that exponents expand to.
   private init(_ document: JSONDocument, budget: inout Int) throws {
+    try StackGuard.check()
     switch document.content {
     case .null: self = .null
     case .bool(let value): self = .bool(value)
@@ -178,7 +179,11 @@ package enum JSONB: Sendable {
     case .number(let number): Datum.numeric(number).hash(into: &hasher)
     case .string(let text): hasher.combine(text)
     case .array(let elements): for element in elements { element.hash(into: &hasher) }
-    case .object(let members): for member in members { member.value.hash(into: &hasher) }
+    case .object(let members):
+      for member in members {
+        hasher.combine(member.key)
+        member.value.hash(into: &hasher)
+      }
     }
   }
 

@@ -37,23 +37,33 @@ struct JSONDocument {
   /// The document without white space, and without the members of objects whose value is null.
   var textWithoutNullMembers: [UInt8] {
     var out: [UInt8] = []
+    appendWithoutNullMembers(to: &out)
+    return out
+  }
+
+  private func appendWithoutNullMembers(to out: inout [UInt8]) {
+    let start = out.count
     switch content {
     case .string(let string): out.append(jsonString: string)
     case .array(let elements):
-      out = Array("[".utf8) + elements.map(\.textWithoutNullMembers).joined(separator: ",".utf8) + "]".utf8
+      out.append("[")
+      for element in elements {
+        if out.count > start + 1 { out.append(",") }
+        element.appendWithoutNullMembers(to: &out)
+      }
+      out.append("]")
     case .object(let members):
       out.append("{")
       for (key, value) in members {
         if case .null = value.content { continue }
-        if out.count > 1 { out.append(",") }
+        if out.count > start + 1 { out.append(",") }
         out.append(jsonString: key)
         out.append(":")
-        out += value.textWithoutNullMembers
+        value.appendWithoutNullMembers(to: &out)
       }
       out.append("}")
     default: out += text
     }
-    return out
   }
 
   subscript(key key: [UInt8]) -> JSONDocument? {
@@ -85,6 +95,7 @@ struct JSONDocument {
 
     mutating func value(depth: Int) throws -> JSONDocument {
       guard depth < SQLLimits.depthMax else { throw SQLError.tooComplex }
+      try StackGuard.check()
       count += 1
       try SQLLimits.checkArrayLength(count)
       skipSpaces()

@@ -19,6 +19,7 @@ struct JSONWriter {
     _ open: String, _ separator: String, _ close: String, _ items: Items,
     _ append: (inout JSONWriter, Items.Element) throws -> Void
   ) throws {
+    try StackGuard.check()
     out.append(open)
     for (position, item) in items.enumerated() {
       if position > 0 { out.append(separator) }
@@ -49,7 +50,7 @@ struct JSONWriter {
   /// Appends the key of a member and the colon.
   mutating func append(key: Datum, of type: SQLType) throws {
     guard !key.isNull else {
-      throw SQLError(isBinary ? .invalidParameterValue : .nullValueNotAllowed, "null value not allowed for object key")
+      throw SQLError(.invalidParameterValue, "null value not allowed for object key")
     }
     guard type.element == nil, ![.record, .json, .jsonb].contains(type) else {
       throw SQLError.invalidParameter("key value must be scalar, not array, composite, or json")

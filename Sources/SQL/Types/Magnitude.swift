@@ -7,6 +7,8 @@ struct Magnitude: Equatable, Sendable {
 
   private static let base: UInt64 = 1_000_000_000
   private static let wordLimit = base * base
+  /// Multiplying or dividing by a number of up to this many limbs is too quick to check for interrupts.
+  private static let uncheckedLimbsMax = 64
   private static let powersOfTen: [UInt32] = [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000]
 
   /// The least significant limb comes first. The last limb is not zero.
@@ -107,11 +109,18 @@ struct Magnitude: Equatable, Sendable {
     return Magnitude(limbs: difference)
   }
 
-  static func * (a: Magnitude, b: Magnitude) -> Magnitude {
-    if a.large.isEmpty, b.large.isEmpty { return Magnitude(UInt128(a.word) * UInt128(b.word)) }
-    let (first, second) = (a.limbs, b.limbs)
+  /// For a product of which one factor is short, so that it takes linear time.
+  static func * (a: Magnitude, b: Magnitude) -> Magnitude { a.multiplied(by: b) {} }
+
+  /// Long multiplication, which takes quadratic time.
+  func multiplied(by other: Magnitude, _ checkInterrupt: InterruptCheck) rethrows -> Magnitude {
+    if large.isEmpty, other.large.isEmpty { return Magnitude(UInt128(word) * UInt128(other.word)) }
+    let base = Self.base
+    let first = limbs
+    let second = other.limbs
     var product = [UInt32](repeating: 0, count: first.count + second.count)
     for (i, x) in first.enumerated() where x != 0 {
+      if second.count > Self.uncheckedLimbsMax { try checkInterrupt() }
       var carry: UInt64 = 0
       for j in second.indices {
         let digit = UInt64(x) * UInt64(second[j]) + UInt64(product[i + j]) + carry
@@ -146,7 +155,9 @@ struct Magnitude: Equatable, Sendable {
   }
 
   /// Long division (Knuth, The Art of Computer Programming, 4.3.1, algorithm D). The divisor must not be zero.
-  func divided(by divisor: Magnitude) -> (quotient: Magnitude, remainder: Magnitude) {
+  func divided(by divisor: Magnitude, _ checkInterrupt: InterruptCheck) rethrows -> (
+    quotient: Magnitude, remainder: Magnitude
+  ) {
     guard compare(divisor) >= 0 else { return (Magnitude(0), self) }
     let n = divisor.limbs.count
     guard n > 1 else {
@@ -160,6 +171,7 @@ struct Magnitude: Equatable, Sendable {
     u += repeatElement(0, count: limbs.count + 1 - u.count)
     var quotient = [UInt32](repeating: 0, count: u.count - n)
     for j in quotient.indices.reversed() {
+      if n > Self.uncheckedLimbsMax { try checkInterrupt() }
       var (guess, rest) = (u[j + n] * base + u[j + n - 1]).quotientAndRemainder(dividingBy: v[n - 1])
       while rest < base, guess >= base || guess * v[n - 2] > rest * base + u[j + n - 2] {
         (guess, rest) = (guess - 1, rest + v[n - 1])
@@ -178,16 +190,16 @@ struct Magnitude: Equatable, Sendable {
   }
 
   /// The largest integer whose square is not greater, by Newton's method.
-  var squareRoot: Magnitude {
+  func squareRoot(_ checkInterrupt: InterruptCheck) rethrows -> Magnitude {
     guard !isZero else { return self }
     // The root of the leading half gives an estimate from above that needs only a few steps.
     let quarter = digitCount / 4
     var root =
       quarter < 4
       ? Magnitude(1).shifted(by: (digitCount + 1) / 2)
-      : (shifted(by: -2 * quarter).squareRoot + Magnitude(1)).shifted(by: quarter)
+      : try (shifted(by: -2 * quarter).squareRoot(checkInterrupt) + Magnitude(1)).shifted(by: quarter)
     while true {
-      let next = (root + divided(by: root).quotient).divided(bySmall: 2).quotient
+      let next = try (root + divided(by: root, checkInterrupt).quotient).divided(bySmall: 2).quotient
       guard next.compare(root) < 0 else { return root }
       root = next
     }

@@ -18,21 +18,22 @@ extension Numeric {
     min(max(16 - weight, inputs.map(\.scale).max() ?? 0, 0), 1000)
   }
 
-  func squareRoot(places: Int? = nil) throws -> Numeric {
+  func squareRoot(places: Int? = nil, _ checkInterrupt: InterruptCheck) throws -> Numeric {
     guard sign >= 0 else { throw Self.negativeRoot }
     guard isFinite else { return self }
     let places = places ?? Self.resultScale(weight: (leadingDigit.weight + 1) * 2 - 1, self)
-    let root = magnitude.shifted(by: 2 * (places + 1) - scale).squareRoot
+    let root = try magnitude.shifted(by: 2 * (places + 1) - scale).squareRoot(checkInterrupt)
     return Numeric(root, isNegative: false, scale: places + 1).rounded(to: places)
   }
 
-  func exponential() throws -> Numeric {
+  func exponential(_ checkInterrupt: InterruptCheck) throws -> Numeric {
     guard isFinite else { return kind == .negativeInfinity ? .zero : self }
-    return try exponential(places: Self.resultScale(weight: Int(max(-2000, min(double * Self.logOfE, 2000))), self))
+    return try exponential(
+      places: Self.resultScale(weight: Int(max(-2000, min(double * Self.logOfE, 2000))), self), checkInterrupt)
   }
 
   /// Sums the Taylor series of x / 2^n, and squares the result n times.
-  private func exponential(places: Int) throws -> Numeric {
+  private func exponential(places: Int, _ checkInterrupt: InterruptCheck) throws -> Numeric {
     let estimate = double
     guard estimate < 6000 else { throw Self.overflow }
     guard estimate > -6000 else { return Numeric.zero.rounded(to: places) }
@@ -41,11 +42,12 @@ extension Numeric {
     let x = try divided(by: Numeric(1 << halvings), places: working)
     var (sum, term, count) = (Numeric.one + x, x, 1)
     while !term.isZero {
+      try checkInterrupt()
       count += 1
-      term = try (term * x).divided(by: Numeric(count), places: working)
+      term = try term.multiplied(by: x, checkInterrupt).divided(by: Numeric(count), places: working)
       sum = sum + term
     }
-    for _ in 0..<halvings { sum = (sum * sum).rounded(to: working) }
+    for _ in 0..<halvings { sum = try sum.multiplied(by: sum, checkInterrupt).rounded(to: working) }
     return sum.rounded(to: places)
   }
 
@@ -66,40 +68,43 @@ extension Numeric {
     guard sign > 0 else { throw sign < 0 ? Self.negativeLogarithm : Self.zeroLogarithm }
   }
 
-  func logarithm() throws -> Numeric {
+  func logarithm(_ checkInterrupt: InterruptCheck) throws -> Numeric {
     try checkLogarithmArgument()
-    return isFinite ? try logarithm(places: Self.resultScale(weight: logarithmWeight, self)) : self
+    return isFinite ? try logarithm(places: Self.resultScale(weight: logarithmWeight, self), checkInterrupt) : self
   }
 
   /// Takes square roots until the value is close to 1, and sums the series of 2 artanh((x - 1) / (x + 1)).
-  private func logarithm(places: Int) throws -> Numeric {
+  private func logarithm(places: Int, _ checkInterrupt: InterruptCheck) throws -> Numeric {
     let working = max(places, 0) + Self.guardDigits
     var (x, factor) = (self, 2)
     while (x - .one).absolute.compare(Numeric(1, scale: 2)) > 0 {
-      x = try x.squareRoot(places: working + max(0, -x.integerDigits))
+      x = try x.squareRoot(places: working + max(0, -x.integerDigits), checkInterrupt)
       factor *= 2
     }
-    var power = try (x - .one).divided(by: x + .one, places: working)
-    let square = (power * power).rounded(to: working)
+    var power = try (x - .one).divided(by: x + .one, places: working, checkInterrupt)
+    let square = try power.multiplied(by: power, checkInterrupt).rounded(to: working)
     var (sum, divisor) = (power, 1)
     while !power.isZero {
-      (power, divisor) = ((power * square).rounded(to: working), divisor + 2)
+      try checkInterrupt()
+      power = try power.multiplied(by: square, checkInterrupt).rounded(to: working)
+      divisor += 2
       sum = try sum + power.divided(by: Numeric(divisor), places: working)
     }
     return (sum * Numeric(factor)).rounded(to: places)
   }
 
-  func logarithm(base: Numeric) throws -> Numeric {
+  func logarithm(base: Numeric, _ checkInterrupt: InterruptCheck) throws -> Numeric {
     if isNaN || base.isNaN { return .nan }
     try base.checkLogarithmArgument()
     try checkLogarithmArgument()
     guard isFinite, base.isFinite else { return base.isFinite ? self : isFinite ? .zero : .nan }
     let places = Self.resultScale(weight: logarithmWeight - base.logarithmWeight, self, base)
     let working = places + Self.guardDigits + 2 * abs(base.logarithmWeight)
-    return try logarithm(places: working).divided(by: base.logarithm(places: working), places: places)
+    let divisor = try base.logarithm(places: working, checkInterrupt)
+    return try logarithm(places: working, checkInterrupt).divided(by: divisor, places: places, checkInterrupt)
   }
 
-  func power(_ exponent: Numeric) throws -> Numeric {
+  func power(_ exponent: Numeric, _ checkInterrupt: InterruptCheck) throws -> Numeric {
     if isNaN { return exponent.isZero ? .one : .nan }
     if exponent.isNaN { return compare(.one) == 0 ? .one : .nan }
     guard !isZero || exponent.sign >= 0 else { throw Self.zeroToNegativePower }
@@ -111,20 +116,24 @@ extension Numeric {
       return (order > 0) == (exponent.sign > 0) ? .infinity(sign: resultSign) : .zero
     }
     if exponent.isInteger, let count = exponent.int64.flatMap(Int32.init(exactly:)) {
-      return try power(Int(count), places: Self.resultScale(weight: 0, self))
+      return try power(Int(count), places: Self.resultScale(weight: 0, self), checkInterrupt)
     }
     guard !isZero else { return Numeric(0, scale: 16) }
-    let estimate = try (absolute.logarithm(places: max(8 - absolute.logarithmWeight, 0)) * exponent).double
+    // x^y is exp(y ln x).
+    func logarithmOfResult(places: Int) throws -> Numeric {
+      try absolute.logarithm(places: places, checkInterrupt).multiplied(by: exponent, checkInterrupt)
+    }
+    let estimate = try logarithmOfResult(places: max(8 - absolute.logarithmWeight, 0)).double
     guard estimate < 6020 else { throw Self.overflow }
     guard estimate > -6020 else { return Numeric(0, scale: 1000) }
     let weight = Int(estimate * Self.logOfE)
     let places = Self.resultScale(weight: weight, self, exponent)
     let working = places + max(weight, 0) + max(exponent.integerDigits, 0) + Self.guardDigits
-    return try (absolute.logarithm(places: working) * exponent).exponential(places: places) * Numeric(resultSign)
+    return try logarithmOfResult(places: working).exponential(places: places, checkInterrupt) * Numeric(resultSign)
   }
 
   /// Squares repeatedly, keeping only the significant digits that the result needs.
-  private func power(_ count: Int, places: Int) throws -> Numeric {
+  private func power(_ count: Int, places: Int, _ checkInterrupt: InterruptCheck) throws -> Numeric {
     guard count != 0, !isZero else { return (count == 0 ? Numeric.one : .zero).rounded(to: places) }
     let weight = Double(count) * absolute.approximateLogarithm * Self.logOfE
     guard weight <= Double(Self.integerDigitsMax) else { throw Self.overflow }
@@ -133,10 +142,12 @@ extension Numeric {
     func shortened(_ value: Numeric) -> Numeric { value.rounded(to: min(value.scale, digits - value.integerDigits)) }
     var (result, square, rest) = (Numeric.one, self, abs(count))
     while rest > 0 {
-      if rest % 2 == 1 { result = shortened(result * square) }
+      if rest % 2 == 1 { result = shortened(try result.multiplied(by: square, checkInterrupt)) }
       rest /= 2
-      if rest > 0 { square = shortened(square * square) }
+      if rest > 0 { square = shortened(try square.multiplied(by: square, checkInterrupt)) }
     }
-    return try (count < 0 ? Numeric.one.divided(by: result, places: places) : result.rounded(to: places)).checked()
+    return try
+      (count < 0 ? Numeric.one.divided(by: result, places: places, checkInterrupt) : result.rounded(to: places))
+      .checked()
   }
 }

@@ -174,11 +174,15 @@ package struct Numeric: Sendable {
 
   static func - (a: Numeric, b: Numeric) -> Numeric { a + -b }
 
-  static func * (a: Numeric, b: Numeric) -> Numeric {
-    guard a.isFinite, b.isFinite else {
-      return a.isNaN || b.isNaN || a.isZero || b.isZero ? .nan : .infinity(sign: a.sign * b.sign)
+  /// For a product of which one factor is short. It cannot be interrupted.
+  static func * (a: Numeric, b: Numeric) -> Numeric { a.multiplied(by: b) {} }
+
+  func multiplied(by other: Numeric, _ checkInterrupt: InterruptCheck) rethrows -> Numeric {
+    guard isFinite, other.isFinite else {
+      return isNaN || other.isNaN || isZero || other.isZero ? .nan : .infinity(sign: sign * other.sign)
     }
-    return Numeric(a.magnitude * b.magnitude, isNegative: a.isNegative != b.isNegative, scale: a.scale + b.scale)
+    let product = try magnitude.multiplied(by: other.magnitude, checkInterrupt)
+    return Numeric(product, isNegative: isNegative != other.isNegative, scale: scale + other.scale)
   }
 
   /// The scale that gives a quotient at least 16 significant digits.
@@ -188,24 +192,47 @@ package struct Numeric: Sendable {
     return min(max(16 - 4 * weight, scale, divisor.scale, 0), 1000)
   }
 
-  /// Divides, and rounds or truncates to `places`. Throws 22012.
-  func divided(by divisor: Numeric, places: Int? = nil, truncating: Bool = false) throws -> Numeric {
+  /// Divides, and rounds or truncates to `places`. Throws 22012. A short divisor needs no `checkInterrupt`.
+  func divided(by divisor: Numeric, places: Int? = nil, truncating: Bool = false, _ checkInterrupt: InterruptCheck = {})
+    throws -> Numeric
+  {
     if isNaN || divisor.isNaN { return .nan }
     guard !divisor.isZero else { throw SQLError.divisionByZero }
     guard isFinite else { return divisor.isFinite ? .infinity(sign: sign * divisor.sign) : .nan }
     guard divisor.isFinite else { return .zero }
     let places = places ?? divisionScale(divisor)
-    let quotient = magnitude.shifted(by: places + 1 + divisor.scale - scale).divided(by: divisor.magnitude).quotient
+    let dividend = magnitude.shifted(by: places + 1 + divisor.scale - scale)
+    let quotient = try dividend.divided(by: divisor.magnitude, checkInterrupt).quotient
     let result = Numeric(quotient, isNegative: isNegative != divisor.isNegative, scale: places + 1)
     return truncating ? result.truncated(to: places) : result.rounded(to: places)
   }
 
-  func remainder(dividingBy divisor: Numeric) throws -> Numeric {
+  func remainder(dividingBy divisor: Numeric, _ checkInterrupt: InterruptCheck) throws -> Numeric {
     if isNaN || divisor.isNaN { return .nan }
     guard !divisor.isZero else { throw SQLError.divisionByZero }
     guard isFinite else { return .nan }
     guard divisor.isFinite else { return self }
     let (a, b, scale) = aligned(with: divisor)
-    return Numeric(a.divided(by: b).remainder, isNegative: isNegative, scale: scale)
+    return Numeric(try a.divided(by: b, checkInterrupt).remainder, isNegative: isNegative, scale: scale)
+  }
+
+  /// Euclid's algorithm. The result has the larger of the two scales, and is NaN unless both numbers are finite.
+  func greatestCommonDivisor(with other: Numeric, _ checkInterrupt: InterruptCheck) throws -> Numeric {
+    guard isFinite, other.isFinite else { return .nan }
+    var (a, b, _) = aligned(with: other)
+    while !b.isZero {
+      try checkInterrupt()
+      let remainder = try a.divided(by: b, checkInterrupt).remainder
+      a = b
+      b = remainder
+    }
+    return Numeric(a, isNegative: false, scale: max(scale, other.scale))
+  }
+
+  func leastCommonMultiple(with other: Numeric, _ checkInterrupt: InterruptCheck) throws -> Numeric {
+    let divisor = try greatestCommonDivisor(with: other, checkInterrupt)
+    guard !divisor.isNaN, !divisor.isZero else { return divisor }
+    let factor = try divided(by: divisor, places: 0, checkInterrupt)
+    return try factor.multiplied(by: other, checkInterrupt).absolute.truncated(to: divisor.scale).checked()
   }
 }

@@ -208,6 +208,8 @@ package enum SQLLimits {
   package static let valueBytesMax = 16 << 20
   /// Levels of nesting in a statement or a value.
   static let depthMax = 1_000
+  /// Levels of an expression or a common table after binding, together with those of the queries that it uses.
+  static let heightMax = 5_000
   /// Tables, subqueries and common table expressions in one statement.
   static let relationsMax = 1_000
   /// Nodes of one expression, after constructs such as BETWEEN have been expanded.
@@ -215,7 +217,7 @@ package enum SQLLimits {
   static let arrayElementsMax = 1_000_000
   static let columnsMax = 1_600
   static let parametersMax = 65_535
-  /// The stack that a thread needs for the deepest statement, even in an instrumented build.
+  /// The stack that a thread needs for the deepest statement, even in an instrumented build. See `StackGuard`.
   package static let stackBytes = 128 << 20
 
   static func checkLength(_ bytes: Int) throws {

@@ -1,3 +1,5 @@
+import FSTables
+
 /// The identifier of a type, a table or another object in the catalog.
 package typealias OID = UInt32
 
@@ -264,4 +266,6 @@ protocol TypeContext: AnyObject {
   /// Converts between the name and the OID of an object. The type is `regclass`, `regtype`, `regproc` or `regnamespace`.
   func oid(named name: String, as type: SQLType) throws -> OID
   func name(of oid: OID, as type: SQLType) throws -> String?
+  /// Throws 55000 unless the cluster has been finalized at `version` or later.
+  func require(_ version: ClusterVersion, for feature: String) throws
 }

@@ -13,7 +13,7 @@ enum TextFormat {
       guard let value = boolean(String(utf8: text.trimmed)) else { throw SQLError.invalidText(type, text) }
       return .bool(value)
     case .name: return .bytes(text.truncated(toBytes: 63))
-    case .byte: return .bytes(text.truncated(toBytes: 1))
+    case .byte: return try SingleByte.value(SingleByte.parse(text), context)
     case .float4, .float8: return .float(try FloatText.parse(text, as: type))
     case .numeric: return .numeric(try Numeric(text: text))
     case .bytea: return .bytes(try bytea(text))
@@ -50,6 +50,7 @@ enum TextFormat {
     case .int(let value): return try format(value, as: type, context)
     case .float(let value): return FloatText.format(value, as: type, extraDigits: context.extraFloatDigits)
     case .bytes(let bytes) where type == .bytea: return Array("\\x".utf8) + Hex.encode(bytes).utf8
+    case .bytes(let bytes) where type == .byte: return SingleByte.text(bytes.first ?? 0)
     case .bytes(let bytes) where type == .uuid:
       return Array([0..<4, 4..<6, 6..<8, 8..<10, 10..<16].map { Hex.encode(bytes[$0]) }.joined(separator: "-").utf8)
     case .bytes(let bytes), .padded(let bytes): return bytes
@@ -67,6 +68,7 @@ enum TextFormat {
 
   /// Formats the parts of one value. Throws 54000 as soon as they are too long together.
   static func formatAll(_ values: some Sequence<(Datum, SQLType)>, _ context: any TypeContext) throws -> [[UInt8]?] {
+    try StackGuard.check()
     var total = 0
     return try values.map { value, type in
       let text = value.isNull ? nil : try format(value, as: type, context)
@@ -98,7 +100,7 @@ enum TextFormat {
     return ["false", "no", "off", "0"].contains { $0.hasPrefix(word) } ? false : nil
   }
 
-  private static func integer(_ text: [UInt8], as type: SQLType) throws -> Int64 {
+  static func integer(_ text: [UInt8], as type: SQLType) throws -> Int64 {
     var scanner = TextScanner(text)
     scanner.skipSpaces()
     let isNegative = scanner.takeSign()
