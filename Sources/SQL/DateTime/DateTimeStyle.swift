@@ -1,3 +1,5 @@
+import FSTables
+
 /// The parameters `DateStyle` and `IntervalStyle`, which control the text forms of dates and intervals.
 struct DateTimeStyle: Equatable, Sendable {
   var dates = DateStyle()
@@ -79,4 +81,5 @@ final class StandardStyleContext: TypeContext {
   var transactionTime: Int64 { base.transactionTime }
   func oid(named name: String, as type: SQLType) throws -> OID { try base.oid(named: name, as: type) }
   func name(of oid: OID, as type: SQLType) throws -> String? { try base.name(of: oid, as: type) }
+  func require(_ version: ClusterVersion, for feature: String) throws { try base.require(version, for: feature) }
 }

@@ -126,6 +126,25 @@ extension FunctionTable {
       add(type.name + "_build_array", parameters, type, traits, array)
       add(type.name + "_build_object", parameters, type, traits, object)
     }
+    add(type.name + "_object", [.textArray, .textArray], type, optional: 1) { call in
+      var items = call[0].array.elements
+      if let values = call.optional(1)?.array.elements {
+        guard values.count == items.count else { throw SQLError(.arraySubscriptError, "mismatched array dimensions") }
+        items = zip(items, values).flatMap { [$0, $1] }
+      }
+      guard items.count % 2 == 0 else {
+        throw SQLError(.arraySubscriptError, "array must have even number of elements")
+      }
+      var writer = JSONWriter(call.session, isBinary: type == .jsonb)
+      try writer.list("{", ", ", "}", stride(from: 0, to: items.count, by: 2)) { writer, position in
+        guard !items[position].isNull else {
+          throw SQLError(.nullValueNotAllowed, "null value not allowed for object key")
+        }
+        try writer.append(key: items[position], of: .text)
+        try writer.append(items[position + 1], of: .text)
+      }
+      return try writer.finish()
+    }
     add("to_" + type.name, [.anyElement], type, .stable) { call in
       var writer = JSONWriter(call.session, isBinary: type == .jsonb)
       try writer.append(call[0], of: call.types[0])
@@ -134,29 +153,34 @@ extension FunctionTable {
   }
 
   private mutating func addContainment() {
-    @Sendable func has(_ json: JSONB, _ key: Datum) -> Bool {
-      json[key: key.bytes] != nil || json.contains(.string(key.bytes), step: {})
+    @Sendable func has(_ call: Call, _ key: Datum) throws -> Bool {
+      try call.session.checkInterruptOccasionally()
+      return call[0].jsonb[key: key.bytes] != nil || call[0].jsonb.contains(.string(key.bytes), step: {})
     }
-    add("@>", [.jsonb, .jsonb], .bool) { .bool(try $0[0].jsonb.contains($0[1].jsonb, step: $0.session.checkInterrupt)) }
-    add("<@", [.jsonb, .jsonb], .bool) { .bool(try $0[1].jsonb.contains($0[0].jsonb, step: $0.session.checkInterrupt)) }
-    add("? jsonb_exists", [.jsonb, .text], .bool) { .bool(has($0[0].jsonb, $0[1])) }
-    add("?|", [.jsonb, .textArray], .bool) { call in
-      .bool(call[1].array.elements.contains { !$0.isNull && has(call[0].jsonb, $0) })
+    add("@> jsonb_contains", [.jsonb, .jsonb], .bool) {
+      .bool(try $0[0].jsonb.contains($0[1].jsonb, step: $0.session.checkInterrupt))
     }
-    add("?&", [.jsonb, .textArray], .bool) { call in
-      .bool(call[1].array.elements.allSatisfy { $0.isNull || has(call[0].jsonb, $0) })
+    add("<@ jsonb_contained", [.jsonb, .jsonb], .bool) {
+      .bool(try $0[1].jsonb.contains($0[0].jsonb, step: $0.session.checkInterrupt))
+    }
+    add("? jsonb_exists", [.jsonb, .text], .bool) { .bool(try has($0, $0[1])) }
+    add("?| jsonb_exists_any", [.jsonb, .textArray], .bool) { call in
+      .bool(try call[1].array.elements.contains { try !$0.isNull && has(call, $0) })
+    }
+    add("?& jsonb_exists_all", [.jsonb, .textArray], .bool) { call in
+      .bool(try call[1].array.elements.allSatisfy { try $0.isNull || has(call, $0) })
     }
   }
 
   private mutating func addModification() {
-    add("||", [.jsonb, .jsonb], .jsonb) { call in
+    add("|| jsonb_concat", [.jsonb, .jsonb], .jsonb) { call in
       let (a, b) = (call[0].jsonb, call[1].jsonb)
       if let first = a.members, let second = b.members { return try JSONB(members: first + second).checked() }
       return try JSONB.array((a.elements ?? [a]) + (b.elements ?? [b])).checked()
     }
-    add("-", [.jsonb, .text], .jsonb) { .jsonb(try $0[0].jsonb.removing(keys: [$0[1]])) }
+    add("- jsonb_delete", [.jsonb, .text], .jsonb) { .jsonb(try $0[0].jsonb.removing(keys: [$0[1]])) }
     add("-", [.jsonb, .textArray], .jsonb) { .jsonb(try $0[0].jsonb.removing(keys: $0[1].array.elements)) }
-    add("-", [.jsonb, .int4], .jsonb) { call in
+    add("- jsonb_delete", [.jsonb, .int4], .jsonb) { call in
       var elements = try call[0].jsonb.requireElements()
       if let position = elements.position(wrapping: call[1].index) { elements.remove(at: position) }
       return .jsonb(.array(elements))
@@ -167,10 +191,25 @@ extension FunctionTable {
       if edit.addition == nil, call[0].jsonb.isEmptyContainer { return call[0] }
       return try call[0].jsonb.applying(edit, at: call[1].array.elements[...]).checked()
     }
-    add("#-", [.jsonb, .textArray], .jsonb) { try edit($0, .delete) }
+    add("#- jsonb_delete_path", [.jsonb, .textArray], .jsonb) { try edit($0, .delete) }
     let parameters: [SQLType] = [.jsonb, .textArray, .jsonb, .bool]
     add("jsonb_set", parameters, .jsonb, optional: 1) {
       try edit($0, .set($0[2].jsonb, creates: $0.optional(3)?.isTrue ?? true))
+    }
+    add("jsonb_set_lax", parameters + [.text], .jsonb, .acceptsNull, optional: 2) { call in
+      guard !call[0].isNull, !call[1].isNull, call.optional(3)?.isNull != true else { return .null }
+      let treatment = call.optional(4) ?? .text("use_json_null")
+      let creates = call.optional(3)?.isTrue ?? true
+      if !treatment.isNull, !call[2].isNull { return try edit(call, .set(call[2].jsonb, creates: creates)) }
+      switch treatment.isNull ? "" : treatment.string {
+      case "use_json_null": return try edit(call, .set(.null, creates: creates))
+      case "delete_key": return try edit(call, .delete)
+      case "return_target": return call[0]
+      case "raise_exception": throw SQLError(.nullValueNotAllowed, "JSON value must not be null")
+      default:
+        throw SQLError.invalidParameter(
+          "null_value_treatment must be \"delete_key\", \"return_target\", \"use_json_null\", or \"raise_exception\"")
+      }
     }
     add("jsonb_insert", parameters, .jsonb, optional: 1) {
       try edit($0, .insert($0[2].jsonb, after: $0.optional(3)?.isTrue ?? false))
@@ -219,6 +258,7 @@ extension JSONB {
   }
 
   fileprivate func applying(_ edit: Edit, at path: ArraySlice<Datum>) throws -> JSONB {
+    try StackGuard.check()
     guard let step = path.first else { return self }
     guard !step.isNull else {
       throw SQLError(.nullValueNotAllowed, "path element at position \(path.startIndex + 1) is null")

@@ -15,6 +15,7 @@ extension FunctionTable {
   mutating func addStringFunctions() {
     addMeasures()
     addSubstrings()
+    addBitAccess()
     addTrimmingAndPadding()
     addTransformations()
     addConcatenation()
@@ -85,6 +86,29 @@ extension FunctionTable {
     add("set_byte", [.bytea, .int4, .int4], .bytea) { call in
       var bytes = call[0].bytes
       bytes[try Self.byteIndex(call)] = UInt8(truncatingIfNeeded: call[2].int)
+      return .bytes(bytes)
+    }
+  }
+
+  /// Bits are numbered from the least significant one of the first byte.
+  private mutating func addBitAccess() {
+    @Sendable func position(_ call: Call) throws -> (byte: Int, mask: UInt8) {
+      let count = 8 * call[0].bytes.count
+      guard (0..<count).contains(call[1].index) else {
+        throw SQLError(.arraySubscriptError, "index \(call[1].int) out of valid range, 0..\(count - 1)")
+      }
+      return (call[1].index / 8, 1 << (call[1].index % 8))
+    }
+    add("bit_count", [.bytea], .int8) { .integer($0[0].bytes.reduce(0) { $0 + $1.nonzeroBitCount }) }
+    add("get_bit", [.bytea, .int8], .int4) { call in
+      let (byte, mask) = try position(call)
+      return .int(call[0].bytes[byte] & mask == 0 ? 0 : 1)
+    }
+    add("set_bit", [.bytea, .int8, .int4], .bytea) { call in
+      let (byte, mask) = try position(call)
+      guard call[2].int == 0 || call[2].int == 1 else { throw SQLError.invalidParameter("new bit must be 0 or 1") }
+      var bytes = call[0].bytes
+      bytes[byte] = call[2].int == 0 ? bytes[byte] & ~mask : bytes[byte] | mask
       return .bytes(bytes)
     }
   }
@@ -171,43 +195,9 @@ extension FunctionTable {
     add("concat_ws", [.text, .any], .text, traits) {
       $0[0].isNull ? .null : try .joining(texts($0).dropFirst().compactMap(\.self), separator: $0[0].bytes)
     }
-    add("format", [.text], .text, .stable) { try Self.format($0[0].bytes, []) }
+    add("format", [.text], .text, .stable) { try StringFormatter.format($0[0].bytes, []) }
     add("format", [.text, .any], .text, traits) {
-      $0[0].isNull ? .null : try Self.format($0[0].bytes, Array(texts($0).dropFirst()))
-    }
-  }
-
-  /// Expands `%[position$][-][width]type`, where the type is `s`, `I` or `L`.
-  private static func format(_ pattern: [UInt8], _ arguments: [[UInt8]?]) throws -> Datum {
-    var (scanner, out, next) = (TextScanner(pattern), [UInt8](), 0)
-    while true {
-      out += scanner.take { !$0.is("%") }
-      try SQLLimits.checkLength(out.count)
-      guard scanner.take("%") else { return .bytes(out) }
-      if scanner.take("%") {
-        out.append("%")
-        continue
-      }
-      var (width, isLeftAligned) = (scanner.takeNumber(), false)
-      if let position = width, scanner.take("$") { (next, width) = (position - 1, nil) }
-      if width == nil { (isLeftAligned, width) = (scanner.take("-"), scanner.takeNumber()) }
-      guard !scanner.next.is("*") else { throw SQLError.unsupported("a width argument in format()") }
-      guard "sIL".utf8.contains(scanner.next) else {
-        throw SQLError.invalidParameter("unrecognized format() type specifier")
-      }
-      guard arguments.indices.contains(next) else { throw SQLError.invalidParameter("too few arguments for format()") }
-      var text = arguments[next].map { String(utf8: $0) }
-      if scanner.next.is("L") { text = text.map(Quoting.literal) ?? "NULL" }
-      if scanner.next.is("I") {
-        guard let name = text else {
-          throw SQLError(.nullValueNotAllowed, "null values cannot be formatted as an SQL identifier")
-        }
-        text = Quoting.identifier(name)
-      }
-      try SQLLimits.checkLength(width ?? 0)
-      let padding = String(repeating: " ", count: max(0, (width ?? 0) - (text?.unicodeScalars.count ?? 0)))
-      out.append(isLeftAligned ? (text ?? "") + padding : padding + (text ?? ""))
-      (scanner.offset, next) = (scanner.offset + 1, next + 1)
+      $0[0].isNull ? .null : try StringFormatter.format($0[0].bytes, Array(texts($0).dropFirst()))
     }
   }
 
