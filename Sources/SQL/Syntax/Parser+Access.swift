@@ -117,7 +117,7 @@ extension Parser {
   }
 
   private static func securableKind(_ grant: PgQuery__GrantStmt) throws -> Securable.Kind {
-    let keywords = keywords(fs_pg_object_type_name(grant.objtype))
+    let keywords = FeatureNames.name(of: grant.objtype)
     guard let kind = Securable.Kind(rawValue: keywords.asciiLowercased) else {
       throw unsupported("a privilege on objects of the kind \(keywords)")
     }

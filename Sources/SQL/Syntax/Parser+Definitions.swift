@@ -94,13 +94,13 @@ extension Parser {
         role(changes[0].newowner))
     }
     guard alter.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABLE else {
-      throw unsupported("this form of ALTER " + keywords(fs_pg_object_type_name(alter.objtype)))
+      throw unsupported("this form of ALTER " + FeatureNames.name(of: alter.objtype))
     }
     return .alterTable(try name(alter.relation), try changes.map(tableChange), ifExists: alter.missing_ok != 0)
   }
 
   private static func kind(_ type: PgQuery__ObjectType, in command: String) throws -> Syntax.ObjectKind {
-    let keywords = keywords(fs_pg_object_type_name(type))
+    let keywords = FeatureNames.name(of: type)
     guard let kind = Syntax.ObjectKind(rawValue: keywords.asciiLowercased) else {
       throw unsupported("\(command) \(keywords)")
     }

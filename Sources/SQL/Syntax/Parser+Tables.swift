@@ -227,7 +227,7 @@ extension Parser {
       let list = change.def.pointee.list.pointee
       return .setIdentity(try options(list.n_items, list.items))
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropIdentity: return .dropIdentity(ifExists: change.missing_ok != 0)
-    default: throw unsupported("ALTER TABLE … " + keywords(fs_pg_alter_table_type_name(change.subtype)))
+    default: throw unsupported("ALTER TABLE … " + FeatureNames.name(of: change.subtype))
     }
   }
 

@@ -174,27 +174,5 @@ enum Parser {
   }
 
   /// Returns the error for a kind of node that is not converted, named by its keywords.
-  static func unsupported(_ node: Node) -> SQLError {
-    let field = String(cString: fs_pg_node_name(node))
-    let names = [
-      "create_trig_stmt": "CREATE TRIGGER", "rule_stmt": "CREATE RULE",
-
-      "composite_type_stmt": "a composite type", "create_range_stmt": "a range type",
-      "define_stmt": "CREATE TYPE, AGGREGATE, OPERATOR or COLLATION",
-      "create_stats_stmt": "CREATE STATISTICS", "grouping_set": "GROUPING SETS, ROLLUP or CUBE",
-      "grouping_func": "GROUPING",
-      "range_table_sample": "TABLESAMPLE", "range_table_func": "XMLTABLE", "xml_expr": "XML",
-      "named_arg_expr": "a named argument",
-      "current_of_expr": "WHERE CURRENT OF", "table_like_clause": "LIKE in CREATE TABLE",
-    ]
-    return unsupported(
-      names[field] ?? field.split(separator: "_").filter { $0 != "stmt" }.joined(separator: " ").uppercased())
-  }
-
-  /// Converts the name of an enumeration constant, such as `OBJECT_FOREIGN_TABLE` or `AT_AddColumn`, to keywords.
-  static func keywords(_ constant: UnsafePointer<CChar>) -> String {
-    let words = String(cString: constant).drop { $0 != "_" }.dropFirst()
-    return zip(" " + words, words).map { $1 == "_" ? " " : $0.isLowercase && $1.isUppercase ? " \($1)" : String($1) }
-      .joined().uppercased()
-  }
+  static func unsupported(_ node: Node) -> SQLError { unsupported(FeatureNames.name(of: node)) }
 }
