@@ -10,6 +10,7 @@
 // - DateTime/: the calendar, time zones, and the input and output of dates, times and intervals.
 // - Templates/: the templates of `to_char`, `to_date`, `to_timestamp` and `to_number`.
 // - Functions/: the table of functions, operators and aggregates.
+// - Builtins/: the names that PostgreSQL has built in, and which of them FileStore implements.
 // - Catalog/: the definitions of objects, name resolution and sequences.
 // - SystemCatalog/: the tables of `pg_catalog` and `information_schema`.
 // - Schema/: CREATE, ALTER, DROP and TRUNCATE.

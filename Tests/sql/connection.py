@@ -19,6 +19,11 @@ class Result:
     rows: tuple = ()
 
 
+def failure(result):
+    fields = (pq.DiagnosticField.SQLSTATE, pq.DiagnosticField.MESSAGE_PRIMARY)
+    return Result(*(result.error_field(field).decode() for field in fields))
+
+
 class Connection:
     def __init__(self, settings):
         self.connection = pq.PGconn.connect(settings.encode())
@@ -33,8 +38,7 @@ class Connection:
         if self.connection.status != pq.ConnStatus.OK:
             raise ConnectionError(f"the connection was lost in: {statement}")
         if result.status == pq.ExecStatus.FATAL_ERROR:
-            fields = (pq.DiagnosticField.SQLSTATE, pq.DiagnosticField.MESSAGE_PRIMARY)
-            return Result(*(result.error_field(field).decode() for field in fields))
+            return failure(result)
         columns = range(result.nfields)
 
         def decode(value, column):
@@ -48,6 +52,14 @@ class Connection:
             None, tag=(result.command_status or b"").decode(), names=tuple(result.fname(column).decode() for column in columns),
             types=tuple(result.ftype(column) for column in columns),
             rows=tuple(tuple(None if value is None else decode(value, column) for column, value in enumerate(row)) for row in values))
+
+    def describe(self, statement):
+        """Prepares a statement without running it. The result has only the error or the types of the columns."""
+        result = self.connection.prepare(b"", statement.encode())
+        if result.status == pq.ExecStatus.FATAL_ERROR:
+            return failure(result)
+        result = self.connection.describe_prepared(b"")
+        return Result(None, types=tuple(result.ftype(column) for column in range(result.nfields)))
 
     def require(self, statement):
         """Runs a statement that must succeed."""

@@ -152,7 +152,7 @@ final class SessionAccess {
   /// Requires that the user who logged in can use SET ROLE.
   func checkSetRole(_ role: String) throws {
     let policy = try currentPolicy()
-    guard policy.role(named: role) != nil else { throw SQLError.invalidParameter("role \"\(role)\" does not exist") }
+    guard policy.role(named: role) != nil else { throw SQLError.noRole(role, state: .invalidParameterValue) }
     guard Principal(session.loginUser, in: policy).isMember(of: role) else {
       throw SQLError(.insufficientPrivilege, "permission denied to set role \"\(role)\"")
     }
@@ -230,5 +230,9 @@ extension NameResolver {
 }
 
 extension SQLError {
-  static func noRole(_ name: String) -> SQLError { SQLError(.undefinedObject, "role \"\(name)\" does not exist") }
+  /// The error has `state`, or 0A000 for a predefined role that only PostgreSQL has.
+  static func noRole(_ name: String, state: SQLState = .undefinedObject) -> SQLError {
+    guard !PostgresBuiltins.isPredefinedRole(name) else { return .unsupported("the predefined role \(name)") }
+    return SQLError(state, "role \"\(name)\" does not exist")
+  }
 }

@@ -7,7 +7,11 @@ extension Binder {
     var overloads = Overloads(name: name, arguments: types)
     let candidates = overloads.resolve()
     guard candidates.count == 1, let function = candidates.first?.function else {
-      throw Self.noSignature(name, types, isAmbiguous: !candidates.isEmpty)
+      return try unresolvedCall(name, arguments, isAmbiguous: !candidates.isEmpty)
+    }
+    // PostgreSQL concatenates two values of text search, and so does not take a literal beside one as text.
+    if function.parameters.contains(.anyNonArray), types.contains(.unknown), types.contains(where: \.isTextSearch) {
+      return try unresolvedCall(name, arguments, isAmbiguous: false)
     }
     let (parameters, result) = try candidates[0].concreteTypes(types)
     if function.comparison != nil || name == "min" || name == "max", !parameters[0].isComparable {
@@ -17,23 +21,6 @@ extension Binder {
     var call = Expression(.call(function), converted, type: result)
     if result == .record { call.fields = function.fields }
     return call
-  }
-
-  private static func noSignature(_ name: String, _ types: [SQLType], isAmbiguous: Bool) -> SQLError {
-    let isOperator = name.utf8.allSatisfy { "+-*/<>=~!@#%^&|`?".utf8.contains($0) }
-    let names = types.map(\.displayName)
-    let call =
-      isOperator
-      ? (names.dropLast() + [name] + names.suffix(1)).joined(separator: " ")
-      : "\(name)(\(names.joined(separator: ", ")))"
-    guard isAmbiguous || !Unsupported.isFunction(name) else {
-      return .unsupported("the \(isOperator ? "operator" : "function") \(call)")
-    }
-    let problem = isAmbiguous ? "is not unique" : "does not exist"
-    return SQLError(
-      isAmbiguous ? .ambiguousFunction : .undefinedFunction,
-      isOperator ? "operator \(problem): \(call)" : "function \(call) \(problem)",
-      hint: "You might need to add explicit type casts.")
   }
 
   func bind(_ syntax: Syntax.Call, in scope: Scope) throws -> Expression {
@@ -47,12 +34,10 @@ extension Binder {
         : SQLError(.undefinedFunction, "function \(syntax.name.description) does not exist")
     }
     let arguments = try syntax.arguments.map { try bind($0, in: scope) }
-    // A type's name can be called like a function.
     if arguments.count == 1, !Function.named(name).contains(where: { $0.parameters.count == 1 }),
-      let type = SQLType(name: name), type.category != .pseudo,
-      let cast = try coerce(arguments[0], to: type, in: .explicit)
+      let value = try castOrField(named: syntax.name, of: arguments[0])
     {
-      return cast
+      return value
     }
     guard syntax.isWithinGroup == FunctionTable.orderedSetNames.contains(name) else {
       throw syntax.isWithinGroup

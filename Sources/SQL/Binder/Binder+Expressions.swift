@@ -298,11 +298,11 @@ extension Binder {
       guard type != .unknown || value.type == .unknown,
         let result = try coerce(value, to: type, modifier: modifier, in: .explicit)
       else {
-        throw SQLError(.cannotCoerce, "cannot cast type \(value.type.displayName) to \(type.displayName)")
+        throw SQLError.noCast(from: value.type, to: type)
       }
       return result
     }
-    guard case .array(let items) = operand.kind, let element = type.element, element.array == type else {
+    guard case .array(let items) = operand.kind, let element = type.element else {
       return try converted(bind(operand, in: scope), to: type, modifier: modifier)
     }
     let elements = try items.map { item in
@@ -311,7 +311,9 @@ extension Binder {
       guard value.type.element == nil else { throw SQLError.multidimensionalArray }
       return try converted(value, to: element, modifier: modifier)
     }
-    return Expression(.array, elements, type: type, modifier: modifier)
+    let array = Expression(.array, elements, type: try element.arrayType(), modifier: modifier)
+    // No array can be cast to `oidvector` or `int2vector`, except for such a constructor.
+    return array.type == type ? array : Expression(.cast(isExplicit: true), [array], type: type)
   }
 
   private func array(_ items: [Expression]) throws -> Expression {

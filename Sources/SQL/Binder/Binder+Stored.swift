@@ -44,10 +44,13 @@ extension Binder {
     var stored = StoredExpression(text: try Deparser(self, isStored: true).text(expression))
     stored.columns = expression.freeColumns.compactMap { columns[$0].origin?.column }.sorted()
     var objects: Set<OID> = []
+    var newType: SQLType?
     expression.forEach { node in
+      if node.type.requiresSecondVersion { newType = node.type }
       if node.type == .regclass, case .int(let oid)? = node.constant, oid >= 16_384 { objects.insert(OID(oid)) }
       if let enumeration = node.type.enumeration { objects.insert(enumeration.descriptor.oid) }
     }
+    if let newType { try session.require(.second, for: "the type \(newType.displayName) in a definition") }
     stored.objects = objects.sorted()
     return stored
   }
@@ -114,15 +117,13 @@ extension Binder {
   func resolve(_ syntax: Syntax.TypeName) throws -> (type: SQLType, modifier: Int32) {
     let name = syntax.name
     do {
-      guard let base = try baseType(name), !base.isPolymorphic else {
-        guard !Unsupported.isType(name.name) else { throw SQLError.unsupported("the type \(name.name)") }
-        throw SQLError(.undefinedObject, "type \"\(name.description)\" does not exist")
-      }
+      guard let base = try baseType(name), !base.isPolymorphic else { throw try missingType(name) }
       return (syntax.isArray ? try base.arrayType() : base, try TypeModifier.encode(syntax.modifiers, for: base))
     } catch let error as SQLError { throw error.located(at: name.location) }
   }
 
-  private func baseType(_ name: Syntax.Name) throws -> SQLType? {
+  /// Returns nil unless the name is that of a built-in type or an enum type.
+  func baseType(_ name: Syntax.Name) throws -> SQLType? {
     if name.schema ?? "pg_catalog" == "pg_catalog", let builtIn = SQLType(name: name.name) { return builtIn }
     if isBindingStored { return OID(name.name).flatMap(names.catalog.type) }
     if let view { return view.references.first { $0.location == name.location }.flatMap { names.catalog.type($0.oid) } }

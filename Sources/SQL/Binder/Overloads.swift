@@ -1,24 +1,20 @@
-/// Chooses among the signatures of a function or an operator (PostgreSQL's manual, sections 10.2 and 10.3).
-struct Overloads {
+/// Chooses among the signatures of a function or an operator (PostgreSQL's manual, sections 10.2 and 10.3). `Target` is
+/// what a signature stands for.
+struct Overloads<Target> {
   struct Candidate {
-    let function: Function
+    let function: Target
     /// One for each argument.
     let parameters: [SQLType]
   }
 
   private let arguments: [SQLType]
+  private let isOperator: Bool
   private var candidates: [Candidate]
 
-  init(name: String, arguments: [SQLType]) {
+  init(candidates: [Candidate], arguments: [SQLType], isOperator: Bool) {
+    self.candidates = candidates
     self.arguments = arguments
-    candidates = Function.named(name).compactMap { function in
-      let extra = arguments.count - function.parameters.count
-      guard extra == 0 || extra > 0 && function.traits.contains(.variadic) else { return nil }
-      return Candidate(
-        function: function,
-        parameters: function.parameters
-          + (function.parameters.last.map { repeatElement($0, count: extra) } ?? repeatElement(.any, count: 0)))
-    }
+    self.isOperator = isOperator
   }
 
   /// Returns no candidate if none fits, and several if the call is ambiguous.
@@ -26,7 +22,7 @@ struct Overloads {
     let arguments = arguments
     let known = arguments.filter { $0 != .unknown }
     let assumed = known.first.map { type in arguments.map { $0 == .unknown ? type : $0 } }
-    if let exact = candidates.first(where: { $0.parameters == ($0.function.isOperator ? assumed : arguments) }) {
+    if let exact = candidates.first(where: { $0.parameters == (isOperator ? assumed : arguments) }) {
       return [exact]
     }
     candidates = candidates.filter { $0.accepts(arguments) }
@@ -61,6 +57,21 @@ struct Overloads {
   }
 }
 
+extension Overloads where Target == Function {
+  /// Chooses among the signatures of the function table.
+  init(name: String, arguments: [SQLType]) {
+    let candidates = Function.named(name).compactMap { function -> Candidate? in
+      let extra = arguments.count - function.parameters.count
+      guard extra == 0 || extra > 0 && function.traits.contains(.variadic) else { return nil }
+      return Candidate(
+        function: function,
+        parameters: function.parameters
+          + (function.parameters.last.map { repeatElement($0, count: extra) } ?? repeatElement(.any, count: 0)))
+    }
+    self.init(candidates: candidates, arguments: arguments, isOperator: candidates.first?.function.isOperator ?? false)
+  }
+}
+
 extension Overloads.Candidate {
   fileprivate func accepts(_ arguments: [SQLType]) -> Bool {
     zip(arguments, parameters).allSatisfy { $1.isPolymorphic || Cast.isAllowed(from: $0, to: $1, in: .implicit) }
@@ -88,7 +99,9 @@ extension Overloads.Candidate {
     else { return nil }
     return common.element == nil || !parameters.contains(.anyCompatibleArray) ? (exact.first, common) : nil
   }
+}
 
+extension Overloads.Candidate where Target == Function {
   /// Returns the actual types of the parameters and the result.
   func concreteTypes(_ arguments: [SQLType]) throws -> (parameters: [SQLType], result: SQLType) {
     guard parameters.contains(where: \.isPolymorphic), let (exact, compatible) = elementTypes(arguments) else {

@@ -259,7 +259,7 @@ struct NameResolver {
   func relation(_ name: Syntax.Name) throws -> Relation {
     if let relation = try find(name) { return relation }
     if name.schema == SchemaDescriptor.information.name
-      || name.schema ?? "pg_catalog" == "pg_catalog" && Unsupported.isSystemTable(name.name)
+      || name.schema ?? "pg_catalog" == "pg_catalog" && name.name.hasPrefix("pg_")
     {
       throw SQLError.unsupported("the system table \"\(name.description)\"", at: name.location)
     }

@@ -190,6 +190,11 @@ extension FunctionTable {
 extension SQLError {
   /// `kind` is "an equality" or "an ordering".
   static func noOperator(_ kind: String, for type: SQLType, at location: Int? = nil) -> SQLError {
-    SQLError(.undefinedFunction, "could not identify \(kind) operator for type \(type.displayName)", at: location)
+    // PostgreSQL can compare the values of text search.
+    guard !(type.element ?? type).isTextSearch else {
+      return .unsupported("\(kind) operator for type \(type.displayName)", at: location)
+    }
+    return SQLError(
+      .undefinedFunction, "could not identify \(kind) operator for type \(type.displayName)", at: location)
   }
 }

@@ -11,15 +11,19 @@ extension FunctionTable {
       guard !call[0].isNull else { return .null }
       let names = call.oid < 16_384 ? nil : try call.session.names()
       guard let type = names?.catalog.type(call.oid) ?? SQLType(oid: call.oid) else {
-        return .text(call.oid == 0 ? "-" : "???")
+        return .text(call.oid == 0 ? "-" : PostgresBuiltins.type(call.oid)?.displayName ?? "???")
       }
       if let names { return .text(names.displayName(type, modifier: -1)) }
       return .text(call[1].isNull ? type.displayName : type.displayName(modifier: Int32(call[1].int)))
     }
-    for type in [SQLType.regclass, .regtype, .regnamespace] {
+    let absent: [SQLState] = [
+      .undefinedTable, .undefinedObject, .undefinedFunction, .ambiguousFunction, .invalidSchemaName,
+      .featureNotSupported,
+    ]
+    for type in [SQLType.regclass, .regtype, .regnamespace, .regproc, .regprocedure, .regoper, .regoperator, .regrole] {
       add("to_" + type.name, [.text], type, .stable) { call in
         do { return .integer(try call.session.oid(named: call[0].string, as: type)) } catch let error as SQLError
-          where [.undefinedTable, .undefinedObject, .invalidSchemaName, .featureNotSupported].contains(error.state)
+          where absent.contains(error.state)
         { return .null }
       }
     }
@@ -28,6 +32,7 @@ extension FunctionTable {
       return names.catalog.relation(call.oid).map { .bool(names.isVisible($0)) } ?? .null
     }
     add("pg_type_is_visible", [.oid], .bool, .stable) { call in
+      guard !ImplementedBuiltins.hasType(call.oid) else { return .bool(true) }
       let names = try call.session.names()
       return names.catalog.type(call.oid).map { .bool($0.enumeration.map(names.isVisible) ?? true) } ?? .null
     }

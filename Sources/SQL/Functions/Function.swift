@@ -119,6 +119,7 @@ struct FunctionTable: Sendable {
     table.addWindowFunctions()
     table.addSessionFunctions()
     table.addCatalogFunctions()
+    table.addRoutineFunctions()
     table.addAccessFunctions()
     table.addEnumFunctions()
     table.addTextSearchFunctions()

@@ -20,7 +20,9 @@ extension FunctionTable {
     add("pg_is_in_recovery", [], .bool, .volatile) { .bool($0.session.isStandby) }
     add("pg_typeof", [.any], .regtype, [.stable, .acceptsNull]) { .integer($0.types[0].oid) }
     add("current_setting", [.text, .bool], .text, .stable, optional: 1) { call in
-      do { return .text(try call.session.show(call[0].string).value) } catch  where call.optional(1)?.isTrue == true {
+      do { return .text(try call.session.show(call[0].string).value) } catch let error as SQLError
+        where error.state == .undefinedObject && call.optional(1)?.isTrue == true
+      {
         return .null
       }
     }

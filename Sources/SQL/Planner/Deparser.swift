@@ -120,7 +120,7 @@ struct Deparser {
   /// The text does not depend on settings or on names.
   private func storedText(_ value: Datum, _ type: SQLType) throws -> [UInt8] {
     if type.isFloat { return FloatText.format(value.float, as: type, extraDigits: 1) }
-    if type.isEnum || type == .regclass { return Array(String(value.int).utf8) }
+    if type.isEnum || type.isOID && type != .regtype && type != .regnamespace { return Array(String(value.int).utf8) }
     guard type.enumeration != nil, case .array(var array) = value else {
       return try TextFormat.format(value, as: type, StandardStyleContext(session))
     }

@@ -13,6 +13,9 @@ struct ViewEditor {
     var view = try define(columns: columns, text: text)
     guard view.references.map(\.oid) == dependencies else { throw SQLError.droppedConcurrently }
     try ColumnEditor(editor).check(view.columns, areStored: false)
+    for column in view.columns where column.type.requiresSecondVersion {
+      try editor.session.require(.second, for: "a column of type \(column.type.displayName)")
+    }
     if replaces, let existing = try editor.lockRelation(target) {
       guard case .view(var old) = existing else { throw SQLError.wrongKind(name, .view) }
       try checkReplacement(of: old.columns, by: view.columns)

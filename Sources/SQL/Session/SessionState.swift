@@ -245,28 +245,8 @@ final class SessionState: TypeContext {
   var dateTimeStyle: DateTimeStyle { settings.current.dateTimeStyle }
   var extraFloatDigits: Int { settings.current.extraFloatDigits }
 
-  func oid(named name: String, as type: SQLType) throws -> OID {
-    if type == .regproc {
-      let functions = SQLType.all.map(\.type.inputFunction)
-      guard let function = functions.first(where: { name == $0.name || name == "pg_catalog." + $0.name }) else {
-        throw SQLError.unsupported("regproc for a function other than a type's input function")
-      }
-      return function.oid
-    }
-    guard type == .regtype else { return try names().oid(named: name, as: type) }
-    guard case .cast(let operand, let typeName) = try Parser.expression(text: "NULL::" + name).kind,
-      case .null = operand.kind
-    else {
-      throw SQLError(.syntaxError, "invalid type name \"\(name)\"")
-    }
-    return try Binder(self, names: names()).resolve(typeName).type.oid
-  }
-
-  func name(of oid: OID, as type: SQLType) throws -> String? {
-    if type == .regproc { return SQLType.all.map(\.type.inputFunction).first { $0.oid == oid }?.name }
-    if type == .regtype, let builtIn = SQLType(oid: oid) { return builtIn.displayName }
-    return try names().name(of: oid, as: type)
-  }
+  func oid(named name: String, as type: SQLType) throws -> OID { try ObjectAliases(self).oid(named: name, as: type) }
+  func name(of oid: OID, as type: SQLType) throws -> String? { try ObjectAliases(self).name(of: oid, as: type) }
 
   // MARK: - Settings and notices
 
@@ -293,6 +273,8 @@ final class SessionState: TypeContext {
     }
     if key == "role" || key == "session_authorization" { try access.checkRoleCanChange(key) }
     if value == nil, key == "session_authorization" { return try set("role", to: nil, isLocal: isLocal) }
+    // A parameter that FileStore lacks was never set, so it already has its default.
+    if value == nil, !Settings.isDefined(key), PostgresBuiltins.parameter(named: key)?.isSettable == true { return }
     if key == "role", let value, value != "none" { try access.checkSetRole(value) }
     let value = value ?? (try? initialSettings.get(name).value) ?? ""
     _ = transaction

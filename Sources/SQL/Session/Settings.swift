@@ -22,6 +22,11 @@ struct Settings {
         return initial
       }
     }
+
+    /// A Boolean parameter of which only one value is supported.
+    init(_ name: String, always isOn: Bool) {
+      self.init(name, only: isOn ? "on" : "off") { TextFormat.boolean($0) == isOn }
+    }
   }
 
   /// The values that differ from the initial ones, by lower-case name. Never iterated.
@@ -106,12 +111,54 @@ struct Settings {
     Definition("max_identifier_length", "63"), Definition("max_index_keys", "32"),
     Definition("server_encoding", "UTF8"),
     Definition("server_version_num", String(SQLEngine.postgresVersion.number)),
+
+    // These values describe how FileStore always behaves.
+    Definition("allow_system_table_mods", always: false),
+    Definition("array_nulls", always: true),
+    Definition("backslash_quote", only: "safe_encoding"),
+    Definition("default_with_oids", always: false),
+    Definition("enable_hashagg", always: true),
+    Definition("enable_hashjoin", always: true),
+    Definition("enable_indexscan", always: true),
+    Definition("enable_nestloop", always: true),
+    Definition("enable_seqscan", always: true),
+    Definition("enable_sort", always: true),
+    Definition("exit_on_error", always: false),
+    Definition("force_parallel_mode", always: false),
+    Definition("gin_fuzzy_search_limit", only: "0"),
+    Definition("lc_messages", only: "C.UTF-8", accepts: isPlainLocale),
+    Definition("lc_monetary", only: "C.UTF-8", accepts: isPlainLocale),
+    Definition("lc_numeric", only: "C.UTF-8", accepts: isPlainLocale),
+    Definition("lc_time", only: "C.UTF-8", accepts: isPlainLocale),
+    Definition("local_preload_libraries", only: ""),
+    Definition("max_parallel_maintenance_workers", only: "0"),
+    Definition("max_parallel_workers", only: "0"),
+    Definition("max_parallel_workers_per_gather", only: "0"),
+    Definition("quote_all_identifiers", always: false),
+    Definition("session_preload_libraries", only: ""),
+    Definition("session_replication_role", only: "origin"),
+    Definition("ssl_renegotiation_limit", only: "0"),
+    Definition("temp_tablespaces", only: ""),
+    Definition("timezone_abbreviations", only: "Default"),
+    Definition("transform_null_equals", always: false),
+    Definition("archive_mode", "off"),
+    Definition("data_checksums", "on"),
+    Definition("hot_standby", "on"),
+    Definition("max_function_args", "100"),
+    Definition("max_prepared_transactions", "0"),
+    Definition("max_replication_slots", "0"),
+    Definition("max_wal_senders", "0"),
+    Definition("shared_preload_libraries", ""),
+    Definition("ssl_library", "OpenSSL"),
+    Definition("track_commit_timestamp", "off"),
   ]
   private static let byName = Dictionary(uniqueKeysWithValues: definitions.map { ($0.name.asciiLowercased, $0) })
 
   @Sendable static func isUTF8(_ name: String) -> Bool {
     ["utf8", "unicode"].contains(String(utf8: name.utf8.filter { $0.isLetter || $0.isDigit }).asciiLowercased)
   }
+
+  @Sendable private static func isPlainLocale(_ name: String) -> Bool { ["C", "POSIX", "C.utf8"].contains(name) }
 
   @Sendable private static func boolean(_ value: String) -> String? {
     TextFormat.boolean(value).map { $0 ? "on" : "off" }
@@ -155,9 +202,28 @@ struct Settings {
     return "\(total / unit.kilobytes)\(unit.name)"
   }
 
+  /// Converts a canonical value to a number of `ms` or `kB`, as `pg_settings` shows it. Any other value stays as it is.
+  static func convert(_ value: String, to unit: String?) -> String {
+    let number = unit == "ms" ? milliseconds(value).map { Int($0) } : unit == "kB" ? kilobytes(value) : nil
+    return number.map { String($0) } ?? value
+  }
+
+  /// Whether FileStore has a parameter with this lower-case name.
+  static func isDefined(_ key: String) -> Bool { byName[key] != nil || computed.contains(key) }
+
   private static func unknown(_ name: String) -> SQLError {
-    guard !Unsupported.isSetting(name.asciiLowercased) else { return .unsupported("the parameter \"\(name)\"") }
+    guard PostgresBuiltins.parameter(named: name) == nil else { return .unsupported("the parameter \"\(name)\"") }
     return SQLError(.undefinedObject, "unrecognized configuration parameter \"\(name)\"")
+  }
+
+  /// The error for setting a parameter that has no definition: 0A000 if PostgreSQL would allow it, and otherwise its error.
+  private static func unchangeable(_ name: String) -> SQLError {
+    let key = name.asciiLowercased
+    if key == "session_authorization" { return .unsupported("SET SESSION AUTHORIZATION", hint: "Use SET ROLE.") }
+    let parameter = PostgresBuiltins.parameter(named: key)
+    if parameter?.isChosenByClient == true { return .unsupported("setting the parameter \"\(name)\"") }
+    guard parameter != nil || isDefined(key) else { return unknown(name) }
+    return SQLError(.cannotChangeParameter, "parameter \"\(name)\" cannot be changed")
   }
 
   /// Returns the canonical name and the value.
@@ -171,10 +237,7 @@ struct Settings {
   mutating func set(_ name: String, to value: String) throws {
     let key = name.asciiLowercased
     guard let definition = Self.byName[key] else {
-      guard !Self.computed.contains(key) else {
-        throw SQLError(.cannotChangeParameter, "parameter \"\(name)\" cannot be changed")
-      }
-      guard key.contains(".") else { throw Self.unknown(name) }
+      guard key.contains(".") else { throw Self.unchangeable(name) }
       guard values[key] != nil || values.count < Self.customMax, key.utf8.count + value.utf8.count <= 8_192 else {
         throw SQLError(
           .programLimitExceeded, "a session can have \(Self.customMax) custom parameters of up to 8192 bytes")

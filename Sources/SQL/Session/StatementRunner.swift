@@ -324,7 +324,9 @@ final class StatementRunner {
       return session.settingsVersion += 1
     }
     let isList = ["search_path", "datestyle"].contains(name.asciiLowercased)
-    guard isList || values?.count ?? 1 == 1 else {
+    // A parameter that FileStore lacks has its own error, whatever the values are.
+    let isMissing = !name.contains(".") && !Settings.isDefined(name.asciiLowercased)
+    guard isList || isMissing || values?.count ?? 1 == 1 else {
       throw SQLError.invalidParameter("SET \(name) takes only one argument")
     }
     let items = name.asciiLowercased == "search_path" ? values?.map(Quoting.identifier) : values
@@ -335,7 +337,7 @@ final class StatementRunner {
     guard name != "all" else {
       return StatementResult(
         tag: "SHOW", columns: ["name", "setting", "description"],
-        rows: try Settings.names.map { [$0, try session.show($0).value, ""] })
+        rows: try ParameterListing.names.map { [$0, try session.show($0).value, ParameterListing.summary(of: $0)] })
     }
     let (canonical, value) = try session.show(name)
     return StatementResult(tag: "SHOW", columns: [canonical], rows: [[value]])

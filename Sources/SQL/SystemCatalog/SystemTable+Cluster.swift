@@ -24,11 +24,7 @@ extension SystemTable {
     SystemTable(1213, "pg_tablespace", "oid spcname:name spcowner spcacl:_text spcoptions:_text") { _ in
       [["oid": .int(1663), "spcname": .text("pg_default"), "spcowner": owner]]
     },
-    SystemTable(12_001, "pg_settings", "name:text setting:text") { view in
-      try Settings.names.map { name -> Row in
-        ["name": .text(name), "setting": .text(try view.session.show(name).value)]
-      }
-    },
+    ParameterListing.table,
     SystemTable(
       12_005, "pg_stat_progress_create_index",
       "pid:int4 datid datname:name relid index_relid command:text phase:text tuples_total:int8 tuples_done:int8",

@@ -1,15 +1,7 @@
 extension SystemTable {
-  /// The tables for kinds of objects that cannot be created in FileStore. Clients such as pg_dump query them anyway. Built-in
-  /// functions, operators and casts are not listed.
+  /// The tables for kinds of objects that cannot be created in FileStore. Clients such as pg_dump query them anyway.
   static let emptyTables: [SystemTable] =
     ([
-      (
-        1255, "pg_proc",
-        """
-        oid proname:name pronamespace proowner prolang prokind:char prosecdef:bool proretset:bool provolatile:char pronargs:int2
-        prorettype proargtypes:oidvector prosrc:text proacl:_text
-        """
-      ),
       (
         1417, "pg_foreign_server",
         "oid srvname:name srvowner srvfdw srvtype:text srvversion:text srvacl:_text srvoptions:_text"
@@ -21,17 +13,8 @@ extension SystemTable {
       (2396, "pg_shdescription", "objoid classoid description:text"),
       (2602, "pg_amop", "oid amopfamily"),
       (2603, "pg_amproc", "oid amprocfamily"),
-      (2605, "pg_cast", "oid castsource casttarget castfunc castcontext:char castmethod:char"),
       (2607, "pg_conversion", "oid conname:name connamespace conowner"),
       (2611, "pg_inherits", "inhrelid inhparent inhseqno:int4 inhdetachpending:bool"),
-      (
-        2612, "pg_language",
-        "oid lanname:name lanowner lanispl:bool lanpltrusted:bool lanplcallfoid laninline lanvalidator lanacl:_text"
-      ),
-      (
-        2617, "pg_operator",
-        "oid oprname:name oprnamespace oprowner oprkind:char oprleft oprright oprresult oprcode:regproc"
-      ),
       (
         2620, "pg_trigger",
         "oid tgrelid tgparentid tgname:name tgfoid tgtype:int2 tgenabled:char tgisinternal:bool tgconstraint"

@@ -7,21 +7,43 @@ extension SystemTable {
   static func storage(_ type: SQLType) -> Datum { .text(type.length > 0 ? "p" : type == .numeric ? "m" : "x") }
   static func alignment(_ type: SQLType) -> Datum { .text([1: "c", 2: "s", 8: "d"][type.length] ?? "i") }
 
-  private static func typeRow(_ type: SQLType) -> Row {
-    let enumeration = type.enumeration?.descriptor
-    return [
-      "oid": .integer(type.oid), "typname": .text(type.name),
-      "typnamespace": .integer(enumeration?.schema ?? SchemaDescriptor.system.oid),
-      "typowner": enumeration.map { SystemView.roleOID($0.owner) } ?? owner, "typlen": .integer(type.length),
-      "typbyval": .bool((1...8).contains(type.length)),
-      "typtype": .text(type.isEnum ? "e" : type.category == .pseudo || type == .unknown ? "p" : "b"),
-      "typcategory": .text(type.category.rawValue), "typispreferred": .bool(type.isPreferred),
-      "typisdefined": .bool(true),
-      "typdelim": .text(","), "typelem": .integer(type.element?.oid ?? 0), "typarray": .integer(type.array?.oid ?? 0),
-      "typinput": .integer(type.inputFunction.oid), "typalign": alignment(type), "typstorage": storage(type),
-      "typtypmod": .int(-1),
-      "typcollation": collation(type),
+  /// Returns the columns of `pg_type` that PostgreSQL's definition of a type determines.
+  private static func typeRow(_ type: PostgresType) -> Row {
+    var row: Row = [
+      "oid": .integer(type.oid), "typname": .text(type.name), "typnamespace": .integer(SchemaDescriptor.system.oid),
+      "typowner": owner, "typlen": .integer(type.length), "typbyval": .bool((1...8).contains(type.length)),
+      "typtype": .text(type.kind), "typcategory": .text(type.category), "typisdefined": .bool(true),
+      "typdelim": .text(","), "typelem": .integer(type.element),
+      "typarray": .integer(ImplementedBuiltins.hasType(type.array) ? type.array : 0),
+      "typalign": .text(type.alignment), "typstorage": .text(type.storage), "typtypmod": .int(-1),
     ]
+    for (column, function) in zip(PostgresType.functionColumns, type.functions) { row[column] = .integer(function) }
+    return row
+  }
+
+  private static func typeRow(_ type: SQLType) -> Row {
+    // An enum type is laid out like `integer`, and its array like an array of integers.
+    let model = type.enumeration == nil ? type : type.isEnum ? SQLType.int4 : SQLType.int4.array
+    guard let definition = model.flatMap({ PostgresBuiltins.type($0.oid) }) else {
+      preconditionFailure("every built-in type is one of PostgreSQL's")
+    }
+    var row = typeRow(definition)
+    row["typispreferred"] = .bool(type.isPreferred)
+    row["typcollation"] = collation(type)
+    guard let enumeration = type.enumeration?.descriptor else { return row }
+    row["oid"] = .integer(type.oid)
+    row["typname"] = .text(type.name)
+    row["typnamespace"] = .integer(enumeration.schema)
+    row["typowner"] = SystemView.roleOID(enumeration.owner)
+    row["typelem"] = .integer(type.element?.oid ?? 0)
+    row["typarray"] = .integer(type.array?.oid ?? 0)
+    guard type.isEnum else { return row }
+    row["typtype"] = .text("e")
+    row["typcategory"] = .text(type.category.rawValue)
+    for (column, function) in zip(PostgresType.functionColumns, ImplementedBuiltins.enumFunctions) {
+      row[column] = .integer(function)
+    }
+    return row
   }
 
   static let typeTables: [SystemTable] = [
@@ -29,12 +51,14 @@ extension SystemTable {
       SystemOID.type, "pg_type",
       """
       oid typname:name typnamespace typowner typlen:int2 typbyval:bool typtype:char typcategory:char typispreferred:bool typisdefined:bool
-      typdelim:char typrelid typelem typarray typinput:regproc typalign:char typstorage:char typnotnull:bool typbasetype typtypmod:int4
-      typndims:int4 typcollation typdefault:text typacl:_text
+      typdelim:char typrelid typsubscript:regproc typelem typarray typinput:regproc typoutput:regproc typreceive:regproc
+      typsend:regproc typmodin:regproc typmodout:regproc typanalyze:regproc typalign:char typstorage:char typnotnull:bool
+      typbasetype typtypmod:int4 typndims:int4 typcollation typdefaultbin:text typdefault:text typacl:_text
       """
     ) { view in
-      (SQLType.all.map(\.type) + view.catalog.stored.enums.flatMap { [SQLType($0), SQLType($0, isArray: true)] }).map(
-        typeRow)
+      let enums = view.catalog.stored.enums.flatMap { [SQLType($0), SQLType($0, isArray: true)] }
+      return ImplementedBuiltins.signatureTypes.map { typeRow($0) }
+        + (SQLType.all.map(\.type) + enums).map { typeRow($0) }
     },
     // Labels have no stored OID, so they are numbered.
     SystemTable(3501, "pg_enum", "oid enumtypid enumsortorder:float4 enumlabel:name") { view in

@@ -13,7 +13,7 @@ final class SystemTable: Sendable {
 
   static let all =
     relationTables + typeTables + clusterTables + accessTables + emptyTables + views + informationSchema
-    + monitoringTables + timeZoneTables
+    + monitoringTables + timeZoneTables + routineTables
   /// The owner of the built-in objects.
   static let owner = SystemView.roleOID(Role.administratorName)
 

@@ -95,7 +95,8 @@ enum BinaryFormat {
     case .int2: return .integer(try reader.read(Int16.self))
     case .int4: return .integer(try reader.read(Int32.self))
     case .int8: return .int(try reader.read(Int64.self))
-    case .oid, .regproc, .regclass, .regtype, .regnamespace: return .integer(try reader.read(UInt32.self))
+    case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole:
+      return .integer(try reader.read(UInt32.self))
     case .float4: return .float(Double(Float(bitPattern: try reader.read(UInt32.self))))
     case .float8: return .float(Double(bitPattern: try reader.read(UInt64.self)))
     case .date:

@@ -20,7 +20,8 @@ enum Cast {
     if let from = source.element, let to = target.element, to.array == target { return context(from: from, to: to) }
     switch (source, target) {
     case (.date, .timestamp), (.date, .timestamptz), (.timestamp, .timestamptz), (.time, .interval), (.byte, .text),
-      (.text, .regclass), (.varchar, .regclass):
+      (.text, .regclass), (.varchar, .regclass), (.regproc, .regprocedure), (.regprocedure, .regproc),
+      (.regoper, .regoperator), (.regoperator, .regoper):
       return .implicit
     case (.timestamp, .date), (.timestamp, .time), (.timestamptz, .date), (.timestamptz, .time),
       (.timestamptz, .timestamp),
@@ -90,6 +91,12 @@ enum Cast {
       guard let element = target.element else { preconditionFailure("an array is cast to an array") }
       try array.convertElements { [source = array.elementType] in try convert($0, from: source, to: element, context) }
       array.elementType = element
+      if target == .oidvector || target == .int2vector {
+        guard !array.elements.contains(where: \.isNull) else {
+          throw SQLError(.datatypeMismatch, "array is not a valid \(target.name)")
+        }
+        return .array(SQLArray(array.elements, of: element, lowerBound: 0))
+      }
       return .array(array)
     case .null, .padded, .record: preconditionFailure("the cast exists")
     }

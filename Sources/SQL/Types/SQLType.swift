@@ -57,7 +57,6 @@ package struct SQLType: Hashable, Sendable, Codable {
   package static let int2 = SQLType(21)
   static let int2vector = SQLType(22)
   package static let int4 = SQLType(23)
-  /// Names only the input functions of types, which drivers use to recognize arrays.
   static let regproc = SQLType(24)
   package static let text = SQLType(25)
   static let oid = SQLType(26)
@@ -75,6 +74,9 @@ package struct SQLType: Hashable, Sendable, Codable {
   package static let timestamptz = SQLType(1184)
   static let interval = SQLType(1186)
   package static let numeric = SQLType(1700)
+  static let regprocedure = SQLType(2202)
+  static let regoper = SQLType(2203)
+  static let regoperator = SQLType(2204)
   static let regclass = SQLType(2205)
   static let regtype = SQLType(2206)
   static let record = SQLType(2249)
@@ -82,6 +84,7 @@ package struct SQLType: Hashable, Sendable, Codable {
   package static let uuid = SQLType(2950)
   package static let jsonb = SQLType(3802)
   static let regnamespace = SQLType(4089)
+  static let regrole = SQLType(4096)
   static let tsvector = SQLType(3614)
   static let tsquery = SQLType(3615)
   static let regconfig = SQLType(3734)
@@ -158,6 +161,9 @@ package struct SQLType: Hashable, Sendable, Codable {
     Info(.timestamptz, "timestamptz", "timestamp with time zone", 8, .dateTime, isPreferred: true, array: 1185),
     Info(.interval, "interval", nil, 16, .timespan, isPreferred: true, array: 1187),
     Info(.numeric, "numeric", nil, -1, .number, array: 1231),
+    Info(.regprocedure, "regprocedure", nil, 4, .number, array: 2207),
+    Info(.regoper, "regoper", nil, 4, .number, array: 2208),
+    Info(.regoperator, "regoperator", nil, 4, .number, array: 2209),
     Info(.regclass, "regclass", nil, 4, .number, array: 2210),
     Info(.regtype, "regtype", nil, 4, .number, array: 2211),
     Info(.record, "record", nil, -1, .pseudo, array: 2287),
@@ -165,6 +171,7 @@ package struct SQLType: Hashable, Sendable, Codable {
     Info(.uuid, "uuid", nil, 16, .user, array: 2951),
     Info(.jsonb, "jsonb", nil, -1, .user, array: 3807),
     Info(.regnamespace, "regnamespace", nil, 4, .number, array: 4090),
+    Info(.regrole, "regrole", nil, 4, .number, array: 4097),
     Info(.tsvector, "tsvector", nil, -1, .user, array: 3643),
     Info(.tsquery, "tsquery", nil, -1, .user, array: 3645),
     Info(.regconfig, "regconfig", nil, 4, .user, array: 3735),
@@ -215,13 +222,16 @@ package struct SQLType: Hashable, Sendable, Codable {
   var isInteger: Bool { self == .int4 || self == .int8 || self == .int2 }
   var isFloat: Bool { self == .float8 || self == .float4 }
   var isNumber: Bool { isInteger || isFloat || self == .numeric }
-  /// The function that `pg_type.typinput` names. Only `array_in` has PostgreSQL's OID.
-  var inputFunction: (oid: OID, name: String) {
-    element?.array == self ? (750, "array_in") : isEnum ? (3506, "enum_in") : (6_000 + oid, name + "in")
-  }
 
   /// Whether this is `oid` or one of its aliases, which are written as names.
-  var isOID: Bool { self == .oid || self == .regproc || self == .regclass || self == .regtype || self == .regnamespace }
+  var isOID: Bool {
+    switch self {
+    case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole: true
+    default: false
+    }
+  }
+  /// Whether release 1.0 lacks the type, so that the catalog may name it only from cluster version 2 on.
+  var requiresSecondVersion: Bool { [.regprocedure, .regoper, .regoperator, .regrole].contains(element ?? self) }
   var isPolymorphic: Bool { category == .pseudo && self != .record && self != .void }
   /// Whether values can be sorted and compared for equality.
   var isComparable: Bool {
@@ -263,7 +273,7 @@ protocol TypeContext: AnyObject {
   var extraFloatDigits: Int { get }
   /// The start of the transaction, in microseconds since 2000.
   var transactionTime: Int64 { get }
-  /// Converts between the name and the OID of an object. The type is `regclass`, `regtype`, `regproc` or `regnamespace`.
+  /// Converts between the name and the OID of an object. The type is an alias of `oid`, such as `regclass`.
   func oid(named name: String, as type: SQLType) throws -> OID
   func name(of oid: OID, as type: SQLType) throws -> String?
   /// Throws 55000 unless the cluster has been finalized at `version` or later.

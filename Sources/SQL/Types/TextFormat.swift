@@ -26,9 +26,10 @@ enum TextFormat {
       return .bytes(text)
     case .jsonb: return .jsonb(try JSONB(text: text))
     case .oid: return .int(try integer(text, as: type))
-    case .regproc, .regclass, .regtype, .regnamespace:
+    case .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole:
       if !text.isEmpty, text.allSatisfy(\.isDigit) { return .int(try integer(text, as: .oid)) }
-      return text == [UInt8(ascii: "-")] ? .int(0) : .integer(try context.oid(named: String(utf8: text), as: type))
+      if text == [UInt8(ascii: "-")], type != .regoper, type != .regoperator { return .int(0) }
+      return .integer(try context.oid(named: String(utf8: text), as: type))
     case .void: return .bytes([])
     case .regconfig: return try TextSearch.configuration(text)
     case .int2vector, .oidvector:
@@ -86,8 +87,10 @@ enum TextFormat {
       var out: [UInt8] = []
       DateTimeText.appendTime(UInt64(value), to: &out)
       return out
-    case .regproc, .regclass, .regtype, .regnamespace:
-      return Array((value == 0 ? "-" : try context.name(of: OID(value), as: type) ?? String(value)).utf8)
+    case .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole:
+      // The hyphen is the name of an operator.
+      if value == 0 { return Array((type == .regoper || type == .regoperator ? "0" : "-").utf8) }
+      return Array((try context.name(of: OID(value), as: type) ?? String(value)).utf8)
     default: return try type.enumeration?.label(of: value) ?? Array(String(value).utf8)
     }
   }
