@@ -1,4 +1,4 @@
-"""Runs JDBC, pgbench and sysbench, unmodified and over TLS."""
+"""Runs JDBC, Rails, pgbench and sysbench, unmodified and over TLS."""
 
 import os
 import subprocess
@@ -24,6 +24,12 @@ class Programs(unittest.TestCase):
 
     def test_jdbc(self):
         self.run_program("java", "-cp", "/usr/share/java/postgresql.jar", str(Path(__file__).with_name("JDBCTest.java")))
+
+    def test_rails_migrates_and_queries(self):
+        self.run_program("ruby", str(Path(__file__).with_name("rails_test.rb")))
+
+    def test_ruby_type_map_decodes_values(self):
+        self.run_program("ruby", str(Path(__file__).with_name("ruby_pg_test.rb")))
 
     def test_sysbench(self):
         command = ["sysbench", "oltp_read_write", "--db-driver=pgsql", "--pgsql-host=127.0.0.1", f"--pgsql-port={self.cluster.ports[1]}",
