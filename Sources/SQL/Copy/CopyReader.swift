@@ -125,9 +125,8 @@ final class CopyReader {
       if endsRow, fields.isEmpty, raw == [0x5C, 0x2E] { return nil }
       let (position, isHeader) = (fields.count, line == 1 && options.hasHeader)
       if position < columns.count {
-        fields.append(
-          raw == options.null && !isNeverNull[position] || isNullIfQuoted[position] && value == options.null
-            ? nil : value)
+        let isNull = raw == options.null ? !isNeverNull[position] : isNullIfQuoted[position] && value == options.null
+        fields.append(isNull ? nil : value)
       } else if !isHeader, !columns.isEmpty || !raw.isEmpty {
         throw Self.badFormat("extra data after last expected column")
       }
