@@ -35,10 +35,24 @@ struct WindowEvaluation {
       }
       evaluator.context.outerValues[window.offsetColumn] = size
       if let boundary = offset.boundary {
-        boundaries[side] = try evaluator.vector(boundary, batch)
+        let isLowest = (side == 0) != window.order[0].isDescending
+        boundaries[side] = try zip(evaluator.vector(boundary, batch), orderVectors[0]).map {
+          Self.boundary($0, from: $1, isLowest: isLowest)
+        }
       } else {
         counts[side] = min(size.index, batch.count)
       }
+    }
+  }
+
+  /// An infinite offset from the opposite infinity gives NaN. Such a boundary excludes no number.
+  private static func boundary(_ computed: Datum, from value: Datum, isLowest: Bool) -> Datum {
+    switch (computed, value) {
+    case (.float(let boundary), .float(let origin)) where boundary.isNaN && !origin.isNaN:
+      .float(isLowest ? -.infinity : .infinity)
+    case (.numeric(let boundary), .numeric(let origin)) where boundary.isNaN && !origin.isNaN:
+      .numeric(.infinity(sign: isLowest ? -1 : 1))
+    default: computed
     }
   }
 
