@@ -47,6 +47,7 @@ extension Binder {
     let order = try syntax.order.map { try comparable(bind($0.expression, in: scope), for: "an ordering") }
     let result = try call(name, arguments + (syntax.isWithinGroup ? order : []))
     guard let function = result.function else { preconditionFailure("the result is a call") }
+    if hasCollations { try ExplicitCollation.common(result.arguments) }
     switch function.body {
     case .aggregate, .window: return try aggregate(function, result, syntax, order: order, in: scope)
     case .rows where scope.level.clause != .select && scope.level.clause != .from:
@@ -57,6 +58,7 @@ extension Binder {
       }
       // Each level of nested set-returning calls adds a node to the plan.
       if function.returnsSet, result.arguments.contains(where: \.returnsSet) { try countRelation() }
+      volatileCalls.add(result, isInCondition: scope.level.clause == .condition || scope.level.clause == .join)
       return result
     }
   }

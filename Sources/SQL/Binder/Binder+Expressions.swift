@@ -24,6 +24,7 @@ extension Binder {
         expression.location = syntax.location
       }
       try count(expression)
+      if hasCollations { expression.collation = try ExplicitCollation.of(expression) }
       return expression
     } catch let error as SQLError { throw error.located(at: syntax.location) }
   }
@@ -44,7 +45,7 @@ extension Binder {
       return Expression(.int(integer), type: Int32(exactly: integer) == nil ? .int8 : .int4)
     case .parameter(let number): return try parameter(number, at: location)
     case .column(let parts): return try column(parts, at: location, in: scope)
-    case .star(let qualifiers): return row(try scope.requireRange(named: qualifiers, at: location).columns)
+    case .star(let qualifiers): return wholeRow(of: try scope.requireRange(named: qualifiers, at: location))
     case .defaultValue: throw SQLError(.syntaxError, "DEFAULT is not allowed in this context")
     case .operation(let symbol, let operands): return try operation(symbol, operands.map(bound))
     case .arrayComparison(let symbol, let value, let array, let isAll):
@@ -79,10 +80,12 @@ extension Binder {
     case .cast(let operand, let name): return try cast(operand, to: name, in: scope)
     case .collate(let operand, let name):
       try Collation.check(name)
-      let value = try resolvingUnknown(bound(operand))
-      guard (value.type.element ?? value.type).category == .string else {
+      var value = try resolvingUnknown(bound(operand))
+      guard value.type.isCollatable else {
         throw SQLError(.datatypeMismatch, "collations are not supported by type \(value.type.displayName)")
       }
+      value.collation = ExplicitCollation(named: name.name)
+      hasCollations = true
       return value
     case .call(let call): return try bind(call, in: scope)
     case .keyword(let keyword, let definition):
@@ -92,7 +95,7 @@ extension Binder {
     case .slice(let container, let lower, let upper): return try slice(of: container, lower, upper, in: scope)
     case .field(let record, let name):
       guard let name else { throw SQLError.unsupported("row expansion via \"*\" in this place") }
-      guard let value = try fields(of: bound(record)).first(where: { $0.name == name })?.value else {
+      guard let value = try fields(of: record, in: scope).first(where: { $0.name == name })?.value else {
         throw SQLError(.undefinedColumn, "could not identify column \"\(name)\" in record data type")
       }
       return value
@@ -129,7 +132,7 @@ extension Binder {
     } else {
       for scope in scope.chain { if let value = try Scope.find(name, in: scope.visible, at: location) { return value } }
       if let range = try scope.range(named: parts, at: location) {
-        return range.isScalar ? range.columns[0].value : row(range.columns)
+        return range.isScalar ? range.columns[0].value : wholeRow(of: range)
       }
     }
     if name == "tableoid" {
@@ -150,11 +153,26 @@ extension Binder {
     return row
   }
 
-  private func fields(of record: Expression) throws -> [Output] {
+  private func wholeRow(of range: Scope.Range) -> Expression {
+    let items = range.rowFields ?? range.columns
+    let presence = range.presence.map(reference) ?? Expression(.bool(true), type: .bool)
+    var row = Expression(.wholeRow, [presence] + items.map(\.value), type: .record)
+    row.fields = items.map { Field($0.name, $0.value.type) }
+    return row
+  }
+
+  private func fields(of syntax: Syntax.Expression, in scope: Scope) throws -> [Output] {
+    let record = try bind(syntax, in: scope)
+    // `(t).a` means the same as `t.a`, so it uses the aliases of the columns.
+    switch syntax.kind {
+    case .column(let name) where record.operation == .wholeRow, .star(let name):
+      return try scope.requireRange(named: name, at: syntax.location).columns
+    default: break
+    }
     guard record.type == .record else {
       throw SQLError(.wrongObjectType, "type \(record.type.displayName) is not composite")
     }
-    if record.operation == .row { return zip(record.fields, record.arguments).map { Output(name: $0.name, value: $1) } }
+    if let values = record.fieldValues { return zip(record.fields, values).map { Output(name: $0.name, value: $1) } }
     return record.fields.enumerated().map {
       Output(name: $1.name, value: Expression(.field($0), [record], type: $1.type))
     }
@@ -169,8 +187,20 @@ extension Binder {
       }
       return scope.visible
     case .star(let qualifiers): return try scope.requireRange(named: qualifiers, at: syntax.location).columns
-    case .field(let record, nil): return try fields(of: bind(record, in: scope))
+    case .field(let record, nil): return try fields(of: record, in: scope)
     default: return [Output(name: syntax.columnName?.name ?? "?column?", value: try bind(syntax, in: scope))]
+    }
+  }
+
+  /// Binds an item of VALUES or of a row in SET, in which `t.*` stands for several values. Nil stands for DEFAULT.
+  func values(of syntax: Syntax.Expression, in scope: Scope, clause: Clause) throws -> [Expression?] {
+    switch syntax.kind {
+    case .defaultValue: return [nil]
+    case .star, .field(_, nil):
+      let outer = exchange(&scope.level.clause, with: clause)
+      defer { scope.level.clause = outer }
+      return try expand(syntax, in: scope).map(\.value)
+    default: return [try bind(syntax, in: scope, clause: clause)]
     }
   }
 
@@ -196,15 +226,19 @@ extension Binder {
     return Expression(.rowComparison, [test] + fields, type: .bool)
   }
 
+  /// Returns nil unless the operands are compared field by field. A whole row is compared as one value, in which nulls are equal,
+  /// unless its fields have to be converted first.
   private func fieldPairs(_ operands: [Expression]) throws -> [[Expression]]? {
-    guard operands.count == 2, operands.allSatisfy({ $0.operation == .row }) else { return nil }
-    guard operands[0].arguments.count == operands[1].arguments.count else {
+    guard operands.count == 2, let left = operands[0].fieldValues, let right = operands[1].fieldValues,
+      operands.allSatisfy({ $0.operation == .row }) || left.map(\.type) != right.map(\.type)
+    else { return nil }
+    guard left.count == right.count else {
       throw SQLError(.syntaxError, "unequal number of entries in row expressions")
     }
-    guard (1...SQLLimits.depthMax / 4).contains(operands[0].arguments.count) else {
+    guard (1...SQLLimits.depthMax / 4).contains(left.count) else {
       throw SQLError.unsupported("comparing rows of this length")
     }
-    return zip(operands[0].arguments, operands[1].arguments).map { [$0, $1] }
+    return zip(left, right).map { [$0, $1] }
   }
 
   private func isDistinct(_ left: Expression, _ right: Expression) throws -> Expression {
@@ -416,6 +450,17 @@ extension Binder {
       value.fields = column.fields
       return value
     default: preconditionFailure("the expression is a subquery")
+    }
+  }
+}
+
+extension Expression {
+  /// The fields of a row constructor or of a whole row.
+  fileprivate var fieldValues: [Expression]? {
+    switch operation {
+    case .row: arguments
+    case .wholeRow: Array(arguments.dropFirst())
+    default: nil
     }
   }
 }

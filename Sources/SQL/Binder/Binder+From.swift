@@ -81,6 +81,7 @@ extension Binder {
     need(.select, on: relation)
     var source = try read(relation, as: alias?.name ?? name.name, at: name.location, in: scope)
     var outputs = source.visible
+    source.ranges[0].rowFields = outputs
     if let frozen = reference?.columns {
       // A column that was dropped since is not used, but still counts for a list of aliases.
       let current = Dictionary(zip(relation.columns.map(\.id), outputs.map(\.value))) { first, _ in first }
@@ -217,8 +218,8 @@ extension Binder {
       let common = left.visible.map(\.name).filter { name in right.visible.contains { $0.name == name } }
       (conditions, visible) = try merge(common, left.visible, right.visible, kind: join.kind)
     }
-    if keepsLeft { right.makeNullable() }
-    if keepsRight { left.makeNullable() }
+    if keepsLeft { makeNullable(&right, depth: scope.depth) }
+    if keepsRight { makeNullable(&left, depth: scope.depth) }
     var result = left
     let operation = Plan.Operation.join(Join(kind: join.kind == .right ? .left : join.kind, conditions: conditions))
     result.plan = join.kind == .right ? Plan(operation, right.plan, left.plan) : Plan(operation, left.plan, right.plan)
@@ -228,6 +229,19 @@ extension Binder {
       result.ranges = [Scope.Range(alias: alias.name, columns: result.visible, isSubquery: true)]
     }
     return result
+  }
+
+  /// Prepares the side of an outer join that can be missing. Each item gets a constant column, which the join replaces with null
+  /// along with the others. That tells a missing row from a row of nulls. The optimizer removes the column if nothing uses it.
+  private func makeNullable(_ source: inout BoundSource, depth: Int) {
+    var markers: [Projection] = []
+    for position in source.ranges.indices where !source.ranges[position].isNullable {
+      let column = newColumn("*", of: source.ranges[position].alias, type: .bool, depth: depth)
+      source.ranges[position].presence = column
+      markers.append(Projection(column: column, value: Expression(.bool(true), type: .bool)))
+    }
+    source.plan = source.plan.projecting(markers)
+    source.conditions = []
   }
 
   /// Returns the conditions of USING, and the join's columns, among which the merged ones come first.
@@ -253,12 +267,5 @@ extension Binder {
       merged.append(Output(name: name, value: value))
     }
     return (conditions, merged + (left + right).filter { !names.contains($0.name) })
-  }
-}
-
-extension BoundSource {
-  fileprivate mutating func makeNullable() {
-    for position in ranges.indices { ranges[position].isNullable = true }
-    conditions = []
   }
 }

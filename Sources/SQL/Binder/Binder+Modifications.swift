@@ -97,19 +97,12 @@ extension Binder {
     }
     var (plan, values) = (Plan.unit, [Expression?]())
     if let source, source.isPlain, case .values(let syntax) = source.body {
-      try Self.checkWidths(syntax)
-      try checkWidth(syntax[0].count)
-      let inner = Scope(parent: scope)
-      let rows = try syntax.map { row in
-        try row.enumerated().map { index, item -> Expression? in
-          if case .defaultValue = item.kind {
-            nil
-          } else {
-            try given(bind(item, in: inner, clause: .values), at: index)
-          }
-        }
+      let rows = try bind(rows: syntax, in: Scope(parent: scope))
+      try checkWidth(rows[0].count)
+      let converted = try rows.map {
+        try $0.enumerated().map { index, item in try item.flatMap { try given($0, at: index) } }
       }
-      (plan, values) = try valuesInput(rows, columns: positions.map { table.columns[$0] })
+      return try valuesInput(converted, positions: Array(positions.prefix(rows[0].count)), of: table)
     } else if let source {
       var query = try bind(source, in: scope)
       try checkWidth(query.outputs.count)
@@ -127,17 +120,32 @@ extension Binder {
     )
   }
 
-  /// A nil value stands for DEFAULT. A column that has only those is left out, so that its default is computed for all rows at once.
-  private func valuesInput(_ rows: [[Expression?]], columns: [ColumnDescriptor]) throws -> (Plan, [Expression?]) {
-    let ids = rows[0].indices.map { index in
-      rows.allSatisfy { $0[index] == nil }
-        ? nil : newColumn(columns[index].name, type: columns[index].type, modifier: columns[index].modifier, depth: 0)
+  /// Returns the input for VALUES, and the value of each of the table's columns. Each row has a value for each of `positions`, or
+  /// nil for DEFAULT.
+  ///
+  /// PostgreSQL evaluates a single row in the order of the table's columns. It evaluates each of several rows as it is written,
+  /// followed by the defaults of the omitted columns. Unless that order is observable, a column that has only DEFAULT is treated as
+  /// omitted, so that its default is computed for all rows at once.
+  private func valuesInput(_ rows: [[Expression?]], positions: [Int], of table: TableDescriptor) throws -> (
+    Plan, [Expression]
+  ) {
+    // At first, a column has its default if any row needs that.
+    var values = try table.columns.enumerated().map { position, column in
+      let index = positions.firstIndex(of: position)
+      return try index.flatMap { index in rows.allSatisfy { $0[index] != nil } ? rows[0][index] : nil }
+        ?? defaultValue(of: column)
     }
-    let defaults = try ids.indices.map { index in
-      ids[index] != nil && rows.contains { $0[index] == nil } ? try defaultValue(of: columns[index]) : nil
+    let keepsOrder = volatileCalls.dependOnOrder
+    guard !keepsOrder || rows.count > 1 else { return (.unit, values) }
+    let listed = positions.indices.filter { index in keepsOrder || rows.contains { $0[index] != nil } }
+    let filled = rows.map { row in listed.map { row[$0] ?? values[positions[$0]] } }
+    let ids = listed.map { index in
+      let column = table.columns[positions[index]]
+      let id = newColumn(column.name, type: column.type, modifier: column.modifier, depth: 0)
+      values[positions[index]] = reference(id)
+      return id
     }
-    let filled = rows.map { row in zip(row, defaults).compactMap { $0 ?? $1 } }
-    return (Plan(.values(ids.compactMap(\.self), rows: filled)), ids.map { $0.map(reference) })
+    return (Plan(.values(ids, rows: filled)), values)
   }
 
   private func bind(_ syntax: Syntax.OnConflict, _ scan: Scan, _ target: Scope.Range, in outer: Scope) throws
@@ -174,11 +182,16 @@ extension Binder {
     }
     let scope = Scope()
     scope.add(target)
-    let wanted = try syntax.columns.map { try bind($0.value, in: scope, clause: .index) }
-    let given = try bindCondition(syntax.predicate, in: scope, clause: .index)
-    let matches = scan.indexes.filter {
-      $0.index.isUnique && $0.keys.allSatisfy(wanted.contains) && wanted.allSatisfy($0.keys.contains)
-        && $0.predicate.allSatisfy { $0.isImplied(by: given) }
+    // Equal constants can be spelled differently here and in the catalog.
+    let folder = ConstantFolder(session, charging: MemoryReservation(session.memory))
+    let wanted = try syntax.columns.map { try folder.fold(bind($0.value, in: scope, clause: .index)) }
+    let given = try bindCondition(syntax.predicate, in: scope, clause: .index).flatMap { try folder.fold($0).conjuncts }
+    let matches = try scan.indexes.filter { rule in
+      guard rule.index.isUnique else { return false }
+      let keys = try rule.keys.map(folder.fold)
+      let predicate = try rule.predicate.flatMap { try folder.fold($0).conjuncts }
+      return keys.allSatisfy(wanted.contains) && wanted.allSatisfy(keys.contains)
+        && predicate.allSatisfy { $0.isImplied(by: given) }
     }.map(\.index)
     guard !matches.isEmpty else {
       throw SQLError(
@@ -228,7 +241,7 @@ extension Binder {
     guard assignment.isMultiple else { return [try value(assignment.value)] }
     var values: [Expression?]
     switch assignment.value.kind {
-    case .row(let items): values = try items.map(value)
+    case .row(let items): values = try items.flatMap { try self.values(of: $0, in: scope, clause: .update) }
     case .scalarSubquery(let syntax):
       scope.level.clause = .update
       var query = try bind(syntax, in: scope)
@@ -237,7 +250,13 @@ extension Binder {
       row.fields = fields.map { Field("", $0.type) }
       query.outputs = [Output(name: "row", value: row)]
       let (plan, outputs) = try materialize(query)
-      let subquery = Expression(.subquery(Subquery(.scalar, plan, columns: outputs)), type: .record)
+      let shared = Subquery(.scalar, plan, columns: outputs)
+      // The results of other subqueries are cached, or are the same each time.
+      if shared.isVolatile, !shared.outerColumns.isEmpty {
+        shared.usesPerRow = fields.count
+        volatileCalls.requireOrder()
+      }
+      let subquery = Expression(.subquery(shared), type: .record)
       values = fields.enumerated().map { Expression(.field($0), [subquery], type: $1.type) }
     default:
       throw SQLError(

@@ -22,8 +22,12 @@ extension Binder {
 
   private func values(_ syntax: [[Syntax.Expression]], in parent: Scope) throws -> BoundQuery {
     let scope = Scope(parent: parent)
-    try Self.checkWidths(syntax)
-    var rows = try syntax.map { try $0.map { try bind($0, in: scope, clause: .values) } }
+    var rows = try bind(rows: syntax, in: scope).map { row in
+      try row.map { value in
+        guard let value else { throw SQLError(.syntaxError, "DEFAULT is not allowed in this context") }
+        return value
+      }
+    }
     let ids = try rows[0].indices.map { position in
       let (values, type, modifier) = try unify(rows.map { $0[position] }, in: "VALUES")
       for row in rows.indices { rows[row][position] = values[row] }
@@ -33,12 +37,23 @@ extension Binder {
       plan: Plan(.values(ids, rows: rows)), outputs: ids.map { Output(name: columns[$0].name, value: reference($0)) })
   }
 
-  static func checkWidths(_ rows: [[Syntax.Expression]]) throws {
-    guard rows[0].count <= SQLLimits.columnsMax else {
-      throw SQLError(.tooManyColumns, "VALUES lists can have at most \(SQLLimits.columnsMax) entries")
+  /// Binds the lists of VALUES, which must have the same length. Nil stands for DEFAULT.
+  func bind(rows syntax: [[Syntax.Expression]], in scope: Scope) throws -> [[Expression?]] {
+    var rows: [[Expression?]] = []
+    for items in syntax {
+      var row: [Expression?] = []
+      for item in items {
+        row += try values(of: item, in: scope, clause: .values)
+        guard row.count <= SQLLimits.columnsMax else {
+          throw SQLError(.tooManyColumns, "VALUES lists can have at most \(SQLLimits.columnsMax) entries")
+        }
+      }
+      guard row.count == (rows.first ?? row).count else {
+        throw SQLError(.syntaxError, "VALUES lists must all be the same length", at: items.first?.location)
+      }
+      rows.append(row)
     }
-    guard let other = rows.first(where: { $0.count != rows[0].count }) else { return }
-    throw SQLError(.syntaxError, "VALUES lists must all be the same length", at: other.first?.location)
+    return rows
   }
 
   private func setOperation(_ kind: SetOperator, isAll: Bool, _ left: BoundQuery, _ right: BoundQuery, depth: Int)

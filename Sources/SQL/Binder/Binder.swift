@@ -32,6 +32,9 @@ final class Binder {
   var hasClockValues = false
   /// A literal that would mean something else with the default `DateStyle` and `IntervalStyle`.
   var styleDependentLiteral: String?
+  var volatileCalls = VolatileCalls()
+  /// Whether a COLLATE clause has occurred.
+  var hasCollations = false
   /// Whether the expression that is being bound comes from the catalog, and so has numbers in place of names.
   var isBindingStored = false
   /// The view whose query is being bound. Its names refer to what they did when it was created.
@@ -89,7 +92,8 @@ final class Binder {
       columns: columns, lockedTables: lockedTables, holdsWrites: !sideEffects.isEmpty || rereads && readsWhileWriting,
       usesCatalog: usesCatalog, readsSystemTables: readsSystemTables, hasSessionValues: hasSessionValues,
       hasClockValues: hasClockValues,
-      namedObjects: references.map(\.oid), requirements: requirements, memory: memory)
+      namedObjects: references.map(\.oid), requirements: requirements, memory: memory,
+      runsRowByRow: volatileCalls.dependOnOrder)
   }
 
   func bind(_ statement: Syntax.Statement, in scope: Scope, isTopLevel: Bool) throws -> (

@@ -10,11 +10,15 @@ final class Scope {
     var scan: Scan?
     /// For a system table: the column `tableoid`, which `*` does not include.
     var tableOID: ColumnID?
-    /// Whether an outer join can replace its row with nulls.
-    var isNullable = false
+    /// Set for a table or a view: its current columns under their own names, which are the fields of its whole row.
+    var rowFields: [Output]?
+    /// Set if an outer join can replace its row with nulls: a column that is null exactly then.
+    var presence: ColumnID?
     /// Whether it is a function with one column, for which the alias also stands.
     var isScalar = false
     var isSubquery = false
+
+    var isNullable: Bool { presence != nil }
   }
 
   /// A query in a WITH clause.

@@ -44,9 +44,15 @@ struct SelectBinder {
         "FOR UPDATE and FOR SHARE are not allowed with grouping, DISTINCT, window functions or set-returning functions")
     }
     if isGrouped { try addGrouping(groups, having: having) } else { try addWindows { $0 } }
-    addSetReturningFunctions()
+    // As in PostgreSQL, outputs that ORDER BY and DISTINCT do not use are computed after both, but only if there is an ORDER BY.
+    let expandsLast = !order.isEmpty && !(order.map(\.item) + (distinct ?? [])).contains { items[$0].value.returnsSet }
+    if !expandsLast { addSetReturningFunctions() }
+    if order.isEmpty, distinct != nil { computeVolatileOutputs() }
     let ties = try addOrder(order, distinct: distinct, isDistinctOn: select.distinct?.isEmpty == false)
+    addSetReturningFunctions()
     try addLocks(recheck: (source?.conditions ?? []) + conditions)
+    // The rows that OFFSET skips and the row that ends the ties are computed too.
+    if limit.offset != nil || query.includesTies { computeVolatileOutputs() }
     return finish(limit, ties: ties)
   }
 
@@ -157,9 +163,11 @@ struct SelectBinder {
     var keys: [ColumnID] = []
     for key in grouped.map(\.column) where !keys.contains(key) { keys.append(key) }
     // Grouping by a table's primary key determines its other columns.
-    let determined = scope.ranges.compactMap(\.scan).filter { scan in
-      scan.table.primaryKey?.columns.allSatisfy { keys.contains(scan.columns[scan.table.position(ofColumn: $0.id)]) }
-        ?? false
+    let determined = scope.ranges.compactMap { range -> (key: OID, columns: [ColumnID])? in
+      guard let scan = range.scan, let index = scan.table.primaryKey, let key = index.constraint,
+        index.columns.allSatisfy({ keys.contains(scan.columns[scan.table.position(ofColumn: $0.id)]) })
+      else { return nil }
+      return (key, scan.columns + (range.presence.map { [$0] } ?? []))
     }
     let (binder, depth, computed) = (binder, scope.depth, Set(scope.level.aggregates.map(\.column) + windowColumns))
     func rewrite(_ expression: Expression) throws -> Expression {
@@ -168,7 +176,7 @@ struct SelectBinder {
         for id in node.column.map({ [$0] }) ?? node.subquery?.outerColumns ?? [] where binder.columns[id].depth == depth
         {
           guard !computed.contains(id), !keys.contains(id) else { continue }
-          guard let key = determined.first(where: { $0.columns.contains(id) })?.table.primaryKey?.constraint else {
+          guard let key = determined.first(where: { $0.columns.contains(id) })?.key else {
             let name = [binder.columns[id].qualifier, binder.columns[id].name].compactMap(\.self).joined(separator: ".")
             throw SQLError(
               .groupingError,
@@ -215,6 +223,16 @@ struct SelectBinder {
     }
   }
 
+  /// If any output is volatile, computes all that can affect each other now, before a later step drops rows.
+  private mutating func computeVolatileOutputs() {
+    guard items.contains(where: \.value.isVolatile) else { return }
+    var projector = Projector(binder, depth: scope.depth)
+    for position in items.indices where !items[position].value.isImmutable {
+      items[position].value = binder.reference(projector.column(for: items[position].value))
+    }
+    plan = plan.projecting(projector.projections)
+  }
+
   // MARK: - Order, DISTINCT and locks
 
   /// Returns the sort columns.
@@ -222,7 +240,7 @@ struct SelectBinder {
     -> [ColumnID]
   {
     var (projector, columns) = (Projector(binder, depth: scope.depth), [Int: ColumnID]())
-    for position in order.map(\.item) + (distinct ?? []) where columns[position] == nil {
+    for position in (order.map(\.item) + (distinct ?? [])).sorted() where columns[position] == nil {
       let value = try binder.comparable(items[position].value)
       let column = projector.column(for: value)
       // A locked row may change, and its outputs are then computed again.

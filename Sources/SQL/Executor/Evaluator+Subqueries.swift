@@ -44,6 +44,10 @@ extension Evaluator {
   private func result(of subquery: Subquery) throws -> SubqueryResult {
     let (id, key) = (ObjectIdentifier(subquery), context.values(of: subquery.outerColumns))
     if let known = context.subqueryResults[id]?[key] { return known }
+    if subquery.usesPerRow > 1, let (shared, usesLeft) = context.sharedResults[id] {
+      context.sharedResults[id] = usesLeft > 1 ? (shared, usesLeft - 1) : nil
+      return shared
+    }
     let (source, memory) = (try context.open(subquery.plan), MemoryReservation(context.session.memory))
     let limit = subquery.kind == .exists ? 1 : subquery.kind == .scalar ? 2 : Int.max
     var rows = Batch(nulls: 0, in: [])
@@ -57,8 +61,10 @@ extension Evaluator {
       throw SQLError(.cardinalityViolation, "more than one row returned by a subquery used as an expression")
     }
     let result = SubqueryResult(rows, memory)
+    if subquery.usesPerRow > 1 { context.sharedResults[id] = (result, subquery.usesPerRow - 1) }
+    // In a statement that runs row by row, even a stable function can give another result for the next row.
     if subquery.outerColumns.isEmpty
-      || !subquery.isVolatile && context.subqueryResultBytes < Self.retainedResultBytesMax
+      || !subquery.isVolatile && !context.runsRowByRow && context.subqueryResultBytes < Self.retainedResultBytesMax
     {
       try memory.add(row: key.values + [.null, .null, .null, .null, .null, .null, .null, .null])
       context.subqueryResults[id, default: [:]][key] = result

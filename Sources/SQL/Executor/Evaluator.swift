@@ -7,13 +7,15 @@ struct Evaluator {
     let batch: Batch
     /// Nil for all rows.
     var selection: [Int]?
+    /// The number of further rows for which the same expression is certain to be evaluated next.
+    var following = 0
 
     var count: Int { selection?.count ?? batch.count }
 
     /// Returns the rows at these positions among the selected ones.
     func narrowed(to positions: [Int]) -> Rows {
       positions.count == count
-        ? self
+        ? Rows(batch: batch, selection: selection)
         : Rows(batch: batch, selection: selection.map { selection in positions.map { selection[$0] } } ?? positions)
     }
   }
@@ -94,7 +96,7 @@ struct Evaluator {
     case .arrayComparison(let function, let isAll):
       return try compareWithElements(function, expression, isAll: isAll, rows)
     case .subquery(let subquery): return try evaluate(subquery, expression, rows)
-    case .extremum, .array, .row, .field, .element, .slice, .replaceElement:
+    case .extremum, .array, .row, .wholeRow, .field, .element, .slice, .replaceElement:
       let operands = try expression.arguments.map { try evaluate($0, rows) }
       return try (0..<rows.count).map { try counted(combine(operands.row($0), expression)) }
     }
@@ -139,7 +141,7 @@ struct Evaluator {
         call.values[position] = operands[position][row]
         hasNull = hasNull || call.values[position].isNull
       }
-      call.remaining = isUniform ? rows.count - 1 - row : 0
+      call.remaining = isUniform ? rows.count - 1 - row + rows.following : 0
       results.append(isStrict && hasNull ? .null : try counted(body(call)))
       try context.session.checkInterruptOccasionally()
     }
@@ -203,6 +205,7 @@ struct Evaluator {
       return values.reduce(.null) { $0.isNull || !$1.isNull && (isGreatest ? $1 > $0 : $1 < $0) ? $1 : $0 }
     case .array: return .list(values, of: expression.type.element ?? .text)
     case .row: return .record(try Record(expression.fields, values))
+    case .wholeRow: return values[0].isNull ? .null : .record(try Record(expression.fields, Array(values.dropFirst())))
     case .replaceElement:
       return try replaceElement(in: values[0], at: values[1], with: values[2], type: expression.type)
     case _ where values.contains(where: \.isNull): return .null

@@ -17,6 +17,7 @@ final class Execution {
   ) throws {
     (self.statement, context) = (statement, ExecutionContext(session, parameters: parameters))
     (context.holdsWrites, context.profile) = (statement.holdsWrites, profile)
+    context.runsRowByRow = statement.runsRowByRow
     if let input, case .modify(let modification) = statement.plan.operation {
       root = try context.modify(modification, input)
     } else {
@@ -43,11 +44,20 @@ final class Execution {
   }
 
   /// Computes the remaining rows now, so that they do not depend on what the transaction does next.
-  func materialize() throws {
+  /// With `defersErrors`, an error that the data causes is thrown only when the rows before it have been pulled.
+  func materialize(defersErrors: Bool = false) throws {
     guard !isFinished else { return }
     let rows = RowBuffer(context.session)
-    while let batch = try next(Batch.sizeMax) {
-      if statement.result != nil { try rows.append(batch) }
+    do {
+      while let batch = try next(Batch.sizeMax) {
+        if statement.result != nil { try rows.append(batch) }
+      }
+    } catch let error as SQLError where defersErrors && (error.isDataException || error.state == .cardinalityViolation)
+    {
+      let failure = Operator(context.session, produce: { _ in throw error })
+      root = Operator(context.session, concatenating: [try rows.reader(), failure])
+      isFinished = true
+      return
     }
     for table in statement.sideEffects {
       let rest = try context.read(table, as: table.columns)

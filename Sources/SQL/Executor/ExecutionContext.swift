@@ -16,6 +16,10 @@ final class ExecutionContext {
   /// The keys of the rows that the statement has changed, if it could reach them again.
   var changedKeys: Set<[UInt8]> = []
   var holdsWrites = false
+  /// Whether the order of evaluation is observable (`VolatileCalls`).
+  var runsRowByRow = false
+  /// The results of volatile subqueries that further expressions of the current row use. Never iterated.
+  var sharedResults: [ObjectIdentifier: (result: SubqueryResult, usesLeft: Int)] = [:]
   /// Set for EXPLAIN ANALYZE.
   var profile: Profile?
   /// Pays for the caches above.

@@ -54,7 +54,8 @@ final class JoinOperator {
     }
     guard probe.row < probe.rows.count else { return finish(probe) }
     var (leftRows, rightRows) = ([Int](), [Int]())
-    while probe.row < probe.rows.count, leftRows.count < Batch.sizeMax {
+    let pairsMax = evaluator.context.runsRowByRow ? wanted : Batch.sizeMax
+    while probe.row < probe.rows.count, leftRows.count < pairsMax {
       let candidate = probe.candidates[probe.row]
       guard candidate >= 0, returnsPairs || !probe.isMatched[probe.row] else {
         probe.row += 1

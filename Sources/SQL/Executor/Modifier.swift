@@ -2,8 +2,22 @@ extension ExecutionContext {
   /// Returns the operator of an INSERT, an UPDATE or a DELETE.
   func modify(_ modification: Modification, _ input: Operator) throws -> Operator {
     let modifier = try Modifier(modification, self)
-    let source = modification.buffersInput ? Operator(session, all: input.collect) : input
-    return Operator(session) { _ in try source.next().map(modifier.apply) }
+    guard runsRowByRow else {
+      let source = modification.buffersInput ? Operator(session, all: input.collect) : input
+      return Operator(session) { _ in try source.next().map(modifier.apply) }
+    }
+    // Reading the input first would evaluate it out of turn. Holding the writes back hides them from it just as well.
+    if modification.buffersInput { holdsWrites = true }
+    let source = modification.usesSessionStateLater ? input.rowByRow() : input
+    return Operator(session) { try source.next($0).map(modifier.apply) }
+  }
+}
+
+extension Modification {
+  /// Whether an expression that is evaluated after the new values can change the session's state or depend on it.
+  fileprivate var usesSessionStateLater: Bool {
+    let conflict = (onConflict?.values ?? []) + (onConflict?.condition.map { [$0] } ?? [])
+    return !(rules.checks + conflict).allSatisfy(\.isImmutable)
   }
 }
 
@@ -28,8 +42,11 @@ private struct Modifier {
   }
 
   private func newRows(_ values: [Expression], _ input: Batch) throws -> [[Datum]] {
-    let vectors = try evaluator.vectors(values, input)
-    let rows = (0..<input.count).map(vectors.row)
+    try checkedRows(0..<input.count, of: evaluator.vectors(values, input))
+  }
+
+  private func checkedRows(_ positions: some Sequence<Int>, of vectors: [[Datum]]) throws -> [[Datum]] {
+    let rows = positions.map(vectors.row)
     try constraints.check(rows)
     return rows
   }
@@ -48,9 +65,11 @@ private struct Modifier {
     let (fresh, values) = try evaluator.refresh(input, with: latest, of: scan, writer.primary, recheck: change.recheck)
     guard fresh.count > 0 else { return fresh }
     let freshKeys = evaluator.vector(column: scan.keyColumn, fresh).map(\.bytes)
+    // The new values can run a query of WITH that changes the same rows, and its changes then prevail.
+    let vectors = try change.values.map { try evaluator.vectors($0, fresh) }
     let claimed = try freshKeys.indices.filter { try claim(freshKeys[$0]) }
     var batch = claimed.count == fresh.count ? fresh : fresh.selecting(claimed)
-    let rows = try change.values.map { try newRows($0, batch) }
+    let rows = try vectors.map { try checkedRows(claimed, of: $0) }
     try writer.apply(claimed.enumerated().map { TableWriter.Change(old: (freshKeys[$1], values[$1]), new: rows?[$0]) })
     if let rows { batch.set(change.columns, toRows: rows) }
     return batch
@@ -115,6 +134,8 @@ private struct Modifier {
     let both = Batch(columns: change.columns + conflict.excluded, rows: [old + excluded])
     guard try !evaluator.matches(conflict.condition.map { [$0] } ?? [], in: both).isEmpty else { return nil }
     let new = try newRows(values, both)[0]
+    // The condition or the new values have run a query of WITH that changed this row.
+    guard !context.changedKeys.contains(key) else { return nil }
     _ = try writer.apply([TableWriter.Change(old: (key, old), new: new)])[0].map(claim)
     return new
   }

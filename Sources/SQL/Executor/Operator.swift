@@ -2,6 +2,9 @@
 ///
 /// A consumer says how many rows it wants and gets no more. Operators pass that number on, so that a LIMIT keeps later rows from
 /// being computed or locked.
+///
+/// In a statement that runs row by row, a node whose expressions use the session's state is asked for one row at a time. That row
+/// passes through all nodes above before the next one is computed, as in PostgreSQL.
 final class Operator {
   /// Returns any number of rows, or nil at the end.
   typealias Producer = (_ wanted: Int) throws -> Batch?
@@ -66,11 +69,20 @@ final class Operator {
   func map(_ transform: @escaping (Batch) throws -> Batch) -> Operator {
     Operator(session) { try self.next($0).map(transform) }
   }
+
+  /// Returns an operator that pulls a single row from this one, however many are wanted.
+  func rowByRow() -> Operator { Operator(session) { _ in try self.next(1) } }
 }
 
 extension ExecutionContext {
   /// Creates the operators of a plan. Nothing is read until rows are pulled.
-  func open(_ plan: Plan) throws -> Operator { try measured(plan, makeOperator(plan)) }
+  func open(_ plan: Plan) throws -> Operator {
+    let source = try measured(plan, makeOperator(plan))
+    guard runsRowByRow, plan.usesSessionState else { return source }
+    // A modification limits its input itself, so that it can write many rows at once.
+    if case .modify = plan.operation { return source }
+    return source.rowByRow()
+  }
 
   func measured(_ plan: Plan, _ source: Operator) -> Operator { profile?.measuring(source, as: plan.id) ?? source }
 
@@ -95,7 +107,10 @@ extension ExecutionContext {
       let join = JoinOperator(
         join, plan, left: try open(plan.inputs[0]), right: { [self] in try open(plan.inputs[1]) }, self)
       return Operator(session, produce: join.produce)
-    case .aggregate(let keys, let calls): return try aggregate(plan.inputs[0], keys: keys, calls)
+    case .aggregate(let keys, let calls):
+      guard runsRowByRow, plan.usesSessionState else { return try aggregate(plan.inputs[0], keys: keys, calls) }
+      let input = try open(plan.inputs[0]).rowByRow()
+      return Operator(session, produce: Aggregation(keys: keys, calls, input, evaluator).produce)
     case .window(let window, let calls):
       let input = try open(plan.inputs[0])
       return Operator(session, all: { try WindowEvaluation(window, input.collect($0), evaluator, $0).run(calls) })
@@ -178,7 +193,15 @@ extension Evaluator {
       context.evaluationDepth -= 1
       if context.evaluationDepth == 0 { context.scratch.releaseAll() }
     }
-    return try expressions.map { try evaluate($0, Rows(batch: batch)) }
+    guard context.runsRowByRow, batch.count > 1, !expressions.allSatisfy(\.isImmutable) else {
+      return try expressions.map { try evaluate($0, Rows(batch: batch)) }
+    }
+    var vectors = expressions.map { _ in [Datum]() }
+    for row in 0..<batch.count {
+      let single = Rows(batch: batch, selection: [row], following: batch.count - 1 - row)
+      for position in expressions.indices { vectors[position] += try evaluate(expressions[position], single) }
+    }
+    return vectors
   }
 
   func vectors(columns: [ColumnID], _ batch: Batch) -> [[Datum]] { columns.map { vector(column: $0, batch) } }

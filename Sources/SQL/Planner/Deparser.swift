@@ -91,6 +91,7 @@ struct Deparser {
     case .extremum(let isGreatest): return "\(isGreatest ? "GREATEST" : "LEAST")(\(try list(arguments)))"
     case .array: return "ARRAY[\(try list(arguments))]" + (arguments.isEmpty ? "::" + name(ofType: expression) : "")
     case .row: return "ROW(\(try list(arguments)))"
+    case .wholeRow: return "ROW(\(try list(arguments.dropFirst())))"
     case .field(let position):
       return
         "(\(try text(arguments[0]))).\(Quoting.identifier(arguments[0].fields.element(wrapping: position)?.name ?? "f\(position + 1)"))"

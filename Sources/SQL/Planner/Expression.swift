@@ -30,6 +30,8 @@ struct Expression: Equatable {
     case extremum(isGreatest: Bool)
     case array
     case row
+    /// The row of an item in FROM. The first argument is null if an outer join has found no row, and the others are the fields.
+    case wholeRow
     case field(Int)
     /// The arguments are an array and a subscript; an array and two bounds; an array, a subscript and a new element.
     case element, slice, replaceElement
@@ -44,6 +46,8 @@ struct Expression: Equatable {
   }
 
   let operation: Operation
+  /// Used only while the statement is bound.
+  var collation = ExplicitCollation.undetermined
   let arguments: [Expression]
   let type: SQLType
   var modifier: Int32
@@ -67,9 +71,12 @@ struct Expression: Equatable {
   }
 
   static func == (a: Expression, b: Expression) -> Bool {
-    a.size == b.size && a.type == b.type && a.modifier == b.modifier && a.operation == b.operation
-      && a.arguments == b.arguments
+    a.size == b.size && a.type == b.type && a.modifier == b.modifier
+      && (a.operation == b.operation || a.isPlainCast && b.isPlainCast) && a.arguments == b.arguments
   }
+
+  /// Without a modifier, an explicit cast does the same as an implicit one. The catalog stores every cast as an explicit one.
+  private var isPlainCast: Bool { if case .cast = operation { modifier < 0 } else { false } }
 
   static func all(_ conditions: [Expression]) -> Expression {
     conditions.count == 1
@@ -197,6 +204,8 @@ final class Subquery: Equatable {
   let isVolatile: Bool
   /// The height of the plan as it was bound.
   let height: Int32
+  /// The number of expressions that share one execution for each row. It exceeds 1 in `SET (a, b) = (SELECT …)`.
+  var usesPerRow = 1
 
   init(_ kind: Kind, _ plan: Plan, columns: [ColumnID]) {
     (self.kind, self.plan, self.columns) = (kind, plan, columns)

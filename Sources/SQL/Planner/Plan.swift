@@ -167,6 +167,18 @@ struct Plan {
     return below + 1
   }
 
+  /// Whether this node has an expression that can change the session's state or depend on it.
+  var usesSessionState: Bool { !expressions.allSatisfy(\.isImmutable) }
+
+  /// The columns with the keys of the rows that a query locks just before it returns them.
+  var lockedKeyColumns: [ColumnID] {
+    switch operation {
+    case .lock(let tables, _): tables.map(\.scan.keyColumn)
+    case .project, .filter, .limit: inputs[0].lockedKeyColumns
+    default: []
+    }
+  }
+
   /// Whether running the plan twice could give different results or has effects.
   var isVolatile: Bool {
     switch operation {
@@ -398,6 +410,8 @@ struct StatementPlan {
   var requirements: [Requirement]
   /// Pays for the plan and its constants, for as long as a prepared statement or an execution holds it.
   let memory: MemoryReservation
+  /// Whether the order of evaluation is observable (`VolatileCalls`).
+  var runsRowByRow: Bool
   /// False if the statement reads at most one row, by its primary key.
   var needsSnapshot = true
   /// Whether the statement is a query whose result is determined by its parameters, the settings and the rows of its tables.

@@ -92,6 +92,7 @@ struct TableRebuilder {
     let (rules, evaluator) = (try rules(for: checked), Evaluator(context))
     var writer = try TableWriter(rules, context)
     writer.checksForeignKeys = false
+    context.runsRowByRow = VolatileCalls(in: computed?.list ?? []).dependOnOrder
     try forEachPage(of: old) { page in
       var rows = try values(page, of: old)
       if let (ids, list) = computed {
