@@ -164,6 +164,17 @@ class Clients(SQLCase):
 
 
 class Transactions(SQLCase):
+    def test_a_cursor_reads_the_snapshot_of_its_declaration(self):
+        self.create_accounts()
+        for condition in ("id = 1", "id < 2"):
+            before = self.rows(self.b, "select balance from accounts where id = 1")
+            with self.a.transaction():
+                self.a.execute("select count(*) from accounts")
+                self.b.execute("update accounts set balance = balance + 1")
+                self.a.execute(f"declare c cursor for select balance - 1 from accounts where {condition}")
+                self.b.execute("update accounts set balance = balance + 1")
+                self.assertEqual(self.rows(self.a, "fetch all c"), before)
+
     def test_read_committed_waits_and_sees_the_new_row(self):
         self.create_accounts()
         with self.a.transaction():

@@ -134,6 +134,7 @@ final class Portal {
   /// Whether each column is sent in binary: none, one for all, or one for each.
   let formats: [Bool]
   var state = State.ready
+  let savepoint: Cursors.SavepointNumber
   private let memory: MemoryReservation
 
   init(_ statement: PreparedStatement, name: String = "", parameters: [Datum], formats: [Bool], _ session: SessionState)
@@ -142,6 +143,7 @@ final class Portal {
     (self.statement, self.parameters, self.formats, memory) = (
       statement, parameters, formats, MemoryReservation(session.memory)
     )
+    savepoint = session.cursors.latestSavepoint
     try memory.add(parameters.reduce(512 + name.utf8.count + formats.count) { $0 + $1.byteCount })
   }
 }

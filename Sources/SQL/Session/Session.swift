@@ -253,7 +253,7 @@ package final class Session {
       for (_, portal) in portals.count > 1 ? portals.sorted(by: { $0.key < $1.key }) : Array(portals)
       where portal !== resuming {
         if case .running(let result) = portal.state, statement.syntax?.endsTransaction != true {
-          try result.execution?.materialize()
+          try result.execution?.materialize(defersErrors: true)
         }
       }
       if statement.syntax?.disturbsCursors == true { try state.cursors.materialize() }
@@ -278,6 +278,9 @@ package final class Session {
         guard let tag else { throw SQLError(.objectNotInPrerequisiteState, "the portal cannot be run again") }
         try client.complete(tag: tag)
         return true
+      }
+      if case .transaction(.rollbackTo)? = portal.statement.syntax, let number = state.transaction.innermostSavepoint {
+        portals = portals.filter { $0.value === portal || $0.value.savepoint < number }
       }
       portal.state = .finished(tag: result.columns == nil ? nil : result.tag + (result.countsRows ? " 0" : ""))
       try sendNotices()

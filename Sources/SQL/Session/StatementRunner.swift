@@ -180,13 +180,13 @@ final class StatementRunner {
     -> StatementResult
   {
     switch command {
-    case .declare(let name, let query, let scrolls, let isHeld, let isBinary):
+    case .declare(let name, let query, let scrolling, let isHeld, let isBinary):
       if !isHeld { try blocks.requireTransaction("DECLARE CURSOR") }
       try session.cursors.checkIsFree(name)
       let inner = statement.inner(.query(query))
       inner.parameterTypes = statement.parameterTypes
-      let result = try run(inner, parameters, rowsWanted: 1)
-      session.cursors.add(try Cursor(result, scrolls: scrolls, isHeld: isHeld, isBinary: isBinary, session), as: name)
+      let result = try withCatalog { try execute(.query(query), of: inner, parameters, rowsWanted: nil) }
+      session.cursors.add(try Cursor(result, scrolling, isHeld: isHeld, isBinary: isBinary, session), as: name)
       return StatementResult(tag: "DECLARE CURSOR")
     case .fetch(let name, let movement, let returnsRows):
       let cursor = try session.cursors.cursor(named: name)
@@ -204,10 +204,15 @@ final class StatementRunner {
 
   // MARK: - Queries and modifications
 
+  /// `rowsWanted` is nil for a cursor, which takes its snapshot but computes no row yet. Its rows end with the keys that it locks.
   private func execute(
-    _ syntax: Syntax.Statement, of statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int
+    _ syntax: Syntax.Statement, of statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int?
   ) throws -> StatementResult {
-    let plan = try statement.plan(syntax, session)
+    var plan = try statement.plan(syntax, session)
+    if rowsWanted == nil {
+      plan.needsSnapshot = true
+      plan.outputs += plan.plan.lockedKeyColumns
+    }
     try session.access.authorize(plan, of: statement)
     if plan.readsSystemTables { try session.perform(.refreshDirectory) }
     try session.transaction.prepare(for: plan)
@@ -227,13 +232,14 @@ final class StatementRunner {
       result = StatementResult(
         tag: plan.verb + (plan.verb == "INSERT" ? " 0" : "") + (plan.result == nil ? " \(execution.count)" : ""))
       (result.columns, result.execution, result.countsRows) = (plan.result, execution, plan.result != nil)
-      if plan.result != nil { result.pending = try execution.next(rowsWanted) }
+      if plan.result != nil, let rowsWanted { result.pending = try execution.next(rowsWanted) }
     } catch let error as SQLError where error.mayStemFromOldCatalog {
       // A default or a constraint is evaluated before the first request has checked the catalog.
       try session.transaction.confirmPlan()
       throw error
     }
     try session.transaction.checkPreconditions()
+    if rowsWanted == nil, plan.usesCatalog { try session.transaction.storage.takeSnapshot() }
     return result
   }
 

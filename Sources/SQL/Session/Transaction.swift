@@ -13,6 +13,7 @@ final class Transaction {
     let convertedNative: [Table]
     let foreignKeys: ForeignKeyChecks.State
     let policyChange: PolicyChange
+    let number: Cursors.SavepointNumber
     /// Pays for the copies above, which stop sharing storage with the originals when those change.
     let memory: MemoryReservation
   }
@@ -290,11 +291,13 @@ final class Transaction {
     savepoints.append(
       Savepoint(
         name: name, settings: session.settings, isReadOnly: isReadOnly, droppedNative: droppedNative,
-        convertedNative: convertedNative, foreignKeys: foreignKeys.state, policyChange: policyChange, memory: memory))
+        convertedNative: convertedNative, foreignKeys: foreignKeys.state, policyChange: policyChange,
+        number: session.cursors.savepointAdded(), memory: memory))
     try storage.addDeferred(.savepoint(name))
   }
 
   var savepointCount: Int { savepoints.count }
+  var innermostSavepoint: Cursors.SavepointNumber? { savepoints.last?.number }
 
   private func position(ofSavepoint name: String) throws -> Int {
     guard let position = savepoints.lastIndex(where: { Name($0.name) == Name(name) }) else {
@@ -324,6 +327,7 @@ final class Transaction {
     (lockedTables, pendingLocks, needsReload) = ([:], [], changesCatalog)
     policyChange = savepoints[position].policyChange
     foreignKeys.restore(savepoints[position].foreignKeys)
+    session.cursors.rollBack(to: savepoints[position].number)
   }
 
   /// Rolls back what cannot be continued after an error: the work since the last savepoint, or all if there is none.

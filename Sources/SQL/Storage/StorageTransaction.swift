@@ -59,6 +59,13 @@ final class StorageTransaction {
     footprint = nil
   }
 
+  /// Takes the statement's snapshot now, unless a read already has.
+  func takeSnapshot() throws {
+    guard exchange(&needsSnapshot, with: false) else { return }
+    deferred.append(.takeSnapshot)
+    try execute([])
+  }
+
   /// Makes the statements in `body` see everything that has committed, at any isolation level.
   func withNewSnapshots<Result>(_ body: () throws -> Result) rethrows -> Result {
     guard isolation != .readCommitted, let beginTimestamp else { return try body() }
@@ -164,6 +171,7 @@ final class StorageTransaction {
   func write(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws {
     guard !changes.isEmpty else { return }
     for change in changes { writtenTables.insert(StateKey.table(of: change.key)) }
+    try session.cursors.noteWrites(changes)
     try addDeferred(.write(changes), bytes: changes.reduce(0) { $0 + $1.key.count + ($1.row?.count ?? 0) + 64 })
   }
 

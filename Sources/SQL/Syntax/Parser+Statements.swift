@@ -114,9 +114,24 @@ extension Parser {
 
   private static func declare(_ declare: PgQuery__DeclareCursorStmt) throws -> Syntax.CursorCommand {
     // The bits are BINARY, SCROLL, NO SCROLL, INSENSITIVE, ASENSITIVE and WITH HOLD, from 1.
-    .declare(
-      string(declare.portalname) ?? "", try query(declare.query.pointee.select_stmt), scrolls: declare.options & 2 != 0,
-      isHeld: declare.options & 32 != 0, isBinary: declare.options & 1 != 0)
+    func has(_ bit: Int32) -> Bool { declare.options & bit != 0 }
+    guard !has(2) || !has(4), !has(8) || !has(16) else {
+      throw SQLError(
+        SQLState("42P11"),
+        "cannot specify both \(has(2) && has(4) ? "SCROLL and NO SCROLL" : "ASENSITIVE and INSENSITIVE")")
+    }
+    let query = try query(declare.query.pointee.select_stmt)
+    let locks = !query.locking.isEmpty
+    guard !locks || !has(2) && !has(32) else {
+      throw SQLError.unsupported("FOR UPDATE or FOR SHARE in a cursor with SCROLL or WITH HOLD")
+    }
+    guard !locks || !has(8) else { throw SQLError(SQLState("42P11"), "an INSENSITIVE cursor cannot lock rows") }
+    for case .modification in query.with?.tables.map(\.statement) ?? [] {
+      throw SQLError.unsupported("a data-modifying statement in the WITH clause of a cursor")
+    }
+    return .declare(
+      string(declare.portalname) ?? "", query, has(2) ? .required : has(4) || locks ? .forbidden : .unspecified,
+      isHeld: has(32), isBinary: has(1))
   }
 
   private static func fetch(_ fetch: PgQuery__FetchStmt) -> Syntax.CursorCommand {

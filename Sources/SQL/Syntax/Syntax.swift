@@ -297,7 +297,10 @@ enum Syntax {
       case relative(Int)
     }
 
-    case declare(String, Query, scrolls: Bool, isHeld: Bool, isBinary: Bool)
+    /// SCROLL, NO SCROLL, or neither.
+    enum Scrolling: Sendable { case required, forbidden, unspecified }
+
+    case declare(String, Query, Scrolling, isHeld: Bool, isBinary: Bool)
     /// FETCH, or MOVE if it returns no rows.
     case fetch(String, Movement, returnsRows: Bool)
     /// Nil means all cursors.
