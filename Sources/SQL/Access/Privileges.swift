@@ -92,7 +92,7 @@ struct Securable: Sendable {
     case .sequence(let it): self.init(.sequence, it.oid, it.name, owner: it.owner, in: database)
     case .system(let table):
       self.init(.table, table.oid, table.name, owner: Role.administratorName, in: database)
-      publicPrivileges = .select
+      if !table.isRestricted { publicPrivileges = .select }
     }
   }
 

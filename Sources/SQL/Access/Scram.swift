@@ -62,6 +62,12 @@ package struct ScramVerifier: Codable, Equatable, Sendable {
     (iterations, salt, storedKey, serverKey) = (count, keys[0], keys[1], keys[2])
   }
 
+  /// The form that `init(text:)` parses.
+  var text: String {
+    let keys = [salt, storedKey, serverKey].map { String(utf8: Base64.standard.encode($0)) }
+    return "\(ScramExchange.mechanism)$\(iterations):\(keys[0])$\(keys[1]):\(keys[2])"
+  }
+
   /// Creates a verifier that no password matches, so that a missing user looks like any other. The same `secret` and user
   /// give the same salt.
   package init(forMissingUser user: String, secret: [UInt8]) {

@@ -18,8 +18,14 @@ extension Binder {
       throw SQLError.noOperator("a comparison", for: parameters[0])
     }
     let converted = try zip(arguments, parameters).map { $1 == .unknown ? $0 : try coerce($0, to: $1) ?? $0 }
-    var call = Expression(.call(function), converted, type: result)
-    if result == .record { call.fields = function.fields }
+    let variant =
+      usesCollations ? try CollationDerivation(of: converted, columns: columns).variant(of: function) : function
+    var call = Expression(.call(variant), converted, type: result)
+    if result == .record {
+      call.fields = function.fields.map {
+        $0.type == .anyElement ? Field($0.name, parameters[0].element ?? $0.type) : $0
+      }
+    }
     return call
   }
 
@@ -28,7 +34,11 @@ extension Binder {
     guard syntax.arguments.count <= 100 else {
       throw SQLError(SQLState("54023"), "cannot pass more than 100 arguments to a function")
     }
-    guard syntax.name.schema ?? "pg_catalog" == "pg_catalog" else {
+    let isFound =
+      FunctionTable.informationSchemaNames.contains(name)
+      ? names.schemas(for: syntax.name).contains { $0.oid == SchemaDescriptor.information.oid }
+      : syntax.name.schema ?? "pg_catalog" == "pg_catalog"
+    guard isFound else {
       throw syntax.name.schema == SchemaDescriptor.information.name
         ? SQLError.unsupported("the function \(syntax.name.description)")
         : SQLError(.undefinedFunction, "function \(syntax.name.description) does not exist")
@@ -47,7 +57,6 @@ extension Binder {
     let order = try syntax.order.map { try comparable(bind($0.expression, in: scope), for: "an ordering") }
     let result = try call(name, arguments + (syntax.isWithinGroup ? order : []))
     guard let function = result.function else { preconditionFailure("the result is a call") }
-    if hasCollations { try ExplicitCollation.common(result.arguments) }
     switch function.body {
     case .aggregate, .window: return try aggregate(function, result, syntax, order: order, in: scope)
     case .rows where scope.level.clause != .select && scope.level.clause != .from:
@@ -111,6 +120,7 @@ extension Binder {
     if let same = calls.first(where: call.isSame) { return reference(same.column) }
     calls.append(call)
     calls[calls.count - 1].column = newColumn(call.function.name, type: call.type, depth: depth)
+    inheritCollation(of: calls[calls.count - 1].column, from: call.arguments)
     return reference(calls[calls.count - 1].column)
   }
 

@@ -24,7 +24,10 @@ extension Binder {
         expression.location = syntax.location
       }
       try count(expression)
-      if hasCollations { expression.collation = try ExplicitCollation.of(expression) }
+      // Each field of a row has its own collation.
+      if usesCollations, expression.operation != .row, expression.operation != .rowComparison {
+        try CollationDerivation(of: expression.arguments, columns: columns).checkExplicit()
+      }
       return expression
     } catch let error as SQLError { throw error.located(at: syntax.location) }
   }
@@ -79,13 +82,10 @@ extension Binder {
       )
     case .cast(let operand, let name): return try cast(operand, to: name, in: scope)
     case .collate(let operand, let name):
-      try Collation.check(name)
       var value = try resolvingUnknown(bound(operand))
-      guard value.type.isCollatable else {
-        throw SQLError(.datatypeMismatch, "collations are not supported by type \(value.type.displayName)")
-      }
-      value.collation = ExplicitCollation(named: name.name)
-      hasCollations = true
+      try Collation.check(appliesTo: value.type)
+      value.collation = try Collation(name)
+      usesCollations = true
       return value
     case .call(let call): return try bind(call, in: scope)
     case .keyword(let keyword, let definition):

@@ -183,8 +183,11 @@ extension Binder {
         throw SQLError.unsupported("an anonymous record in FROM", at: item.location)
       }
       let own = [Field(items.count == 1 ? name : item.columnName?.name ?? "?column?", call.type)]
-      let fields = call.function.flatMap { $0.fields.isEmpty ? nil : $0.fields } ?? own
-      return (call, fields.map { newColumn($0.name, of: name, type: $0.type, depth: scope.depth) })
+      let fields =
+        call.function.flatMap { $0.fields.isEmpty ? nil : call.type == .record ? call.fields : $0.fields } ?? own
+      let ids = fields.map { newColumn($0.name, of: name, type: $0.type, depth: scope.depth) }
+      for id in ids { inheritCollation(of: id, from: [call]) }
+      return (call, ids)
     }
     let plan = Plan(
       .functions(

@@ -31,7 +31,9 @@ extension Binder {
     let ids = try rows[0].indices.map { position in
       let (values, type, modifier) = try unify(rows.map { $0[position] }, in: "VALUES")
       for row in rows.indices { rows[row][position] = values[row] }
-      return newColumn("column\(position + 1)", type: type, modifier: modifier, depth: scope.depth)
+      let id = newColumn("column\(position + 1)", type: type, modifier: modifier, depth: scope.depth)
+      inheritCollation(of: id, from: values)
+      return id
     }
     return BoundQuery(
       plan: Plan(.values(ids, rows: rows)), outputs: ids.map { Output(name: columns[$0].name, value: reference($0)) })
@@ -69,6 +71,7 @@ extension Binder {
       if kind != .union || !isAll { _ = try comparable(values[0]) }
       (left.outputs[position].value, right.outputs[position].value) = (values[0], values[1])
       outputs.append(newColumn(left.outputs[position].name, type: type, modifier: modifier, depth: depth))
+      inheritCollation(of: outputs[position], from: values)
     }
     let (first, second) = (try materialize(left), try materialize(right))
     let plan = Plan(

@@ -26,6 +26,8 @@ extension Binder {
   func bind(_ stored: StoredExpression, in table: TableDescriptor? = nil, columns ids: [ColumnID] = []) throws
     -> Expression
   {
+    // The expression must mean the same wherever the row comes from.
+    for (column, id) in zip(table?.columns ?? [], ids) { setCollation(of: id, from: column) }
     let scope = Scope()
     scope.add(
       Scope.Range(
@@ -43,6 +45,9 @@ extension Binder {
   func stored(_ expression: Expression) throws -> StoredExpression {
     var stored = StoredExpression(text: try Deparser(self, isStored: true).text(expression))
     stored.columns = expression.freeColumns.compactMap { columns[$0].origin?.column }.sorted()
+    if expression.contains(where: { $0.collation != nil }) {
+      try session.require(.second, for: "COLLATE in a stored expression")
+    }
     var objects: Set<OID> = []
     var newType: SQLType?
     expression.forEach { node in
@@ -110,7 +115,7 @@ extension Binder {
     guard let reference = view.references.first(where: { $0.location == name.location }),
       let relation = names.catalog.relation(reference.oid)
     else { throw SQLError(.undefinedTable, "relation \"\(name.description)\" of view \"\(view.name)\" does not exist") }
-    return (relation, reference)
+    return (relation, reference.renumbered(for: relation))
   }
 
   /// Resolves a type's name. Throws 42704, or 0A000 for a type that only PostgreSQL has.

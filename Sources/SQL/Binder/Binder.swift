@@ -33,8 +33,8 @@ final class Binder {
   /// A literal that would mean something else with the default `DateStyle` and `IntervalStyle`.
   var styleDependentLiteral: String?
   var volatileCalls = VolatileCalls()
-  /// Whether a COLLATE clause has occurred.
-  var hasCollations = false
+  /// Whether a COLLATE clause or a column with a collation has been seen. Until then, collations need not be derived.
+  var usesCollations = false
   /// Whether the expression that is being bound comes from the catalog, and so has numbers in place of names.
   var isBindingStored = false
   /// The view whose query is being bound. Its names refer to what they did when it was created.
@@ -73,6 +73,7 @@ final class Binder {
     let result = try query.outputs.map { output -> ResultColumn in
       let value = try resolvingUnknown(output.value)
       var result = ResultColumn(name: output.name, type: value.type, modifier: value.modifier)
+      if usesCollations { result.collation = CollationDerivation(of: [value], columns: columns).collation }
       if let column = output.value.column, let origin = columns[column].origin {
         (result.table, result.column) = (origin.table, origin.column)
       }
@@ -171,7 +172,20 @@ final class Binder {
         name: name, qualifier: qualifier, type: value.type, modifier: value.modifier, fields: value.fields,
         depth: depth,
         origin: value.column.flatMap { columns[$0].origin }))
+    if usesCollations { inheritCollation(of: columns.count - 1, from: [value]) }
     return columns.count - 1
+  }
+
+  func setCollation(of id: ColumnID, from column: ColumnDescriptor) {
+    guard column.collation != nil else { return }
+    columns[id].collation = column.collation
+    usesCollations = true
+  }
+
+  /// Gives a text column the collation of the values from which it is computed.
+  func inheritCollation(of id: ColumnID, from values: [Expression]) {
+    guard usesCollations, Collation(of: columns[id].type) != nil else { return }
+    columns[id].collation = CollationDerivation(of: values, columns: columns).collation
   }
 
   func newColumn(_ name: String, of qualifier: String? = nil, type: SQLType, modifier: Int32 = -1, depth: Int)
@@ -185,6 +199,7 @@ final class Binder {
     table.columns.map { column in
       let id = newColumn(column.name, of: alias, type: column.type, modifier: column.modifier, depth: depth)
       columns[id].origin = (table.oid, column.id)
+      setCollation(of: id, from: column)
       return id
     }
   }

@@ -157,8 +157,9 @@ struct Catalog {
     (directory?.tables ?? []).filter(isVisible).flatMap { Relation.all(of: TableDescriptor(native: $0, context)) }
   }
 
-  var relations: [Relation] { SystemTable.all.map(Relation.system) + stored.relations + nativeRelations }
-  var tables: [TableDescriptor] { relations.compactMap { if case .table(let table) = $0 { table } else { nil } } }
+  var userRelations: [Relation] { stored.relations + nativeRelations }
+  var relations: [Relation] { SystemTable.all.map(Relation.system) + userRelations }
+  var tables: [TableDescriptor] { userRelations.compactMap { if case .table(let table) = $0 { table } else { nil } } }
   var views: [ViewDescriptor] { stored.relations.compactMap { if case .view(let view) = $0 { view } else { nil } } }
   var sequences: [SequenceDescriptor] {
     stored.relations.compactMap { if case .sequence(let sequence) = $0 { sequence } else { nil } }
@@ -186,7 +187,7 @@ struct Catalog {
 
   func relation(_ oid: OID) -> Relation? {
     guard oid >= TableDescriptor.firstNativeOID else {
-      return stored.relation(oid) ?? SystemTable.all.first { $0.oid == oid }.map(Relation.system)
+      return stored.relation(oid) ?? SystemTable.withOID(oid).map(Relation.system)
     }
     let native = directory?.tables.first {
       $0.id.rawValue == (oid - TableDescriptor.firstNativeOID) / 3 && isVisible($0)
@@ -196,7 +197,7 @@ struct Catalog {
 
   func relation(named name: String, in schema: OID) -> Relation? {
     if schema == SchemaDescriptor.system.oid || schema == SchemaDescriptor.information.oid {
-      return SystemTable.all.first { $0.schema == schema && $0.name == name }.map(Relation.system)
+      return SystemTable.named(name).flatMap { $0.schema == schema ? .system($0) : nil }
     }
     if let relation = stored.relation(named: name, in: schema) { return relation }
     guard schema == SchemaDescriptor.standard.oid else { return nil }
@@ -233,8 +234,12 @@ struct NameResolver {
 
   func find(_ name: Syntax.Name) throws -> Relation? {
     try checkDatabase(of: name)
-    let schemas = name.schema.map { catalog.schema(named: $0).map { [$0] } ?? [] } ?? searchedSchemas
-    return schemas.lazy.compactMap { catalog.relation(named: name.name, in: $0.oid) }.first
+    return schemas(for: name).lazy.compactMap { catalog.relation(named: name.name, in: $0.oid) }.first
+  }
+
+  /// Returns the schemas in which a name is looked up, in order.
+  func schemas(for name: Syntax.Name) -> [SchemaDescriptor] {
+    name.schema.map { catalog.schema(named: $0).map { [$0] } ?? [] } ?? searchedSchemas
   }
 
   func findEnum(_ name: Syntax.Name) throws -> EnumType? {
@@ -255,12 +260,10 @@ struct NameResolver {
       && (try? findEnum(Syntax.Name(name: type.descriptor.name)))?.descriptor.oid == type.descriptor.oid
   }
 
-  /// Throws 42P01 if there is no such relation.
+  /// Throws 42P01 if there is no such relation, or 0A000 for a system table that only PostgreSQL has.
   func relation(_ name: Syntax.Name) throws -> Relation {
     if let relation = try find(name) { return relation }
-    if name.schema == SchemaDescriptor.information.name
-      || name.schema ?? "pg_catalog" == "pg_catalog" && name.name.hasPrefix("pg_")
-    {
+    if schemas(for: name).contains(where: { PostgresTables.hasRelation(named: name.name, in: $0.oid) }) {
       throw SQLError.unsupported("the system table \"\(name.description)\"", at: name.location)
     }
     throw SQLError(.undefinedTable, "relation \"\(name.description)\" does not exist", at: name.location)

@@ -7,10 +7,13 @@ struct DatabaseDescriptor: Codable, Hashable, Sendable {
   var name: String
   /// Part of the names of the database's stored tables. Nil for the default database, whose catalog records it.
   var token: String?
+  /// Nil for the default locale. Needs cluster version 2.
+  var customLocale: DatabaseLocale?
 
   /// The default database, which always exists. Its catalog also lists the other databases.
   static let standard = DatabaseDescriptor(oid: 5, name: "filestore")
 
+  var locale: DatabaseLocale { customLocale ?? DatabaseLocale() }
   var catalogName: String { StorageName.prefix + (token.map { $0 + "." } ?? "") + "catalog" }
   var colocationGroup: String { StorageName.prefix + (token ?? name) }
 }
@@ -52,6 +55,8 @@ struct ColumnDescriptor: Codable, Sendable {
   var identity: Identity?
   /// The encoded value in rows that were written before the column was added. Nil stands for null.
   var missingValue: [UInt8]?
+  /// Nil for the default collation. Needs cluster version 2.
+  var collation: Collation?
   var comment: String?
 }
 
@@ -70,6 +75,8 @@ struct IndexDescriptor: Codable, Sendable {
     var expression: StoredExpression?
     /// The name of an operator class other than the default one. It does not change the entries.
     var operatorClass: String?
+    /// The collation that was named for the key. It does not change the entries either. Needs cluster version 2.
+    var collation: Collation?
   }
 
   var oid: OID

@@ -36,14 +36,22 @@ extension FunctionTable {
       let names = try call.session.names()
       return names.catalog.type(call.oid).map { .bool($0.enumeration.map(names.isVisible) ?? true) } ?? .null
     }
-    add("pg_collation_is_visible", [.oid], .bool, .stable) { [100, 950, 951].contains($0.oid) ? .bool(true) : .null }
+    addVisibilityOfBuiltInObjects()
     add("pg_get_userbyid", [.oid], .name, .stable) { call in
       .text(try call.view().roleName(call[0]) ?? "unknown (OID=\(call.oid))")
     }
     add("pg_encoding_to_char", [.int4], .name, .stable) { .text($0[0].int == 6 ? "UTF8" : "") }
+    add("pg_tablespace_location", [.oid], .text, .stable) { call in
+      guard call.oid == 0 || call.oid == SystemTable.defaultTablespace else {
+        throw SQLError(.undefinedObject, "tablespace with OID \(call.oid) does not exist")
+      }
+      return .text("")
+    }
+    addKeywords()
+    addInformationSchemaFunctions()
     addDefinitions()
     add("obj_description shobj_description", [.oid, .name], .text, .stable, optional: 1) { call in
-      let list = call.optional(1).map { name in SystemTable.all.first { $0.name == name.string }?.oid ?? 0 }
+      let list = call.optional(1).map { name in SystemTable.named(name.string)?.oid ?? 0 }
       let comment = try call.view().comments.first {
         $0.object == call.oid && $0.column == 0 && $0.list == list ?? $0.list
       }
@@ -75,7 +83,55 @@ extension FunctionTable {
     add("pg_relation_is_publishable", [.regclass], .bool, .stable) { _ in .bool(false) }
   }
 
+  /// All objects of these kinds are in `pg_catalog`, so they are visible if they exist.
+  private mutating func addVisibilityOfBuiltInObjects() {
+    let kinds: [(name: String, oids: @Sendable () -> [OID])] = [
+      ("collation", { Collation.allCases.map(\.oid) }), ("opclass", { OperatorClass.listed.map(\.oid) }),
+      ("opfamily", { OperatorClass.listed.map(\.oid) }), ("ts_config", { [TextSearchOID.configuration] }),
+      ("ts_dict", { [TextSearchOID.dictionary] }), ("ts_parser", { [TextSearchOID.parser] }),
+      ("ts_template", { [TextSearchOID.template] }), ("conversion", { [] }), ("statistics_obj", { [] }),
+    ]
+    for kind in kinds {
+      add("pg_\(kind.name)_is_visible", [.oid], .bool, .stable) { kind.oids().contains($0.oid) ? .bool(true) : .null }
+    }
+  }
+
+  private mutating func addKeywords() {
+    let fields = [
+      Field("word", .text), Field("catcode", .byte), Field("barelabel", .bool), Field("catdesc", .text),
+      Field("baredesc", .text),
+    ]
+    let categories = [
+      "U": "unreserved", "C": "unreserved (cannot be function or type name)",
+      "T": "reserved (can be function or type name)", "R": "reserved",
+    ]
+    addRows("pg_get_keywords", [], .record, fields: fields) { _ in
+      PostgresTables.keywords.map { keyword -> [Datum] in
+        [
+          .text(keyword.word), .text(keyword.category), .bool(keyword.isBareLabel),
+          categories[keyword.category].map(Datum.text) ?? .null,
+          .text(keyword.isBareLabel ? "can be bare label" : "requires AS"),
+        ]
+      }
+    }
+  }
+
+  /// The functions that belong to `information_schema` instead of `pg_catalog`.
+  static let informationSchemaNames = ["_pg_expandarray"]
+
+  private mutating func addInformationSchemaFunctions() {
+    addRows("_pg_expandarray", [.anyArray], .record, fields: [Field("x", .anyElement), Field("n", .int4)]) { call in
+      call[0].array.elements.enumerated().map { [$1, .integer($0 + 1)] }
+    }
+  }
+
   private mutating func addDefinitions() {
+    add("pg_get_ruledef", [.oid, .bool], .text, .stable, optional: 1) { call in
+      let view = try call.view()
+      guard case .view(let stored)? = view.catalog.relation(call.oid) else { return .null }
+      let name = view.names.displayName(.view(stored), isQualified: call.optional(1)?.isTrue != true)
+      return .text("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO \(name) DO INSTEAD \(try view.definition(stored))")
+    }
     add("pg_get_expr", [.text, .oid, .bool], .text, .stable, optional: 1) { call in
       let (view, stored) = (try call.view(), StoredExpression(text: call[0].string))
       guard let table = view.catalog.table(OID(call[1].int)) else { return .null }

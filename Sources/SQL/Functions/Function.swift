@@ -58,6 +58,11 @@ struct Call {
   var remaining = 0
   /// For an aggregate: pays for the state that it keeps.
   var memory: MemoryReservation?
+  /// Set if the arguments have a collation other than the database's (`CollationDerivation`).
+  var collationLetters: Letters?
+
+  /// The characters that have a case, and that regular expressions treat as letters.
+  var letters: Letters { collationLetters ?? session.letters }
 
   subscript(position: Int) -> Datum { values[position] }
 

@@ -12,7 +12,8 @@ extension FunctionTable {
       try .checked(SimilarPattern($0[0].bytes, escape: $0.optional(1)?.bytes ?? [0x5C]).regularExpression)
     }
     add("substring", [.text, .text, .text], .text) {
-      try SimilarPattern($0[1].bytes, escape: $0[2].bytes).substring(of: $0[0].bytes, $0.session).map(Datum.bytes)
+      try SimilarPattern($0[1].bytes, escape: $0[2].bytes).substring(of: $0[0].bytes, $0.letters, $0.session).map(
+        Datum.bytes)
         ?? .null
     }
     addRegularExpressionFunctions()
@@ -25,13 +26,14 @@ extension FunctionTable {
       add(prefix + "~~", [type, .text], .bool) {
         .bool(try Like.matches($0[0].bytes, $0[1].bytes, isText: true, $0.session) == wanted)
       }
-      add(prefix + "~~*", [type, .text], .bool) {
-        .bool(
-          try Like.matches($0[0].bytes.lowercasedText, $0[1].bytes.lowercasedText, isText: true, $0.session) == wanted)
+      add(prefix + "~~*", [type, .text], .bool) { call in
+        let text = call.letters.lowercased(call[0].bytes)
+        let pattern = call.letters.lowercased(call[1].bytes)
+        return .bool(try Like.matches(text, pattern, isText: true, call.session) == wanted)
       }
       for (suffix, flags) in [("", ""), ("*", "i")] {
         add(prefix + "~" + suffix, [type, .text], .bool) { call in
-          let pattern = try call.session.regularExpressions.expression(call[1].bytes, flags: flags)
+          let pattern = try call.session.regularExpressions.expression(call[1].bytes, flags: flags, call.letters)
           return .bool(try (pattern.match(call[0].bytes[...], call.session) != nil) == wanted)
         }
       }
@@ -131,7 +133,8 @@ extension Call {
     guard allowsGlobal || !isGlobal(flags: position) else {
       throw SQLError.invalidParameter("this function does not support the \"global\" option")
     }
-    let pattern = try session.regularExpressions.expression(self[1].bytes, flags: optional(position)?.string ?? "")
+    let pattern = try session.regularExpressions.expression(
+      self[1].bytes, flags: optional(position)?.string ?? "", letters)
     let text = self[0].bytes
     guard start == 1 || start - 1 <= text.characterCount else { return [] }
     return try pattern.matches(text, from: text.offset(ofCharacter: start - 1), countMax: countMax, session)

@@ -46,15 +46,16 @@ final class RegularExpression {
   private static let largerStacksKiB: [UInt32] = [512, 16 << 10]
 
   /// Throws 2201B for an invalid pattern, and 22023 for an unknown flag. The flag `g` is left to the caller.
-  init(_ pattern: [UInt8], flags: String) throws {
-    var given = RegularExpressionTranslator.Options()
+  init(_ pattern: [UInt8], flags: String, _ letters: Letters) throws {
+    var given = RegularExpressionTranslator.Options(letters: letters)
     for flag in flags.unicodeScalars where try flag != "g" && !given.apply(flag) {
       throw SQLError.invalidParameter("invalid regular expression option: \"\(flag)\"")
     }
     let translation = try RegularExpressionTranslator(pattern, given)
     // ALT_CIRCUMFLEX lets `^` match after a final newline.
-    var options = PCRE2_UTF | PCRE2_UCP | PCRE2_DOTALL | PCRE2_DOLLAR_ENDONLY | PCRE2_ALT_CIRCUMFLEX
-    if translation.options.ignoresCase { options |= PCRE2_CASELESS }
+    var options = PCRE2_UTF | PCRE2_DOTALL | PCRE2_DOLLAR_ENDONLY | PCRE2_ALT_CIRCUMFLEX
+    if letters == .unicode { options |= PCRE2_UCP }
+    if letters == .unicode, translation.options.ignoresCase { options |= PCRE2_CASELESS }
     if translation.options.anchorsAtLines { options |= PCRE2_MULTILINE }
     var error: Int32 = 0
     var offset = 0
@@ -161,6 +162,7 @@ final class RegularExpressionCache {
   private struct Entry {
     let pattern: [UInt8]
     let flags: String
+    let letters: Letters
     let compiled: RegularExpression
     let memory: MemoryReservation
   }
@@ -173,16 +175,19 @@ final class RegularExpressionCache {
 
   init(_ account: MemoryAccount) { self.account = account }
 
-  func expression(_ pattern: [UInt8], flags: String = "") throws -> RegularExpression {
-    if let cached = entries.first(where: { $0.pattern == pattern && $0.flags == flags }) { return cached.compiled }
-    let compiled = try RegularExpression(pattern, flags: flags)
+  func expression(_ pattern: [UInt8], flags: String = "", _ letters: Letters) throws -> RegularExpression {
+    if let cached = entries.first(where: { $0.pattern == pattern && $0.flags == flags && $0.letters == letters }) {
+      return cached.compiled
+    }
+    let compiled = try RegularExpression(pattern, flags: flags, letters)
     let keyBytes = pattern.count + flags.utf8.count
     // Without memory for its entry, the expression is still usable.
     if keyBytes <= Self.patternBytesMax,
       let memory = try? MemoryReservation(account, bytes: keyBytes + compiled.byteCount)
     {
       entries =
-        [Entry(pattern: pattern, flags: flags, compiled: compiled, memory: memory)] + entries.prefix(Self.countMax - 1)
+        [Entry(pattern: pattern, flags: flags, letters: letters, compiled: compiled, memory: memory)]
+        + entries.prefix(Self.countMax - 1)
     }
     return compiled
   }

@@ -6,6 +6,7 @@
 /// backtracks, so it does at most linear work between two callouts, and a callout can end the match.
 struct RegularExpressionTranslator {
   struct Options {
+    var letters: Letters
     var ignoresCase = false
     /// Whether `^` and `$` also match at the ends of lines.
     var anchorsAtLines = false
@@ -13,6 +14,9 @@ struct RegularExpressionTranslator {
     var excludesNewline = false
     var isExpanded = false
     var isLiteral = false
+
+    /// PCRE2 can ignore case only for all of Unicode. To ignore it for ASCII alone, the output lists both cases.
+    var listsBothCases: Bool { ignoresCase && letters == .ascii }
 
     /// Returns false for an unknown letter.
     mutating func apply(_ letter: Unicode.Scalar) throws -> Bool {
@@ -77,7 +81,7 @@ struct RegularExpressionTranslator {
     if !options.isLiteral { try takePrefixes() }
     output.append(Self.callout)
     if self.options.isLiteral {
-      for scalar in rest { append(character: scalar.value) }
+      for scalar in rest { append(atom: scalar.value) }
     } else {
       try translateBranches()
     }
@@ -131,6 +135,25 @@ struct RegularExpressionTranslator {
   private mutating func append(character: UInt32) {
     if let byte = UInt8(exactly: character), byte.isLetter || byte.isDigit { return output.append(byte) }
     output.append("\\x{\(String(character, radix: 16))}")
+  }
+
+  /// Appends a character outside a bracket expression.
+  private mutating func append(atom character: UInt32) {
+    guard options.listsBothCases, UInt8(exactly: character)?.isLetter == true else {
+      return append(character: character)
+    }
+    output.append("[")
+    append(character: character)
+    appendOtherCases(of: character...character)
+    output.append("]")
+  }
+
+  /// Within brackets, appends the other case of each ASCII letter in a range, if the options need that.
+  private mutating func appendOtherCases(of range: ClosedRange<UInt32>) {
+    guard options.listsBothCases else { return }
+    for byte in UInt8(ascii: "A")...UInt8(ascii: "z") where byte.isLetter && range.contains(UInt32(byte)) {
+      output.append(byte ^ 0x20)
+    }
   }
 
   // MARK: - Atoms and quantifiers
@@ -202,14 +225,14 @@ struct RegularExpressionTranslator {
     case ".": output.append(options.excludesNewline ? "[^\\n]" : ".")
     case "\\":
       switch try takeEscape() {
-      case .character(let character): append(character: character)
+      case .character(let character): append(atom: character)
       case .characterClass(let letter): output.append("\\\(letter)")
       case .backReference(let number): try append(backReference: number)
       case .constraint(let constraint):
         output.append(constraint)
         return false
       }
-    default: append(character: first.value)
+    default: append(atom: first.value)
     }
     return true
   }
@@ -236,7 +259,7 @@ struct RegularExpressionTranslator {
       throw Self.invalid("invalid backreference number")
     }
     // Comparing the group's text is as much work as a repetition.
-    output.append(Self.callout + "\\g{\(number)}")
+    output.append(Self.callout + (options.listsBothCases ? "(?i:\\g{\(number)})" : "\\g{\(number)}"))
   }
 
   // MARK: - Escapes and bracket expressions
@@ -284,12 +307,16 @@ struct RegularExpressionTranslator {
     // The first item may be a closing bracket.
     repeat {
       let first = try translateBracketItem()
-      guard startsRangeEnd else { continue }
+      guard startsRangeEnd else {
+        if let first { appendOtherCases(of: first...first) }
+        continue
+      }
       rest.removeFirst()
       output.append("-")
       guard let first, let last = try translateBracketItem(), first <= last, !startsRangeEnd else {
         throw Self.invalid("invalid character range")
       }
+      appendOtherCases(of: first...last)
     } while !take("]")
     output.append("]")
   }
@@ -301,7 +328,8 @@ struct RegularExpressionTranslator {
     if take("[:") {
       let name = String(String.UnicodeScalarView(try takeName(until: ":]")))
       guard Self.classNames.contains(name) else { throw Self.invalid("invalid character class") }
-      output.append("[:\(name):]")
+      let hasCase = name == "lower" || name == "upper"
+      output.append("[:\(hasCase && options.listsBothCases ? "alpha" : name):]")
       return nil
     }
     let character: UInt32

@@ -53,9 +53,9 @@ struct SimilarPattern {
   ///
   /// The first part takes as little as possible, and then the middle part as much as possible. PCRE2 cannot express that
   /// preference for a whole group, so this tries the positions of the two boundaries in that order.
-  func substring(of text: [UInt8], _ session: SessionState) throws -> [UInt8]? {
+  func substring(of text: [UInt8], _ letters: Letters, _ session: SessionState) throws -> [UInt8]? {
     func compiled(_ parts: some Sequence<String>) throws -> RegularExpression {
-      try session.regularExpressions.expression(Array(("^" + parts.map { "(?:\($0))" }.joined() + "$").utf8))
+      try session.regularExpressions.expression(Array(("^" + parts.map { "(?:\($0))" }.joined() + "$").utf8), letters)
     }
     func matches(_ expression: RegularExpression, _ part: ArraySlice<UInt8>) throws -> Bool {
       try session.checkInterruptOccasionally()

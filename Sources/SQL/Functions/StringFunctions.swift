@@ -145,16 +145,9 @@ extension FunctionTable {
   }
 
   private mutating func addTransformations() {
-    add("lower", [.text], .text) { .bytes($0[0].bytes.lowercasedText) }
-    add("upper", [.text], .text) { .bytes([UInt8](scalars: $0[0].bytes.scalars.map(\.uppercased))) }
-    add("initcap", [.text], .text) { call in
-      var isInWord = false
-      let scalars = call[0].bytes.scalars.map { scalar in
-        defer { isInWord = scalar.properties.isAlphabetic || ("0"..."9").contains(scalar) }
-        return isInWord ? scalar.lowercased : scalar.uppercased
-      }
-      return .bytes([UInt8](scalars: scalars))
-    }
+    add("lower", [.text], .text) { .bytes($0.letters.lowercased($0[0].bytes)) }
+    add("upper", [.text], .text) { .bytes($0.letters.uppercased($0[0].bytes)) }
+    add("initcap", [.text], .text) { .bytes($0.letters.capitalized($0[0].bytes)) }
     add("reverse", [.text], .text) { .bytes([UInt8](scalars: $0[0].bytes.scalars.reversed())) }
     add("repeat", [.text, .int4], .text) { call in
       let count = call[0].bytes.isEmpty ? 0 : max(call[1].index, 0)
@@ -294,8 +287,8 @@ extension Array where Element == UInt8 {
 
 extension Unicode.Scalar {
   // Like the C library, these use only mappings to a single character.
-  fileprivate var lowercased: Unicode.Scalar { properties.lowercaseMapping.unicodeScalars.first ?? self }
-  fileprivate var uppercased: Unicode.Scalar {
+  var lowercased: Unicode.Scalar { properties.lowercaseMapping.unicodeScalars.first ?? self }
+  var uppercased: Unicode.Scalar {
     let mapping = properties.uppercaseMapping.unicodeScalars
     return mapping.count == 1 ? mapping.first ?? self : self
   }

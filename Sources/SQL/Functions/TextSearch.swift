@@ -14,13 +14,15 @@ enum TextSearch {
   }
 
   private static func words(in text: [UInt8], _ session: SessionState) throws -> [[UInt8]] {
+    // A locale that knows only ASCII treats every other character as part of a word, as in PostgreSQL.
+    let knowsOnlyASCII = session.letters == .ascii
     let runs = String(utf8: text).unicodeScalars.split {
-      !$0.properties.isAlphabetic && $0.properties.numericType != .decimal
+      ($0.isASCII || !knowsOnlyASCII) && !$0.properties.isAlphabetic && $0.properties.numericType != .decimal
     }
     try SQLLimits.checkArrayLength(runs.count)
     return try runs.map { run in
       try session.checkInterruptOccasionally()
-      return Array(String(run).lowercased().utf8)
+      return knowsOnlyASCII ? String(run).utf8.map(\.lowercased) : Array(String(run).lowercased().utf8)
     }.filter { $0.count <= wordBytesMax }
   }
 

@@ -34,6 +34,11 @@ struct Deparser {
   /// `outer` is the precedence of the enclosing operator.
   private func text(_ expression: Expression, within outer: Int) throws -> String {
     try StackGuard.check()
+    if let collation = expression.collation {
+      var operand = expression
+      operand.collation = nil
+      return "(\(try text(operand, within: 9))\(collation.clause))"
+    }
     let arguments = expression.arguments
     func operand(_ position: Int) throws -> String { try text(arguments[position], within: 9) }
     func wrapped(_ precedence: Int, _ text: String) -> String { isPretty && precedence > outer ? text : "(\(text))" }

@@ -46,13 +46,14 @@ struct Expression: Equatable {
   }
 
   let operation: Operation
-  /// Used only while the statement is bound.
-  var collation = ExplicitCollation.undetermined
   let arguments: [Expression]
   let type: SQLType
   var modifier: Int32
   /// The number of levels, including those of subqueries. It bounds the depth of every recursion over the expression.
   let height: Int32
+  /// The collation of a COLLATE clause. The binder applies it by choosing variants of functions, so it is ignored when
+  /// expressions are compared, planned and evaluated.
+  var collation: Collation?
   /// The fields of a record, if they are known.
   var fields: [Field] = []
   var location = -1
@@ -105,6 +106,7 @@ struct Expression: Equatable {
   func with(_ arguments: [Expression]) -> Expression {
     var copy = Expression(operation, arguments, type: type, modifier: modifier)
     (copy.fields, copy.location) = (fields, location)
+    copy.collation = collation
     return copy
   }
 

@@ -381,6 +381,8 @@ package struct ResultColumn: Equatable, Sendable {
   /// The table and the column from which the values come unchanged, or 0.
   package var table: OID = 0
   package var column: UInt16 = 0
+  /// Nil for the default collation.
+  var collation: Collation?
 }
 
 /// A statement that is ready to run.
@@ -428,4 +430,6 @@ struct ColumnInfo {
   /// The nesting depth of the query that produces it.
   var depth: Int
   var origin: (table: OID, column: UInt16)?
+  /// Nil for the default collation.
+  var collation: Collation?
 }

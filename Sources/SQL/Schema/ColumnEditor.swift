@@ -29,18 +29,16 @@ struct ColumnEditor {
       guard !syntax.isArray else { throw SQLError.unsupported("an array of serial", at: syntax.name.location) }
       syntax.name.name = integer.name
     }
-    let (type, modifier) = try resolve(syntax, hasCollation: column.hasCollation)
+    let (type, modifier) = try Binder(session, names: editor.names).resolve(syntax)
     return ColumnDescriptor(
-      id: id, name: column.name.name, type: type, modifier: modifier, isNotNull: column.isNotNull == true)
+      id: id, name: column.name.name, type: type, modifier: modifier, isNotNull: column.isNotNull == true,
+      collation: try collation(column.type.collation, for: type))
   }
 
-  /// Throws 42804 for a COLLATE clause on a type that is not text.
-  private func resolve(_ syntax: Syntax.TypeName, hasCollation: Bool) throws -> (type: SQLType, modifier: Int32) {
-    let (type, modifier) = try Binder(session, names: editor.names).resolve(syntax)
-    guard !hasCollation || (type.element ?? type).category == .string else {
-      throw SQLError(.datatypeMismatch, "collations are not supported by type \(type.displayName)")
-    }
-    return (type, modifier)
+  /// Returns what is stored for a column's COLLATE clause. Throws 42804 if the type is not text.
+  private func collation(_ named: Collation?, for type: SQLType) throws -> Collation? {
+    if named != nil { try Collation.check(appliesTo: type) }
+    return named == .default ? nil : named
   }
 
   /// Checks the columns of a relation, and keeps their types from being dropped.
@@ -53,6 +51,7 @@ struct ColumnEditor {
       guard seen.insert(column.name).inserted else {
         throw SQLError(.duplicateColumn, "column \"\(column.name)\" specified more than once")
       }
+      if column.collation != nil { try session.require(.second, for: "a column with a collation") }
       guard areStored ? column.type.isStorable : column.type.category != .pseudo else {
         throw SQLError.unsupported("a column of type \(column.type.displayName)")
       }
@@ -188,8 +187,8 @@ struct ColumnEditor {
       guard !changed.contains(position) else {
         throw SQLError(.featureNotSupported, "cannot alter type of column \"\(name)\" twice")
       }
-      (table.columns[position].type, table.columns[position].modifier) = try resolve(
-        change.type, hasCollation: change.hasCollation)
+      (table.columns[position].type, table.columns[position].modifier) = try binder.resolve(change.type)
+      table.columns[position].collation = try collation(change.type.collation, for: table.columns[position].type)
       let source = try change.using.map { try binder.bind($0, in: scope, clause: .transform) } ?? values[position]
       values[position] = try conversion(of: source, to: table.columns[position], of: oid, binder)
       changed.append(position)
@@ -286,7 +285,9 @@ struct ColumnEditor {
       value =
         try binder.coerce(value, to: column.type, modifier: column.type == .interval ? column.modifier : -1) ?? value
     }
-    guard value.constant?.isNull != true else { return }
+    // PostgreSQL stores a null default only if it still has to be converted to the column's type or length.
+    let isConverted = value.type != column.type || column.modifier >= 0 && value.modifier != column.modifier
+    guard value.constant?.isNull != true || isConverted else { return }
     column.defaultValue = try binder.stored(value)
     try editor.depend(on: column.defaultValue?.objects ?? [])
   }

@@ -31,12 +31,20 @@ struct IndexEditor {
     let binder = Binder(editor.session, names: editor.names)
     let (scope, ids) = binder.scope(for: table)
     let keys = try syntax.columns.map { key -> IndexDescriptor.Column in
-      let value = try binder.resolvingUnknown(binder.bind(key.value, in: scope, clause: .index))
+      var value = try binder.resolvingUnknown(binder.bind(key.value, in: scope, clause: .index))
+      // A COLLATE clause around the whole expression belongs to the key.
+      let outermost = value.collation.take()
+      let collation = key.collation ?? outermost
+      if collation != nil {
+        try Collation.check(appliesTo: value.type)
+        try editor.session.require(.second, for: "COLLATE in an index")
+      }
       let id = value.column.flatMap(ids.firstIndex).map { table.columns[$0].id }
       return IndexDescriptor.Column(
         id: id ?? 0, isDescending: key.isDescending, nullsFirst: key.nullsFirst,
         expression: id == nil ? try binder.stored(value) : nil,
-        operatorClass: try key.operatorClass.flatMap { try OperatorClass.named($0, syntax.method).storedName })
+        operatorClass: try key.operatorClass.flatMap { try OperatorClass.named($0, syntax.method).storedName },
+        collation: collation)
     }
     guard label == "idx" || Set(keys.map(\.id)).count == keys.count else {
       throw SQLError(.duplicateColumn, "a column appears twice in a constraint")

@@ -50,7 +50,7 @@ extension SchemaEditor {
     return names.catalog.stored.databases.first { $0.name == name }
   }
 
-  func createDatabase(_ name: String, owner: String) throws {
+  func createDatabase(_ name: String, owner: String, locale: DatabaseLocale) throws {
     try session.access.require("permission denied to create database") {
       $0.isSuperuser || $0.role?.createsDatabases == true
     }
@@ -58,7 +58,10 @@ extension SchemaEditor {
     guard try lockDatabase(name) == nil else {
       throw SQLError(.duplicateDatabase, "database \"\(name)\" already exists")
     }
-    let database = DatabaseDescriptor(oid: try allocateOID(), name: name, token: randomToken())
+    let customLocale = locale == DatabaseLocale() ? nil : locale
+    if customLocale != nil { try session.require(.second, for: "a database with another locale") }
+    let database = DatabaseDescriptor(
+      oid: try allocateOID(), name: name, token: randomToken(), customLocale: customLocale)
     try session.createCatalog(of: database)
     try save(.database(database))
     try ObjectAccess(session).created(Securable(database), owner: owner)

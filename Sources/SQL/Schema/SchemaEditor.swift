@@ -56,7 +56,8 @@ struct SchemaEditor {
     case .comment(let object, let text): try ObjectEditor(self).comment(on: object, text)
     case .drop(let kind, let names, let ifExists, let cascades, _):
       try ObjectDropper(self, cascades: cascades).drop(kind, names, ifExists: ifExists)
-    case .createDatabase(let name, let owner): try createDatabase(name, owner: owner.name(in: session))
+    case .createDatabase(let name, let owner, let locale):
+      try createDatabase(name, owner: owner.name(in: session), locale: locale)
     case .dropDatabase(let name, let ifExists, let forces): try dropDatabase(name, ifExists: ifExists, forces: forces)
     }
     return definition.tag

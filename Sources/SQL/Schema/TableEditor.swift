@@ -204,7 +204,8 @@ extension Array where Element == ResultColumn {
     guard names.count <= count else { throw SQLError(.syntaxError, "too many column names were specified") }
     return enumerated().map {
       ColumnDescriptor(
-        id: UInt16(clamping: $0 + 1), name: $0 < names.count ? names[$0] : $1.name, type: $1.type, modifier: $1.modifier
+        id: UInt16(clamping: $0 + 1), name: $0 < names.count ? names[$0] : $1.name, type: $1.type,
+        modifier: $1.modifier, collation: $1.collation
       )
     }
   }

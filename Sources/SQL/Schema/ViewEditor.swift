@@ -12,6 +12,10 @@ struct ViewEditor {
     try editor.depend(on: dependencies.filter { $0 >= 16_384 })
     var view = try define(columns: columns, text: text)
     guard view.references.map(\.oid) == dependencies else { throw SQLError.droppedConcurrently }
+    if dependencies.contains(where: { SystemTable.withOID($0) != nil }) {
+      // A node of release 1.0 would find the columns by their positions, which have changed since.
+      try editor.session.require(.second, for: "a view of a system table")
+    }
     try ColumnEditor(editor).check(view.columns, areStored: false)
     for column in view.columns where column.type.requiresSecondVersion {
       try editor.session.require(.second, for: "a column of type \(column.type.displayName)")

@@ -64,6 +64,8 @@ final class SessionState: TypeContext {
 
   var isStandby: Bool { engine.directory.isStandby }
   var databaseName: String { database.name }
+  /// The letters of the database on which the session is working.
+  var letters: Letters { (currentTransaction?.database ?? database).locale.letters }
 
   func checkWritable(_ command: String) throws {
     guard transaction.isReadOnly || isStandby else { return }
@@ -254,6 +256,8 @@ final class SessionState: TypeContext {
     let key = name.asciiLowercased
     switch key {
     case "in_hot_standby": return (key, isStandby ? "on" : "off")
+    case "lc_collate": return (key, database.locale.collate)
+    case "lc_ctype": return (key, database.locale.ctype)
     case "server_version": return (key, engine.serverVersion)
     case "session_authorization": return (key, loginUser)
     case "is_superuser": return (key, access.isKnownSuperuser ? "on" : "off")

@@ -179,16 +179,39 @@ extension Parser {
 
   private static func createDatabase(_ create: PgQuery__CreatedbStmt) throws -> Syntax.Definition {
     var owner = Syntax.RoleName.current
-    for option in try options(create.n_options, create.options) {
+    var locale = DatabaseLocale()
+    let options = try options(create.n_options, create.options)
+    guard Set(options.map(\.name)).count == options.count else {
+      throw SQLError(.syntaxError, "conflicting or redundant options")
+    }
+    // LC_COLLATE and LC_CTYPE override LOCALE, wherever they stand.
+    for option in options.filter({ $0.name == "locale" }) + options.filter({ $0.name != "locale" }) {
       guard let value = option.values.first else { continue }
       switch option.name {
-      case "encoding" where Settings.isUTF8(value), "template" where ["template0", "template1"].contains(value): break
       case "owner": owner = .named(value)
-      case "locale", "lc_collate", "lc_ctype": try Collation.check(Syntax.Name(name: value))
+      case "locale", "lc_collate", "lc_ctype":
+        let name = try DatabaseLocale.canonicalName(value, at: option.location)
+        if option.name != "lc_ctype" { locale.collate = name }
+        if option.name != "lc_collate" { locale.ctype = name }
+      case _ where isDefaultOfDatabase(option.name, value): break
       default: throw SQLError.unsupported("CREATE DATABASE with \(option.name) \(value)", at: option.location)
       }
     }
-    return .createDatabase(string(create.dbname) ?? "", owner: owner)
+    return .createDatabase(string(create.dbname) ?? "", owner: owner, locale)
+  }
+
+  /// Whether an option of CREATE DATABASE asks for what every database has anyway.
+  private static func isDefaultOfDatabase(_ option: String, _ value: String) -> Bool {
+    switch option {
+    case "encoding": Settings.isUTF8(value)
+    case "template": value == "template0" || value == "template1"
+    case "locale_provider": value.asciiLowercased == "libc"
+    case "tablespace": value == "pg_default"
+    case "connection_limit": value == "-1"
+    case "allow_connections": TextFormat.boolean(value) == true
+    case "is_template": TextFormat.boolean(value) == false
+    default: false
+    }
   }
 }
 

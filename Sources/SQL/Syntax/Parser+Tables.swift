@@ -74,8 +74,7 @@ extension Parser {
     -> Syntax.Column
   {
     let name = Syntax.Name(name: string(definition.colname) ?? "", location: Int(definition.location))
-    var column = Syntax.Column(name: name, type: try typeName(definition.type_name))
-    column.hasCollation = try hasCollation(definition)
+    var column = Syntax.Column(name: name, type: try collatedType(definition))
     guard string(definition.compression) == nil else { throw unsupported("COMPRESSION", definition.location) }
     guard definition.n_fdwoptions == 0 else { throw unsupported("OPTIONS for a column", definition.location) }
     for item in try columnConstraints(definition) {
@@ -215,9 +214,7 @@ extension Parser {
     case PG_QUERY__ALTER_TABLE_TYPE__AT_AlterColumnType:
       let definition = change.def.pointee.column_def.pointee
       return .setType(
-        Syntax.TypeChange(
-          type: try typeName(definition.type_name), hasCollation: try hasCollation(definition),
-          using: try optionalExpression(definition.raw_default)))
+        Syntax.TypeChange(type: try collatedType(definition), using: try optionalExpression(definition.raw_default)))
     case PG_QUERY__ALTER_TABLE_TYPE__AT_ColumnDefault: return .setDefault(try optionalExpression(change.def))
     case PG_QUERY__ALTER_TABLE_TYPE__AT_SetNotNull: return .setNotNull(true)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropNotNull: return .setNotNull(false)
@@ -231,22 +228,24 @@ extension Parser {
     }
   }
 
-  /// Throws 0A000 for a collation that is not supported.
-  private static func hasCollation(_ definition: PgQuery__ColumnDef) throws -> Bool {
-    guard let clause = definition.coll_clause?.pointee else { return false }
-    try Collation.check(name(words(clause.n_collname, clause.collname)))
-    return true
+  private static func collatedType(_ definition: PgQuery__ColumnDef) throws -> Syntax.TypeName {
+    var type = try typeName(definition.type_name)
+    type.collation = try (definition.coll_clause?.pointee).map {
+      try Collation(name(words($0.n_collname, $0.collname)))
+    }
+    return type
   }
 
   static func indexColumns(_ count: Int, _ items: NodeList) throws -> [Syntax.IndexColumn] {
     try nodes(count, items).map(\.pointee.index_elem.pointee).map { element in
       guard element.n_opclassopts == 0 else { throw unsupported("an operator class with parameters") }
-      if element.n_collation > 0 { try Collation.check(name(words(element.n_collation, element.collation))) }
+      let collation =
+        element.n_collation == 0 ? nil : try Collation(name(words(element.n_collation, element.collation)))
       let order = try sortOrder(element.ordering, element.nulls_ordering)
       return Syntax.IndexColumn(
         value: try string(element.name).map { Syntax.Expression(.column([$0])) } ?? expression(element.expr),
         isDescending: order.isDescending, nullsFirst: order.nullsFirst,
-        operatorClass: try words(element.n_opclass, element.opclass).last)
+        operatorClass: try words(element.n_opclass, element.opclass).last, collation: collation)
     }
   }
 
@@ -277,15 +276,5 @@ extension Parser {
     return .createIndex(
       index, table: try name(create.relation), isConcurrent: create.concurrent != 0,
       ifNotExists: create.if_not_exists != 0)
-  }
-}
-
-enum Collation {
-  /// Throws 0A000 unless the collation sorts by code point.
-  static func check(_ name: Syntax.Name) throws {
-    guard ["default", "C", "POSIX", "C.utf8", "C.UTF-8", "ucs_basic"].contains(name.name) else {
-      throw SQLError.unsupported(
-        "the collation \"\(name.name)\"", hint: "Text is always sorted by code point.", at: name.location)
-    }
   }
 }

@@ -36,7 +36,7 @@ extension Syntax {
     case comment(Object, String?)
     case drop(ObjectKind, [Name], ifExists: Bool, cascades: Bool, isConcurrent: Bool)
     case truncate([Name], restartsIdentity: Bool, cascades: Bool)
-    case createDatabase(String, owner: RoleName)
+    case createDatabase(String, owner: RoleName, DatabaseLocale)
     case dropDatabase(String, ifExists: Bool, forces: Bool)
   }
 
@@ -47,7 +47,6 @@ extension Syntax {
     var isNotNull: Bool?
     var defaultValue: Expression?
     var identity: Identity?
-    var hasCollation = false
   }
 
   struct Identity: Sendable {
@@ -61,6 +60,7 @@ extension Syntax {
     var isDescending = false
     var nullsFirst = false
     var operatorClass: String?
+    var collation: Collation?
   }
 
   struct Index: Sendable {
@@ -108,7 +108,6 @@ extension Syntax {
 
   struct TypeChange: Sendable {
     var type: TypeName
-    var hasCollation: Bool
     var using: Expression?
   }
 

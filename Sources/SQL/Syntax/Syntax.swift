@@ -16,6 +16,8 @@ enum Syntax {
     var name: Name
     var modifiers: [Int] = []
     var isArray = false
+    /// The COLLATE clause of a column's definition.
+    var collation: Collation?
   }
 
   struct Alias: Sendable {

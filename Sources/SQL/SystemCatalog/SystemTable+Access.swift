@@ -2,34 +2,18 @@
 
 extension SystemTable {
   static let accessTables: [SystemTable] = [
-    SystemTable(
-      12_000, "pg_roles",
-      """
-      rolname:name rolsuper:bool rolinherit:bool rolcreaterole:bool rolcreatedb:bool rolcanlogin:bool rolreplication:bool
-      rolconnlimit:int4 rolpassword:text rolvaliduntil:timestamptz rolbypassrls:bool rolconfig:_text oid
-      """
-    ) { view in
-      try view.policy.roles.map { role -> Row in
-        [
-          "rolname": .text(role.name), "rolsuper": .bool(role.isSuperuser), "rolinherit": .bool(role.inherits),
-          "rolcreaterole": .bool(role.createsRoles), "rolcreatedb": .bool(role.createsDatabases),
-          "rolcanlogin": .bool(role.canLogIn), "rolconnlimit": .int(-1),
-          "rolpassword": role.password == nil ? .null : .text("********"),
-          "rolvaliduntil": role.validUntil.map(Datum.int) ?? .null, "oid": SystemView.roleOID(role.name),
-        ]
-      }
+    SystemTable("pg_authid") { try $0.policy.roles.map { roleRow($0, password: $0.password?.text) } },
+    SystemTable("pg_roles", oid: 12_000) { view in
+      try view.policy.roles.map { roleRow($0, password: $0.password == nil ? nil : hiddenPassword) }
     },
-    SystemTable(12_050, "pg_user", "usename:name usesysid usecreatedb:bool usesuper:bool valuntil:timestamptz") {
-      view in
-      try view.policy.roles.filter(\.canLogIn).map { role -> Row in
-        [
-          "usename": .text(role.name), "usesysid": SystemView.roleOID(role.name),
-          "usecreatedb": .bool(role.createsDatabases),
-          "usesuper": .bool(role.isSuperuser), "valuntil": role.validUntil.map(Datum.int) ?? .null,
-        ]
-      }
+    SystemTable("pg_shadow") {
+      try $0.policy.roles.filter(\.canLogIn).map { userRow($0, password: $0.password?.text) }
     },
-    SystemTable(1261, "pg_auth_members", "roleid member grantor admin_option:bool") { view in
+    SystemTable("pg_user", oid: 12_050) { view in
+      try view.policy.roles.filter(\.canLogIn).map { userRow($0, password: hiddenPassword) }
+    },
+    SystemTable("pg_group", rows: groups),
+    SystemTable("pg_auth_members") { view in
       try view.policy.roles.flatMap { role in
         role.memberships.map { membership -> Row in
           [
@@ -39,7 +23,7 @@ extension SystemTable {
         }
       }
     },
-    SystemTable(826, "pg_default_acl", "oid defaclrole defaclnamespace defaclobjtype:char defaclacl:_text") { view in
+    SystemTable("pg_default_acl") { view in
       let lists = try view.policy.lists.map(\.value).filter { $0.database == view.session.database.oid }
       return lists.filter { $0.defaultsSchema != nil }.enumerated().map { number, list -> Row in
         [
@@ -50,38 +34,59 @@ extension SystemTable {
         ]
       }
     },
-    SystemTable(13_050, "table_privileges", in: .information, privilegeColumns, rows: tablePrivileges),
-    SystemTable(13_051, "role_table_grants", in: .information, privilegeColumns, rows: tablePrivileges),
+    SystemTable("pg_init_privs", rows: initialPrivileges),
   ]
 
-  private static let privilegeColumns =
-    "grantor:name grantee:name table_catalog:name table_schema:name table_name:name privilege_type:text is_grantable:text"
+  private static let hiddenPassword = "********"
 
-  @Sendable private static func tablePrivileges(_ view: SystemView) throws -> [Row] {
-    let policy = try view.policy
-    var rows: [Row] = []
-    for relation in view.catalog.relations where [.table, .view].contains(relation.kind) {
-      if case .system = relation { continue }
-      let list = policy.list(of: view.session.securable(relation))
-      for item in list.items {
-        rows += Privileges.all.filter { item.privileges.contains($0.privilege) }.map { privilege, name, _ -> Row in
-          [
-            "grantor": .text(item.grantor),
-            "grantee": .text(item.grantee == AccessList.Item.everyone ? "PUBLIC" : item.grantee),
-            "table_catalog": .text(view.session.databaseName),
-            "table_schema": view.schemaName(relation.identity.schema),
-            "table_name": .text(relation.identity.name), "privilege_type": .text(name),
-            "is_grantable": .text(item.grantee == list.owner || item.grantable.contains(privilege) ? "YES" : "NO"),
-          ]
-        }
-      }
+  private static func roleRow(_ role: Role, password: String?) -> Row {
+    [
+      "oid": SystemView.roleOID(role.name), "rolname": .text(role.name), "rolsuper": .bool(role.isSuperuser),
+      "rolinherit": .bool(role.inherits), "rolcreaterole": .bool(role.createsRoles),
+      "rolcreatedb": .bool(role.createsDatabases), "rolcanlogin": .bool(role.canLogIn), "rolconnlimit": .int(-1),
+      "rolpassword": password.map(Datum.text) ?? .null, "rolvaliduntil": role.validUntil.map(Datum.int) ?? .null,
+    ]
+  }
+
+  private static func userRow(_ role: Role, password: String?) -> Row {
+    [
+      "usename": .text(role.name), "usesysid": SystemView.roleOID(role.name),
+      "usecreatedb": .bool(role.createsDatabases), "usesuper": .bool(role.isSuperuser),
+      "passwd": password.map(Datum.text) ?? .null, "valuntil": role.validUntil.map(Datum.int) ?? .null,
+    ]
+  }
+
+  @Sendable private static func groups(_ view: SystemView) throws -> [Row] {
+    let roles = try view.policy.roles
+    // Never iterated.
+    var members: [String: [Datum]] = [:]
+    for role in roles {
+      for membership in role.memberships { members[membership.role, default: []].append(SystemView.roleOID(role.name)) }
     }
-    return rows
+    return roles.filter { !$0.canLogIn }.map { group -> Row in
+      [
+        "groname": .text(group.name), "grosysid": SystemView.roleOID(group.name),
+        "grolist": .list(members[group.name] ?? [], of: .oid),
+      ]
+    }
+  }
+
+  /// Lists the privileges that the built-in schemas and tables start with. pg_dump writes only the changes from them.
+  @Sendable private static func initialPrivileges(_ view: SystemView) -> [Row] {
+    func row(_ oid: OID, in list: OID, _ object: Securable) -> Row? {
+      guard let privileges = SystemView.initialAccessList(of: object) else { return nil }
+      return ["objoid": .integer(oid), "classoid": .integer(list), "privtype": .text("i"), "initprivs": privileges]
+    }
+    let schemas = [SchemaDescriptor.system, .standard, .information].filter { view.catalog.schema($0.oid) != nil }
+    return schemas.compactMap { row($0.oid, in: SystemOID.namespace, view.session.securable($0)) }
+      + all.compactMap { row($0.oid, in: SystemOID.relation, view.session.securable(.system($0))) }
   }
 }
 
 extension SystemView {
   var policy: AccessPolicy { get throws { try session.access.currentPolicy() } }
+
+  var principal: Principal { get throws { Principal(session.user, in: try policy) } }
 
   static func roleOID(_ name: String) -> Datum { .integer(Role.oid(name)) }
 
@@ -90,8 +95,16 @@ extension SystemView {
 
   func owner(of relation: Relation) throws -> String { try policy.owner(of: session.securable(relation)) }
 
-  /// Returns the object's access list, which is null until the first GRANT or REVOKE.
-  func accessList(of object: Securable) throws -> Datum { try policy[object.key]?.list?.datum ?? .null }
+  /// Returns the object's access list. Null stands for the default privileges of its kind.
+  func accessList(of object: Securable) throws -> Datum {
+    try policy[object.key]?.list?.datum ?? Self.initialAccessList(of: object) ?? .null
+  }
+
+  /// Returns nil unless this is a built-in object that starts with more than the default privileges of its kind.
+  static func initialAccessList(of object: Securable) -> Datum? {
+    guard !object.publicPrivileges.isEmpty, let owner = object.owner else { return nil }
+    return AccessList(initialFor: object, owner: owner).datum
+  }
 }
 
 extension AccessList {

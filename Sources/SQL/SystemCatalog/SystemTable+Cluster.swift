@@ -1,34 +1,28 @@
 // The system tables that describe the cluster and the session.
 
 extension SystemTable {
+  /// PostgreSQL's number for UTF-8.
+  static let utf8Encoding = Datum.int(6)
+  static let defaultTablespace: OID = 1663
+
   static let clusterTables: [SystemTable] = [
-    SystemTable(
-      1262, "pg_database",
-      """
-      oid datname:name datdba encoding:int4 datlocprovider:char datistemplate:bool datallowconn:bool datconnlimit:int4 dattablespace
-      datcollate:text datctype:text daticulocale:text datacl:_text
-      """
-    ) { view in
+    SystemTable("pg_database") { view in
       try view.session.databases().map { database -> Row in
         [
           "oid": .integer(database.oid), "datname": .text(database.name),
           "datdba": SystemView.roleOID(try view.policy.owner(of: Securable(database))),
-          "datacl": try view.accessList(of: Securable(database)),
-          "encoding": .int(6),
+          "datacl": try view.accessList(of: Securable(database)), "encoding": utf8Encoding,
           "datlocprovider": .text("c"), "datallowconn": .bool(true), "datconnlimit": .int(-1),
-          "dattablespace": .int(1663),
-          "datcollate": .text("C.UTF-8"), "datctype": .text("C.UTF-8"),
+          "dattablespace": .integer(defaultTablespace),
+          "datcollate": .text(database.locale.collate), "datctype": .text(database.locale.ctype),
         ]
       }
     },
-    SystemTable(1213, "pg_tablespace", "oid spcname:name spcowner spcacl:_text spcoptions:_text") { _ in
-      [["oid": .int(1663), "spcname": .text("pg_default"), "spcowner": owner]]
+    SystemTable("pg_tablespace") { _ in
+      [["oid": .integer(defaultTablespace), "spcname": .text("pg_default"), "spcowner": owner]]
     },
     ParameterListing.table,
-    SystemTable(
-      12_005, "pg_stat_progress_create_index",
-      "pid:int4 datid datname:name relid index_relid command:text phase:text tuples_total:int8 tuples_done:int8",
-      rows: indexBuilds),
+    SystemTable("pg_stat_progress_create_index", oid: 12_005, rows: indexBuilds),
   ]
 
   /// The total is an estimate, and 0 for a table that has not been analyzed.

@@ -1,65 +1,34 @@
 extension SystemTable {
-  /// The tables for kinds of objects that cannot be created in FileStore. Clients such as pg_dump query them anyway.
+  /// The tables for kinds of objects that FileStore neither has built in nor can create. A table must leave this list
+  /// when its feature is added.
   static let emptyTables: [SystemTable] =
-    ([
-      (
-        1417, "pg_foreign_server",
-        "oid srvname:name srvowner srvfdw srvtype:text srvversion:text srvacl:_text srvoptions:_text"
-      ),
-      (
-        2328, "pg_foreign_data_wrapper",
-        "oid fdwname:name fdwowner fdwhandler fdwvalidator fdwacl:_text fdwoptions:_text"
-      ),
-      (2396, "pg_shdescription", "objoid classoid description:text"),
-      (2602, "pg_amop", "oid amopfamily"),
-      (2603, "pg_amproc", "oid amprocfamily"),
-      (2607, "pg_conversion", "oid conname:name connamespace conowner"),
-      (2611, "pg_inherits", "inhrelid inhparent inhseqno:int4 inhdetachpending:bool"),
-      (
-        2620, "pg_trigger",
-        "oid tgrelid tgparentid tgname:name tgfoid tgtype:int2 tgenabled:char tgisinternal:bool tgconstraint"
-      ),
-      (2753, "pg_opfamily", "oid opfmethod opfname:name opfnamespace opfowner"),
-      (2995, "pg_largeobject_metadata", "oid lomowner lomacl:_text"),
-      (
-        3079, "pg_extension",
-        "oid extname:name extowner extnamespace extrelocatable:bool extversion:text extconfig:_oid extcondition:_text"
-      ),
-      (3118, "pg_foreign_table", "ftrelid ftserver ftoptions:_text"),
-      (
-        3256, "pg_policy",
-        "oid polname:name polrelid polcmd:char polpermissive:bool polroles:_oid polqual:text polwithcheck:text"
-      ),
-      (3350, "pg_partitioned_table", "partrelid partstrat:char partnatts:int2 partdefid partclass:oidvector"),
-      (
-        3381, "pg_statistic_ext",
-        "oid stxrelid stxname:name stxnamespace stxowner stxstattarget:int4 stxkeys:int2vector stxkind:_char"
-      ),
-      (3394, "pg_init_privs", "objoid classoid objsubid:int4 privtype:char initprivs:_text"),
-      (3466, "pg_event_trigger", "oid evtname:name evtevent:name evtowner evtfoid evtenabled:char evttags:_text"),
-      (3541, "pg_range", "rngtypid rngsubtype rngmultitypid rngcollation"),
-      (3576, "pg_transform", "oid trftype trflang trffromsql:regproc trftosql:regproc"),
-      (3600, "pg_ts_dict", "oid dictname:name dictnamespace dictowner dicttemplate dictinitoption:text"),
-      (
-        3601, "pg_ts_parser",
-        "oid prsname:name prsnamespace prsstart:regproc prstoken:regproc prsend:regproc prsheadline:regproc prslextype:regproc"
-      ),
-      (3602, "pg_ts_config", "oid cfgname:name cfgnamespace cfgowner cfgparser"),
-      (3764, "pg_ts_template", "oid tmplname:name tmplnamespace tmplinit:regproc tmpllexize:regproc"),
-      (
-        6100, "pg_subscription",
-        """
-        oid subdbid subname:name subowner subenabled:bool subbinary:bool substream:bool subtwophasestate:char subdisableonerr:bool
-        subconninfo:text subslotname:name subsynccommit:text subpublications:_text
-        """
-      ),
-      (
-        6104, "pg_publication",
-        "oid pubname:name pubowner puballtables:bool pubinsert:bool pubupdate:bool pubdelete:bool pubtruncate:bool pubviaroot:bool"
-      ),
-      (6106, "pg_publication_rel", "oid prpubid prrelid prqual:text prattrs:int2vector"),
-      (6237, "pg_publication_namespace", "oid pnpubid pnnspid"),
-      (12_006, "pg_seclabels", "objoid classoid objsubid:int4 provider:text label:text"),
-      (12_007, "pg_matviews", "schemaname:name matviewname:name matviewowner:name ispopulated:bool definition:text"),
-    ] as [(OID, String, String)]).map { SystemTable($0, $1, $2) { _ in [] } }
+    [
+      // Extensions, and the functions that implement conversions, transforms and operator classes.
+      "pg_extension pg_available_extensions pg_available_extension_versions pg_conversion pg_transform pg_amproc",
+      "transforms",
+      // Foreign data.
+      "pg_foreign_data_wrapper pg_foreign_server pg_foreign_table pg_user_mapping pg_user_mappings column_options",
+      "foreign_data_wrappers foreign_data_wrapper_options foreign_servers foreign_server_options foreign_tables",
+      "foreign_table_options user_mappings user_mapping_options",
+      // Inheritance, partitions, rules other than those of views, row-level security and generated columns.
+      "pg_inherits pg_partitioned_table pg_rules pg_policy pg_policies column_column_usage",
+      // Triggers, and user-defined functions. Foreign keys are not implemented by triggers.
+      "pg_trigger pg_event_trigger triggers triggered_update_columns pg_stat_user_functions",
+      "pg_stat_xact_user_functions check_constraint_routine_usage view_routine_usage routine_column_usage",
+      "routine_routine_usage routine_sequence_usage routine_table_usage",
+      // Ranges, domains and composite types.
+      "pg_range domains domain_constraints domain_udt_usage column_domain_usage user_defined_types attributes",
+      // Large objects, extended statistics and prepared transactions.
+      "pg_largeobject pg_largeobject_metadata pg_statistic_ext pg_statistic_ext_data pg_stats_ext pg_stats_ext_exprs",
+      "pg_prepared_xacts",
+      // Security labels, comments on databases and roles, their own settings, and privileges on parameters.
+      "pg_seclabel pg_shseclabel pg_shdescription pg_db_role_setting pg_parameter_acl",
+      // Logical replication.
+      "pg_publication pg_publication_rel pg_publication_namespace pg_publication_tables pg_subscription",
+      "pg_subscription_rel pg_stat_subscription pg_stat_subscription_stats pg_replication_slots",
+      "pg_stat_replication_slots pg_replication_origin pg_replication_origin_status",
+    ].flatMap { $0.split(separator: " ") }.map { SystemTable(String($0)) { _ in [] } } + [
+      SystemTable("pg_seclabels", oid: 12_006) { _ in [] },
+      SystemTable("pg_matviews", oid: 12_007) { _ in [] },
+    ]
 }

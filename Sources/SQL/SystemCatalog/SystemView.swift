@@ -30,6 +30,14 @@ struct SystemView {
     return comments
   }
 
+  /// Defaults have no stored OID. They are numbered, so an OID is only stable while the catalog does not change.
+  var defaults: [(oid: OID, table: OID, column: UInt16, value: StoredExpression)] {
+    catalog.tables.flatMap { table in
+      table.columns.compactMap { column in column.shownDefault.map { (table.oid, column.id, $0) } }
+    }
+    .enumerated().map { (0x5000_0000 + OID($0), $1.0, $1.1, $1.2) }
+  }
+
   // MARK: - Expressions
 
   private func bind(_ stored: StoredExpression, in table: TableDescriptor?, isPretty: Bool) throws -> (
@@ -67,6 +75,43 @@ struct SystemView {
     }
   }
 
+  /// Returns the key columns and the included columns of an index, as those of a relation. An expression is named
+  /// after its function, and a name that repeats gets a number.
+  func columns(of index: IndexDescriptor, in table: TableDescriptor) throws -> [ColumnDescriptor] {
+    var columns: [ColumnDescriptor] = []
+    for key in index.columns + index.included.map({ IndexDescriptor.Column(id: $0) }) {
+      let source = try source(of: key, in: table)
+      var name = source.name
+      var number = 0
+      while columns.contains(where: { $0.name == name }) {
+        number += 1
+        name = source.name + String(number)
+      }
+      var column = ColumnDescriptor(
+        id: UInt16(columns.count + 1), name: name, type: source.type, modifier: source.modifier)
+      column.collation = key.collation ?? source.collation
+      columns.append(column)
+    }
+    return columns
+  }
+
+  /// Describes the column or the expression that an index stores.
+  private func source(of key: IndexDescriptor.Column, in table: TableDescriptor) throws -> ColumnDescriptor {
+    guard let stored = key.expression else { return table.column(key.id) }
+    let (expression, deparser) = try bind(stored, in: table, isPretty: false)
+    let name = try Parser.expression(text: deparser.text(expression)).columnName?.name ?? "expr"
+    var column = ColumnDescriptor(id: 0, name: name, type: expression.type, modifier: expression.modifier)
+    column.collation = CollationDerivation(of: [expression], columns: deparser.columns).collation
+    return column
+  }
+
+  /// Returns the COLLATE clause of an index's key, which is empty if the key has that collation anyway.
+  private func collateClause(of key: IndexDescriptor.Column, in table: TableDescriptor) throws -> String {
+    guard let collation = key.collation else { return "" }
+    let source = try source(of: key, in: table)
+    return collation == source.collation ?? Collation(of: source.type) ? "" : collation.clause
+  }
+
   private func list(_ ids: [UInt16], of table: TableDescriptor) -> String {
     "(" + ids.map { Quoting.identifier(table.column($0).name) }.joined(separator: ", ") + ")"
   }
@@ -78,7 +123,8 @@ struct SystemView {
   func definition(_ index: IndexDescriptor, of table: TableDescriptor, isPretty: Bool = false) throws -> String {
     let columns = try zip(keys(of: index, in: table, isPretty: isPretty), index.columns).map { key, column in
       let nulls = column.nullsFirst == column.isDescending ? "" : column.nullsFirst ? " NULLS FIRST" : " NULLS LAST"
-      return key.text + (column.operatorClass.map { " " + $0 } ?? "") + (column.isDescending ? " DESC" : "") + nulls
+      let options = (column.operatorClass.map { " " + $0 } ?? "") + (column.isDescending ? " DESC" : "") + nulls
+      return try key.text + collateClause(of: column, in: table) + options
     }
     let predicate = try index.predicate.map { " WHERE " + (try display($0, in: table, isPretty: isPretty)) }
     return [
@@ -92,8 +138,7 @@ struct SystemView {
   func constraintDefinition(_ oid: OID, isPretty: Bool) throws -> String? {
     for table in catalog.tables {
       if let check = table.checks.first(where: { $0.oid == oid }) {
-        return "CHECK (\(try display(check.expression, in: table, isPretty: isPretty)))"
-          + (check.isNoInherit == true ? " NO INHERIT" : "") + (check.isValidated ? "" : " NOT VALID")
+        return try definition(check, of: table, isPretty: isPretty)
       }
       if let key = table.foreignKeys.first(where: { $0.oid == oid }) { return definition(key, of: table) }
       guard let index = table.allIndexes.first(where: { $0.constraint == oid }) else { continue }
@@ -101,6 +146,11 @@ struct SystemView {
       return "\(kind) \(list(index.columns.map(\.id), of: table))" + includeClause(index, of: table)
     }
     return nil
+  }
+
+  func definition(_ check: CheckDescriptor, of table: TableDescriptor, isPretty: Bool) throws -> String {
+    "CHECK (\(try display(check.expression, in: table, isPretty: isPretty)))"
+      + (check.isNoInherit == true ? " NO INHERIT" : "") + (check.isValidated ? "" : " NOT VALID")
   }
 
   private func definition(_ key: ForeignKeyDescriptor, of table: TableDescriptor) -> String? {
@@ -146,7 +196,7 @@ struct SystemView {
   private func currentText(of reference: ViewDescriptor.Reference, named name: String, in view: ViewDescriptor)
     -> String?
   {
-    guard let old = reference.columns else {
+    guard let old = catalog.relation(reference.oid).flatMap({ reference.renumbered(for: $0).columns }) else {
       return catalog.type(reference.oid).map { names.displayName($0, modifier: -1) }
     }
     guard let relation = catalog.relation(reference.oid) else { return nil }

@@ -15,6 +15,13 @@ struct EnumDescriptor: Codable, Sendable {
 
   static let rankDistance: Int64 = 1 << 40
   static let labelsMax = 10_000
+
+  /// The labels' values of `pg_enum.enumsortorder`. The original labels have 1, 2 and so on, and one that was added
+  /// between two others has their mean. If a `real` cannot tell two of them apart, all labels are numbered again.
+  var sortOrders: [Float] {
+    let orders = labels.map { Float(Double($0.rank) / Double(Self.rankDistance) + 1) }
+    return zip(orders, orders.dropFirst()).allSatisfy(<) ? orders : labels.indices.map { Float($0 + 1) }
+  }
 }
 
 /// An enum type in one version of the catalog.

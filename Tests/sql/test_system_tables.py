@@ -1,0 +1,80 @@
+"""Compares the system tables and psql's describing commands with PostgreSQL's."""
+
+import subprocess
+import unittest
+
+import postgres
+import reference
+import system_tables
+from client import Database
+from connection import Connection
+
+# The types of PostgreSQL's catalog for which FileStore has stand-ins: aclitem[], anyarray, inet, pg_dependencies, pg_lsn,
+# pg_mcv_list, pg_ndistinct, pg_node_tree and xid.
+SUBSTITUTED_TYPES = {1034, 2277, 869, 3402, 3220, 5017, 3361, 194, 28}
+ADDED_COLUMNS = {"pg_stat_activity": ("node",)}
+REQUIRED = """pg_attribute pg_authid pg_class pg_constraint pg_database pg_db_role_setting pg_depend pg_index pg_sequences
+    pg_shseclabel pg_tables check_constraints columns table_constraints tables triggers""".split()
+
+SCHEMA = """
+    create type mood as enum ('sad', 'fine');
+    create table owner (id serial primary key, name text collate "C" unique, mood mood default 'fine');
+    create table pet (id int generated always as identity primary key, owner int references owner, age int check (age > 0) no inherit);
+    create index on pet (abs(age), owner desc);
+    create view owners as select id from owner;
+    comment on table pet is 'Animals'"""
+# The output of these commands is the same as PostgreSQL's.
+SAME_COMMANDS = [r"\d", r"\dt", r"\di", r"\ds", r"\dv", r"\dm", r"\dn+", r"\dp", r"\dT+", r"\dD+", r"\dE", r"\dd", r"\drds", r"\ddp",
+                 r"\dy", r"\dX", r"\dRp", r"\dRs", r"\des+", r"\deu", r"\dew+", r"\det", r"\dl", r"\dP", r"\dO", r"\dF+ nothing",
+                 r"\d owner", r"\d+ owner", r"\d pet", r"\d pet_abs_owner_idx", r"\d owner_id_seq", r"\d owners"]
+# These describe the installation, or need sizes.
+OTHER_COMMANDS = [r"\l", r"\l+", r"\du+", r"\dx", r"\dx+", r"\db", r"\db+", r"\dt+", r"\di+", r"\d+ owners", r"\dA+", r"\dAc+", r"\dAf+",
+                  r"\dAo", r"\dAp", r"\dc", r"\dC", r"\da", r"\df+", r"\do", r"\dL+", r"\dF", r"\dFd+", r"\dFp", r"\dFt+", r"\dOS+",
+                  r"\dP+", r"\dconfig", r"\dtS", r"\d pg_class", r"\sv owners"]
+
+
+class Catalog(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.server = postgres.connection_string(Database(cls.addClassCleanup).cluster)
+        cls.reference = reference.start(cls.addClassCleanup)
+        for settings in (cls.server, cls.reference):
+            Connection(settings).require(SCHEMA)
+
+    def test_the_generated_names_are_those_of_postgresql(self):
+        self.assertEqual(system_tables.GENERATED.read_text(), system_tables.generate(Connection(self.reference)))
+
+    def test_each_system_table_has_all_columns_or_is_unsupported(self):
+        server, original = Connection(self.server), Connection(self.reference)
+        supported = []
+        for schema, name in system_tables.tables(original):
+            with self.subTest(name):
+                found = server.run(f"select * from {schema}.{name}")
+                if found.state == "0A000":
+                    continue
+                self.assertIsNone(found.state, found.message)
+                supported.append(name)
+                expected = original.require(f"select * from {schema}.{name} limit 0")
+                self.assertEqual(found.names, expected.names + ADDED_COLUMNS.get(name, ()))
+                for column, kind, wanted in zip(expected.names, found.types, expected.types):
+                    if wanted not in SUBSTITUTED_TYPES and column != "stxdexpr":
+                        self.assertEqual(kind, wanted, column)
+        self.assertEqual([name for name in REQUIRED if name not in supported], [])
+
+    def test_keywords(self):
+        query = "select * from pg_get_keywords() order by word"
+        self.assertEqual(Connection(self.server).require(query), Connection(self.reference).require(query))
+
+    def psql(self, settings, command):
+        done = subprocess.run(["psql", "-X", "--set=VERBOSITY=sqlstate", "-c", command, settings], capture_output=True, text=True)
+        return done.stdout + done.stderr
+
+    def test_psql_describes_objects_as_on_postgresql(self):
+        for command in SAME_COMMANDS:
+            with self.subTest(command):
+                self.assertEqual(self.psql(self.server, command), self.psql(self.reference, command))
+
+    def test_the_other_commands_of_psql_work_or_are_unsupported(self):
+        for command in OTHER_COMMANDS:
+            with self.subTest(command):
+                self.assertNotRegex(self.psql(self.server, command), r"ERROR:  (?!0A000)|error:")
