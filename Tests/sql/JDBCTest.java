@@ -8,7 +8,7 @@ import org.postgresql.PGConnection;
 import org.postgresql.util.PGInterval;
 import org.postgresql.util.PGobject;
 
-/** Uses every type, prepared statements, batches, savepoints and COPY. Connects as libpq's environment variables say. */
+/** Uses every type, prepared statements, batches, savepoints, COPY and metadata. Connects as libpq's environment variables say. */
 public class JDBCTest {
   public static void main(String[] arguments) throws Exception {
     Map<String, String> env = System.getenv();
@@ -24,6 +24,7 @@ public class JDBCTest {
         {"uuid", new UUID(1, 2)}, {"json", object("json", "{\"b\":1}")}, {"jsonb", object("jsonb", "{\"a\": 1}")},
         {"integer[]", new Integer[] {1, null}}, {"text[]", new String[] {"a b", "\""}}};
       for (Object[] pair : values) roundTrip(connection, (String) pair[0], pair[1]);
+      readMetadata(connection);
       useTransactions(connection);
     }
   }
@@ -41,6 +42,37 @@ public class JDBCTest {
         check(Objects.deepEquals(found, value), type + " came back as " + found);
       }
     }
+  }
+
+  static void readMetadata(Connection connection) throws SQLException {
+    connection.createStatement().execute("create table shelf (x int, room text, place int, primary key (place, room));"
+        + "create table book (id int primary key, title text, place int, room text,"
+        + "  constraint stands foreign key (place, room) references shelf on delete cascade);"
+        + "create unique index by_title on book (lower(title), place desc) where place > 0");
+    DatabaseMetaData metadata = connection.getMetaData();
+    checkRows(metadata.getPrimaryKeys(null, "public", "shelf"), "COLUMN_NAME KEY_SEQ PK_NAME",
+        "place 1 shelf_pkey", "room 2 shelf_pkey");
+    checkRows(metadata.getIndexInfo(null, "public", "book", false, true), "INDEX_NAME COLUMN_NAME ASC_OR_DESC FILTER_CONDITION",
+        "book_pkey id A null", "by_title lower(title) A (place > 0)", "by_title place D (place > 0)");
+    String reference = "FK_NAME FKCOLUMN_NAME PKTABLE_NAME PKCOLUMN_NAME KEY_SEQ DELETE_RULE PK_NAME";
+    String[] references = {"stands place shelf place 1 0 shelf_pkey", "stands room shelf room 2 0 shelf_pkey"};
+    checkRows(metadata.getImportedKeys(null, "public", "book"), reference, references);
+    checkRows(metadata.getExportedKeys(null, "public", "shelf"), reference, references);
+    checkRows(metadata.getBestRowIdentifier(null, "public", "book", 0, false), "COLUMN_NAME TYPE_NAME", "id int4");
+    checkRows(metadata.getColumns(null, "public", "shelf", "%"), "COLUMN_NAME IS_NULLABLE", "x YES", "room NO", "place NO");
+    List<String> keywords = List.of(metadata.getSQLKeywords().split(","));
+    check(keywords.contains("ilike") && !keywords.contains("select"), "the keywords are " + keywords);
+  }
+
+  /** Compares some columns of a result. Both their names and the values of a row are separated by spaces. */
+  static void checkRows(ResultSet rows, String columns, String... expected) throws SQLException {
+    List<String> found = new ArrayList<>();
+    while (rows.next()) {
+      StringJoiner row = new StringJoiner(" ");
+      for (String column : columns.split(" ")) row.add(rows.getString(column));
+      found.add(row.toString());
+    }
+    check(found.equals(List.of(expected)), columns + " are " + found);
   }
 
   static void useTransactions(Connection connection) throws Exception {

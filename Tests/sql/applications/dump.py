@@ -1,9 +1,11 @@
 """Loads a pg_dump of PostgreSQL into the server, and a pg_dump of the server into PostgreSQL.
+Then restores the server's archives of each format into the server.
 
-Replaces the databases dump_original, dump_loaded and dump_returned. dump.sql has the schema and the data.
+Replaces the databases dump_original, dump_loaded, dump_returned and dump_restored. dump.sql has the schema and the data.
 """
 
 import re
+import tempfile
 from pathlib import Path
 
 import psycopg
@@ -77,6 +79,29 @@ def write(settings):
                 assert state is None, f"expected SQLSTATE {state} from: {statement}"
 
 
+def restore_archives(server, loaded, original):
+    """Restores an archive of each format into another database, and one with --create in place of the dumped database."""
+    def restore(settings, archive, *options):
+        run("pg_restore", ["pg_restore", "--exit-on-error", *options, "--dbname", settings, archive])
+
+    def check(restored):
+        compare_data(restored, original)
+        check_equal("schema after pg_restore", schema(restored), expected)
+
+    expected = schema(loaded)
+    with tempfile.TemporaryDirectory() as directory:
+        for form, options in (("custom", ["--single-transaction"]), ("directory", ["--jobs=2"]), ("tar", [])):
+            step(f"dump and restore the {form} format")
+            archive = f"{directory}/{form}"
+            run("pg_dump", ["pg_dump", f"--format={form}", f"--file={archive}", "--dbname", loaded])
+            restored = create_database(server, "dump_restored")
+            restore(restored, archive, *options)
+            check(restored)
+        step("restore with --create")
+        restore(server, f"{directory}/custom", "--clean", "--create")
+        check(loaded)
+
+
 def main():
     options = parse_options(__doc__)
     original = create_database(options.reference, "dump_original")
@@ -90,6 +115,7 @@ def main():
     load(returned, dump(loaded))
     compare_data(returned, original)
     check_equal("schema after the round trip", schema(returned), schema(original))
+    restore_archives(options.server, loaded, original)
     step("write to all three databases")
     for settings in (original, loaded, returned):
         write(settings)
