@@ -1,5 +1,4 @@
 #define _GNU_SOURCE
-#include "crash.h"
 #include "profiler.h"
 #include "walk.h"
 #include <link.h>

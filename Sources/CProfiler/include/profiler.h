@@ -1,5 +1,5 @@
-// The parts of the CPU profiler that cannot be written in Swift: a signal handler, which must not allocate or lock, and
-// calls that Glibc's module leaves out. Docs/Decisions/0064 explains the design.
+// The parts of the CPU profiler and of the crash report that cannot be written in Swift: signal handlers, which must not allocate
+// or lock, and calls that Glibc's module leaves out. Docs/Decisions/0064 and 0074 explain the design.
 #pragma once
 #include <stddef.h>
 #include <stdint.h>
@@ -51,3 +51,9 @@ int fs_locate(uintptr_t address, struct fs_location *location);
 
 /// Returns the short form of a Swift or C++ symbol, which the caller must free, or NULL for any other name.
 char *fs_demangle(const char *name);
+
+/// Makes SIGSEGV, SIGBUS, SIGILL, SIGTRAP, SIGFPE, SIGSYS and SIGABRT write one log line to `descriptor`, as text or as JSON.
+/// The signal then takes its previous course, which ends the process. Call it once.
+///
+/// A thread can report the overflow of its stack only if it has an alternate signal stack.
+void fs_crash_report_install(int descriptor, int is_json);
