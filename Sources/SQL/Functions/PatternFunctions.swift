@@ -8,6 +8,10 @@ extension FunctionTable {
       .bool(try !Like.matches($0[0].bytes, $0[1].bytes, isText: false, $0.session))
     }
     add("like_escape", [.text, .text], .text) { .bytes(try Like.usingBackslash($0[0].bytes, escape: $0[1].bytes)) }
+    add("like_escape", [.bytea, .bytea], .bytea) { call in
+      guard call[1].bytes.count <= 1 else { throw Like.invalidEscape }
+      return .bytes(Like.replacing(escape: call[1].bytes.first, in: call[0].bytes, with: UInt8(ascii: "\\")))
+    }
     add("similar_to_escape", [.text, .text], .text, optional: 1) {
       try .checked(SimilarPattern($0[0].bytes, escape: $0.optional(1)?.bytes ?? [0x5C]).regularExpression)
     }
@@ -181,23 +185,27 @@ enum Like {
     return pattern[p...].allSatisfy { $0.is("%") }
   }
 
+  static let invalidEscape = SQLError(
+    .invalidEscapeSequence, "invalid escape string", hint: "Escape string must be empty or one character.")
+
   static func escapeCharacter(_ escape: [UInt8]) throws -> Unicode.Scalar? {
-    guard escape.characterCount <= 1 else {
-      throw SQLError(
-        .invalidEscapeSequence, "invalid escape string", hint: "Escape string must be empty or one character.")
-    }
+    guard escape.characterCount <= 1 else { throw invalidEscape }
     return escape.scalars.first
   }
 
   /// Rewrites a pattern that has an ESCAPE clause.
   static func usingBackslash(_ pattern: [UInt8], escape: [UInt8]) throws -> [UInt8] {
-    let escape = try escapeCharacter(escape)
-    var (out, isEscaped) = ([Unicode.Scalar](), false)
-    for scalar in pattern.scalars {
-      let escapes = scalar == escape && !isEscaped
-      out += escapes ? ["\\"] : scalar == "\\" && !isEscaped ? ["\\", "\\"] : [scalar]
+    [UInt8](scalars: replacing(escape: try escapeCharacter(escape), in: pattern.scalars, with: "\\"))
+  }
+
+  static func replacing<Unit: Equatable>(escape: Unit?, in pattern: [Unit], with backslash: Unit) -> [Unit] {
+    var out: [Unit] = []
+    var isEscaped = false
+    for unit in pattern {
+      let escapes = unit == escape && !isEscaped
+      out += escapes ? [backslash] : unit == backslash && !isEscaped ? [backslash, backslash] : [unit]
       isEscaped = escapes
     }
-    return [UInt8](scalars: out)
+    return out
   }
 }

@@ -77,3 +77,18 @@ select jsonb_contains('[1, 2]', '[1]'), jsonb_contained('[1, 2]', '[1]'), jsonb_
 > t|f|t|f|[1, 2]|[2]|{"k": []}
 select json_strip_nulls('[{"k": null, "l": [null, {}], "m": {"n": null, "o": 1}}, []]')
 > [{"l":[null,{}],"m":{"o":1}},[]]
+-- Escapes and binary forms
+select unistr('\00e9\+01F600\u0078\U00000079\\ \d83d\de00')
+> é😀xy\ 😀
+select unistr('\d83dx')
+> ERROR 42601
+select unistr('\de00')
+> ERROR 42601
+select unistr('\12')
+> ERROR 42601
+select unistr('\+110000')
+> ERROR 22023
+select 'x%'::bytea like 'x#%'::bytea escape '#'::bytea, 'xy'::bytea like 'x#%'::bytea escape '#'::bytea
+> t|f
+select float4send(1.5), float8send(-2), int2send(1::int2), int4send(-2), int8send(3), boolsend(true)
+> \x3fc00000|\xc000000000000000|\x0001|\xfffffffe|\x0000000000000003|\x01
