@@ -54,6 +54,9 @@ final class Execution {
       }
     } catch let error as SQLError where defersErrors && (error.isDataException || error.state == .cardinalityViolation)
     {
+      context.releaseOuterRows()
+      // The error can quote a large value.
+      try context.memory.add(error.message.utf8.count + (error.detail?.utf8.count ?? 0))
       let failure = Operator(context.session, produce: { _ in throw error })
       root = Operator(context.session, concatenating: [try rows.reader(), failure])
       isFinished = true
