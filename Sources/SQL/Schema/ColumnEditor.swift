@@ -1,5 +1,12 @@
 /// Adds and changes the columns of tables.
 struct ColumnEditor {
+  /// One ADD COLUMN.
+  struct Addition {
+    let column: Syntax.Column
+    let constraints: [Syntax.Constraint]
+    let ifNotExists: Bool
+  }
+
   private let editor: SchemaEditor
   private var session: SessionState { editor.session }
 
@@ -78,37 +85,53 @@ struct ColumnEditor {
     }
   }
 
-  /// Returns false if the column exists and `ifNotExists` is set. Rows are rewritten only for a default that differs between them.
-  func add(_ syntax: Syntax.Column, to oid: OID, ifNotExists: Bool) throws -> Bool {
+  /// Adds the columns of one statement together, so that their defaults are computed row by row. Rows are rewritten only for a
+  /// default that differs between them. Returns the constraints of the columns that did not exist.
+  func add(_ requests: [Addition], to oid: OID) throws -> [Syntax.Constraint] {
     let old = try editor.lockTable(oid)
-    guard !old.columns.contains(where: { $0.name == syntax.name.name }) else {
-      try editor.skip(
-        SQLError(.duplicateColumn, "column \"\(syntax.name.name)\" of relation \"\(old.name)\" already exists"),
-        if: ifNotExists)
-      return false
+    var table = old
+    var added: [Addition] = []
+    for request in requests {
+      let name = request.column.name.name
+      guard !table.columns.contains(where: { $0.name == name }) else {
+        try editor.skip(
+          SQLError(.duplicateColumn, "column \"\(name)\" of relation \"\(old.name)\" already exists"),
+          if: request.ifNotExists)
+        continue
+      }
+      try Self.checkName(name)
+      table.lastColumn += 1
+      table.columns.append(try descriptor(request.column, id: table.lastColumn))
+      try check(table.columns)
+      added.append(request)
     }
-    try Self.checkName(syntax.name.name)
-    var (table, position) = (old, old.columns.count)
-    table.lastColumn += 1
-    table.columns.append(try descriptor(syntax, id: table.lastColumn))
-    try check(table.columns)
-    try addDefaults(of: [syntax], to: &table)
+    guard !added.isEmpty else { return [] }
+    try addDefaults(of: added.map(\.column), to: &table)
     try editor.refresh()
+    try fillNewColumns(of: &table, from: old)
+    try editor.save(.table(table))
+    return added.flatMap(\.constraints)
+  }
+
+  /// Gives the existing rows the defaults of the columns that `old` lacks.
+  private func fillNewColumns(of table: inout TableDescriptor, from old: TableDescriptor) throws {
     let binder = Binder(session, names: editor.names)
-    let (ids, value) = (binder.scope(for: old).columns, try binder.defaultValue(of: table.columns[position]))
-    if value.isVolatile {
-      try TableEditor(editor).rewrite(old, as: &table, values: (ids, ids.map(binder.reference) + [value]))
-    } else if case let missing = try Evaluator(ExecutionContext(session, parameters: [])).value(of: value),
-      !missing.isNull
-    {
+    let ids = binder.scope(for: old).columns
+    let positions = old.columns.count..<table.columns.count
+    let values = try table.columns[positions].map(binder.defaultValue)
+    guard !values.contains(where: \.isVolatile) else {
+      return try TableEditor(editor).rewrite(old, as: &table, values: (ids, ids.map(binder.reference) + values))
+    }
+    for (position, value) in zip(positions, values) {
+      let missing = try Evaluator(ExecutionContext(session, parameters: [])).value(of: value)
+      guard !missing.isNull else { continue }
       var cell: [UInt8] = []
       try RowCodec.append(missing, as: value.type, to: &cell)
       table.columns[position].missingValue = cell
-    } else if table.columns[position].isNotNull {
+    }
+    if table.columns[positions].contains(where: { $0.isNotNull && $0.missingValue == nil }) {
       try TableRebuilder(session).validate(table, checks: [])
     }
-    try editor.save(.table(table))
-    return true
   }
 
   func alter(_ name: String, of oid: OID, _ change: Syntax.ColumnChange) throws {

@@ -75,6 +75,10 @@ struct TableEditor {
     var types = changes.compactMap { change -> (column: String, change: Syntax.TypeChange)? in
       if case .alterColumn(let name, .setType(let type)) = change { (name, type) } else { nil }
     }
+    var additions = changes.compactMap { change -> ColumnEditor.Addition? in
+      guard case .addColumn(let column, let own, let ifNotExists) = change else { return nil }
+      return ColumnEditor.Addition(column: column, constraints: own, ifNotExists: ifNotExists)
+    }
     // A USING clause sees the original row, so a dropped column that it reads remains until the types have changed.
     let stillRead = try columns.columnsRead(by: types.map(\.change), in: table).filter { name in
       !types.contains { $0.column == name }
@@ -90,9 +94,9 @@ struct TableEditor {
         for drop in exchange(&postponedDrops, with: []) {
           try ObjectDropper(editor, cascades: drop.cascades).dropColumn(drop.column, of: oid, ifExists: drop.ifExists)
         }
-      case .addColumn(let column, let own, let ifNotExists):
-        guard try columns.add(column, to: oid, ifNotExists: ifNotExists) else { continue }
-        for constraint in own.sorted(by: { $0.rank < $1.rank }) {
+      case .addColumn:
+        guard !additions.isEmpty else { continue }
+        for constraint in try columns.add(exchange(&additions, with: []), to: oid).sorted(by: { $0.rank < $1.rank }) {
           try constraints.add(constraint, to: oid, isEmpty: false)
         }
       case .dropColumn(let name, let ifExists, let cascades):

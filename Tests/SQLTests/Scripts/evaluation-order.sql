@@ -174,13 +174,15 @@ alter table t alter a type bigint using nextval('s'), alter b type bigint using 
 > ALTER TABLE
 alter table t add column c text default nextval('s') || '/' || currval('s')
 > ALTER TABLE
+alter table t add column d bigint default nextval('s'), add column e text default 'same' not null, add column f bigint default currval('s') unique
+> ALTER TABLE
 select * from t order by id
-> 11|305|305|307/307
-> 12|306|306|308/308
+> 11|305|305|307/307|309|same|309
+> 12|306|306|308/308|310|same|310
 create table pairs as select nextval('s') as a, nextval('s') as b from generate_series(1, 2)
 select * from pairs order by a
-> 309|310
 > 311|312
+> 313|314
 -- A query of WITH that runs while the new values are computed changes the row first
 create table counter (k integer primary key, v text)
 > CREATE TABLE
