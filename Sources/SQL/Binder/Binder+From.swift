@@ -73,8 +73,12 @@ extension Binder {
   // MARK: - Tables
 
   private func table(_ name: Syntax.Name, _ alias: Syntax.Alias?, in scope: Scope) throws -> BoundSource {
-    if name.schema == nil, let query = scope.chain.lazy.compactMap({ $0.queries.first { $0.name == name.name } }).first
-    {
+    for owner in scope.chain where name.schema == nil {
+      guard let query = owner.queries.first(where: { $0.name == name.name }) else { continue }
+      guard !query.isIncomplete || query === owner.currentQuery else {
+        throw SQLError.unsupported("mutual recursion between queries of WITH", at: name.location)
+      }
+      try define(query, in: owner)
       return try read(query, alias, at: name.location, in: scope)
     }
     let (relation, reference) = try relation(name, hasAlias: alias != nil)
@@ -146,6 +150,7 @@ extension Binder {
       throw SQLError(
         .invalidRecursion, "recursive reference to query \"\(query.name)\" must not appear more than once", at: location
       )
+    case .unbound: preconditionFailure("a query is defined before it is read")
     case .beingDefined:
       throw SQLError(
         .invalidRecursion,

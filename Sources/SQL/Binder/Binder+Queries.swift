@@ -86,29 +86,46 @@ extension Binder {
   func bind(_ with: Syntax.With?, in parent: Scope, isTopLevel: Bool) throws -> Scope {
     guard let with else { return parent }
     let scope = parent.extended(with: [], visible: [])
+    guard with.tables.count <= SQLLimits.relationsMax else { throw SQLError.tooComplex }
+    var queries: [Scope.NamedQuery] = []
     for (alias, statement, location) in with.tables {
-      guard !scope.queries.contains(where: { $0.name == alias.name }) else {
+      guard !queries.contains(where: { $0.name == alias.name }) else {
         throw SQLError(.duplicateAlias, "WITH query name \"\(alias.name)\" specified more than once", at: location)
       }
-      let named = Scope.NamedQuery(alias.name)
-      if with.isRecursive { scope.queries.append(named) }
-      let (query, verb) =
-        try (with.isRecursive ? recursive(statement, as: named, alias, in: scope) : nil).map { ($0, "SELECT") }
-        ?? bind(statement, in: scope, isTopLevel: false)
-      guard verb == "SELECT" || isTopLevel else {
-        throw SQLError(
-          .featureNotSupported, "WITH clause containing a data-modifying statement must be at the top level",
-          at: location)
-      }
-      let (plan, outputs) = try materialize(query)
-      let table = CommonTable(alias.name, plan, columns: outputs)
-      guard table.height <= SQLLimits.heightMax else { throw SQLError.tooComplex }
-      named.columns = try Self.rename(outputs.map { Output(name: columns[$0].name, value: reference($0)) }, alias)
-      named.state = verb != "SELECT" && outputs.isEmpty ? .withoutResult : .bound(table)
-      if verb != "SELECT" { sideEffects.append(table) }
+      let definition = Scope.NamedQuery.Definition(
+        alias: alias, statement: statement, location: location, isRecursive: with.isRecursive, isTopLevel: isTopLevel)
+      queries.append(Scope.NamedQuery(definition))
+    }
+    // With RECURSIVE, a query can also use itself and later ones, which are then bound when they are first used.
+    if with.isRecursive { scope.queries = queries }
+    for named in queries {
+      try define(named, in: scope)
       if !with.isRecursive { scope.queries.append(named) }
     }
     return scope
+  }
+
+  /// Binds a query of the WITH clause that `scope` belongs to, unless that has already begun.
+  func define(_ named: Scope.NamedQuery, in scope: Scope) throws {
+    guard case .unbound(let definition) = named.state else { return }
+    named.state = .beingDefined
+    let outer = exchange(&scope.currentQuery, with: named)
+    defer { scope.currentQuery = outer }
+    let recursion =
+      definition.isRecursive ? try recursive(definition.statement, as: named, definition.alias, in: scope) : nil
+    let (query, verb) = try recursion.map { ($0, "SELECT") } ?? bind(definition.statement, in: scope, isTopLevel: false)
+    guard verb == "SELECT" || definition.isTopLevel else {
+      throw SQLError(
+        .featureNotSupported, "WITH clause containing a data-modifying statement must be at the top level",
+        at: definition.location)
+    }
+    let (plan, outputs) = try materialize(query)
+    let table = CommonTable(named.name, plan, columns: outputs)
+    guard table.height <= SQLLimits.heightMax else { throw SQLError.tooComplex }
+    named.columns = try Self.rename(
+      outputs.map { Output(name: columns[$0].name, value: reference($0)) }, definition.alias)
+    named.state = verb != "SELECT" && outputs.isEmpty ? .withoutResult : .bound(table)
+    if verb != "SELECT" { sideEffects.append(table) }
   }
 
   /// Binds a query of the form `first UNION second`, in whose second part the name stands for the previous round's rows.

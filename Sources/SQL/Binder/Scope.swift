@@ -23,7 +23,17 @@ final class Scope {
 
   /// A query in a WITH clause.
   final class NamedQuery {
+    struct Definition {
+      let alias: Syntax.Alias
+      let statement: Syntax.Statement
+      let location: Int
+      /// Whether the clause has the keyword RECURSIVE, and whether it belongs to the outermost statement.
+      let isRecursive: Bool
+      let isTopLevel: Bool
+    }
+
     enum State {
+      case unbound(Definition)
       case bound(CommonTable)
       /// A recursive query within its own first part.
       case beingDefined
@@ -34,11 +44,22 @@ final class Scope {
     }
 
     let name: String
-    var state = State.beingDefined
+    var state: State
     /// The names of the columns, with values that have their types.
     var columns: [Output] = []
 
-    init(_ name: String) { self.name = name }
+    init(_ definition: Definition) {
+      name = definition.alias.name
+      state = .unbound(definition)
+    }
+
+    /// Whether its definition is being bound.
+    var isIncomplete: Bool {
+      switch state {
+      case .beingDefined, .workTable: true
+      case .unbound, .bound, .withoutResult: false
+      }
+    }
   }
 
   /// The state of one SELECT while it is bound.
@@ -58,6 +79,8 @@ final class Scope {
   /// The columns that an unqualified name or `*` refers to.
   private(set) var visible: [Output] = []
   var queries: [NamedQuery] = []
+  /// The innermost query of this WITH clause whose definition is being bound.
+  var currentQuery: NamedQuery?
 
   init(parent: Scope? = nil, level: Level? = nil) {
     (self.parent, self.level) = (parent, level ?? Level(depth: parent.map { $0.level.depth + 1 } ?? 0))
