@@ -46,4 +46,8 @@ import Testing
     node.run("create table t (id integer primary key, email varchar(80)); create index by_email on t (lower(email))")
     #expect(node.run("explain select id from t where lower(email) = 'a'").contains { $0.contains("by_email") })
   }
+
+  @Test func aSuperuserCannotChangeSystemTables() {
+    #expect(node.run("update pg_class set reltuples = 1") == ["ERROR 0A000"])
+  }
 }

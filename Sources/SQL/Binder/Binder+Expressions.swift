@@ -209,8 +209,11 @@ extension Binder {
   /// Also compares two row constructors field by field.
   func operation(_ symbol: String, _ operands: [Expression]) throws -> Expression {
     try StackGuard.check()
-    guard let comparison = Comparison(rawValue: symbol), let pairs = try fieldPairs(operands) else {
-      return try call(symbol, operands)
+    guard let pairs = try fieldPairs(operands) else { return try call(symbol, operands) }
+    guard let comparison = Comparison(rawValue: symbol) else {
+      guard operands.allSatisfy({ $0.operation == .row }) else { return try call(symbol, operands) }
+      for pair in pairs { _ = try require(call(symbol, pair), toBe: .bool, in: "a row comparison") }
+      throw SQLError.unsupported("comparing rows with the operator \(symbol)")
     }
     guard comparison != .equal else { return .all(try pairs.map { try operation(symbol, $0) }) }
     guard comparison != .notEqual else { return .any(try pairs.map { try operation(symbol, $0) }) }

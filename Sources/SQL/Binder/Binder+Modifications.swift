@@ -5,7 +5,8 @@ extension Binder {
     query: BoundQuery, verb: String
   ) {
     let outer = try bind(syntax.with, in: parent, isTopLevel: isTopLevel)
-    let (scope, table) = (Scope(parent: outer), try names.table(syntax.table))
+    let scope = Scope(parent: outer)
+    let table = try changedTable(syntax.table)
     references.append(.init(location: syntax.table.location, oid: table.oid))
     let target = try scan(table, syntax.alias.map { Syntax.Alias(name: $0, columns: []) }, in: scope)
     guard let scan = target.ranges[0].scan else { preconditionFailure("the target is a table") }
@@ -37,6 +38,14 @@ extension Binder {
     need(reads ? [privileges, .select] : privileges, on: .table(table))
     change.buffersInput = referencedTables.count { $0 == table.oid } > 1
     return (BoundQuery(plan: plan(change, input), outputs: outputs), change.verb)
+  }
+
+  /// Resolves the table that a statement changes. PostgreSQL lets a superuser change its system tables.
+  private func changedTable(_ name: Syntax.Name) throws -> TableDescriptor {
+    do { return try names.table(name) } catch let error as SQLError where error.state == .insufficientPrivilege {
+      guard case .system? = try names.find(name), try session.access.allows(\.isSuperuser) else { throw error }
+      throw SQLError.unsupported("changing the system table \"\(name.name)\"", at: name.location)
+    }
   }
 
   private func plan(_ change: Modification, _ input: Plan) -> Plan {

@@ -195,6 +195,10 @@ struct SelectBinder {
     for window in scope.level.windows {
       _ = try ((window.partition + window.orderValues).map(rewrite), window.calls.map { try $0.updating(rewrite) })
     }
+    // With only HAVING, the one group does not depend on any row, so none is read.
+    if keys.isEmpty, scope.level.aggregates.isEmpty {
+      plan = plan.filtered(by: [Expression(.bool(false), type: .bool)])
+    }
     plan = Plan(.aggregate(keys: keys, scope.level.aggregates), plan.projecting(projector.projections)).filtered(
       by: conditions)
     try addWindows(rewrite: rewrite)

@@ -210,3 +210,7 @@ select k, unnest(array['x', 'y']) from (values (1), (2)) v(k) order by k desc li
 > 2|x
 > 2|y
 > 1|x
+-- HAVING without keys or aggregates reads no row
+select 'one' from counter where 1 / (k - 1) = 0 having true
+> one
+select 'one' from counter having false

@@ -124,3 +124,10 @@ update b set (id, note) = row(v.*) from (values (7, 'k', 0)) v(i, j, k)
 insert into b values (7, 'new') on conflict (id) do update set (id, note) = row(excluded.*) returning *
 > 7|new
 > INSERT 0 1
+-- Only comparisons apply to row constructors
+select row('a', 'b') ~~ row('a', 'b')
+> ERROR 0A000
+select row(1, 2) ~~ row(1, 2)
+> ERROR 42883
+select row(1, 2) + row(1, 2)
+> ERROR 42804
