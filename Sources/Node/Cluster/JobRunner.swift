@@ -58,6 +58,8 @@ struct JobProgress {
   var dueAt = Instant.zero
   /// The reason why the last command was rejected.
   var obstacle: String?
+  /// Why this leader has sent a merge's fence instead of its freeze.
+  var fenceReason: String?
 }
 
 /// Runs the scheduler and drives move, split, detach, merge and drain jobs to their end, on the system shard's leader.
@@ -160,6 +162,9 @@ final class JobRunner {
     }
     guard lane.now >= progress.dueAt else { return }
     let command = command(for: job, progress.step, nodes)
+    if job.kind == .merge, progress.step == .first, command != nil {
+      progress.fenceReason = mergeObstacle(job, nodes) ?? progress.fenceReason
+    }
     progress.dueAt =
       command != nil
       ? .never
@@ -227,20 +232,42 @@ final class JobRunner {
         job.shard, job.detachedTable.map { .detach($0, into: job.other) } ?? .split(at: job.key, into: job.other))
     case (.merge, _) where isCancelled: return splitOrMerge(job.other, .fence)
     case (.merge, _):
-      guard router.liveLeader(of: job.shard) != nil, let left = replicaSet.replica(job.shard)?.place.report else {
+      guard router.liveLeader(of: job.shard) != nil, replicaSet.replica(job.shard)?.place.report != nil else {
         return nil
       }
-      // A freeze cannot be undone, so the left shard must be able to take the rows.
-      let isReady =
-        left.epoch == lane.catalog.shard(job.shard)?.span.epoch
-        && !left.configuration.members.contains { nodes.host(of: $0)?.state == .degraded }
-      return splitOrMerge(job.other, isReady ? .freeze : .fence)
+      return splitOrMerge(job.other, mergeObstacle(job, nodes) == nil ? .freeze : .fence)
     case (.drain, _):
       guard job.members == [lane.settings.me.initialVoter] else { return nil }
       return nodes.filter { $0.state <= .suspect }.min { $0.state < $1.state }.map {
         .transferLeadership(lane.system.shard, to: $0.member.node)
       }
     }
+  }
+
+  /// Returns why the left shard of a merge cannot take the rows, if its report shows that. A freeze cannot be undone, so
+  /// the merge is then cancelled.
+  private func mergeObstacle(_ job: Job, _ nodes: [NodeView]) -> String? {
+    guard let left = replicaSet.replica(job.shard)?.place.report else { return nil }
+    guard left.epoch == lane.catalog.shard(job.shard)?.span.epoch else {
+      return "the leader of shard \(job.shard.rawValue) has not reported since that shard's last split or merge job"
+    }
+    return left.configuration.members.first { nodes.host(of: $0)?.state == .degraded }.map {
+      "\($0.node), which has a replica of shard \(job.shard.rawValue), is low on disk space, slow or stopping"
+    }
+  }
+
+  /// Returns why the right shard of a merge was fenced instead of frozen.
+  private func reasonForFence(of job: Job) -> String {
+    if let reason = jobs.progress[job.id]?.fenceReason { return reason }
+    let limit = placementAdvisor.mergedBytesMax
+    if let right = replicaSet.replica(job.other)?.place.report, right.bytes + right.retainedBytes > limit {
+      return "shard \(job.other.rawValue) is too large: it has \(right.bytes) bytes of rows and "
+        + "\(right.retainedBytes) of old versions, changes and records, and the limit is \(limit)"
+    }
+    // Only the shard's leader knew which of these applied.
+    return
+      "shard \(job.other.rawValue) was not frozen: it has grown too large since its last report, its table is being "
+      + "converted, or an earlier leader of the catalog has stopped the merge"
   }
 
   /// Handles the reply to a job's command. Replies from an earlier term are ignored.
@@ -297,10 +324,7 @@ final class JobRunner {
       return cancelledStep(
         "the shard's members changed, or there is too much history or too many idempotency keys to copy")
     }
-    return span.isFrozen
-      ? .read(from: [])
-      : cancelledStep(
-        "shard \(job.other.rawValue) is too large, or the other shard cannot take its rows")
+    return span.isFrozen ? .read(from: []) : cancelledStep(reasonForFence(of: job))
   }
 
   private func schedule(_ nodes: [NodeView], beside running: [Job]) {

@@ -167,11 +167,14 @@ final class PlacementAdvisor {
       {
         return request
       }
-    case .freeze: if size.rows + size.rest <= 2 * lane.settings.placement.mergeBytes { return request }
+    case .freeze: if size.rows + size.rest <= mergedBytesMax { return request }
     case .fence, .absorb: return request
     }
     return SplitMergeCommand(.fence, epoch: request.epoch)
   }
+
+  /// The size of the largest shard that can be merged into its neighbour.
+  var mergedBytesMax: UInt64 { 2 * lane.settings.placement.mergeBytes }
 
   /// The voters of the system shard. During a membership change, these are the old voters.
   var nodeViews: [NodeView] {
