@@ -109,7 +109,7 @@ extension Operation {
       writer.write(UInt8(30))
       call.encode(into: &writer)
     case .shard(let request):
-      writer.write(UInt8(31))
+      writer.write(UInt8(request.freesSpace ? 41 : 31))
       request.encode(into: &writer)
     case .read(let read):
       writer.write(UInt8(32))
@@ -215,6 +215,10 @@ extension Operation {
       self = .idempotent(key, write)
     case 30 where !isInner: self = .transaction(try TransactionCall(from: &reader))
     case 31: self = .shard(try ShardRequest(from: &reader))
+    case 41:
+      var request = try ShardRequest(from: &reader)
+      request.freesSpace = true
+      self = .shard(request)
     case 32: self = .read(try TypedRead(from: &reader))
     case 33: self = .write(try TypedWrite(from: &reader))
     case 34: self = .lookups(try reader.readList(1...Operation.lookupsMax, Self.readLookup))

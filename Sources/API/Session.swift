@@ -137,6 +137,8 @@ package struct SessionRequest: Sendable {
   package var lockTimeout: Nanoseconds?
   /// Whether the reply lists the shards that the calls have read.
   package var reportsShards = false
+  /// Whether the calls belong to a statement that drops or truncates. See `ShardRequest.freesSpace`.
+  package var freesSpace = false
   /// The span of the statement, if it is traced.
   package var trace: SpanContext?
 
@@ -189,6 +191,8 @@ package struct SessionReply: Sendable {
   package var directory: TableDirectory
   /// After `refreshDirectory`: the begin timestamp of the oldest transaction that is known in the cluster.
   package var oldestTransaction: Timestamp?
+  /// Set after `refreshDirectory`.
+  package var retention: Retention?
   /// See `SessionRequest.reportsShards`. Iterated only where the order does not matter.
   package var shards: Set<ShardID> = []
 

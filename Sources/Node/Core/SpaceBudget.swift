@@ -11,7 +11,7 @@ import FSTables
 //
 //     level        what the node accepts
 //     ample        everything
-//     scarce       entries that are already in the log, deletes, internal commands and reads
+//     scarce       entries that are already in the log, deletes, drops, internal commands and reads
 //     exhausted    heartbeats and votes; the leader sends no entries until the level changes
 //     busy         as exhausted, but briefly: there is disk space, but too much in memory to write or apply
 //
@@ -130,7 +130,7 @@ final class SpaceBudget {
       replica.machine.totals.history.isRetained, replica.machine.totals.changes.isCapturing
     )
     let wanted = lane.commands.pagesMax(retainingHistory: isRetained, capturingChanges: isCapturing) + patchedPages
-    if lane.commands.addsData {
+    if lane.commands.addsData, !lane.commands.usesReserve {
       let left = pages.total - claimed
       if left < pages.low { state.pages = pages.isLimitedByDisk ? .disk : .pages }
       if let shortage { return .diskFull(shortage, on: [lane.settings.me.node]) }
@@ -140,7 +140,9 @@ final class SpaceBudget {
     guard journal.acceptsDeletes else {
       return .diskFull(journal.shortage ?? .disk, on: [lane.settings.me.node])
     }
-    return pages.totalForDeletes - claimed - wanted < pages.lowest ? .batchTooLarge(on: lane.settings.me.node) : nil
+    // A command that adds data leaves enough of the reserve for those that only remove it.
+    let floor = pages.lowest + (lane.commands.addsData ? CommandWriter.internalCommandPagesMax : 0)
+    return pages.totalForDeletes - claimed - wanted < floor ? .batchTooLarge(on: lane.settings.me.node) : nil
   }
 
   /// Returns the pages that the patches in `Lane.commands` will need. Each patch writes a row as large as the existing

@@ -105,6 +105,9 @@ final class SessionService {
         coordinator.rollBack)
     default: break
     }
+    if run.request.freesSpace, lane.catalog.clusterVersion >= .second {
+      transactions[run.session]?[slot]?.owned?.freesSpace = true
+    }
     let limits = SessionCalls.Limits(
       statement: run.limit, lock: run.request.lockTimeout.map { lane.now + $0 } ?? .never
     ) { [self] in runs[run.session] === run }
@@ -138,7 +141,10 @@ final class SessionService {
       directorySource = (catalog.generation, catalog.nextTable)
     }
     var reply = SessionReply(results: run.results, failure: failure, directory: directory, oldestTransaction: nil)
-    if case .refreshDirectory = run.request.calls.first { reply.oldestTransaction = monitor.oldestBegin }
+    if case .refreshDirectory = run.request.calls.first {
+      reply.oldestTransaction = monitor.oldestBegin
+      reply.retention = Retention(catalog)
+    }
     if run.request.reportsShards {
       reply.shards = Set(zip(run.request.calls, run.results).flatMap(keysRead).map(client.shard))
     }

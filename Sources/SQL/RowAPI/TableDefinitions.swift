@@ -65,7 +65,9 @@ struct TableDefinitions {
       // The node can drop a table of the row API by itself, unless there are privileges to check and to remove.
       let isUnrestricted = try session.access.isAdministrator && session.access.currentPolicy().version == nil
       let table = try isUnrestricted ? table(name) : call.find(name) ?? table(name)
-      try recording("DROP TABLE", name) { try execute(["DROP TABLE \(qualified(table.name))"]) }
+      try session.freeingSpace {
+        try recording("DROP TABLE", name) { try execute(["DROP TABLE \(qualified(table.name))"]) }
+      }
       return Reply(outcome: .done)
     case .createTable(let body): return try create(body)
     case .alterTable(let name, let body):

@@ -44,6 +44,8 @@ final class SessionState: TypeContext {
   private var stepsUntilCheck = 0
   private(set) var oldestTransaction: Timestamp?
   private(set) lazy var regularExpressions = RegularExpressionCache(memory)
+  /// See `SessionRequest.freesSpace`.
+  private var freesSpace = false
 
   private static let noticesMax = 1_000
 
@@ -154,6 +156,7 @@ final class SessionState: TypeContext {
     var request = request
     (request.readTimeout, request.lockTimeout) = (deadline.map { $0 - host.now }, settings.current.lockTimeout)
     request.reportsShards = shardsRead != nil
+    request.freesSpace = freesSpace
     let reply = host.execute(request)
     shardsRead?.formUnion(reply.shards)
     engine.note(reply.directory)
@@ -167,6 +170,20 @@ final class SessionState: TypeContext {
     let reply = send(SessionRequest(.autonomous, [call]))
     if let failure = reply.failure { throw error(for: failure) }
     return reply.results[0]
+  }
+
+  /// Refreshes the directory, and returns the pinned snapshots and the subscriptions as of the same moment.
+  func readRetention() throws -> Retention {
+    let reply = send(SessionRequest(.autonomous, [.refreshDirectory]))
+    if let failure = reply.failure { throw error(for: failure) }
+    return reply.retention ?? Retention()
+  }
+
+  /// Runs a statement. If it frees space, a full disk admits the metadata that its transactions write.
+  func freeingSpace<Result>(if frees: Bool = true, _ body: () throws -> Result) rethrows -> Result {
+    let previous = exchange(&freesSpace, with: frees)
+    defer { freesSpace = previous }
+    return try body()
   }
 
   func error(for failure: SessionFailure) -> any Error {

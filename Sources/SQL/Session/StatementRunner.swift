@@ -169,10 +169,12 @@ final class StatementRunner {
 
   /// Returns the command tag.
   private func define(_ definition: Syntax.Definition, of statement: PreparedStatement) throws -> String {
-    try withCatalog {
-      try AuditLog(session).recording(
-        .schemaChange, definition.tag, statement: statement.auditedText(hidesConstants: false)
-      ) { try SchemaEditor(session).run(definition) }
+    try session.freeingSpace(if: definition.freesSpace) {
+      try withCatalog {
+        try AuditLog(session).recording(
+          .schemaChange, definition.tag, statement: statement.auditedText(hidesConstants: false)
+        ) { try SchemaEditor(session).run(definition) }
+      }
     }
   }
 

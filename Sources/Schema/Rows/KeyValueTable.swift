@@ -20,6 +20,12 @@ package enum KeyValueTable {
     return description
   }
 
+  /// Whether this is the name of a catalog, the access policy or the audit log. The names of SQL's tables and indexes have
+  /// more parts.
+  package static func isMetadata(_ name: String) -> Bool {
+    name.utf8.starts(with: namePrefix.utf8) && name.utf8.count { $0 == UInt8(ascii: ".") } <= 2
+  }
+
   package static func matches(_ description: TableDescription) -> Bool {
     description.columns == columns && description.primaryKey == [1] && !description.isHashed
   }

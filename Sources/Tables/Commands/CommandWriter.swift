@@ -17,6 +17,8 @@ package struct CommandWriter {
   /// The number of row operations in the current command. `addsData` is true if the command can add data.
   private var operations = 0
   package private(set) var addsData = false
+  /// Whether the command is admitted like a delete although it adds data, because it is a step towards freeing space.
+  package var usesReserve = false
   /// Whether the command has patches. Their resulting size depends on the existing rows, not only on `bytes`.
   package private(set) var hasPatches = false
 
@@ -322,6 +324,8 @@ package struct CommandWriter {
     begin(.createTable)
     InitialPlacement.append(initialVoters, to: &bytes)
     bytes.append(contentsOf: description.encoded())
+    // TRUNCATE needs empty storage. On a full disk, SQL's other statements fail earlier, when they allocate an OID.
+    usesReserve = description.name.utf8.starts(with: KeyValueTable.namePrefix.utf8)
   }
 
   package mutating func dropTable(_ id: TableID) {
@@ -362,7 +366,10 @@ package struct CommandWriter {
     var writer = ByteWriter(continuing: bytes)
     command.encode(into: &writer)
     (bytes, operations) = (writer.bytes, 3)
-    if case .define = command { addsData = true }
+    guard case .define = command else { return }
+    // The table's creation has been admitted, and the shard purges no dropped table until it has defined this one.
+    addsData = true
+    usesReserve = true
   }
 
   package mutating func capture(_ command: CaptureCommand) {
@@ -507,6 +514,7 @@ package struct CommandWriter {
     bytes.append(kind.rawValue)
     (operations, recordPages) = (0, 0)
     addsData = kind == .createTable || kind == .pin
+    usesReserve = false
     (hasPatches, hasDeletes, isBatch) = (false, false, kind == .batch)
   }
 }

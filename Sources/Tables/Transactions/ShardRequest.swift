@@ -50,6 +50,9 @@ package struct ShardRequest: Equatable, Sendable {
   package var discarded: [Range<UInt32>]
   /// The number of intents that the command may resolve. The leader lowers it when disk space is short.
   package var intentsMax = TransactionLimits.resolvedIntentsMax
+  /// Whether the transaction drops or truncates something, so that a full disk admits its writes of SQL's metadata. It is
+  /// sent to the leader, but not logged. It requires cluster version 2.
+  package var freesSpace = false
 
   package init(_ transaction: TransactionID, _ action: Action, discarded: [Range<UInt32>] = []) {
     (self.transaction, self.action, self.discarded) = (transaction, action, discarded)

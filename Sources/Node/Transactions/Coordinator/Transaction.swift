@@ -33,6 +33,8 @@ final class Transaction {
   var isCommitting = false
   /// Whether the transaction applies another datacenter's changes. It takes no locks and has no timeouts.
   var isReplicated = false
+  /// See `ShardRequest.freesSpace`.
+  var freesSpace = false
   var end: TransactionEnd?
   /// Called when a running commit ends.
   var waitingForEnd: [(TransactionEnd) -> Void] = []
@@ -63,7 +65,11 @@ final class Transaction {
   var tracksReads: Bool { isolation == .serializable && !isReadOnly }
   var byteCount: Int { buffer.byteCount + reads.byteCount }
 
-  func request(_ action: ShardRequest.Action) -> ShardRequest { ShardRequest(id, action, discarded: buffer.discarded) }
+  func request(_ action: ShardRequest.Action) -> ShardRequest {
+    var request = ShardRequest(id, action, discarded: buffer.discarded)
+    request.freesSpace = freesSpace
+    return request
+  }
 
   func noteLocks(in shard: ShardID) { if !lockedShards.contains(shard) { lockedShards.append(shard) } }
 

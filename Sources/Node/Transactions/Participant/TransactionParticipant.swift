@@ -1,5 +1,6 @@
 import FSAPI
 import FSPrimitives
+import FSSchema
 import FSStore
 import FSTables
 
@@ -332,7 +333,22 @@ final class TransactionParticipant {
     if let conflict = lostLock(among: locked, of: id, replica) { return router.finish(handle, Reply(conflict)) }
     replica.locks?.holders[id]?.hasProposed = true
     lane.commands.transaction(request)
+    lane.commands.usesReserve = request.freesSpace && addsOnlyMetadata(request, in: replica)
     proposer.appendLocked(replica, handle)
+  }
+
+  /// Whether all rows that the request stores belong to SQL's catalogs, its access policy or its audit log.
+  private func addsOnlyMetadata(_ request: ShardRequest, in replica: Replica) -> Bool {
+    let writes: [RowWrite] =
+      switch request.action {
+      case .write(let write): write.rows
+      case .commit(let writes, _): writes
+      default: []
+      }
+    return writes.allSatisfy { write in
+      let table = replica.machine.catalog.table(StateKey.table(of: write.key))
+      return write.row == nil || table.map { KeyValueTable.isMetadata($0.name) } == true
+    }
   }
 
   /// Replies to the request whose command was applied, unless it has to wait.

@@ -1,0 +1,42 @@
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// The pinned snapshots and the subscriptions, which keep old data readable. It is an immutable view of a node's catalog.
+package struct Retention: Sendable {
+  private let catalog: Catalog
+
+  package init(_ catalog: Catalog = Catalog()) { self.catalog = catalog }
+
+  /// Sorted by name. It includes the temporary ones.
+  package var subscriptions: [Subscription] { catalog.subscriptions }
+
+  /// See `Catalog.changeHorizon`.
+  package var changeHorizon: Timestamp { catalog.changeHorizon }
+
+  /// Returns the pinned snapshots at which a table exists, oldest first.
+  package func pins(including table: TableID) -> [Timestamp] {
+    guard let createdAt = catalog.placement(table)?.createdAt else { return [] }
+    return catalog.pins.map(\.version).filter { $0 >= createdAt }
+  }
+
+  /// Returns the name of a table, which may have been dropped. Returns nil once it has been removed.
+  package func name(of table: TableID) -> String? { catalog.table(table)?.name }
+
+  /// Returns the first table with this name that may have readable changes after a cursor.
+  package func firstTable(named name: String, after cursor: Timestamp) -> (table: Table, createdAt: Timestamp)? {
+    for id in catalog.retained + [catalog.table(named: name)?.id].compactMap(\.self) {
+      guard let table = catalog.table(id), Name(table.name) == Name(name), let placement = catalog.placement(id),
+        placement.droppedAt.map({ $0 > cursor }) ?? true
+      else { continue }
+      return (table, placement.createdAt)
+    }
+    return nil
+  }
+
+  /// Whether the table's name still refers to it.
+  package func isCurrent(_ table: TableID) -> Bool { catalog.placement(table)?.state == .ready }
+
+  /// See `InitialPlacement.lineage`.
+  package func lineage(of table: TableID) -> Timestamp? { catalog.placement(table)?.lineage }
+}
