@@ -426,6 +426,32 @@ class WithSQL(BackupCase):
 
 
 @unittest.skipUnless(FULL, "needs --full")
+class WithReplacedStorage(BackupCase):
+    def test_a_full_backup_survives_truncations_rewrites_and_drops(self):
+        def sql(cluster, statement, database="filestore"):
+            done = self.fscluster("sql", "--json", "--directory", cluster, "--database", database, "-c", statement)
+            return json.loads(done.stdout).get("rows")
+
+        # This table is copied first, and interrupts the backup.
+        self.fill(self.database.create("a"), 1)
+        sql(self.source, "create database scratch")
+        for table, database in (("emptied", "filestore"), ("widened", "filestore"), ("dropped", "filestore"), ("trial", "scratch")):
+            sql(self.source, f"create table {table} as select 1 as k", database)
+        self.fails(1, "cannot access the backups", *self.creating(), preexec_fn=file_size_limit(16 << 10))
+        for statement in ("truncate emptied", "alter table widened alter k type bigint using k + 1", "drop table dropped",
+                          "drop database scratch", "create table later (k int)", "drop table later"):
+            sql(self.source, statement)
+        self.database.wait(lambda: not any(name.endswith(".later") for name in self.database.stored_tables()), "the sweeper has run")
+        resumed = self.fscluster(*self.creating())
+        self.assertIn("resuming backup", resumed.stderr)
+        self.assertNotIn("starting again", resumed.stderr)
+        self.fscluster(*self.restoring("--to", json.loads(resumed.stdout.splitlines()[0])["timestamp"]))
+        self.assertEqual(sql(self.target, "select * from emptied, widened, dropped"), [[1, 1, 1]])
+        self.assertEqual(sql(self.target, "select * from trial", "scratch"), [[1]])
+        self.database.wait(lambda: not any(name.endswith((".dropped", ".trial")) for name in self.database.stored_tables()), "the storage is removed")
+
+
+@unittest.skipUnless(FULL, "needs --full")
 class WithAccessControl(BackupCase):
     def test_roles_privileges_and_the_audit_log_are_restored(self):
         def sql(cluster, statement):

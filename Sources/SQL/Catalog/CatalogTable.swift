@@ -24,8 +24,10 @@ enum CatalogKey: Hashable {
   case claim(OID)
   /// The last value of a sequence.
   case counter(OID)
-  /// The token of a database whose stored tables can be removed.
+  /// The `DatabaseDescriptor` of the dropped database with this token. Release 1.0 left the value empty.
   case droppedDatabase(String)
+  /// Written whenever a table gets or loses this name by being renamed or moved. The name is empty if the schema was renamed.
+  case renamed(schema: String, table: String)
 
   fileprivate var text: String {
     switch self {
@@ -40,6 +42,7 @@ enum CatalogKey: Hashable {
     case .claim(let id): "claim/\(id)"
     case .counter(let id): "counter/\(id)"
     case .droppedDatabase(let token): "dropped/\(token)"
+    case .renamed(let schema, let table): "renamed/\(schema)/\(table)"
     }
   }
 

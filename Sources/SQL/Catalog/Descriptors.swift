@@ -272,6 +272,10 @@ struct RetiredTable: Codable {
   var table: TableDescriptor
   var schemaName: String
   var enums: [EnumDescriptor]
+  /// Whether the table got other storage, instead of being dropped. Release 1.0 did not record it.
+  var isReplaced: Bool?
+  /// The timestamp at which the table got this storage, if it is known.
+  var claimedAt: UInt64?
 }
 
 extension SQLType {

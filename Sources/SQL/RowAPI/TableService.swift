@@ -79,7 +79,8 @@ struct RowCall {
       list.first { $0.name == name && CatalogTable($0, in: session.engine.directory) != nil }
     }
     var found = find(in: session.engine.catalog(of: .standard).databases)
-    if found == nil {
+    // The storage of a dropped database can be kept for hours, so its existence does not show that the list is current.
+    if try found.map(session.isDropped) ?? true {
       try session.perform(.refreshDirectory)
       found = find(in: try session.databases())
     }

@@ -80,6 +80,6 @@ extension SchemaEditor {
     try occupancy.seal(database)
     try ObjectAccess(session).dropped(Securable(database))
     try write(.object(database.oid), nil)
-    try write(.droppedDatabase(token), [])
+    try write(.droppedDatabase(token), database.json)
   }
 }

@@ -283,12 +283,21 @@ struct SchemaEditor {
   }
 
   /// Releases the stored tables of a table and its indexes. Change feeds can still decode its rows.
-  func retireStorage(of table: TableDescriptor) throws {
+  func retireStorage(of table: TableDescriptor, isReplaced: Bool = false) throws {
+    guard let id = StorageName.parse(table.storage)?.id else { return }
+    let claim = try transaction.storage.inspect([transaction.catalogTable().key(.claim(id))], .latest)[0]
     for name in [table.storage] + table.indexes.map(\.storage) { try releaseStorage(name) }
     let retired = RetiredTable(
       table: table, schemaName: names.catalog.schema(table.schema)?.name ?? "",
-      enums: table.columns.compactMap { $0.type.enumeration?.descriptor })
-    if let id = StorageName.parse(table.storage)?.id { try write(.retired(id), retired.json) }
+      enums: table.columns.compactMap { $0.type.enumeration?.descriptor }, isReplaced: isReplaced,
+      claimedAt: claim.version?.rawValue)
+    try write(.retired(id), retired.json)
+  }
+
+  /// Records that a table's name now means something else, so that no change feed resumes by that name from an earlier
+  /// cursor. An empty table name stands for all tables of the schema.
+  func recordRenaming(schema: String, table: String = "") throws {
+    try write(.renamed(schema: schema, table: table), [])
   }
 
   func releaseStorage(_ name: String?) throws {

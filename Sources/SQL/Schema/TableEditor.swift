@@ -157,7 +157,7 @@ struct TableEditor {
 
   /// Gives a table and its indexes new, empty stored tables.
   private func replaceStorage(of table: inout TableDescriptor, retiring old: TableDescriptor) throws {
-    try editor.retireStorage(of: old)
+    try editor.retireStorage(of: old, isReplaced: true)
     table.storage = try editor.createStorage(for: table.name)
     for position in table.columns.indices { table.columns[position].missingValue = nil }
     for position in table.indexes.indices {

@@ -116,10 +116,13 @@ final class SessionState: TypeContext {
 
   /// Runs `body` in a transaction at read committed, with a current catalog. It is repeated after a transient failure. The
   /// session must have no transaction.
-  func inOwnTransaction<Result>(on database: DatabaseDescriptor, _ body: () throws -> Result) throws -> Result {
+  func inOwnTransaction<Result>(
+    on database: DatabaseDescriptor, evenIfDropped: Bool = false, _ body: () throws -> Result
+  ) throws -> Result {
     let start = host.now
     while true {
       let transaction = Transaction(self, database: database, isolation: .readCommitted)
+      transaction.readsDroppedDatabase = evenIfDropped
       currentTransaction = transaction
       defer { currentTransaction = nil }
       do {
@@ -258,6 +261,12 @@ final class SessionState: TypeContext {
     guard let table = CatalogTable(.standard, in: engine.directory) else { return [.standard] }
     return try autonomously { try StoredCatalog.load(table, through: $0, reusing: engine.catalog(of: .standard)) }
       .databases
+  }
+
+  /// Whether the drop of a database has committed.
+  func isDropped(_ database: DatabaseDescriptor) throws -> Bool {
+    guard let token = database.token, let table = CatalogTable(.standard, in: engine.directory) else { return false }
+    return try perform(.getLatest([table.key(.droppedDatabase(token))])).rows[0] != nil
   }
 
   var timeZone: SQLTimeZone { settings.current.timeZone }

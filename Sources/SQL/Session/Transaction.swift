@@ -50,6 +50,8 @@ final class Transaction {
   /// Whether the transaction has written to the catalog, and whether `stored` lacks such writes.
   private(set) var changesCatalog = false
   private var needsReload = false
+  /// Whether the catalog is read even if the database has been dropped, as change feeds require.
+  var readsDroppedDatabase = false
   /// The native tables that are dropped after the commit.
   var droppedNative: [String] = []
   var policyChange = PolicyChange()
@@ -218,9 +220,11 @@ final class Transaction {
   private func loadCatalog() throws {
     let loaded =
       try existingCatalogTable().map { try StoredCatalog.load($0, through: storage, reusing: stored) } ?? .empty
-    guard loaded.version != DatabaseOccupancy.sealedVersion else { throw SQLError.dropped(database) }
+    let isSealed = loaded.version == DatabaseOccupancy.sealedVersion
+    guard !isSealed || readsDroppedDatabase else { throw SQLError.dropped(database) }
+    // Other sessions would take a sealed catalog in the cache for a current one.
     (stored, isCatalogChecked, needsReload) = (
-      changesCatalog ? loaded : session.engine.publish(loaded, of: database), true, false
+      changesCatalog || isSealed ? loaded : session.engine.publish(loaded, of: database), true, false
     )
   }
 

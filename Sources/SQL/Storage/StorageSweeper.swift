@@ -8,12 +8,23 @@ import FSTables
 ///
 /// A transaction locks and writes a claim in the catalog before it creates storage. If the sweeper can lock the claim and
 /// finds none, that transaction can no longer commit.
+///
+/// Unused storage is kept while an older transaction or a pinned snapshot can read it (Docs/Decisions/0079).
 package final class StorageSweeper {
+  /// A stored table that no catalog refers to.
+  private struct Garbage {
+    /// When it was first seen in this state.
+    let since: Timestamp
+    /// The newest pinned snapshot that it waits for. It is chosen once no snapshot before `since` is pinned.
+    var lastPin: Timestamp?
+  }
+
   private let session: SessionState
-  /// When each table was first seen without a claim. It is dropped once no older snapshot can read it. Never iterated.
-  private var unclaimedSince: [String: Timestamp] = [:]
+  /// The garbage of the previous sweep, and that of the current one, by name. Never iterated.
+  private var garbage: [String: Garbage] = [:]
+  private var stillGarbage: [String: Garbage] = [:]
   private var oldestTransaction: Timestamp?
-  private var stillUnclaimed: [String: Timestamp] = [:]
+  private var retention = Retention()
   /// The last progress of each concurrent index build, and when it was first seen. Never iterated.
   private var stalledBuilds: [OID: (progress: [UInt8], since: Instant)] = [:]
   private var stillBuilding: [OID: (progress: [UInt8], since: Instant)] = [:]
@@ -28,14 +39,17 @@ package final class StorageSweeper {
 
   /// Returns true if there is more to remove later.
   package func sweep() -> Bool {
-    defer { (unclaimedSince, stillUnclaimed, stalledBuilds, stillBuilding) = (stillUnclaimed, [:], stillBuilding, [:]) }
+    defer {
+      garbage = exchange(&stillGarbage, with: [:])
+      stalledBuilds = exchange(&stillBuilding, with: [:])
+    }
     do {
-      try session.perform(.refreshDirectory)
+      retention = try session.readRetention()
       let directory = session.engine.directory
       oldestTransaction = session.oldestTransaction
       guard !directory.isStandby, directory.table(named: Self.restoreMarker) == nil else { return false }
       for database in try sweep(.standard) { _ = try sweep(database) }
-      return !stillUnclaimed.isEmpty || !stillBuilding.isEmpty
+      return !stillGarbage.isEmpty || !stillBuilding.isEmpty
     } catch { return true }
   }
 
@@ -51,14 +65,16 @@ package final class StorageSweeper {
     guard let token = try rows.first(where: { $0.key == .allocator }).map({ try Allocator(json: $0.value).token })
     else { return [] }
     let keys = Set(rows.map(\.key))
-    for name in directory.tables.map(\.name) {
-      guard let (owner, id) = StorageName.parse(name) else { continue }
+    try removeFinishedSubscriptions(keys, token: token, in: table)
+    for stored in directory.tables {
+      guard let (owner, id) = StorageName.parse(stored.name) else { continue }
       if keys.contains(.droppedDatabase(owner)) {
-        try session.perform(.dropTable(name))
-      } else if owner == token, let id, !keys.contains(.claim(id)), isUnread(name, now: now), try remove(id, in: table)
-      {
-        try session.perform(.dropTable(name))
-        stillUnclaimed[name] = nil
+        guard try id != nil || !hasUnreadChanges(droppedDatabase: owner, in: table) else { continue }
+        stillGarbage[stored.name] = garbage[stored.name] ?? Garbage(since: now)
+        if !isPinned(stored) { try drop(stored) }
+      } else if owner == token, let id, !keys.contains(.claim(id)) {
+        stillGarbage[stored.name] = garbage[stored.name] ?? Garbage(since: now)
+        if isUnread(stored.name, now: now), !isPinned(stored), try remove(id, in: table) { try drop(stored) }
       }
     }
     for case .counter(let id) in rows.map(\.key) where !keys.contains(.claim(id)) { _ = try remove(id, in: table) }
@@ -109,9 +125,65 @@ package final class StorageSweeper {
     }
   }
 
+  // MARK: - Readers
+
+  /// Whether every transaction that could read the table has ended.
   private func isUnread(_ name: String, now: Timestamp) -> Bool {
-    stillUnclaimed[name] = unclaimedSince[name] ?? now
-    return unclaimedSince[name].map { $0 < oldestTransaction ?? now } ?? false
+    garbage[name].map { $0.since < oldestTransaction ?? now } ?? false
+  }
+
+  /// Whether garbage must be kept for a pinned snapshot.
+  ///
+  /// SQL reads it only at snapshots before `since`. But a backup and a standby copy every stored table of their snapshot, so
+  /// later ones count too. They delay the removal only once, or overlapping pins would keep the table for ever.
+  private func isPinned(_ table: Table) -> Bool {
+    let pins = retention.pins(including: table.id)
+    guard let oldest = pins.first, let newest = pins.last, let state = stillGarbage[table.name] else { return false }
+    guard oldest > state.since else { return true }
+    let lastPin = state.lastPin ?? newest
+    stillGarbage[table.name]?.lastPin = lastPin
+    return oldest <= lastPin
+  }
+
+  /// Drops garbage, unless a snapshot has just been pinned.
+  private func drop(_ table: Table) throws {
+    retention = try session.readRetention()
+    guard !isPinned(table) else { return }
+    try session.perform(.dropTable(table.name))
+    stillGarbage[table.name] = nil
+  }
+
+  /// Whether a subscription has yet to pass the drop of a database. Its feed needs that database's catalog until then.
+  private func hasUnreadChanges(droppedDatabase token: String, in table: CatalogTable) throws -> Bool {
+    let cursors = retention.subscriptions.filter { $0.table == nil || storage(of: $0)?.token == token }.map(\.cursor)
+    guard let oldest = cursors.min() else { return false }
+    return try oldest < state(of: .droppedDatabase(token), in: table).version ?? .zero
+  }
+
+  /// Removes the subscriptions that have acknowledged the drop of their table. Their feeds end at SQL's drop, which is earlier
+  /// than that of the stored table, so the node would retain that table for them for ever.
+  private func removeFinishedSubscriptions(_ keys: Set<CatalogKey>, token: String, in table: CatalogTable) throws {
+    for subscription in retention.subscriptions where !subscription.isTemporary {
+      guard case (let owner, let id?)? = storage(of: subscription) else { continue }
+      let key: CatalogKey = owner == token ? .retired(id) : .droppedDatabase(owner)
+      guard keys.contains(key), case let end = try state(of: key, in: table), let row = end.row,
+        let endedAt = end.version, subscription.cursor >= endedAt
+      else { continue }
+      if case .retired = key {
+        let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
+        if retired.isReplaced ?? keys.contains(.object(retired.table.oid)) { continue }
+      }
+      // If it fails, the next sweep tries again.
+      try session.perform(.perform(.subscription(.drop(name: subscription.name))))
+    }
+  }
+
+  private func storage(of subscription: Subscription) -> (token: String, id: OID?)? {
+    subscription.table.flatMap(retention.name).flatMap(StorageName.parse)
+  }
+
+  private func state(of key: CatalogKey, in table: CatalogTable) throws -> RowState {
+    try session.autonomously { try $0.inspect([table.key(key)], .snapshot)[0] }
   }
 
   /// Confirms that nobody has or can get a claim, and deletes the counter with that id.

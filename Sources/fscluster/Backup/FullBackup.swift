@@ -132,6 +132,9 @@ final class FullBackup {
   }
 
   /// Pins a snapshot at which no drop is in progress. Such a table cannot be scanned, but the feed has yet to drop it.
+  ///
+  /// SQL keeps its storage for a pinned snapshot, but may have sent a drop just before the pin. The snapshot is then replaced
+  /// at once, instead of failing the copy much later.
   private static func pin(_ cluster: Cluster, _ archive: BackupArchive) throws -> (UInt64, [CatalogTable]) {
     let deadline = Monotonic.now() + dropWaitSeconds
     while true {
@@ -139,9 +142,12 @@ final class FullBackup {
         throw CommandError.failed("cannot parse the snapshot's timestamp")
       }
       let tables = try cluster.catalogTables(at: snapshot)
-      guard let closing = tables.first(where: { $0.state == "closing" }) else {
-        return (snapshot, tables.filter { $0.state == "ready" })
-      }
+      let ready = tables.filter { $0.state == "ready" }
+      let remaining = Set(try cluster.catalogTables().filter { $0.state == "ready" }.map(\.id))
+      guard
+        let closing = tables.first(where: { $0.state == "closing" })
+          ?? ready.first(where: { !remaining.contains($0.id) })
+      else { return (snapshot, ready) }
       release(snapshot, cluster)
       guard Monotonic.now() < deadline else {
         throw CommandError.failed(
