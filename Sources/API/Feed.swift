@@ -10,6 +10,17 @@ package enum FeedCall: Equatable, Sendable {
   case next(FeedCursor)
   /// Creates a named subscription for one table, or for all.
   case subscribe(name: String, table: String?, owner: String)
+  /// Starts a named subscription again at the present, on the table that has replaced its own.
+  case resubscribe(name: String, table: String)
+  /// Lists the named subscriptions of one user.
+  case listSubscriptions(owner: String)
+
+  package var isWrite: Bool {
+    switch self {
+    case .subscribe, .resubscribe: true
+    case .open, .next, .listSubscriptions: false
+    }
+  }
 }
 
 package struct FeedOptions: Equatable, Sendable {
@@ -115,10 +126,18 @@ package struct SQLChange: Sendable {
 /// Consecutive events of a feed. A page is empty only if all its events concerned the indexes and catalogs of SQL.
 package final class FeedPage: Equatable, Sendable {
   package let events: [FeedEvent]
-  /// Nil if the feed has ended.
-  package let next: FeedCursor?
+  /// The position after the events. During a snapshot, its checkpoint is the snapshot's timestamp.
+  package let cursor: FeedCursor
+  package let isLast: Bool
 
-  package init(_ events: [FeedEvent], next: FeedCursor?) { (self.events, self.next) = (events, next) }
+  package init(_ events: [FeedEvent], cursor: FeedCursor, isLast: Bool) {
+    self.events = events
+    self.cursor = cursor
+    self.isLast = isLast
+  }
+
+  /// Nil if the feed has ended.
+  package var next: FeedCursor? { isLast ? nil : cursor }
 
   package static func == (a: FeedPage, b: FeedPage) -> Bool { a === b }
 }
@@ -130,6 +149,8 @@ extension Problem {
       .cursorTooOld,
       "The changes after this cursor are not available, because \(reason). Start again with `snapshot=true`.")
   }
+
+  package static let droppedChangesAreGone = cursorTooOld(because: "a table was dropped and its changes were removed")
 
   package static func subscriptionNotFound(_ name: String) -> Problem {
     Problem(.subscriptionNotFound, "There is no subscription \(name). GET /v1/subscriptions lists them.")

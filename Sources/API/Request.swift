@@ -142,7 +142,7 @@ package enum Operation: Equatable, Sendable {
     case .changes(let request): request.isWrite
     case .link(let call): call.isWrite
     case .upgrade(let call): call != .status
-    case .feed(let call): if case .subscribe = call { true } else { false }
+    case .feed(let call): call.isWrite
     default: true
     }
   }

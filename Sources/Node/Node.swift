@@ -167,7 +167,7 @@ package final class Node {
     transactions = Transactions(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
       renderer: renderer, router: router, readPath: readPath, proposer: proposer, writePath: writePath)
-    feeds = ChangeFeeds(lane: lane, router: router, client: transactions.client)
+    feeds = ChangeFeeds(lane: lane, router: router, client: transactions.client, renderer: renderer.subscriptions)
     changeRetention = ChangeRetention(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, timestamps: timestamps, proposer: proposer,
       client: transactions.client)

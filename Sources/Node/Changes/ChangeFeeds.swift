@@ -48,6 +48,7 @@ final class ChangeFeeds {
   private let lane: Lane
   private let router: RequestRouter
   private let client: ShardClient
+  private let renderer: SubscriptionRenderer
 
   /// The shards that a feed reads from at the same time.
   private static let readsMax = 4
@@ -59,10 +60,11 @@ final class ChangeFeeds {
   /// Lengthens the pause after an empty round, which costs a request for each shard.
   private static let idlePausePerShard = Nanoseconds.milliseconds(2)
 
-  init(lane: Lane, router: RequestRouter, client: ShardClient) {
+  init(lane: Lane, router: RequestRouter, client: ShardClient, renderer: SubscriptionRenderer) {
     self.lane = lane
     self.router = router
     self.client = client
+    self.renderer = renderer
   }
 
   private var settings: ChangeSettings { lane.settings.changes }
@@ -76,6 +78,9 @@ final class ChangeFeeds {
       run.cursor = cursor
       renewIfDue(run) { self.proceed(run) }
     case .subscribe(let name, let table, let owner): run.refreshCatalog { self.subscribe(name, to: table, owner, run) }
+    case .resubscribe(let name, let table): run.refreshCatalog { self.resubscribe(name, to: table, run) }
+    case .listSubscriptions(let owner):
+      run.refreshCatalog { self.router.finish(handle, self.renderer.list(ownedBy: owner)) }
     }
   }
 
@@ -84,12 +89,24 @@ final class ChangeFeeds {
   private func subscribe(_ name: String, to table: String?, _ owner: String, _ run: FeedRun) {
     guard lane.catalog.subscription(named: name) == nil else { return run.fail(.subscriptionExists(name)) }
     do throws(Problem) { run.cursor.table = try table.map(findTable) } catch { return run.fail(error) }
-    // The temporary subscription keeps the shards capturing until the named one exists.
+    startSubscription(.create(name: name, table: run.cursor.table, owner: owner), run)
+  }
+
+  private func resubscribe(_ name: String, to table: String, _ run: FeedRun) {
+    do throws(Rejection) {
+      try lane.catalog.require(.second, for: "Using a subscription again after its table was replaced")
+    } catch { return run.fail(Problem(error, of: .describeTable(table))) }
+    let id: TableID
+    do throws(Problem) { id = try findTable(table) } catch { return run.fail(error) }
+    run.cursor.table = id
+    startSubscription(.move(name: name, to: id), run)
+  }
+
+  /// The temporary subscription keeps the shards capturing until the command has been applied.
+  private func startSubscription(_ command: SubscriptionCommand, _ run: FeedRun) {
     startCapturing(run) { [self] in
       router.setStage(.coordinating(mayTakeEffect: true), of: run.handle)
-      client.call(.subscription(.create(name: name, table: run.cursor.table, owner: owner)), until: run.deadline) {
-        self.router.finish(run.handle, $0)
-      }
+      client.call(.subscription(command), until: run.deadline) { self.router.finish(run.handle, $0) }
     }
   }
 
@@ -123,7 +140,7 @@ final class ChangeFeeds {
     }
     (cursor.table, cursor.subscription) = (subscription.table, name)
     guard options.after ?? subscription.cursor >= subscription.cursor else {
-      throw .cursorTooOld(because: "the subscription has acknowledged \(subscription.cursor)")
+      throw .cursorTooOld(because: "the subscription has acknowledged a later checkpoint")
     }
     return options.startsWithSnapshot ? nil : options.after ?? subscription.cursor
   }
@@ -394,8 +411,6 @@ extension Catalog {
 }
 
 extension Problem {
-  static let droppedChangesAreGone = Problem.cursorTooOld(because: "a table was dropped and its changes were removed")
-
   static func subscriptionExists(_ name: String) -> Problem {
     Problem(.subscriptionExists, "A subscription named \(name) already exists. Drop it, or choose another name.")
   }

@@ -31,7 +31,7 @@ final class FeedRun {
 
   func finish(isLast: Bool) {
     var reply = Reply(outcome: .result)
-    reply.page = FeedPage(events, next: isLast ? nil : cursor)
+    reply.page = FeedPage(events, cursor: cursor, isLast: isLast)
     router.finish(handle, reply)
   }
 

@@ -16,7 +16,8 @@ struct SubscriptionRenderer {
     case (.tooMany, _):
       return Reply(Problem(.tooLarge, "The limit of \(Subscription.countMax) subscriptions is reached. Drop one."))
     case (.exists, .create(let name, _, _)): return Reply(.subscriptionExists(name))
-    case (.notFound, .acknowledge(let name, _)), (.notFound, .drop(let name)): return Reply(.subscriptionNotFound(name))
+    case (.notFound, .acknowledge(let name, _)), (.notFound, .drop(let name)), (.notFound, .move(let name, _)):
+      return Reply(.subscriptionNotFound(name))
     case (.cursorInFuture, _):
       return Reply(Problem(.invalidArgument, "The cursor is in the future. Use the timestamp of a checkpoint."))
     case (_, .create(let name, _, _)):
@@ -39,10 +40,11 @@ struct SubscriptionRenderer {
     return Reply(outcome: .result, body: json(subscription))
   }
 
-  /// Lists the named subscriptions, and the size of the change indexes on this node.
-  func list() -> Reply {
+  /// Lists the named subscriptions of one user or of all, and the size of the change indexes on this node.
+  func list(ownedBy owner: String? = nil) -> Reply {
+    let listed = lane.catalog.subscriptions.filter { !$0.isTemporary && Name(owner ?? $0.owner) == Name($0.owner) }
     var json = JSONObjectWriter()
-    json.add("subscriptions", lane.catalog.subscriptions.filter { !$0.isTemporary }.map(self.json))
+    json.add("subscriptions", listed.map(self.json))
     json.add("retained_bytes", replicaSet.retained.changeBytes)
     return Reply(outcome: .result, body: json.finish())
   }

@@ -33,6 +33,8 @@ final class SQLTableRequests {
     case .describeTable(let name), .dropTable(let name), .feed(.subscribe(_, let name?, _)): return isUnknown(name)
     // A feed of all tables may meet the first table of SQL at any time. A dropped table's name is unknown.
     case .feed(.open(let options)):
+      // A table of SQL may have had the name at the cursor.
+      if options.after != nil, hasSQLTables { return true }
       return options.table.map { isUnknown($0) || $0.utf8.starts(with: KeyValueTable.namePrefix.utf8) } ?? true
     case .feed(.next(let cursor)):
       return cursor.table.flatMap(lane.catalog.table)?.name.utf8.starts(with: KeyValueTable.namePrefix.utf8) ?? true

@@ -9,6 +9,8 @@ struct Conversion: Codable, Sendable {
   var records: String?
   /// When the last of them expires, in microseconds since 1970.
   var expiry: Int64 = 0
+  /// Identifies the native table, whose name can be reused. See `InitialPlacement.lineage`. Release 1.0 did not record it.
+  var lineage: UInt64?
 }
 
 /// The idempotency records of a converted table, which make a retry across the conversion return its first result.

@@ -33,6 +33,7 @@ struct TableConverter {
     try editor.refresh()
     try copyRows(of: old, to: table)
     table.conversion = try InheritedRecords(session).copy(from: native, to: table, editor)
+    table.conversion?.lineage = try session.readRetention().lineage(of: native.id)?.rawValue
     try editor.save(.table(table))
     try editor.refresh()
     session.notify("table \"\(table.name)\" of the row API was converted to a table of SQL")

@@ -3,152 +3,83 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// Turns the changes of SQL's stored tables into those of its tables. Rows are shown with their table's current columns.
+/// Serves one call of a change feed, and turns the changes of SQL's stored tables into those of its tables. Rows are shown with
+/// their table's current columns.
+///
+/// A stored table outlives the transaction that drops, truncates or rewrites its table. The node knows only of the later drop
+/// of the stored table, so a feed's end is derived from SQL's catalog here.
 final class FeedTranslator {
-  /// A table whose rows are, or were, in one stored table.
-  private struct Source {
-    let table: RowTable
-    let scope: TableScope
-    /// What a consumer of its rows needs.
-    let requirements: [Requirement]
-  }
-
   private let call: RowCall
   private var session: SessionState { call.session }
-  /// By the name of the stored table. The value is nil for an index, and for a table without columns. Never iterated.
-  private var sources: [String: Source?] = [:]
-  private var databases: [DatabaseDescriptor]?
+  /// Not used before the page has been read.
+  private let sources: FeedSources
+  private var isUnscoped: Bool { call.request.scope == TableScope() }
 
-  init(_ call: RowCall) { self.call = call }
+  init(_ call: RowCall) {
+    self.call = call
+    sources = FeedSources(call)
+  }
 
   func run(_ feed: FeedCall) throws -> Reply {
-    var (feed, name, id, resumed) = (feed, String?.none, TableID?.none, Reply?.none)
-    switch feed {
-    case .subscribe(let name, let table, let owner):
-      let stored = try table.map { try storage(of: $0, after: nil) }
-      try authorize(stored, isAudited: false)
-      return try call.passToNode(.feed(.subscribe(name: name, table: stored, owner: owner)))
-    case .open(var options):
-      resumed = try resumeInNativeTable(options)
-      guard resumed == nil else { break }
-      options.table = try options.table.map { try storage(of: $0, after: options.after) }
-      (feed, name) = (.open(options), options.table)
-      if name != nil || options.subscription == nil { try authorize(name, isAudited: false) }
-    case .next(let cursor): id = cursor.table
-    }
-    var reply = try resumed ?? call.passToNode(.feed(feed))
-    guard let page = reply.page else { return reply }
-    // The page may have changes that are later than a revocation, so it is checked once it has been read.
-    let tables = page.events.compactMap(\.tableWithRow)
-    if !session.access.isAdministrator, let cursor = page.next {
-      try authorize(cursor.table.flatMap(storage), isAudited: false)
-    }
-    for table in Set(tables.map { Name($0.name) }).sorted() { try authorize(table.text, isAudited: true) }
-    var (events, next) = (try page.events.flatMap(translate), page.next)
-    if case .checkpoint(let mark)? = events.last, let name = try name ?? (id ?? next?.table).flatMap(storage),
-      let (drop, end) = try end(of: name, by: mark)
-    {
-      (events, next) = (events.dropLast() + [drop, .checkpoint(end)], nil)
-    }
-    reply.page = FeedPage(events, next: next)
+    var reply =
+      switch feed {
+      case .subscribe(let name, let table, let owner): try FeedOpener(call).subscribe(name, to: table, owner: owner)
+      case .open(let options): try FeedOpener(call).open(options)
+      case .next: try call.passToNode(.feed(feed))
+      case .resubscribe, .listSubscriptions: preconditionFailure("the node serves these calls itself")
+      }
+    if let page = reply.page { reply.page = try translate(page) }
     return reply
   }
 
-  /// Checks that the user may follow a stored table, or all tables.
-  private func authorize(_ storage: String?, isAudited: Bool) throws {
-    try session.access.require(.changes, to: "read changes")
-    guard let storage else { return try session.access.require(.readAllData, to: "read the changes of all tables") }
-    guard
-      let requirements = try StorageName.isStored(storage)
-        ? source(storage)?.requirements : requirements(native: storage)
-    else {
-      return try session.access.require(.readAllData, to: "read the changes of a stored table")
-    }
-    if try isAudited || session.access.unmet(requirements) != nil { try session.access.authorize(requirements) }
+  private func translate(_ page: FeedPage) throws -> FeedPage {
+    let followed = try page.cursor.table.map(session.storedTable)
+    var seen: Set<TableID> = []
+    let tables = page.events.compactMap(\.tableWithRow).filter { seen.insert($0.id).inserted }
+    // The page may have changes that are later than a revocation, so it is checked once it has been read.
+    let access = FeedAccess(call, sources)
+    if !session.access.isAdministrator { try access.authorize(followed) }
+    for table in tables { try access.authorize(table, isAudited: true) }
+    let events = try page.events.flatMap { try translate($0, snapshot: page.cursor.after) }
+    try checkSkipped(tables)
+    guard case .checkpoint(let checkpoint)? = events.last, let followed,
+      let drop = try drop(of: followed.name, by: checkpoint)
+    else { return FeedPage(events, cursor: page.cursor, isLast: page.isLast) }
+    // A consumer that resumes by name at the drop gets all changes of the next table with that name.
+    let end = page.cursor.subscription == nil ? drop.mark : checkpoint
+    if page.cursor.subscription != nil { session.host.requestSweep() }
+    return FeedPage(events.dropLast() + [.sql(drop), .checkpoint(end)], cursor: page.cursor, isLast: true)
   }
 
-  /// The access list of a converted table has moved to its successor.
-  private func requirements(native name: String) throws -> [Requirement] {
-    let own = [
-      Requirement(object: Securable(SchemaDescriptor.standard, in: .standard), privileges: .usage),
-      Requirement(object: Securable(nativeTable: name), privileges: .select),
-    ]
-    guard try session.access.unmet(own) != nil, call.hasNativeTables else { return own }
-    return try call.transaction { _ in
-      call.find(name).flatMap { $0.conversion == nil ? nil : call.requirements(.select, on: $0) } ?? own
-    }
+  /// Confirms that the stored tables without a source are indexes, and not tables whose definitions have just been removed. The
+  /// sweeper removes a definition only after its stored table.
+  private func checkSkipped(_ tables: [Table]) throws {
+    let skipped = try tables.filter { try StorageName.parse($0.name)?.id != nil && sources.source($0.name) == nil }
+    guard !skipped.isEmpty else { return }
+    let retention = try session.readRetention()
+    guard skipped.allSatisfy({ retention.name(of: $0.id) != nil }) else { throw Problem.droppedChangesAreGone }
   }
 
-  /// Opens a feed whose cursor precedes the conversion or the drop of a native table. Returns nil for any other.
-  private func resumeInNativeTable(_ options: FeedOptions) throws -> Reply? {
-    guard call.hasNativeTables, options.after != nil, let name = options.table else { return nil }
-    try session.perform(.refreshDirectory)
-    let directory = session.engine.directory
-    guard !StorageName.isStored(name), (directory.tables + directory.retained).contains(where: { $0.name == name })
-    else { return nil }
-    try authorize(name, isAudited: false)
-    let reply = try call.passToNode(.feed(.open(options)))
-    return reply.problem?.code == .tableNotFound ? nil : reply
-  }
-
-  /// Returns the name of the stored table in which a feed of this table starts.
-  private func storage(of name: String, after timestamp: Timestamp?) throws -> String {
-    try session.perform(.refreshDirectory)
-    return try call.transaction { transaction in
-      var first: (storage: String, retiredAt: Timestamp)?
-      if let timestamp, let catalog = CatalogTable(call.database, in: session.engine.directory) {
-        try transaction.storage.scan(catalog.retired, .never) { rows in
-          for (row, state) in zip(rows, try transaction.storage.inspect(rows.map(\.key), .snapshot)) {
-            let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row.row)))
-            guard retired.table.name == name, retired.schemaName == call.schemaName, let at = state.version,
-              at > timestamp
-            else { continue }
-            if at < first?.retiredAt ?? Timestamp(.max) { first = (retired.table.storage, at) }
-          }
-        }
-      }
-      return try first?.storage ?? call.find(name)?.storage
-        ?? (call.hasNativeTables ? name : call.table(name).descriptor.storage)
-    }
-  }
-
-  private func storage(_ id: TableID) throws -> String? {
-    var name: String? {
-      (session.engine.directory.tables + session.engine.directory.retained).first { $0.id == id }?.name
-    }
-    if name == nil { try session.perform(.refreshDirectory) }
-    return name
-  }
-
-  /// Returns the last events of a feed whose table was dropped before a checkpoint. Throws `cursor-too-old` if it was rewritten.
-  private func end(of name: String, by checkpoint: TimeMark) throws -> (FeedEvent, TimeMark)? {
-    guard let storageID = StorageName.parse(name)?.id else { return nil }
-    guard let source = try source(name), let database = try database(of: name) else {
+  /// Returns the drop of a feed's table if it precedes a checkpoint. Throws `cursor-too-old` if the table was rewritten.
+  private func drop(of storage: String, by checkpoint: TimeMark) throws -> SQLChange? {
+    guard StorageName.parse(storage)?.id != nil else { return nil }
+    guard let source = try sources.source(storage) else {
       throw Problem.cursorTooOld(because: "the definition of its table is gone")
     }
-    return try reading(database) { transaction in
-      let key = try transaction.catalogTable().key(.retired(storageID))
-      guard let retiredAt = try transaction.storage.inspect([key], .snapshot)[0].version,
-        retiredAt <= checkpoint.timestamp
-      else { return nil }
-      let table = source.table.descriptor
-      guard transaction.catalog.table(table.oid) == nil else {
-        throw Problem.cursorTooOld(because: "table \(table.name) was truncated or rewritten")
-      }
-      let mark = TimeMark(retiredAt, checkpoint.time)
-      return (
-        .sql(
-          SQLChange(
-            table: table.name, scope: source.scope, .schema(.drop, description: TableDefinitions.describe(table, nil)),
-            at: mark)), mark
-      )
+    guard let end = source.end, end.timestamp <= checkpoint.timestamp else { return nil }
+    let table = source.table.descriptor
+    guard case .dropped = end else {
+      throw Problem.cursorTooOld(because: "table \(table.name) was truncated or rewritten")
     }
+    return SQLChange(
+      table: table.name, scope: source.scope, .schema(.drop, description: TableDefinitions.describe(table, nil)),
+      at: TimeMark(end.timestamp, checkpoint.time))
   }
 
   // MARK: - Events
 
-  private func translate(_ event: FeedEvent) throws -> [FeedEvent] {
-    let isUnscoped = call.request.scope == TableScope()
+  /// `snapshot` is the timestamp at which the event is read if it is a row of a snapshot.
+  private func translate(_ event: FeedEvent, snapshot: Timestamp) throws -> [FeedEvent] {
     switch event {
     case .created(let table, _), .dropped(let table, _):
       return StorageName.isStored(table.name) || !call.hasNativeTables ? [] : [event]
@@ -156,18 +87,38 @@ final class FeedTranslator {
       guard StorageName.isStored(table.name) else { return call.hasNativeTables ? [event] : [] }
       let isSnapshot = if case .row = event { true } else { false }
       let mark = TimeMark(change.timestamp, time)
+      guard try isInUse(table.name, at: isSnapshot ? snapshot : change.timestamp),
+        let database = try readableDatabase(of: table.name)
+      else { return [] }
       let changes =
         try StorageName.parse(table.name)?.id == nil
-        ? schemaChanges(change, in: table.name, at: mark) : rowChanges(change, in: table.name, isSnapshot, at: mark)
-      return changes.filter { isUnscoped || $0.scope == scope(call.database, call.schemaName) }.map(FeedEvent.sql)
+        ? schemaChanges(change, in: database, at: mark) : rowChanges(change, in: table.name, isSnapshot, at: mark)
+      let scope = TableScope(call.database, schema: call.schemaName)
+      return changes.filter { isUnscoped || $0.scope == scope }.map(FeedEvent.sql)
     case .checkpoint, .sql: return [event]
     }
+  }
+
+  /// Whether a stored table's rows count at a timestamp. They do not if their own transaction has truncated or dropped the
+  /// table, or if a snapshot finds storage that has yet to be removed.
+  private func isInUse(_ storage: String, at timestamp: Timestamp) throws -> Bool {
+    let end = try sources.source(storage)?.end?.timestamp ?? sources.database(of: storage).droppedAt
+    return end.map { timestamp < $0 } ?? true
+  }
+
+  /// Returns the database of a stored table. If its definitions are gone, returns nil unless the feed would then skip a change.
+  private func readableDatabase(of storage: String) throws -> DatabaseDescriptor? {
+    let database = try sources.database(of: storage)
+    if case .removed(let name, _) = database, isUnscoped || name == call.database.name {
+      throw Problem.cursorTooOld(because: name.map { "database \($0) was dropped" } ?? "a database was dropped")
+    }
+    return database.descriptor
   }
 
   private func rowChanges(_ change: RowChange, in storage: String, _ isSnapshot: Bool, at mark: TimeMark) throws
     -> [SQLChange]
   {
-    guard let source = try source(storage) else { return [] }
+    guard let source = try sources.source(storage) else { return [] }
     let table = source.table
     let rows = try [change.before, change.after].map { row -> SQLChange.Row? in
       try row.map { try table.descriptor.values(in: Array($0)) }.map { values in
@@ -183,27 +134,24 @@ final class FeedTranslator {
   }
 
   /// A table that gets new storage is dropped and created again, because its rows follow as insertions.
-  private func schemaChanges(_ change: RowChange, in catalog: String, at mark: TimeMark) throws -> [SQLChange] {
-    guard case .object? = CatalogKey(encoded: change.key[...]), let database = try database(of: catalog) else {
-      return []
-    }
+  private func schemaChanges(_ change: RowChange, in database: DatabaseDescriptor, at mark: TimeMark) throws
+    -> [SQLChange]
+  {
+    guard case .object? = CatalogKey(encoded: change.key[...]) else { return [] }
     let entries = try [change.before, change.after].map {
       try $0.map { try CatalogEntry(json: Array(KeyValueTable.value(in: $0))) }
     }
-    // The definitions with which its last changes could be decoded are gone.
-    if case .database(let dropped)? = entries[0], entries[1] == nil, call.request.scope == TableScope() {
-      throw Problem.cursorTooOld(because: "database \(dropped.name) was dropped")
-    }
+    if case .database(let dropped)? = entries[0], entries[1] == nil { return try drops(of: dropped, at: mark) }
     let versions = entries.map { entry -> TableDescriptor? in if case .table(let table)? = entry { table } else { nil }
     }
     guard versions.contains(where: { $0 != nil }) else { return [] }
-    return try reading(database) { transaction in
+    return try sources.reading(database) { transaction in
       let (view, enums) = (SystemView(session: session, names: session.cachedNames), transaction.catalog.stored.enums)
       let described = versions.map { version in
         version.map { stored -> (table: TableDescriptor, scope: TableScope, json: [UInt8]) in
           let table = stored.resolvingTypes { oid in enums.first { $0.descriptor.oid == oid } }
           return (
-            table, scope(database, transaction.catalog.schema(table.schema)?.name ?? ""),
+            table, TableScope(database, schema: transaction.catalog.schema(table.schema)?.name ?? ""),
             TableDefinitions.describe(table, view)
           )
         }
@@ -220,52 +168,16 @@ final class FeedTranslator {
     }
   }
 
-  // MARK: - Catalogs
-
-  private func scope(_ database: DatabaseDescriptor, _ schema: String) -> TableScope {
-    TableScope(
-      database: database == .standard ? nil : database.name,
-      schema: schema == SchemaDescriptor.standard.name ? nil : schema)
-  }
-
-  private func reading<Result>(_ database: DatabaseDescriptor, _ body: (Transaction) throws -> Result) throws -> Result
-  {
-    try session.inOwnTransaction(on: database) { try body(session.transaction) }
-  }
-
-  /// Returns nil if the database was dropped. The token of the default database is not in its descriptor.
-  private func database(of storage: String) throws -> DatabaseDescriptor? {
-    if databases == nil {
-      try session.perform(.refreshDirectory)
-      databases = try session.databases()
-    }
-    let token = StorageName.parse(storage)?.token
-    return databases?.first { $0.token == token } ?? (StorageName.parse(storage)?.id == nil ? nil : .standard)
-  }
-
-  private func source(_ storage: String) throws -> Source? {
-    if let known = sources[storage] { return known }
-    guard let id = StorageName.parse(storage)?.id, let database = try database(of: storage) else { return nil }
-    let source: Source? = try reading(database) { transaction in
-      let catalog = transaction.catalog
-      if let table = catalog.tables.first(where: { $0.storage == storage }) {
-        guard !table.columns.isEmpty else { return nil }
-        return Source(
-          table: try RowTable(table, session), scope: scope(database, catalog.schema(table.schema)?.name ?? ""),
-          requirements: call.requirements(.select, on: table))
+  /// Returns a drop for each table of a dropped database.
+  private func drops(of database: DatabaseDescriptor, at mark: TimeMark) throws -> [SQLChange] {
+    guard try readableDatabase(of: database.catalogName) != nil else { return [] }
+    return try sources.reading(database) { transaction in
+      transaction.catalog.tables.map { table in
+        SQLChange(
+          table: table.name, scope: TableScope(database, schema: transaction.catalog.schema(table.schema)?.name ?? ""),
+          .schema(.drop, description: TableDefinitions.describe(table, nil)), at: mark)
       }
-      guard let row = try transaction.storage.get([transaction.catalogTable().key(.retired(id))])[0] else { return nil }
-      let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
-      guard retired.table.storage == storage, !retired.table.columns.isEmpty else { return nil }
-      let table = retired.table.resolvingTypes { oid in
-        retired.enums.first { $0.oid == oid }.map { EnumType($0, schemaName: "") }
-      }
-      return Source(
-        table: try RowTable(table, session), scope: scope(database, retired.schemaName),
-        requirements: call.requirements(.select, on: table))
     }
-    sources[storage] = .some(source)
-    return source
   }
 }
 

@@ -139,9 +139,9 @@ final class AccessControl {
     case .roles(let roles): return require(roles)
     case .shards(let table):
       return table.map { principal.hasAnyPrivilege(onNativeTable: $0) } == true ? nil : require([.monitor, .backup])
-    case .subscription(let name):
-      let owner = node.catalog.subscription(named: name)?.owner
-      return require(owner ?? principal.name == principal.name ? [.changes, .administration] : [.administration])
+    case .subscription(let name, let roles):
+      let owner = node.catalog.subscription(named: name)?.owner ?? principal.name
+      return require(Name(owner) == Name(principal.name) ? [.changes] + roles : roles)
     case .superuser: return principal.isSuperuser ? nil : Problem(.forbidden, "This request requires a superuser.")
     }
   }

@@ -16,13 +16,15 @@ enum AccessRule: Equatable {
   case roles([PredefinedRole])
   /// Membership in pg_monitor or fs_backup, or any privilege on this table of the row API.
   case shards(of: String?)
-  /// Being the owner of this subscription with fs_changes, or membership in fs_admin.
-  case subscription(String)
+  /// Being the owner of this subscription with fs_changes, or membership in any of these roles.
+  case subscription(String, or: [PredefinedRole])
   case superuser
 
   static let monitoring = roles([.monitor])
   static let administration = roles([.administration])
   static let backup = roles([.backup])
+  /// The roles that see the subscriptions of all users, as they do in the table `fs_subscriptions`.
+  static let subscriptionObservers: [PredefinedRole] = [.monitor, .backup]
 }
 
 extension Route {
@@ -74,8 +76,10 @@ extension Operation {
     case .listSnapshots: return .roles([.monitor, .backup])
     case .pinSnapshot, .renewSnapshot: return .backup
     case .releaseSnapshot: return .roles([.backup, .administration])
-    case .listSubscriptions: return .roles([.changes, .monitor])
-    case .subscription(.acknowledge(let name, _)), .subscription(.drop(let name)): return .subscription(name)
+    case .listSubscriptions(nil): return .roles([.changes, .monitor])
+    case .listSubscriptions(let name?): return .subscription(name, or: AccessRule.subscriptionObservers)
+    case .subscription(.acknowledge(let name, _)), .subscription(.drop(let name)):
+      return .subscription(name, or: [.administration])
     case .revoke, .setNode, .removeNode, .changeMembers, .job, .transferLeadership, .recover, .link(.pause),
       .link(.switchOver), .link(.promote), .upgrade:
       return .administration

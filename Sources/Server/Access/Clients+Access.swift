@@ -132,6 +132,15 @@ extension Clients {
     return false
   }
 
+  /// Returns the operation that lists the subscriptions which the caller may see.
+  func subscriptionListing(_ view: RequestView, _ connection: Connection) -> Operation {
+    let caller = caller(view, connection)
+    let seesAll =
+      caller.isAdministrator
+      || AccessRule.subscriptionObservers.contains(where: access.lease.principal(caller.user).has)
+    return seesAll ? .listSubscriptions(name: nil) : .feed(.listSubscriptions(owner: caller.user))
+  }
+
   /// Returns why a stream that has begun must end: its credentials or its role are no longer valid, or it has lost a role
   /// that `rule` requires. The result is `awaitsPolicy` if that is not known yet.
   func revocation(of rule: AccessRule, _ view: RequestView, _ connection: Connection) -> Problem? {

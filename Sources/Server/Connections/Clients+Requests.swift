@@ -174,6 +174,8 @@ extension Clients {
       submit(
         Operation.feed(.subscribe(name: name, table: table, owner: owner)).scoped(scope), head, view.startedAt,
         handle, connection, session)
+    case .operation(.listSubscriptions(nil)):
+      submit(subscriptionListing(view, connection), head, view.startedAt, handle, connection, session)
     case .operation(var operation):
       if let scope { operation = operation.scoped(scope) }
       submit(operation, head, view.startedAt, handle, connection, session)

@@ -34,6 +34,11 @@ extension ShardMachine {
       guard catalog.subscription(named: name) != nil else { return .subscription(.notFound) }
       try removeSubscriptions(where: { Name($0.name) == Name(name) }, version, store)
       return .subscription(.done)
+    case .move(let name, let table):
+      guard let owner = catalog.subscription(named: name)?.owner else { return .subscription(.notFound) }
+      guard catalog.placement(table)?.state == .ready else { return .tableNotFound }
+      return try stage(
+        Subscription(name: name, table: table, owner: owner, createdAt: version, cursor: version), version, store)
     case .retain(let table): return try retain(table, version, store)
     case .replace(let table, let timestamp): return try dropReplacedTable(table, at: timestamp, version, store)
     case .release(let table):

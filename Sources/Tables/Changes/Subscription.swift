@@ -67,6 +67,7 @@ extension Subscription {
 ///
 ///     1 | table 4 | sized name | sized owner        2 | table 4 | position 8 | period 4        3 | sized name | cursor 8
 ///     4 | sized name                                5 | table 4                                6 | table 4
+///     7 | table 4 | sized name
 ///
 /// Table 0 stands for all tables, and position 0 for none.
 package enum SubscriptionCommand: Equatable, Sendable {
@@ -78,6 +79,8 @@ package enum SubscriptionCommand: Equatable, Sendable {
   /// Moves the cursor forward. An older cursor has no effect.
   case acknowledge(name: String, Timestamp)
   case drop(name: String)
+  /// Starts a named subscription again on another table, like `create`. It requires cluster version 2.
+  case move(name: String, to: TableID)
   /// Completes the drop of a table whose shards are all closed, and keeps its changes.
   case retain(TableID)
   /// Starts removing such a table.
@@ -105,6 +108,9 @@ package enum SubscriptionCommand: Equatable, Sendable {
       writer.writeTimestamp(cursor)
     case .drop(let name):
       writer.write(UInt8(4))
+      writer.writeSized(name)
+    case .move(let name, let table):
+      write(7, table)
       writer.writeSized(name)
     case .retain(let table): write(5, table)
     case .release(let table): write(6, table)
@@ -135,6 +141,9 @@ package enum SubscriptionCommand: Equatable, Sendable {
     case 4: self = .drop(name: try name())
     case 5: self = .retain(TableID(try reader.read()))
     case 6: self = .release(TableID(try reader.read()))
+    case 7:
+      guard let table = try table() else { throw .invalid("a subscription is moved to no table") }
+      self = .move(name: try name(), to: table)
     case 77:
       guard let table = try table(), let timestamp = try reader.readTimestamp() else { throw .truncated }
       self = .replace(table, at: timestamp)

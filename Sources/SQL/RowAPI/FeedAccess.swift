@@ -1,0 +1,66 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// Checks that a user may read changes. The checks throw 42501.
+///
+/// A feed can read a dropped table, whose name may belong to another one by now. Privileges are therefore looked up by the
+/// identity of the stored table, never by its name alone.
+struct FeedAccess {
+  private let call: RowCall
+  private let sources: FeedSources
+  private var access: SessionAccess { call.session.access }
+
+  init(_ call: RowCall, _ sources: FeedSources) {
+    self.call = call
+    self.sources = sources
+  }
+
+  /// Checks the right to follow one stored table, or all tables. With `isAudited`, it also records the access.
+  func authorize(_ table: Table?, isAudited: Bool = false) throws {
+    try access.require(.changes, to: "read changes")
+    guard let table else { return try access.require(.readAllData, to: "read the changes of all tables") }
+    guard StorageName.isStored(table.name) else { return try authorize(native: table, isAudited: isAudited) }
+    guard let source = try sources.source(table.name) else {
+      return try access.require(.readAllData, to: "read the changes of a stored table")
+    }
+    try check(source.requirements, isAudited: isAudited)
+  }
+
+  private func check(_ requirements: [Requirement], isAudited: Bool) throws {
+    if try isAudited || access.unmet(requirements) != nil { try access.authorize(requirements) }
+  }
+
+  /// The access list of a native table is stored under its name, and so applies only while the table has that name.
+  private func authorize(native table: Table, isAudited: Bool) throws {
+    let byName = [
+      Requirement(object: Securable(SchemaDescriptor.standard, in: .standard), privileges: .usage),
+      Requirement(object: Securable(nativeTable: table.name), privileges: .select),
+    ]
+    guard try !readsAllTables() else { return try check(byName, isAudited: isAudited) }
+    // The list is read first. If the table is current afterwards, that list was not a successor's.
+    let unmet = try access.unmet(byName)
+    let retention = try call.session.readRetention()
+    if retention.isCurrent(table.id), unmet == nil { return try check(byName, isAudited: isAudited) }
+    if let converted = try requirements(ofConversionOf: retention.lineage(of: table.id)) {
+      return try check(converted, isAudited: isAudited)
+    }
+    if retention.isCurrent(table.id) { try access.authorize(byName) }
+    try access.require(.readAllData, to: "read the changes of a dropped table")
+  }
+
+  /// A denial is not confirmed with the latest policy, because it only leads to the other checks.
+  private func readsAllTables() throws -> Bool {
+    try access.isAdministrator || access.principal(in: access.policy()).has(.readAllData)
+  }
+
+  /// The access list of a converted table has moved to the table of SQL. Returns nil if there is none.
+  private func requirements(ofConversionOf lineage: Timestamp?) throws -> [Requirement]? {
+    guard let lineage else { return nil }
+    return try sources.reading(.standard) { transaction in
+      let table = transaction.catalog.tables.first { $0.conversion?.lineage == lineage.rawValue }
+      return table.map { call.requirements(.select, on: $0) }
+    }
+  }
+}

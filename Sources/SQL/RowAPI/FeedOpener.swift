@@ -1,0 +1,182 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// Starts feeds and subscriptions: it finds the stored table that a name meant at the cursor, and checks the privileges for it.
+struct FeedOpener {
+  private let call: RowCall
+  private let sources: FeedSources
+  private let access: FeedAccess
+  private var session: SessionState { call.session }
+
+  init(_ call: RowCall) {
+    self.call = call
+    sources = FeedSources(call)
+    access = FeedAccess(call, sources)
+  }
+
+  func subscribe(_ name: String, to table: String?, owner: String) throws -> Reply {
+    try session.access.require(.changes, to: "read changes")
+    let stored = try table.map { try storedTable(of: $0, after: nil) }
+    try access.authorize(stored)
+    return try call.passToNode(.feed(.subscribe(name: name, table: stored?.name, owner: owner)))
+  }
+
+  /// Returns the node's first page, which has yet to be checked and translated.
+  func open(_ requested: FeedOptions) throws -> Reply {
+    try session.access.require(.changes, to: "read changes")
+    var options = requested
+    if let name = options.subscription {
+      try prepareSubscription(name, forSnapshot: options.startsWithSnapshot)
+    } else if let name = options.table {
+      let stored = try nativeTable(name, after: options.after) ?? storedTable(of: name, after: options.after)
+      try access.authorize(stored)
+      options.table = stored.name
+    } else {
+      try access.authorize(nil)
+    }
+    return try call.passToNode(.feed(.open(options)))
+  }
+
+  // MARK: - Tables by name
+
+  /// Returns the native table in which a feed resumes, if any. It may have been dropped or converted since the cursor.
+  private func nativeTable(_ name: String, after cursor: Timestamp?) throws -> Table? {
+    guard call.hasNativeTables, let cursor, !StorageName.isStored(name),
+      let (table, createdAt) = try session.readRetention().firstTable(named: name, after: cursor)
+    else { return nil }
+    guard createdAt > cursor else { return table }
+    // A table of SQL may have had the name before.
+    return try call.transaction { try firstRetired(name, after: cursor, $0) } == nil ? table : nil
+  }
+
+  /// Returns the stored table in which a feed of this table starts. Throws `table-not-found` or `cursor-too-old`.
+  private func storedTable(of name: String, after cursor: Timestamp?) throws -> Table {
+    let horizon = try session.readRetention().changeHorizon
+    let storage = try call.transaction { transaction in
+      let retired = try cursor.flatMap { try firstRetired(name, after: $0, transaction) }
+      guard let table = retired?.table ?? call.find(name) else {
+        return try call.hasNativeTables ? name : call.table(name).descriptor.storage
+      }
+      // Storage exists before it replaces its predecessor, whose changes may be gone.
+      if let cursor, cursor < horizon,
+        let claimedAt = try retired?.claimedAt.map({ Timestamp($0) }) ?? claimTime(of: table, transaction),
+        cursor < claimedAt
+      {
+        throw Problem.droppedChangesAreGone
+      }
+      return table.storage
+    }
+    try session.perform(.refreshDirectory)
+    let directory = session.engine.directory
+    if let table = directory.table(named: storage) { return table }
+    guard storage != name else {
+      throw Rejection(.tableNotFound, "There is no table \(name). GET /v1/tables lists the tables.", table: name)
+    }
+    guard let table = directory.retained.first(where: { $0.name == storage }) else {
+      throw Problem.droppedChangesAreGone
+    }
+    return table
+  }
+
+  /// Returns the first table with this name that was dropped, truncated or rewritten after a cursor. Throws `cursor-too-old`
+  /// if a table has got or lost the name by a renaming since then.
+  private func firstRetired(_ name: String, after cursor: Timestamp, _ transaction: Transaction) throws -> RetiredTable?
+  {
+    guard let catalog = CatalogTable(call.database, in: session.engine.directory) else { return nil }
+    let renamings = [name, ""].map { catalog.key(.renamed(schema: call.schemaName, table: $0)) }
+    guard try transaction.storage.inspect(renamings, .snapshot).allSatisfy({ $0.version ?? .zero <= cursor }) else {
+      throw Problem.cursorTooOld(because: "a table was renamed to or from \(name)")
+    }
+    var first: (table: RetiredTable, retiredAt: Timestamp)?
+    try transaction.storage.scan(catalog.retired, .never) { rows in
+      for (row, state) in zip(rows, try transaction.storage.inspect(rows.map(\.key), .snapshot)) {
+        let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row.row)))
+        guard retired.table.name == name, retired.schemaName == call.schemaName, let retiredAt = state.version,
+          retiredAt > cursor
+        else { continue }
+        // One transaction can retire several stored tables. Only the one that it found has a committed claim.
+        let isEarlier = first.map { retiredAt < $0.retiredAt || retiredAt == $0.retiredAt && retired.claimedAt != nil }
+        if isEarlier ?? true { first = (retired, retiredAt) }
+      }
+    }
+    return first?.table
+  }
+
+  /// Returns the timestamp at which a table got its storage, unless that is native or retired.
+  private func claimTime(of table: TableDescriptor, _ transaction: Transaction) throws -> Timestamp? {
+    guard table.native == nil, let id = StorageName.parse(table.storage)?.id else { return nil }
+    return try transaction.storage.inspect([transaction.catalogTable().key(.claim(id))], .snapshot)[0].version
+  }
+
+  // MARK: - Subscriptions
+
+  /// Checks the privileges for a subscription's table. Before a snapshot, it moves a subscription whose stored table is no
+  /// longer in use to the one that has taken its place.
+  private func prepareSubscription(_ name: String, forSnapshot: Bool) throws {
+    let retention = try session.readRetention()
+    guard let subscription = retention.subscriptions.first(where: { Name($0.name) == Name(name) && !$0.isTemporary })
+    else { throw Problem.subscriptionNotFound(name) }
+    guard let id = subscription.table else { return try access.authorize(nil) }
+    let stored = try session.storedTable(id)
+    guard forSnapshot, let successor = try successor(of: stored, retention) else { return try access.authorize(stored) }
+    try access.authorize(successor)
+    try session.access.require("must be owner of subscription \(name) to start it again") {
+      Name($0.name) == Name(subscription.owner) || $0.has(.administration)
+    }
+    if let problem = try call.passToNode(.feed(.resubscribe(name: name, table: successor.name))).problem {
+      throw problem
+    }
+  }
+
+  /// Returns the current storage of the same table or, if that was dropped, of the table that has its name now. Returns nil if
+  /// `stored` is still in use, and throws `table-not-found` if nothing has taken its place.
+  private func successor(of stored: Table, _ retention: Retention) throws -> Table? {
+    let table: TableDescriptor?
+    if StorageName.isStored(stored.name) {
+      guard let source = try sources.source(stored.name), source.end != nil else { return nil }
+      table = try successor(of: source)
+    } else {
+      guard !retention.isCurrent(stored.id) else { return nil }
+      table = try sources.reading(.standard) { $0.catalog.table(stored.name, in: SchemaDescriptor.standard.name) }
+    }
+    try session.perform(.refreshDirectory)
+    guard let successor = table.flatMap({ session.engine.directory.table(named: $0.storage) }) else {
+      throw Problem(.tableNotFound, "The subscription's table was dropped. Drop the subscription too.")
+    }
+    return successor
+  }
+
+  private func successor(of source: FeedSource) throws -> TableDescriptor? {
+    guard let database = try session.databases().first(where: { $0.name == source.database.name }) else { return nil }
+    let old = source.table.descriptor
+    return try sources.reading(database) { transaction in
+      let same = database == source.database ? transaction.catalog.table(old.oid) : nil
+      return same ?? transaction.catalog.table(old.name, in: source.schemaName)
+    }
+  }
+}
+
+extension Catalog {
+  fileprivate func table(_ name: String, in schemaName: String) -> TableDescriptor? {
+    guard let schema = schema(named: schemaName), case .table(let table)? = relation(named: name, in: schema.oid) else {
+      return nil
+    }
+    return table
+  }
+}
+
+extension SessionState {
+  /// Returns the stored table of a feed, which may have been dropped. Throws `cursor-too-old` once it has been removed.
+  func storedTable(_ id: TableID) throws -> Table {
+    func find() -> Table? {
+      let directory = engine.directory
+      return directory.tables.first { $0.id == id } ?? directory.retained.first { $0.id == id }
+    }
+    if let table = find() { return table }
+    try perform(.refreshDirectory)
+    guard let table = find() else { throw Problem.droppedChangesAreGone }
+    return table
+  }
+}

@@ -1,0 +1,143 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// A table of SQL whose rows are, or were, in one stored table.
+struct FeedSource {
+  /// How the stored table ceased to hold the table's rows.
+  enum End {
+    case dropped(at: Timestamp)
+    /// The table was truncated or rewritten.
+    case replaced(at: Timestamp)
+
+    var timestamp: Timestamp {
+      switch self {
+      case .dropped(let timestamp), .replaced(let timestamp): timestamp
+      }
+    }
+  }
+
+  let table: RowTable
+  let database: DatabaseDescriptor
+  let schemaName: String
+  /// What a consumer of its rows needs.
+  let requirements: [Requirement]
+  /// Nil while the stored table is in use.
+  let end: End?
+
+  var scope: TableScope { TableScope(database, schema: schemaName) }
+}
+
+/// Finds the databases and the tables to which stored tables belong, including dropped ones.
+///
+/// It caches its results, so they describe a page only if the instance was created after that page had been read.
+final class FeedSources {
+  enum Database {
+    case existing(DatabaseDescriptor)
+    /// Its catalog is kept for the subscriptions that have not passed the drop.
+    case dropped(DatabaseDescriptor, at: Timestamp)
+    /// It was dropped, and its definitions are gone. The name is nil if release 1.0 has dropped it.
+    case removed(name: String?, at: Timestamp)
+
+    /// Nil unless its catalog can be read.
+    var descriptor: DatabaseDescriptor? {
+      switch self {
+      case .existing(let database), .dropped(let database, _): database
+      case .removed: nil
+      }
+    }
+
+    var droppedAt: Timestamp? {
+      switch self {
+      case .existing: nil
+      case .dropped(_, let timestamp), .removed(_, let timestamp): timestamp
+      }
+    }
+  }
+
+  private let call: RowCall
+  private var session: SessionState { call.session }
+  /// By the name of the stored table. Never iterated.
+  private var sources: [String: FeedSource?] = [:]
+  /// By token. Never iterated.
+  private var databases: [String: Database] = [:]
+  private var existing: [DatabaseDescriptor]?
+
+  init(_ call: RowCall) { self.call = call }
+
+  /// Runs `body` in a transaction with the current catalog of a database.
+  func reading<Result>(_ database: DatabaseDescriptor, _ body: (Transaction) throws -> Result) throws -> Result {
+    try session.inOwnTransaction(on: database, evenIfDropped: true) { try body(session.transaction) }
+  }
+
+  func database(of storage: String) throws -> Database {
+    guard let token = StorageName.parse(storage)?.token else { return .existing(.standard) }
+    let database = try databases[token] ?? findDatabase(token)
+    databases[token] = database
+    return database
+  }
+
+  private func findDatabase(_ token: String) throws -> Database {
+    if existing == nil {
+      try session.perform(.refreshDirectory)
+      existing = try session.databases()
+    }
+    if let database = existing?.first(where: { $0.token == token }) { return .existing(database) }
+    // The token of the default database is not in its descriptor.
+    guard let catalog = CatalogTable(.standard, in: session.engine.directory) else { return .existing(.standard) }
+    let state = try session.autonomously { try $0.inspect([catalog.key(.droppedDatabase(token))], .snapshot)[0] }
+    guard let row = state.row, let droppedAt = state.version else { return .existing(.standard) }
+    let json = Array(KeyValueTable.value(in: row))
+    let database = try json.isEmpty ? nil : DatabaseDescriptor(json: json)
+    guard let database, CatalogTable(database, in: session.engine.directory) != nil else {
+      return .removed(name: database?.name, at: droppedAt)
+    }
+    return .dropped(database, at: droppedAt)
+  }
+
+  /// Returns nil for an index, a table without columns, SQL's own tables, and a table whose definition is gone.
+  func source(_ storage: String) throws -> FeedSource? {
+    if let known = sources[storage] { return known }
+    guard let id = StorageName.parse(storage)?.id, case let owner = try database(of: storage),
+      let database = owner.descriptor
+    else { return nil }
+    let source: FeedSource? = try reading(database) { transaction in
+      let catalog = transaction.catalog
+      guard let table = catalog.tables.first(where: { $0.storage == storage }) else {
+        return try retiredSource(storage, id: id, transaction)
+      }
+      guard !table.columns.isEmpty else { return nil }
+      return FeedSource(
+        table: try RowTable(table, session), database: database, schemaName: catalog.schema(table.schema)?.name ?? "",
+        requirements: call.requirements(.select, on: table), end: owner.droppedAt.map { .dropped(at: $0) })
+    }
+    sources[storage] = .some(source)
+    return source
+  }
+
+  private func retiredSource(_ storage: String, id: OID, _ transaction: Transaction) throws -> FeedSource? {
+    let state = try transaction.storage.inspect([transaction.catalogTable().key(.retired(id))], .snapshot)[0]
+    guard let row = state.row, let retiredAt = state.version else { return nil }
+    let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
+    guard retired.table.storage == storage, !retired.table.columns.isEmpty else { return nil }
+    let table = retired.table.resolvingTypes { oid in
+      retired.enums.first { $0.oid == oid }.map { EnumType($0, schemaName: "") }
+    }
+    // The table may have got another owner or schema since.
+    let current = transaction.catalog.table(table.oid)
+    return FeedSource(
+      table: try RowTable(table, session), database: transaction.database, schemaName: retired.schemaName,
+      requirements: call.requirements(.select, on: current ?? table),
+      end: retired.isReplaced ?? (current != nil) ? .replaced(at: retiredAt) : .dropped(at: retiredAt))
+  }
+}
+
+extension TableScope {
+  /// Creates the scope with which a feed labels the lines of a schema.
+  init(_ database: DatabaseDescriptor, schema: String) {
+    self.init(
+      database: database == .standard ? nil : database.name,
+      schema: schema == SchemaDescriptor.standard.name ? nil : schema)
+  }
+}
