@@ -157,7 +157,7 @@ class Names(unittest.TestCase):
             "set enable_seqscan = off", "set temp_tablespaces = a, b", "select null::author", "select null::author[]", "select inet('::1')",
             "select daterange('2024-01-01', '2024-02-01')", "select timestamptz(current_date, time '10:00')", "select 65::\"char\"",
             "select length(to_tsvector('simple', 'a'))", "select to_tsvector('simple', 'a') order by 1", "select 'hashtext'::regproc",
-            "grant pg_read_all_stats to admin"], UNSUPPORTED)
+            "select a.to_json from author a", "select row('a') ~<~ row('b')", "grant pg_read_all_stats to admin"], UNSUPPORTED)
 
     def test_messages_use_the_words_of_sql(self):
         for statement, words in {

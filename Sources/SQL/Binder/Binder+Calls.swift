@@ -38,11 +38,7 @@ extension Binder {
       FunctionTable.informationSchemaNames.contains(name)
       ? names.schemas(for: syntax.name).contains { $0.oid == SchemaDescriptor.information.oid }
       : syntax.name.schema ?? "pg_catalog" == "pg_catalog"
-    guard isFound else {
-      throw syntax.name.schema == SchemaDescriptor.information.name
-        ? SQLError.unsupported("the function \(syntax.name.description)")
-        : SQLError(.undefinedFunction, "function \(syntax.name.description) does not exist")
-    }
+    guard isFound else { return try callInOtherSchema(syntax, in: scope) }
     let arguments = try syntax.arguments.map { try bind($0, in: scope) }
     if arguments.count == 1, !Function.named(name).contains(where: { $0.parameters.count == 1 }),
       let value = try castOrField(named: syntax.name, of: arguments[0])

@@ -142,6 +142,10 @@ extension Binder {
     guard !["ctid", "xmin", "xmax", "cmin", "cmax", "tableoid"].contains(name) else {
       throw SQLError.unsupported("the system column \(name)")
     }
+    guard parts.count == 1 || PostgresBuiltins.resolve(name, [.record]).isEmpty else {
+      throw SQLError.unsupported(
+        "calling the function \(name) like a column", hint: "Write \(name)(\(parts[parts.count - 2])).")
+    }
     throw SQLError(
       .undefinedColumn,
       "column \(parts.count > 1 ? parts.suffix(2).joined(separator: ".") : "\"\(name)\"") does not exist")

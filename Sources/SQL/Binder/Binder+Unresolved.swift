@@ -32,6 +32,17 @@ extension Binder {
       hint: "You might need to add explicit type casts.")
   }
 
+  /// Handles a call whose schema does not have the function. Only a cast to an enum type can succeed.
+  func callInOtherSchema(_ syntax: Syntax.Call, in scope: Scope) throws -> Expression {
+    let name = syntax.name
+    guard name.schema != SchemaDescriptor.information.name, name.schema != "pg_temp" else {
+      throw SQLError.unsupported("the function \(name.description)")
+    }
+    let arguments = try syntax.arguments.map { try bind($0, in: scope) }
+    if arguments.count == 1, let value = try castOrField(named: name, of: arguments[0]) { return value }
+    throw missingSchema(of: name) ?? SQLError(.undefinedFunction, "function \(name.description) does not exist")
+  }
+
   /// Binds `name(argument)` if the function table has no such signature: a cast to the type of that name, or the field of a
   /// record. Returns nil if it is neither.
   func castOrField(named name: Syntax.Name, of argument: Expression) throws -> Expression? {
@@ -44,7 +55,8 @@ extension Binder {
         : Expression(.field(position), [argument], type: argument.fields[position].type)
     }
     if isInSystemSchema, let type = SQLType(name: name.name), type.category != .pseudo {
-      return try coerce(argument, to: type, in: .explicit)
+      // PostgreSQL converts a record to a string only with the syntax of a cast.
+      return argument.type == .record ? nil : try coerce(argument, to: type, in: .explicit)
     }
     guard argument.type == .unknown || argument.type.category == .string || argument.type.isEnum else { return nil }
     if let type = PostgresBuiltins.type(named: name), type.kind != "c" {
@@ -68,10 +80,12 @@ extension Binder {
     if try names.findEnum(element) != nil {
       return .unsupported("the type name \(name.name)", hint: "Write \(Quoting.identifier(element.name))[].")
     }
-    if let schema = name.schema, names.catalog.schema(named: schema) == nil {
-      return SQLError(.invalidSchemaName, "schema \"\(schema)\" does not exist")
-    }
-    return SQLError(.undefinedObject, "type \"\(name.description)\" does not exist")
+    return missingSchema(of: name) ?? SQLError(.undefinedObject, "type \"\(name.description)\" does not exist")
+  }
+
+  private func missingSchema(of name: Syntax.Name) -> SQLError? {
+    guard let schema = name.schema, names.catalog.schema(named: schema) == nil else { return nil }
+    return SQLError(.invalidSchemaName, "schema \"\(schema)\" does not exist")
   }
 }
 

@@ -115,6 +115,7 @@ struct FunctionTable: Sendable {
     table.addArithmetic()
     table.addMathFunctions()
     table.addStringFunctions()
+    table.addSendFunctions()
     table.addPatternFunctions()
     table.addDateTimeFunctions()
     table.addFormattingFunctions()

@@ -97,7 +97,7 @@ struct ConstraintEditor {
     let child = try editor.lockTable(oid)
     let columns = try syntax.columns.map { child.columns[try child.position(of: $0)].id }
     guard !syntax.parentColumns.isEmpty || parent.primaryKey != nil else {
-      throw SQLError(.invalidForeignKey, "there is no primary key for referenced table \"\(parent.name)\"")
+      throw SQLError(.undefinedObject, "there is no primary key for referenced table \"\(parent.name)\"")
     }
     let named = try syntax.parentColumns.map { parent.columns[try parent.position(of: $0)].id }
     let parentColumns = named.isEmpty ? parent.primaryKey?.columns.map(\.id) ?? [] : named

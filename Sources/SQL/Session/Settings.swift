@@ -211,6 +211,12 @@ struct Settings {
   /// Whether FileStore has a parameter with this lower-case name.
   static func isDefined(_ key: String) -> Bool { byName[key] != nil || computed.contains(key) }
 
+  /// Whether the text could be an identifier without quotes.
+  private static func isWord(_ text: Substring.UTF8View) -> Bool {
+    func canStart(_ byte: UInt8) -> Bool { byte.isLetter || byte.is("_") || byte >= 0x80 }
+    return text.first.map(canStart) == true && text.allSatisfy { canStart($0) || $0.isDigit || $0.is("$") }
+  }
+
   private static func unknown(_ name: String) -> SQLError {
     guard PostgresBuiltins.parameter(named: name) == nil else { return .unsupported("the parameter \"\(name)\"") }
     return SQLError(.undefinedObject, "unrecognized configuration parameter \"\(name)\"")
@@ -238,6 +244,12 @@ struct Settings {
     let key = name.asciiLowercased
     guard let definition = Self.byName[key] else {
       guard key.contains(".") else { throw Self.unchangeable(name) }
+      guard key.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false).allSatisfy(Self.isWord)
+      else {
+        throw SQLError(
+          .invalidName, "invalid configuration parameter name \"\(name)\"",
+          detail: "The name of a custom parameter consists of simple identifiers that are separated by dots.")
+      }
       guard values[key] != nil || values.count < Self.customMax, key.utf8.count + value.utf8.count <= 8_192 else {
         throw SQLError(
           .programLimitExceeded, "a session can have \(Self.customMax) custom parameters of up to 8192 bytes")

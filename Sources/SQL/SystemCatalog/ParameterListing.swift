@@ -7,13 +7,7 @@ struct ParameterListing {
   /// As in PostgreSQL, a few parameters such as `role` are not listed.
   static let names = Settings.names.filter { PostgresBuiltins.parameter(named: $0).map { $0.valueType != nil } ?? true }
 
-  static let table = SystemTable(
-    12_001, "pg_settings",
-    """
-    name:text setting:text unit:text category:text short_desc:text extra_desc:text context:text vartype:text source:text
-    min_val:text max_val:text enumvals:_text boot_val:text reset_val:text sourcefile:text sourceline:int4 pending_restart:bool
-    """
-  ) { view in try names.map(ParameterListing(view.session).row) }
+  static let table = SystemTable("pg_settings", oid: 12_001) { try names.map(ParameterListing($0.session).row) }
 
   private func row(_ name: String) throws -> SystemTable.Row {
     let parameter = PostgresBuiltins.parameter(named: name)

@@ -4,23 +4,9 @@ extension SystemTable {
   private static let internalLanguage: OID = 12
 
   static let routineTables: [SystemTable] = [
-    SystemTable(
-      1255, "pg_proc",
-      """
-      oid proname:name pronamespace proowner prolang procost:float4 prorows:float4 provariadic prosupport:regproc prokind:char
-      prosecdef:bool proleakproof:bool proisstrict:bool proretset:bool provolatile:char proparallel:char pronargs:int2
-      pronargdefaults:int2 prorettype proargtypes:oidvector proallargtypes:_oid proargmodes:_char proargnames:_text
-      proargdefaults:text protrftypes:_oid prosrc:text probin:text prosqlbody:text proconfig:_text proacl:_text
-      """
-    ) { _ in ImplementedBuiltins.functions.map(functionRow) },
-    SystemTable(
-      2617, "pg_operator",
-      """
-      oid oprname:name oprnamespace oprowner oprkind:char oprcanmerge:bool oprcanhash:bool oprleft oprright oprresult oprcom
-      oprnegate oprcode:regproc oprrest:regproc oprjoin:regproc
-      """
-    ) { _ in ImplementedBuiltins.operators.map(operatorRow) },
-    SystemTable(2605, "pg_cast", "oid castsource casttarget castfunc castcontext:char castmethod:char") { _ in
+    builtIn("pg_proc") { _ in ImplementedBuiltins.functions.map(functionRow) },
+    builtIn("pg_operator") { _ in ImplementedBuiltins.operators.map(operatorRow) },
+    builtIn("pg_cast") { _ in
       ImplementedBuiltins.casts.map { cast -> Row in
         [
           "oid": .integer(cast.oid), "castsource": .integer(cast.source), "casttarget": .integer(cast.target),
@@ -30,15 +16,17 @@ extension SystemTable {
       }
     },
     // These are the languages that no PostgreSQL can drop. PL/pgSQL is not listed, because clients take its row as support.
-    SystemTable(
-      2612, "pg_language",
-      "oid lanname:name lanowner lanispl:bool lanpltrusted:bool lanplcallfoid laninline lanvalidator lanacl:_text"
-    ) { _ in
+    builtIn("pg_language") { _ in
       [(internalLanguage, "internal"), (13, "c"), (14, "sql")].map { oid, name -> Row in
         ["oid": .integer(oid), "lanname": .text(name), "lanowner": owner, "lanpltrusted": .bool(name == "sql")]
       }
     },
   ]
+
+  /// Defines a table whose rows never change, and so are computed once.
+  private static func builtIn(_ name: String, rows: @escaping RowSource) -> SystemTable {
+    SystemTable(name, builtInRows: rows) { _ in [] }
+  }
 
   private static func functionRow(_ function: PostgresFunction) -> Row {
     let parameters = function.parameters

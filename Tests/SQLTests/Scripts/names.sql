@@ -43,6 +43,10 @@ reset nothing
 > ERROR 42704
 select current_setting('nothing', true)
 > NULL
+create table keyless (id int)
+> CREATE TABLE
+create table referring (id int references keyless)
+> ERROR 42704
 
 -- A type or a field as a function
 create type mood as enum ('sad', 'happy')
@@ -51,6 +55,20 @@ select mood('happy'), mood('sad'::text) < 'happy'
 > happy|t
 select amount(v) from (values (7)) v(amount)
 > 7
+select script.mood('sad')
+> sad
+select script.nothing(1)
+> ERROR 42883
+select no_such_schema.abs(1)
+> ERROR 3F000
+select text(row(1, 2))
+> ERROR 42883
+
+-- Binary forms
+select int2send(1::int2), int8send(-2), float4send(1.5), boolsend(true), textsend('a'), numeric_send(1.5), date_send('2000-01-02')
+> \x0001|\xfffffffffffffffe|\x3fc00000|\x01|\x61|\x000200000000000100011388|\x00000001
+select uuid_send('00112233-4455-6677-8899-aabbccddeeff'), timestamptz_send('2000-01-01 00:00:01+00'), interval_send('1 day')
+> \x00112233445566778899aabbccddeeff|\x00000000000f4240|\x00000000000000000000000100000000
 
 -- Aliases of oid
 select 'now'::regproc::oid, 'pg_catalog.int4in'::regproc, 1397::regproc, 0::regproc, 'now'::regproc::regprocedure
@@ -121,6 +139,12 @@ select pg_get_function_arg_default('jsonb_set'::regproc, 4), pg_get_function_res
 > true|NULL|t|integer, text
 
 -- Parameters
+set app."a-b" = 1
+> ERROR 42602
+select set_config('app.', '1', false)
+> ERROR 42602
+select set_config('app.b$1.c', '1', false)
+> 1
 set default_with_oids = false
 > SET
 set array_nulls = true
