@@ -8,11 +8,18 @@ import Testing
     "alter table v alter a set default 1", "alter view v alter a set default 1", "create table pg_temp.n (a int)",
     "create view pg_temp.n as select 1", "set search_path = pg_temp, public; create table n (a int)",
     "create sequence n owned by v.a", "analyze (skip_locked) t", "comment on type e[] is 'x'",
-    "alter type e rename value '' to 'b'", "alter type e add value 'b' before ''",
+    "alter type e rename value '' to 'b'", "alter type e add value 'b' before ''", "reindex table pg_class",
+    "alter table t set schema pg_catalog", "grant usage on schema pg_toast to public",
+    "create or replace view v as select a from v",
   ])
   func aClauseThatIsNotImplementedIsRejected(statement: String) {
     let node = MemoryNode()
     node.run("create table t (a int); create view v as select a from t; create type e as enum ('')")
     #expect(node.run(statement).last == "ERROR 0A000")
+  }
+
+  @Test func aTransactionThatCannotBePreparedIsRolledBack() {
+    let results = MemoryNode().run(["begin", "create table t ()", "prepare transaction 'p'", "select from t"])
+    #expect(results.suffix(2) == [["ERROR 0A000"], ["ERROR 42P01"]])
   }
 }

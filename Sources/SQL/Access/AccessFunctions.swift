@@ -6,6 +6,8 @@ extension FunctionTable {
       addInquiry("has_\(kind.rawValue)_privilege") { principal, value, type, request, session in
         guard let object = try session.securable(kind, value, type) else { return nil }
         let name = request.hasSuffix(Self.grantOption) ? String(request.dropLast(Self.grantOption.count)) : request
+        // PostgreSQL still accepts this former privilege, which nobody has.
+        guard kind != .table || name != "rule" else { return false }
         guard let privilege = Privileges(name: name), kind.privileges.contains(privilege) else {
           throw SQLError.invalidParameter("unrecognized privilege type: \"\(request)\"")
         }
@@ -35,7 +37,7 @@ extension FunctionTable {
   private static let grantOption = " with grant option"
 
   /// Adds the forms `(user, object, privileges)` and `(object, privileges)`, in which the user and the object are names or OIDs.
-  /// The result is true if `test` is for any of the privileges, and null if an OID does not exist.
+  /// The result is true if `test` is for any of the privileges, and null if the object's OID does not exist.
   private mutating func addInquiry(
     _ name: String,
     _ test: @escaping @Sendable (Principal, Datum, SQLType, _ request: String, SessionState) throws -> Bool?
@@ -44,11 +46,15 @@ extension FunctionTable {
       for object in [name == "pg_has_role" ? SQLType.name : .text, .oid] {
         add(name, user + [object, .text], .bool, .stable) { call in
           let policy = try call.session.access.currentPolicy()
-          let isPublic = user == [.name] && name != "pg_has_role" && call[0].string == AccessList.Item.everyone
-          let role =
-            try user.isEmpty
-            ? call.session.user : isPublic ? AccessList.Item.everyone : policy.role(call[0], user[0])?.name
-          guard let role else { return .null }
+          let role: String
+          if user.isEmpty {
+            role = call.session.user
+          } else if user == [.name], name != "pg_has_role", call[0].string == AccessList.Item.everyone {
+            role = AccessList.Item.everyone
+          } else {
+            // An OID that is no role's has only the privileges of PUBLIC.
+            role = try policy.role(call[0], user[0])?.name ?? AccessList.Item.everyone
+          }
           let results = try call[user.count + 1].string.split(separator: ",").map { request in
             let words = request.split(separator: " ").joined(separator: " ").asciiLowercased
             return try test(Principal(role, in: policy), call[user.count], object, words, call.session)

@@ -77,7 +77,7 @@ struct GrantEditor {
 
   private func schema(_ name: String) throws -> SchemaDescriptor {
     guard let schema = names.catalog.schema(named: name) else {
-      throw SQLError(.invalidSchemaName, "schema \"\(name)\" does not exist")
+      throw SQLError.noSchema(name)
     }
     guard !schema.isBuiltIn else { throw SQLError.unsupported("changing the privileges of a system schema") }
     return schema

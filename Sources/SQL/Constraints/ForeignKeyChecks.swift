@@ -161,6 +161,7 @@ final class ForeignKeyChecks {
     if names.isEmpty { (state.defersAll, state.defers) = (isDeferred, [:]) }
     for name in names {
       let resolver = try session.names()
+      if let error = resolver.missingSchema(of: name) { throw error }
       let schemas =
         (name.schema.map { [resolver.catalog.schema(named: $0)].compactMap(\.self) } ?? resolver.existingSchemas).map(
           \.oid)

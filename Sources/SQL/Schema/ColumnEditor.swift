@@ -17,7 +17,7 @@ struct ColumnEditor {
   init(_ editor: SchemaEditor) { self.editor = editor }
 
   /// PostgreSQL's tables have these columns, so it could not restore a table that has one of its own.
-  private static let systemColumns = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"]
+  fileprivate static let systemColumns = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"]
 
   /// Throws 42701 if a table's column cannot have this name.
   static func checkName(_ name: String) throws {
@@ -136,6 +136,7 @@ struct ColumnEditor {
 
   func alter(_ name: String, of oid: OID, _ change: Syntax.ColumnChange) throws {
     var table = try editor.lockTable(oid)
+    try table.checkIsNoSystemColumn(name)
     let position = try table.position(of: Syntax.Name(name: name))
     let (column, place) = (table.columns[position], "column \"\(name)\" of relation \"\(table.name)\"")
     switch change {
@@ -153,7 +154,8 @@ struct ColumnEditor {
       table.columns[position].isNotNull = isNotNull
       if isNotNull, !column.isNotNull { try TableRebuilder(session).validate(table, checks: []) }
     case .addIdentity(let identity):
-      guard column.isNotNull, column.defaultValue == nil else {
+      // `addSequence` reports a wrong type, which takes precedence.
+      guard !column.type.isInteger || column.isNotNull && column.defaultValue == nil else {
         throw SQLError(
           .objectNotInPrerequisiteState, "\(place) must be NOT NULL and have no default before identity can be added")
       }
@@ -336,6 +338,14 @@ struct ColumnEditor {
       text: "nextval('\(sequence.oid)'::regclass)", objects: [sequence.oid])
     table.columns[position].isNotNull = true
     table.columns[position].identity = identity.map { $0.isAlways ? .always : .byDefault }
+  }
+}
+
+extension TableDescriptor {
+  /// Throws 0A000 if a schema change names one of PostgreSQL's system columns.
+  func checkIsNoSystemColumn(_ name: String) throws {
+    guard ColumnEditor.systemColumns.contains(name), !columns.contains(where: { $0.name == name }) else { return }
+    throw SQLError.unsupported("the system column \"\(name)\" in a schema change")
   }
 }
 

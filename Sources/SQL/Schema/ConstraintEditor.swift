@@ -95,6 +95,8 @@ struct ConstraintEditor {
       preconditionFailure("a missing table is an error")
     }
     let child = try editor.lockTable(oid)
+    for column in syntax.columns { try child.checkIsNoSystemColumn(column.name) }
+    for column in syntax.parentColumns { try parent.checkIsNoSystemColumn(column.name) }
     let columns = try syntax.columns.map { child.columns[try child.position(of: $0)].id }
     guard !syntax.parentColumns.isEmpty || parent.primaryKey != nil else {
       throw SQLError(.undefinedObject, "there is no primary key for referenced table \"\(parent.name)\"")

@@ -31,7 +31,7 @@ struct EnumEditor {
       locked = type.oid
     }
     let error = SQLError(.undefinedObject, "type \"\(name.description)\" does not exist")
-    try editor.skip(editor.missingSchema(of: name) ?? error, if: ifExists)
+    try editor.skip(editor.names.missingSchema(of: name) ?? error, if: ifExists)
     return nil
   }
 

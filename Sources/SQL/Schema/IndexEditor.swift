@@ -77,6 +77,9 @@ struct IndexEditor {
           && !index.columns[0].nullsFirst
     else { throw SQLError.unsupported("a \(method) index that is unique, is ordered or has several columns") }
     for (key, column) in zip(rule.keys, index.columns) {
+      guard key.type != .record else {
+        throw SQLError(.invalidTableDefinition, "an index expression cannot have the pseudo-type record")
+      }
       guard index.method == .gin ? InvertedTerms.canIndex(key.type) : key.type.isComparable && key.type.isStorable
       else {
         throw SQLError(
@@ -99,10 +102,11 @@ struct IndexEditor {
 
   /// Locks the table of REINDEX. A primary key has no entries besides the rows, so only secondary indexes are returned.
   func lockIndexes(of object: Syntax.Object) throws -> (table: OID, indexes: [IndexDescriptor]) {
+    if case .system? = try editor.names.find(object.name) { throw SQLError.unsupported("REINDEX of a system table") }
     switch (try editor.lockRelation(object.name), object.kind) {
     case (.table(let table)?, .table): return (table.oid, table.indexes.filter(\.isValid))
     case (.index(let index, let table)?, .index): return (table.oid, index.storage == nil ? [] : [index])
-    case (nil, _): throw editor.missingRelation(object.name)
+    case (nil, _): throw editor.names.missingRelation(object.name)
     default: throw SQLError.wrongKind(object.name, object.kind)
     }
   }

@@ -26,7 +26,7 @@ struct ObjectDropper {
         let error = SQLError(
           kind == .index ? .undefinedObject : .undefinedTable, "\(kind.rawValue) \"\(name.description)\" does not exist"
         )
-        try editor.skip(editor.missingSchema(of: name) ?? error, if: ifExists)
+        try editor.skip(editor.names.missingSchema(of: name) ?? error, if: ifExists)
       }
     }
     try remove(oids)
@@ -146,6 +146,7 @@ struct ObjectDropper {
 
   func dropColumn(_ name: String, of oid: OID, ifExists: Bool) throws {
     let table = try editor.lockTable(oid)
+    try table.checkIsNoSystemColumn(name)
     guard let id = table.columns.first(where: { $0.name == name })?.id else {
       return try editor.skip(
         SQLError(.undefinedColumn, "column \"\(name)\" of relation \"\(table.name)\" does not exist"), if: ifExists)

@@ -12,7 +12,10 @@ struct ObjectEditor {
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
-  func rename(_ object: Syntax.Object, to name: String) throws {
+  func rename(_ given: Syntax.Object, to name: String) throws {
+    var object = given
+    // As in PostgreSQL, ALTER INDEX renames any relation, like ALTER TABLE.
+    if object.kind == .index { object.kind = .table }
     try update(object) { label, kind in
       switch kind {
       case .schema: _ = try editor.claimSchema(name)
@@ -78,9 +81,12 @@ struct ObjectEditor {
   func move(_ object: Syntax.Object, to name: String) throws {
     if object.kind != .type {
       guard let relation = try editor.lockRelation(object.name) else {
-        return try editor.skip(editor.missingRelation(object.name), if: object.ifExists)
+        return try editor.skip(editor.names.missingRelation(object.name), if: object.ifExists)
       }
       try checkIsIndependent(relation, "move")
+    }
+    guard editor.names.catalog.schema(named: name)?.isBuiltIn != true else {
+      throw SQLError.unsupported("moving an object into a system schema")
     }
     try moveWithSequences(object, to: name)
   }
@@ -138,7 +144,7 @@ struct ObjectEditor {
       return try editor.save(.enumeration(type))
     }
     guard let relation = try editor.lockRelation(object.name) else {
-      return try editor.skip(editor.missingRelation(object.name), if: object.ifExists)
+      return try editor.skip(editor.names.missingRelation(object.name), if: object.ifExists)
     }
     // As in PostgreSQL, ALTER TABLE applies to any relation.
     guard object.kind == .table || object.kind == relation.kind else {

@@ -68,6 +68,9 @@ extension SchemaEditor {
   }
 
   func dropDatabase(_ name: String, ifExists: Bool, forces: Bool) throws {
+    if let known = names.catalog.stored.databases.first(where: { $0.name == name }) {
+      try session.access.requireOwnership(of: Securable(known))
+    }
     guard let database = try lockDatabase(name) else {
       return try skip(SQLError(.invalidCatalogName, "database \"\(name)\" does not exist"), if: ifExists)
     }

@@ -16,7 +16,7 @@ extension SchemaEditor {
 
   func alterSequence(_ name: Syntax.Name, _ options: [Syntax.Option], ifExists: Bool) throws {
     guard let relation = try lockRelation(name) else {
-      return try skip(missingRelation(name), if: ifExists)
+      return try skip(names.missingRelation(name), if: ifExists)
     }
     guard case .sequence(var sequence) = relation else {
       throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a sequence")

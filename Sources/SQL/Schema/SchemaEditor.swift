@@ -118,7 +118,7 @@ struct SchemaEditor {
   {
     guard let relation = try lockRelation(name, for: right) else {
       try transaction.checkForMissedConversion(session)
-      try skip(missingRelation(name), if: ifExists)
+      try skip(names.missingRelation(name), if: ifExists)
       return nil
     }
     guard case .table(let table) = relation else { throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a table") }
@@ -177,17 +177,6 @@ struct SchemaEditor {
     let schema = try names.creationSchema(for: name)
     try session.access.require(anyOf: .create, on: session.securable(schema))
     return schema
-  }
-
-  /// Returns the error for a name that refers to no relation.
-  func missingRelation(_ name: Syntax.Name) -> SQLError {
-    missingSchema(of: name) ?? SQLError(.undefinedTable, "relation \"\(name.description)\" does not exist")
-  }
-
-  /// Returns an error if the name is qualified with a schema that does not exist.
-  func missingSchema(of name: Syntax.Name) -> SQLError? {
-    guard let schema = name.schema, names.catalog.schema(named: schema) == nil else { return nil }
-    return SQLError(.invalidSchemaName, "schema \"\(schema)\" does not exist")
   }
 
   /// Reserves a name for a new relation. Returns nil if it exists and `ifNotExists` is set.
@@ -318,5 +307,23 @@ extension SessionState {
 }
 
 extension SQLError {
+  /// Every database of PostgreSQL has the schema `pg_toast`.
+  static func noSchema(_ name: String) -> SQLError {
+    name == "pg_toast"
+      ? .unsupported("the schema pg_toast") : SQLError(.invalidSchemaName, "schema \"\(name)\" does not exist")
+  }
+
   static let droppedConcurrently = SQLError(.serializationFailure, "an object was dropped concurrently")
+}
+
+extension NameResolver {
+  /// Returns the error for a name in a schema change that refers to no relation.
+  func missingRelation(_ name: Syntax.Name) -> SQLError {
+    missingSchema(of: name) ?? SQLError(.undefinedTable, "relation \"\(name.description)\" does not exist")
+  }
+
+  /// Returns an error if the name is qualified with a schema that does not exist.
+  func missingSchema(of name: Syntax.Name) -> SQLError? {
+    name.schema.flatMap { catalog.schema(named: $0) == nil ? .noSchema($0) : nil }
+  }
 }

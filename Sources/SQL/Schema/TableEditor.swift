@@ -118,7 +118,7 @@ struct TableEditor {
       if let relation = try editor.lockRelation(name, for: .privilege(.truncate)), relation.kind != .table {
         throw SQLError.wrongKind(name, .table)
       }
-      if let error = editor.missingSchema(of: name) { throw error }
+      if let error = editor.names.missingSchema(of: name) { throw error }
       let table = try editor.names.table(name)
       if table.native == nil {
         oids.append(table.oid)

@@ -28,7 +28,7 @@ struct ViewEditor {
       )
       old.primaryKeys = view.primaryKeys
       guard !dependsOnItself(old) else {
-        throw SQLError(.invalidObjectDefinition, "view \"\(name.name)\" would refer to itself")
+        throw SQLError.unsupported("a view that refers to itself", hint: "Use WITH RECURSIVE in its query.")
       }
       return try editor.save(.view(old))
     }
@@ -80,6 +80,10 @@ struct ViewEditor {
       throw SQLError(
         .invalidTableDefinition,
         "cannot change \(old.name == new.name ? "data type" : "name") of view column \"\(old.name)\"")
+    }
+    // A view that release 1.0.0 has created records no collation, whichever its query has.
+    for (old, new) in zip(old, new) where old.collation != nil && old.collation != new.collation {
+      throw SQLError(.invalidTableDefinition, "cannot change collation of view column \"\(old.name)\"")
     }
   }
 

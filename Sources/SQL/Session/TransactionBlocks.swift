@@ -75,6 +75,11 @@ final class TransactionBlocks {
       return "SET"
     case .commit(let chains): return try end(commits: status != .failed, chains: chains)
     case .rollback(let chains): return try end(commits: false, chains: chains)
+    case .prepare:
+      // As in PostgreSQL, a transaction that cannot be prepared is rolled back. Clients then send no ROLLBACK.
+      guard status == .inBlock else { return try end(commits: false, chains: false) }
+      rollBack()
+      throw SQLError.unsupported("a prepared transaction", hint: "The transaction was rolled back.")
     case .savepoint(let name):
       try requireBlock("SAVEPOINT")
       guard session.transaction.savepointCount < Self.savepointsMax else {
@@ -117,7 +122,7 @@ final class TransactionBlocks {
 extension Syntax.Statement {
   var endsTransaction: Bool {
     switch self {
-    case .transaction(.commit), .transaction(.rollback): true
+    case .transaction(.commit), .transaction(.rollback), .transaction(.prepare): true
     default: false
     }
   }

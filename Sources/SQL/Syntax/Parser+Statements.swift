@@ -82,6 +82,7 @@ extension Parser {
     case PG_QUERY__TRANSACTION_STMT_KIND__TRANS_STMT_SAVEPOINT: return .savepoint(savepoint)
     case PG_QUERY__TRANSACTION_STMT_KIND__TRANS_STMT_RELEASE: return .release(savepoint)
     case PG_QUERY__TRANSACTION_STMT_KIND__TRANS_STMT_ROLLBACK_TO: return .rollbackTo(savepoint)
+    case PG_QUERY__TRANSACTION_STMT_KIND__TRANS_STMT_PREPARE: return .prepare
     default: throw unsupported("a prepared transaction")
     }
   }

@@ -29,9 +29,7 @@ enum Parser {
     defer { pg_query_free_protobuf_parse_result(result) }
     if let failure = result.error?.pointee {
       let message = String(cString: failure.message)
-      let isUnsupported = ["not supported", "not implemented", "not yet implemented"].contains { message.contains($0) }
-      var error = SQLError(
-        isUnsupported ? .featureNotSupported : message.hasPrefix("frame ") ? .windowingError : .syntaxError, message)
+      var error = SQLError(state(ofGrammarError: message), message)
       if failure.cursorpos > 0 { error.location = text.offset(ofCharacter: Int(failure.cursorpos) - 1) }
       throw error
     }
@@ -56,6 +54,22 @@ enum Parser {
         return (.unsupported(error), source)
       }
     }
+  }
+
+  /// libpg_query reports no SQLSTATE, so it is derived from the message.
+  private static func state(ofGrammarError message: String) -> SQLState {
+    // These messages quote the client's text, which may contain anything.
+    guard !message.contains(" at or near ") else { return .syntaxError }
+    let phrases: [(text: String, state: SQLState)] = [
+      ("not supported", .featureNotSupported), ("not implemented", .featureNotSupported),
+      ("not yet implemented", .featureNotSupported), ("is no longer ", .featureNotSupported),
+      ("is only supported", .featureNotSupported), ("cannot be marked", .featureNotSupported),
+      ("cannot include schema elements", .featureNotSupported), ("database cannot be changed", .featureNotSupported),
+      ("column number must be", .invalidParameterValue), ("precision for type float", .invalidParameterValue),
+      ("role name ", .reservedName),
+    ]
+    return message.hasPrefix("frame ")
+      ? .windowingError : phrases.first { message.contains($0.text) }?.state ?? .syntaxError
   }
 
   /// Parses one expression, such as a default that is stored in the catalog.

@@ -288,6 +288,8 @@ enum Syntax {
     case savepoint(String)
     case release(String)
     case rollbackTo(String)
+    /// PREPARE TRANSACTION, which is not supported but ends the transaction.
+    case prepare
   }
 
   enum CursorCommand: Sendable {

@@ -178,3 +178,42 @@ show transaction_deferrable
 > SHOW
 reset default_transaction_deferrable
 > RESET
+-- Errors that PostgreSQL's grammar or its system columns cause.
+create table bad (a int, check (a > 0) deferrable)
+> ERROR 0A000
+create table bad (a int, unique (a) not valid)
+> ERROR 0A000
+create table bad (a float(0))
+> ERROR 22023
+create role "none"
+> ERROR 42939
+select 'not supported' 'here'
+> ERROR 42601
+create table bad (a oid references t (tableoid))
+> ERROR 0A000
+alter table t drop xmin
+> ERROR 0A000
+alter table t alter ctid set not null
+> ERROR 0A000
+create table bad (a int references local)
+> ERROR 42704
+alter table t alter c add generated always as identity
+> ERROR 22023
+create index on t ((row(a, b)))
+> ERROR 42P16
+set constraints nowhere.c deferred
+> ERROR 3F000
+alter index tuned rename to retuned
+> ALTER INDEX
+create view collated as select c from t
+> CREATE VIEW
+create or replace view collated as select c collate "POSIX" from t
+> ERROR 42P16
+select has_table_privilege('t', 'rule'), has_table_privilege(1::oid, 't', 'select')
+> f|f
+set app."a-b" = 1
+> ERROR 42602
+select set_config('app..b', '1', false)
+> ERROR 42602
+set app.a_1$ = 1
+> SET
