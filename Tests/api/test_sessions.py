@@ -53,11 +53,15 @@ class Case(unittest.TestCase):
         """Returns the SQLSTATE with which the server has ended an idle session."""
         states = []
         connection.add_notice_handler(lambda notice: states.append(notice.sqlstate))
-        with contextlib.suppress(psycopg.OperationalError):
-            while not states:
-                connection.pgconn.consume_input()
-                connection.pgconn.is_busy()
-        return states[0] if states else None
+
+        def has_arrived():
+            connection.pgconn.consume_input()
+            # This parses the input. An error that arrives between queries is passed to the notice handler.
+            connection.pgconn.is_busy()
+            return states
+
+        cluster.wait(has_arrived, "the error arrives")
+        return states[0]
 
     def fscluster(self, node, *arguments):
         where = ["--endpoints", cluster.url(node, ""), "--ca", f"{cluster.path}/ca/nodes.pem", "--token", cluster.token]
@@ -220,7 +224,7 @@ class DatabasesInUse(Case):
 
 class AutomaticStatistics(Case):
     def test_a_node_without_auto_analyze_leaves_statistics_alone(self):
-        # A node analyzes tables in the order in which they became stale, and `manual` is written first.
+        # `manual` is written first, so n2 has had at least as much time as n1.
         for node, table in ((2, "manual"), (1, "automatic")):
             self.connect(node).execute(f"create table {table} (id integer); insert into {table} select generate_series(1, 600)")
         rows = "select reltuples from pg_class where relname = %s"
