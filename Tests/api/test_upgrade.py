@@ -1,5 +1,8 @@
 """Tests rolling upgrades. With NEW in its environment, a program plays the next release: it supports cluster version 3,
 which adds the command behind `PUT /v1/upgrade/test-note`.
+
+If FS_PREVIOUS_RELEASE names a directory with the `filestored` and `fscluster` of release 1.0.0, the upgrade from that release is
+tested too.
 """
 
 import hashlib
@@ -13,6 +16,9 @@ import time
 import unittest
 import unittest.mock
 
+import psycopg
+
+import postgres
 from client import A, B, C, CUTS, NODES, Database, Problem, retrying
 from cluster import FILESTORED, FSCLUSTER, free_ports
 
@@ -226,6 +232,70 @@ class Upgrade(Case):
         self.finalize(target)
         self.fscluster(0, "restore", backups, site=target)
         self.assertEqual(dict(target.client.on("accounts").scan()), ACCOUNTS)
+
+
+@unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "FS_PREVIOUS_RELEASE is not set")
+class UpgradeFromPreviousRelease(Case):
+    SCHEMA = """
+        create type mood as enum ('sad', 'happy');
+        create table author (id serial primary key, name varchar(40) not null check (name <> ''), mood mood default 'happy');
+        create unique index on author (lower(name));
+        create table book (id bigint generated always as identity primary key, author integer references author on delete cascade,
+                           added timestamptz default '2024-01-15 12:00+02', tags jsonb default '{}');
+        create view shelf as select name, mood, count(book.id) as books from author left join book on author = author.id group by 1, 2;
+        create view tables as select relname, relkind from pg_class where relname in ('author', 'book');
+        create role reader login; grant select on shelf to reader"""
+    GATED = "create database ascii locale 'C' template template0"
+
+    def previous_release(self):
+        """Makes the cluster start the previous release's programs."""
+        directory = os.environ["FS_PREVIOUS_RELEASE"]
+        return unittest.mock.patch.multiple("cluster", FILESTORED=f"{directory}/filestored", FSCLUSTER=f"{directory}/fscluster")
+
+    def execute(self, site, node, statement):
+        """Returns the rows, if any. Repeats the statement while leaders move after a restart."""
+        end = time.monotonic() + 60
+        while True:
+            try:
+                with postgres.connect(site.cluster, node) as connection:
+                    result = connection.execute(statement)
+                    return result.fetchall() if result.description else None
+            except psycopg.errors.SerializationFailure:
+                self.assertLess(time.monotonic(), end, statement)
+
+    def work(self, site, step):
+        """Changes rows and the schema through each node, and reads the result through the next one."""
+        for node in NODES:
+            name = f"{step}_{node}"
+            self.execute(site, node, f"""
+                create table {name} (id serial primary key, n integer check (n > 0)); insert into {name} (n) values (1);
+                truncate {name}; alter table {name} rename to {name}_renamed; alter table author add column {name} text default 'x';
+                insert into author (name) values ('{name}'); insert into book (author) select id from author where name = '{name}';
+                create view {name}_view as select a.id, a.{name} from author a""")
+            self.execute(site, node, f"create database {name}")
+            other = node % 3 + 1
+            self.execute(site, other, f"drop database {name}")
+            self.assertEqual(self.execute(site, other, f"select mood, books from shelf where name = '{name}'"), [("happy", 1)])
+            self.assertEqual(self.execute(site, other, f"select distinct {name} from {name}_view"), [("x",)])
+            self.assertEqual(self.execute(site, other, "select * from tables order by 1"), [("author", "r"), ("book", "r")])
+            self.execute(site, other, f"drop table {name}_renamed")
+
+    def test_sql_works_throughout_an_upgrade_with_a_rollback(self):
+        with self.previous_release():
+            site = self.site()
+        self.execute(site, 1, self.SCHEMA)
+        self.restart(site, OLD, 1, 2)
+        self.work(site, "mixed")
+        self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, self.execute, site, 1, self.GATED)
+        with self.previous_release():
+            self.restart(site, OLD, 1, 2)
+        self.work(site, "rolled_back")
+        self.restart(site, OLD)
+        self.assertIn("cluster version 2", self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD))
+        self.execute(site, 3, self.GATED)
+        self.work(site, "finalized")
+        self.assertEqual(self.execute(site, 2, "select count(*) from shelf"), [(9,)])
+        site.cluster.wait_equal(1)
 
 
 class UpgradeWithStandby(Case):
