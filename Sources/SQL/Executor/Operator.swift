@@ -92,7 +92,7 @@ extension ExecutionContext {
     switch plan.operation {
     case .values(let columns, let rows): return values(columns, rows)
     case .scan(let scan): return Operator(session, produce: try TableScanner(scan, self).produce)
-    case .catalogScan(let relation, let columns): return catalogScan(relation, columns)
+    case .catalogScan(let relation, let columns, let positions): return catalogScan(relation, columns, positions)
     case .functions(let calls, let ordinality): return functionScan(calls, ordinality: ordinality)
     case .filter(let conditions): return try open(plan.inputs[0]).map { try evaluator.filter($0, by: conditions) }
     case .project(let projections):
@@ -161,7 +161,7 @@ extension ExecutionContext {
     }
   }
 
-  private func catalogScan(_ relation: Relation, _ columns: [ColumnID]) -> Operator {
+  private func catalogScan(_ relation: Relation, _ columns: [ColumnID], _ positions: [Int]) -> Operator {
     Operator(
       session,
       all: { [self] memory in
@@ -169,13 +169,13 @@ extension ExecutionContext {
         let batch: Batch
         switch relation {
         case .system(let table):
-          let (vectors, count) = try table.read(session)
+          let (vectors, count) = try table.read(positions, session)
           batch = Batch(
             columns: columns, vectors: vectors + [Array(repeating: .integer(table.oid), count: count)], count: count)
         case .sequence(let sequence):
           let counter = try Sequences.read(sequence, session)
-          return Batch(
-            columns: columns, rows: [[.int(counter.value), .int(0), .bool(counter.isUsed), .integer(sequence.oid)]])
+          let values: [Datum] = [.int(counter.value), .int(0), .bool(counter.isUsed)]
+          return Batch(columns: columns, rows: [positions.map { values[$0] } + [.integer(sequence.oid)]])
         case .table, .index, .view: preconditionFailure("only system tables and sequences are read from the catalog")
         }
         try self.memory.add(batch.byteCount)

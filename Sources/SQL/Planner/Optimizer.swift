@@ -100,6 +100,10 @@ final class Optimizer {
         scan.positions.filter { used.contains(scan.columns[$0]) }, used.contains(scan.keyColumn)
       )
       plan.operation = .scan(scan)
+    case .catalogScan(let relation, let columns, let positions):
+      let kept = positions.indices.filter { used.contains(columns[$0]) }
+      plan.operation = .catalogScan(
+        relation, kept.map { columns[$0] } + columns.suffix(1), positions: kept.map { positions[$0] })
     case .commonTable(let table, let outputs):
       guard table.references > 1 || table.plan.isVolatile else {
         return try prune(

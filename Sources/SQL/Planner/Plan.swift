@@ -4,8 +4,8 @@ struct Plan {
   enum Operation {
     case values([ColumnID], rows: [[Expression]])
     case scan(Scan)
-    /// Reads a system table or a sequence.
-    case catalogScan(Relation, [ColumnID])
+    /// Reads a system table or a sequence. The columns are those at `positions` in the relation, and then `tableoid`.
+    case catalogScan(Relation, [ColumnID], positions: [Int])
     /// Calls functions side by side. Each has one or more columns.
     case functions([(call: Expression, columns: [ColumnID])], ordinality: ColumnID?)
     case filter([Expression])
@@ -53,7 +53,7 @@ struct Plan {
   /// The columns that this node introduces.
   var newColumns: [ColumnID] {
     switch operation {
-    case .values(let columns, _), .catalogScan(_, let columns), .workTable(_, let columns),
+    case .values(let columns, _), .catalogScan(_, let columns, _), .workTable(_, let columns),
       .commonTable(_, let columns):
       columns
     case .scan(let scan): scan.outputColumns

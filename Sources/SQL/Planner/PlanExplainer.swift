@@ -134,7 +134,7 @@ struct PlanExplainer {
     case .values(_, let rows):
       return (rows.count > 1 ? "Values Scan" : "Result", rows.isEmpty ? ["One-Time Filter: false"] : [])
     case .scan(let scan): return try describe(scan)
-    case .catalogScan(let relation, _): return ("Catalog Scan on \(relation.identity.name)", [])
+    case .catalogScan(let relation, _, _): return ("Catalog Scan on \(relation.identity.name)", [])
     case .functions(let calls, _): return ("Function Scan on \(calls[0].call.function?.name ?? "expression")", [])
     case .filter, .project: return ("Result", [])
     case .projectSet: return ("ProjectSet", [])

@@ -61,25 +61,32 @@ final class SystemTable: Sendable {
   /// Whether it shows password verifiers, which only superusers may read.
   var isRestricted: Bool { name == "pg_authid" || name == "pg_shadow" }
 
-  /// Returns one vector for each column. Throws 42501 for a restricted table.
-  func read(_ session: SessionState) throws -> (vectors: [[Datum]], count: Int) {
+  /// Returns one vector for each of the columns at these positions. Throws 42501 for a restricted table.
+  func read(_ positions: [Int], _ session: SessionState) throws -> (vectors: [[Datum]], count: Int) {
     if isRestricted { try session.access.require("permission denied for table \(name)") { $0.isSuperuser } }
     let view = SystemView(session: session, names: try session.names())
-    var vectors = vectors(of: try makeRows(view))
-    if let makeBuiltInRows {
-      let builtIn = try builtInVectors.withLock { $0 } ?? self.vectors(of: makeBuiltInRows(view))
-      builtInVectors.withLock { $0 = builtIn }
-      vectors = zip(builtIn, vectors).map { $0 + $1 }
+    let builtIn = try builtInColumns(view)
+    let rows = try makeRows(view)
+    let database = Datum.text(view.names.database)
+    let vectors = positions.map { position in
+      guard namesDatabase(position) else { return builtIn[position] + vector(position, of: rows) }
+      return (builtIn[position + 1] + vector(position + 1, of: rows)).map { $0.isNull ? .null : database }
     }
-    if schema == SchemaDescriptor.information.oid { fillCatalogColumns(&vectors, with: .text(view.names.database)) }
-    return (vectors, vectors[0].count)
+    return (vectors, builtIn[0].count + rows.count)
   }
 
-  private func vectors(of rows: [Row]) -> [[Datum]] {
-    columns.map { column in
-      let missing = missingValue(of: column.type)
-      return rows.map { $0[column.name] ?? missing }
-    }
+  private func builtInColumns(_ view: SystemView) throws -> [[Datum]] {
+    if let vectors = builtInVectors.withLock({ $0 }) { return vectors }
+    let rows = try makeBuiltInRows?(view) ?? []
+    let vectors = columns.indices.map { vector($0, of: rows) }
+    builtInVectors.withLock { $0 = vectors }
+    return vectors
+  }
+
+  private func vector(_ position: Int, of rows: [Row]) -> [Datum] {
+    let column = columns[position]
+    let missing = missingValue(of: column.type)
+    return rows.map { $0[column.name] ?? missing }
   }
 
   private func missingValue(of type: SQLType) -> Datum {
@@ -88,12 +95,10 @@ final class SystemTable: Sendable {
     return type.isFloat ? .float(0) : type.isInteger || type.isOID ? .int(0) : .null
   }
 
-  /// A column `X_catalog` always directly precedes its `X_schema`.
-  private func fillCatalogColumns(_ vectors: inout [[Datum]], with database: Datum) {
-    for position in columns.indices.dropLast()
-    where columns[position].name.hasSuffix("_catalog") && columns[position + 1].name.hasSuffix("_schema") {
-      vectors[position] = vectors[position + 1].map { $0.isNull ? .null : database }
-    }
+  /// Whether this is a column `X_catalog` of `information_schema`, which directly precedes its `X_schema`.
+  private func namesDatabase(_ position: Int) -> Bool {
+    schema == SchemaDescriptor.information.oid && position + 1 < columns.count
+      && columns[position].name.hasSuffix("_catalog") && columns[position + 1].name.hasSuffix("_schema")
   }
 }
 
