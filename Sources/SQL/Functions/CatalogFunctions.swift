@@ -40,7 +40,7 @@ extension FunctionTable {
     add("pg_get_userbyid", [.oid], .name, .stable) { call in
       .text(try call.view().roleName(call[0]) ?? "unknown (OID=\(call.oid))")
     }
-    add("pg_encoding_to_char", [.int4], .name, .stable) { .text($0[0].int == 6 ? "UTF8" : "") }
+    addEncodings()
     add("pg_tablespace_location", [.oid], .text, .stable) { call in
       guard call.oid == 0 || call.oid == SystemTable.defaultTablespace else {
         throw SQLError(.undefinedObject, "tablespace with OID \(call.oid) does not exist")
@@ -93,6 +93,20 @@ extension FunctionTable {
     ]
     for kind in kinds {
       add("pg_\(kind.name)_is_visible", [.oid], .bool, .stable) { kind.oids().contains($0.oid) ? .bool(true) : .null }
+    }
+  }
+
+  private mutating func addEncodings() {
+    let otherEncoding = SQLError.unsupported("an encoding other than UTF8")
+    // PostgreSQL numbers its 42 encodings from 0.
+    add("pg_encoding_to_char", [.int4], .name, .stable) { call in
+      guard (0..<42).contains(call[0].int) else { return .text("") }
+      guard call[0] == SystemTable.utf8Encoding else { throw otherEncoding }
+      return .text("UTF8")
+    }
+    add("pg_char_to_encoding", [.name], .int4, .stable) { call in
+      guard Settings.isUTF8(call[0].string) else { throw otherEncoding }
+      return SystemTable.utf8Encoding
     }
   }
 
