@@ -84,7 +84,8 @@ class Archives(CatalogCase):
         values = {"bool": True, "int64": -2**63, "float64": 0.1, "decimal": "-12345678901234567890.120", "text": "héllo\t\\N\n'",
                   "bytes": "AP8=", "timestamp": "1969-12-31T23:59:59.000001Z", "uuid": "00000000-0000-0000-0000-000000000007",
                   "json": {"b": [1, None], "a": "\\"}}
-        columns = [{"name": "name", "type": "text"}, {"name": "version", "type": "int64"}, {"name": "size", "type": "int64", "default": 7},
+        columns = [{"name": "name", "type": "text"}, {"name": "version", "type": "int64"},
+                   {"name": "size", "type": "int64", "nullable": True, "default": 7},
                    *({"name": kind, "type": kind, "nullable": True} for kind in values)]
         database.client.call("POST", "/v1/tables", {"name": "packages", "columns": columns, "primary_key": ["name", "version"]})
         database.client.call("PUT", "/v1/tables/packages/rows/full,1", values)
