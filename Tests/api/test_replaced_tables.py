@@ -205,11 +205,11 @@ class AllTables(FeedCase):
         self.subscribe("everything")
         before = stored_tables()
         run("create database scratch")
+        in_scratch = admin.using({"fs-database": "scratch"})
         with postgres.connect(cluster, dbname="scratch") as scratch:
             scratch.execute("create table trial (k int primary key)")
+            self.subscribe("trial", "trial", in_scratch)
             scratch.execute("insert into trial values (1)")
-        in_scratch = admin.using({"fs-database": "scratch"})
-        self.subscribe("trial", "trial", in_scratch)
         created = stored_tables() - before
         run("drop database scratch", "insert into lasting values (2)")
         wait_for_removal(*(name for name in created if name.endswith(".trial")))
