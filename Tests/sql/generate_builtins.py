@@ -22,8 +22,8 @@ HIDDEN_PARAMETERS = {
 
 QUERIES = {
     "types": """
-        select oid, typnamespace::regnamespace, typname, format_type(oid, null), typlen, typtype, typcategory, typalign, typstorage,
-          typelem, typarray, typinput::oid, typoutput::oid, typreceive::oid, typsend::oid, typmodin::oid, typmodout::oid,
+        select oid, typnamespace::regnamespace, typname, format_type(oid, null), typlen, typtype, typcategory, typispreferred, typalign,
+          typstorage, typelem, typarray, typinput::oid, typoutput::oid, typreceive::oid, typsend::oid, typmodin::oid, typmodout::oid,
           typanalyze::oid, typsubscript::oid
         from pg_type order by oid""",
     # A parameter is its type, followed by its mode, name and default unless it is a plain input.

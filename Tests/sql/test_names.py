@@ -134,7 +134,8 @@ class Names(unittest.TestCase):
         for name, context, value in rows:
             statements = [f"select set_config('{name}', $${value}$$, true)", f'reset "{name}"']
             if context in ("user", "superuser"):
-                self.check_state(statements, None, UNSUPPORTED)
+                # The query that calls set_config is too late to change the kind of its transaction.
+                self.check_state(statements, None, UNSUPPORTED, *["25001"] * (name == "transaction_deferrable"))
             else:
                 self.check_state(statements, "55P02", UNSUPPORTED)
 
@@ -155,7 +156,7 @@ class Names(unittest.TestCase):
         self.check_state([
             "set session authorization admin", "select set_config('session_authorization', 'admin', false)", "set default_with_oids = true",
             "set enable_seqscan = off", "set temp_tablespaces = a, b", "select null::author", "select null::author[]", "select inet('::1')",
-            "select daterange('2024-01-01', '2024-02-01')", "select timestamptz(current_date, time '10:00')", "select 65::\"char\"",
+            "select daterange('2024-01-01', '2024-02-01')", "select get_bit('01', 1)", "select 1::regconfig",
             "select length(to_tsvector('simple', 'a'))", "select to_tsvector('simple', 'a') order by 1", "select 'hashtext'::regproc",
             "select a.to_json from author a", "select row('a') ~<~ row('b')", "grant pg_read_all_stats to admin"], UNSUPPORTED)
 

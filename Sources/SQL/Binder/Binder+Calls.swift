@@ -9,8 +9,7 @@ extension Binder {
     guard candidates.count == 1, let function = candidates.first?.function else {
       return try unresolvedCall(name, arguments, isAmbiguous: !candidates.isEmpty)
     }
-    // PostgreSQL concatenates two values of text search, and so does not take a literal beside one as text.
-    if function.parameters.contains(.anyNonArray), types.contains(.unknown), types.contains(where: \.isTextSearch) {
+    if types.contains(.unknown), function.isShadowedInPostgres(for: types) {
       return try unresolvedCall(name, arguments, isAmbiguous: false)
     }
     let (parameters, result) = try candidates[0].concreteTypes(types)
@@ -50,8 +49,11 @@ extension Binder {
         ? SQLError.unsupported("\(name) with WITHIN GROUP")
         : SQLError(.wrongObjectType, "WITHIN GROUP is required for ordered-set aggregate \(name)")
     }
-    let order = try syntax.order.map { try comparable(bind($0.expression, in: scope), for: "an ordering") }
-    let result = try call(name, arguments + (syntax.isWithinGroup ? order : []))
+    let sortValues = try syntax.order.map { try bind($0.expression, in: scope) }
+    let result = try call(name, arguments + (syntax.isWithinGroup ? sortValues : []))
+    // With WITHIN GROUP, the signature gives the sorted values their types.
+    let typedValues = syntax.isWithinGroup ? Array(result.arguments.suffix(sortValues.count)) : sortValues
+    let order = try typedValues.map { try comparable($0, for: "an ordering") }
     guard let function = result.function else { preconditionFailure("the result is a call") }
     switch function.body {
     case .aggregate, .window: return try aggregate(function, result, syntax, order: order, in: scope)

@@ -89,6 +89,16 @@ extension Binder {
   }
 }
 
+extension Function {
+  /// Whether PostgreSQL would choose a signature that FileStore lacks, and so give an untyped argument another type.
+  func isShadowedInPostgres(for arguments: [SQLType]) -> Bool {
+    // A literal that is concatenated with a value of text search has that type, and is not text.
+    if parameters.contains(.anyNonArray) { return arguments.contains(where: \.isTextSearch) }
+    // A literal is a bit string unless the position is a `bigint`.
+    return arguments.first == .unknown && (name == "get_bit" || name == "set_bit") && arguments[1] != .int8
+  }
+}
+
 extension SQLError {
   /// The error for an explicit cast that FileStore does not have: 0A000 if PostgreSQL has it, and otherwise 42846.
   static func noCast(from source: SQLType, to target: SQLType) -> SQLError {

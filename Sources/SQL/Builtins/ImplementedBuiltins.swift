@@ -3,9 +3,11 @@
 /// Nothing here is maintained by hand: an object belongs to it if the binder's tables resolve its signature to the same
 /// result type. The arrays are ordered by OID, and the sets and dictionaries are never iterated.
 enum ImplementedBuiltins {
-  /// The types that have no values in FileStore, but that signatures and clients name: `cstring` and its array, `trigger` and
-  /// `internal`.
-  static let signatureTypes = [1263, 2275, 2279, 2281].compactMap(PostgresBuiltins.type)
+  /// The types that have no values in FileStore, but must be listed. Signatures have `cstring` and `internal`, psql filters by
+  /// `trigger`, and Ruby's pg refuses to encode any parameter unless it finds `inet`.
+  static let nameOnlyTypes = ["cstring", "_cstring", "inet", "_inet", "internal", "trigger"].compactMap {
+    PostgresBuiltins.type(named: Syntax.Name(name: $0))
+  }
 
   static let operators = PostgresBuiltins.operators.filter { resolves($0.name, $0.signature) }
 
@@ -16,7 +18,7 @@ enum ImplementedBuiltins {
 
   /// The functions that can be called, and those to which a type, an operator or a cast refers.
   static let functions: [PostgresFunction] = {
-    let types = SQLType.all.compactMap { PostgresBuiltins.type($0.type.oid) } + signatureTypes
+    let types = SQLType.all.compactMap { PostgresBuiltins.type($0.type.oid) } + nameOnlyTypes
     let referenced = Set(types.flatMap(\.functions) + enumFunctions + operators.map(\.function) + casts.map(\.function))
     let shared = PostgresBuiltins.functions.filter { referenced.contains($0.oid) || resolves($0.name, $0.signature) }
     return shared.map(representing) + ownFunctions
@@ -52,7 +54,7 @@ enum ImplementedBuiltins {
   static func symbol(ofFunction oid: OID) -> String? { operatorsByFunction[oid]?.first?.name }
 
   /// Whether `pg_type` has a row for this built-in type.
-  static func hasType(_ oid: OID) -> Bool { SQLType(oid: oid) != nil || signatureTypes.contains { $0.oid == oid } }
+  static func hasType(_ oid: OID) -> Bool { SQLType(oid: oid) != nil || nameOnlyTypes.contains { $0.oid == oid } }
 
   /// Whether the function table has the signature, or one that accepts its types and has its result.
   private static func resolves(_ name: String, _ signature: PostgresSignature) -> Bool {

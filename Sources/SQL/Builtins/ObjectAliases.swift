@@ -58,8 +58,8 @@ struct ObjectAliases {
     guard case .cast(let operand, let name) = try Parser.expression(text: "NULL::" + text).kind,
       case .null = operand.kind
     else { throw SQLError(.syntaxError, "invalid type name \"\(text)\"") }
-    // No value can be cast to a pseudo-type, but the type can be named.
-    if let type = PostgresBuiltins.type(named: name.name), type.kind == "p" {
+    // Some types can be named although no value can be cast to them.
+    if let type = PostgresBuiltins.type(named: name.name), name.modifiers.isEmpty {
       let oid = name.isArray ? type.array : type.oid
       if ImplementedBuiltins.hasType(oid) { return oid }
     }

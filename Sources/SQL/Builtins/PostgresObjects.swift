@@ -14,6 +14,7 @@ struct PostgresType: Sendable {
   let length: Int
   let kind: String
   let category: String
+  let isPreferred: Bool
   let alignment: String
   let storage: String
   let element: OID
@@ -28,6 +29,7 @@ struct PostgresType: Sendable {
     length = row.number()
     kind = row.text()
     category = row.text()
+    isPreferred = row.flag()
     alignment = row.text()
     storage = row.text()
     element = row.oid()

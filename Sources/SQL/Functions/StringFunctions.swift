@@ -222,13 +222,6 @@ extension FunctionTable {
       return .bytes(try call[0].bytes.validatedText())
     }
     add("unistr", [.text], .text) { .bytes(try UnicodeEscapes.expand($0[0].bytes)) }
-    for type in [SQLType.bool, .int2, .int4, .int8, .float4, .float8] {
-      add(type.name + "send", [type], .bytea) { call in
-        var bytes: [UInt8] = []
-        try BinaryFormat.append(call[0], as: type, to: &bytes)
-        return .bytes(bytes)
-      }
-    }
     add("gen_random_uuid", [], .uuid, .volatile) { call in
       var bytes: [UInt8] = []
       for _ in 0..<2 { bytes.appendBigEndian(call.session.host.random()) }

@@ -56,6 +56,10 @@ struct Settings {
     "is_superuser", "server_encoding", "server_version", "session_authorization", "standard_conforming_strings",
     "TimeZone",
   ]
+  /// The lower-case names of the parameters for which SET takes several values.
+  static let lists = [
+    "datestyle", "local_preload_libraries", "search_path", "session_preload_libraries", "temp_tablespaces",
+  ]
   /// The parameters that `SessionState` computes.
   private static let computed = [
     "audit_log", "in_hot_standby", "is_superuser", "server_version", "session_authorization", "transaction_deferrable",

@@ -331,7 +331,7 @@ final class StatementRunner {
       (_, session.settings) = (session.transaction, settings)
       return session.settingsVersion += 1
     }
-    let isList = ["search_path", "datestyle"].contains(name.asciiLowercased)
+    let isList = Settings.lists.contains(name.asciiLowercased)
     // A parameter that FileStore lacks has its own error, whatever the values are.
     let isMissing = !name.contains(".") && !Settings.isDefined(name.asciiLowercased)
     guard isList || isMissing || values?.count ?? 1 == 1 else {

@@ -19,6 +19,7 @@ extension SystemTable {
       "typdelim": .text(","), "typelem": .integer(type.element),
       "typarray": .integer(ImplementedBuiltins.hasType(type.array) ? type.array : 0),
       "typalign": .text(type.alignment), "typstorage": .text(type.storage), "typtypmod": .int(-1),
+      "typispreferred": .bool(type.isPreferred),
     ]
     for (column, function) in zip(PostgresType.functionColumns, type.functions) { row[column] = .integer(function) }
     return row
@@ -26,7 +27,6 @@ extension SystemTable {
 
   private static func typeRow(_ type: SQLType) -> Row {
     var row = typeRow(layout(of: type))
-    row["typispreferred"] = .bool(type.isPreferred)
     row["typcollation"] = .integer(Collation(of: type)?.oid ?? 0)
     guard let enumeration = type.enumeration?.descriptor else { return row }
     row["oid"] = .integer(type.oid)
@@ -55,7 +55,7 @@ extension SystemTable {
       """
     ) { view in
       let enums = view.catalog.stored.enums.flatMap { [SQLType($0), SQLType($0, isArray: true)] }
-      return ImplementedBuiltins.signatureTypes.map { typeRow($0) }
+      return ImplementedBuiltins.nameOnlyTypes.map { typeRow($0) }
         + (SQLType.all.map(\.type) + enums).map { typeRow($0) }
     },
     // Labels have no stored OID, so they are numbered.

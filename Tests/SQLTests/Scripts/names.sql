@@ -63,6 +63,8 @@ select no_such_schema.abs(1)
 > ERROR 3F000
 select text(row(1, 2))
 > ERROR 42883
+select percentile_cont(0.5) within group (order by '2'), percentile_disc(0.5) within group (order by g desc) from generate_series(1, 4) g
+> 2|3
 
 -- Binary forms
 select int2send(1::int2), int8send(-2), float4send(1.5), boolsend(true), textsend('a'), numeric_send(1.5), date_send('2000-01-02')

@@ -2,36 +2,36 @@
 
 extension PostgresRows {
   static let types2 = #"""
-    13490;information_schema;data_type_privileges;information_schema.data_type_privileges;-1;c;C;d;x;0;13489;2290;2291;2402;2403;0;0;0;0
-    13494;information_schema;_element_types;information_schema.element_types[];-1;b;A;d;x;13495;0;750;751;2400;2401;0;0;3816;6179
-    13495;information_schema;element_types;information_schema.element_types;-1;c;C;d;x;0;13494;2290;2291;2402;2403;0;0;0;0
-    13499;information_schema;__pg_foreign_table_columns;information_schema._pg_foreign_table_columns[];-1;b;A;d;x;13500;0;750;751;2400;2401;0;0;3816;6179
-    13500;information_schema;_pg_foreign_table_columns;information_schema._pg_foreign_table_columns;-1;c;C;d;x;0;13499;2290;2291;2402;2403;0;0;0;0
-    13504;information_schema;_column_options;information_schema.column_options[];-1;b;A;d;x;13505;0;750;751;2400;2401;0;0;3816;6179
-    13505;information_schema;column_options;information_schema.column_options;-1;c;C;d;x;0;13504;2290;2291;2402;2403;0;0;0;0
-    13508;information_schema;__pg_foreign_data_wrappers;information_schema._pg_foreign_data_wrappers[];-1;b;A;d;x;13509;0;750;751;2400;2401;0;0;3816;6179
-    13509;information_schema;_pg_foreign_data_wrappers;information_schema._pg_foreign_data_wrappers;-1;c;C;d;x;0;13508;2290;2291;2402;2403;0;0;0;0
-    13512;information_schema;_foreign_data_wrapper_options;information_schema.foreign_data_wrapper_options[];-1;b;A;d;x;13513;0;750;751;2400;2401;0;0;3816;6179
-    13513;information_schema;foreign_data_wrapper_options;information_schema.foreign_data_wrapper_options;-1;c;C;d;x;0;13512;2290;2291;2402;2403;0;0;0;0
-    13516;information_schema;_foreign_data_wrappers;information_schema.foreign_data_wrappers[];-1;b;A;d;x;13517;0;750;751;2400;2401;0;0;3816;6179
-    13517;information_schema;foreign_data_wrappers;information_schema.foreign_data_wrappers;-1;c;C;d;x;0;13516;2290;2291;2402;2403;0;0;0;0
-    13520;information_schema;__pg_foreign_servers;information_schema._pg_foreign_servers[];-1;b;A;d;x;13521;0;750;751;2400;2401;0;0;3816;6179
-    13521;information_schema;_pg_foreign_servers;information_schema._pg_foreign_servers;-1;c;C;d;x;0;13520;2290;2291;2402;2403;0;0;0;0
-    13525;information_schema;_foreign_server_options;information_schema.foreign_server_options[];-1;b;A;d;x;13526;0;750;751;2400;2401;0;0;3816;6179
-    13526;information_schema;foreign_server_options;information_schema.foreign_server_options;-1;c;C;d;x;0;13525;2290;2291;2402;2403;0;0;0;0
-    13529;information_schema;_foreign_servers;information_schema.foreign_servers[];-1;b;A;d;x;13530;0;750;751;2400;2401;0;0;3816;6179
-    13530;information_schema;foreign_servers;information_schema.foreign_servers;-1;c;C;d;x;0;13529;2290;2291;2402;2403;0;0;0;0
-    13533;information_schema;__pg_foreign_tables;information_schema._pg_foreign_tables[];-1;b;A;d;x;13534;0;750;751;2400;2401;0;0;3816;6179
-    13534;information_schema;_pg_foreign_tables;information_schema._pg_foreign_tables;-1;c;C;d;x;0;13533;2290;2291;2402;2403;0;0;0;0
-    13538;information_schema;_foreign_table_options;information_schema.foreign_table_options[];-1;b;A;d;x;13539;0;750;751;2400;2401;0;0;3816;6179
-    13539;information_schema;foreign_table_options;information_schema.foreign_table_options;-1;c;C;d;x;0;13538;2290;2291;2402;2403;0;0;0;0
-    13542;information_schema;_foreign_tables;information_schema.foreign_tables[];-1;b;A;d;x;13543;0;750;751;2400;2401;0;0;3816;6179
-    13543;information_schema;foreign_tables;information_schema.foreign_tables;-1;c;C;d;x;0;13542;2290;2291;2402;2403;0;0;0;0
-    13546;information_schema;__pg_user_mappings;information_schema._pg_user_mappings[];-1;b;A;d;x;13547;0;750;751;2400;2401;0;0;3816;6179
-    13547;information_schema;_pg_user_mappings;information_schema._pg_user_mappings;-1;c;C;d;x;0;13546;2290;2291;2402;2403;0;0;0;0
-    13551;information_schema;_user_mapping_options;information_schema.user_mapping_options[];-1;b;A;d;x;13552;0;750;751;2400;2401;0;0;3816;6179
-    13552;information_schema;user_mapping_options;information_schema.user_mapping_options;-1;c;C;d;x;0;13551;2290;2291;2402;2403;0;0;0;0
-    13556;information_schema;_user_mappings;information_schema.user_mappings[];-1;b;A;d;x;13557;0;750;751;2400;2401;0;0;3816;6179
-    13557;information_schema;user_mappings;information_schema.user_mappings;-1;c;C;d;x;0;13556;2290;2291;2402;2403;0;0;0;0
+    13490;information_schema;data_type_privileges;information_schema.data_type_privileges;-1;c;C;f;d;x;0;13489;2290;2291;2402;2403;0;0;0;0
+    13494;information_schema;_element_types;information_schema.element_types[];-1;b;A;f;d;x;13495;0;750;751;2400;2401;0;0;3816;6179
+    13495;information_schema;element_types;information_schema.element_types;-1;c;C;f;d;x;0;13494;2290;2291;2402;2403;0;0;0;0
+    13499;information_schema;__pg_foreign_table_columns;information_schema._pg_foreign_table_columns[];-1;b;A;f;d;x;13500;0;750;751;2400;2401;0;0;3816;6179
+    13500;information_schema;_pg_foreign_table_columns;information_schema._pg_foreign_table_columns;-1;c;C;f;d;x;0;13499;2290;2291;2402;2403;0;0;0;0
+    13504;information_schema;_column_options;information_schema.column_options[];-1;b;A;f;d;x;13505;0;750;751;2400;2401;0;0;3816;6179
+    13505;information_schema;column_options;information_schema.column_options;-1;c;C;f;d;x;0;13504;2290;2291;2402;2403;0;0;0;0
+    13508;information_schema;__pg_foreign_data_wrappers;information_schema._pg_foreign_data_wrappers[];-1;b;A;f;d;x;13509;0;750;751;2400;2401;0;0;3816;6179
+    13509;information_schema;_pg_foreign_data_wrappers;information_schema._pg_foreign_data_wrappers;-1;c;C;f;d;x;0;13508;2290;2291;2402;2403;0;0;0;0
+    13512;information_schema;_foreign_data_wrapper_options;information_schema.foreign_data_wrapper_options[];-1;b;A;f;d;x;13513;0;750;751;2400;2401;0;0;3816;6179
+    13513;information_schema;foreign_data_wrapper_options;information_schema.foreign_data_wrapper_options;-1;c;C;f;d;x;0;13512;2290;2291;2402;2403;0;0;0;0
+    13516;information_schema;_foreign_data_wrappers;information_schema.foreign_data_wrappers[];-1;b;A;f;d;x;13517;0;750;751;2400;2401;0;0;3816;6179
+    13517;information_schema;foreign_data_wrappers;information_schema.foreign_data_wrappers;-1;c;C;f;d;x;0;13516;2290;2291;2402;2403;0;0;0;0
+    13520;information_schema;__pg_foreign_servers;information_schema._pg_foreign_servers[];-1;b;A;f;d;x;13521;0;750;751;2400;2401;0;0;3816;6179
+    13521;information_schema;_pg_foreign_servers;information_schema._pg_foreign_servers;-1;c;C;f;d;x;0;13520;2290;2291;2402;2403;0;0;0;0
+    13525;information_schema;_foreign_server_options;information_schema.foreign_server_options[];-1;b;A;f;d;x;13526;0;750;751;2400;2401;0;0;3816;6179
+    13526;information_schema;foreign_server_options;information_schema.foreign_server_options;-1;c;C;f;d;x;0;13525;2290;2291;2402;2403;0;0;0;0
+    13529;information_schema;_foreign_servers;information_schema.foreign_servers[];-1;b;A;f;d;x;13530;0;750;751;2400;2401;0;0;3816;6179
+    13530;information_schema;foreign_servers;information_schema.foreign_servers;-1;c;C;f;d;x;0;13529;2290;2291;2402;2403;0;0;0;0
+    13533;information_schema;__pg_foreign_tables;information_schema._pg_foreign_tables[];-1;b;A;f;d;x;13534;0;750;751;2400;2401;0;0;3816;6179
+    13534;information_schema;_pg_foreign_tables;information_schema._pg_foreign_tables;-1;c;C;f;d;x;0;13533;2290;2291;2402;2403;0;0;0;0
+    13538;information_schema;_foreign_table_options;information_schema.foreign_table_options[];-1;b;A;f;d;x;13539;0;750;751;2400;2401;0;0;3816;6179
+    13539;information_schema;foreign_table_options;information_schema.foreign_table_options;-1;c;C;f;d;x;0;13538;2290;2291;2402;2403;0;0;0;0
+    13542;information_schema;_foreign_tables;information_schema.foreign_tables[];-1;b;A;f;d;x;13543;0;750;751;2400;2401;0;0;3816;6179
+    13543;information_schema;foreign_tables;information_schema.foreign_tables;-1;c;C;f;d;x;0;13542;2290;2291;2402;2403;0;0;0;0
+    13546;information_schema;__pg_user_mappings;information_schema._pg_user_mappings[];-1;b;A;f;d;x;13547;0;750;751;2400;2401;0;0;3816;6179
+    13547;information_schema;_pg_user_mappings;information_schema._pg_user_mappings;-1;c;C;f;d;x;0;13546;2290;2291;2402;2403;0;0;0;0
+    13551;information_schema;_user_mapping_options;information_schema.user_mapping_options[];-1;b;A;f;d;x;13552;0;750;751;2400;2401;0;0;3816;6179
+    13552;information_schema;user_mapping_options;information_schema.user_mapping_options;-1;c;C;f;d;x;0;13551;2290;2291;2402;2403;0;0;0;0
+    13556;information_schema;_user_mappings;information_schema.user_mappings[];-1;b;A;f;d;x;13557;0;750;751;2400;2401;0;0;3816;6179
+    13557;information_schema;user_mappings;information_schema.user_mappings;-1;c;C;f;d;x;0;13556;2290;2291;2402;2403;0;0;0;0
     """#
 }
