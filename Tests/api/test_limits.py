@@ -27,8 +27,8 @@ class NodeCase(unittest.TestCase):
         self.cluster.wait_ready(1)
         self.process = self.cluster.processes[1]
 
-    def connect(self):
-        connection = postgres.connect(self.cluster, prepare_threshold=None)
+    def connect(self, **changes):
+        connection = postgres.connect(self.cluster, prepare_threshold=None, **changes)
         self.addCleanup(connection.close)
         return connection
 
@@ -146,7 +146,7 @@ class DeepStatements(NodeCase):
 
 
 class RetainedMemory(NodeCase):
-    """Each test keeps several times what the node allows SQL, about 135 MiB, unless it is stopped."""
+    """Each test keeps several times what the node allows SQL, about 130 MiB, unless it is stopped."""
 
     def setUp(self):
         self.start()
@@ -190,6 +190,21 @@ class RetainedMemory(NodeCase):
     def test_large_plans_of_recent_queries_are_not_kept(self):
         for number in range(16):
             self.connection.execute(f"select array_fill({number}, array[1000000]) where random() < 0")
+
+    def test_a_superuser_can_list_and_end_the_sessions_that_hold_all_memory(self):
+        self.connection.execute("create user greedy")
+        token = self.cluster.make_token("greedy")
+        sessions = [self.connect(user="greedy", password=token) for _ in range(100)]
+        # The list of these sessions and their queries needs more memory than every session gets for free.
+        for session in sessions:
+            session.execute("select " + ", ".join(["current_user"] * 70))
+        for size in (4 * MIB, MIB // 8):
+            with self.assertRaises(psycopg.errors.OutOfMemory):
+                for number in range(200):
+                    sessions[0].execute(f"declare c{size}_{number} cursor with hold for select octet_length(%b)", [bytes(size)])
+        self.assertEqual(self.outcome(sessions[1], "select count(*) from pg_stat_activity"), "53200")
+        end = "select count(pg_terminate_backend(pid)) from pg_stat_activity where usename = 'greedy'"
+        self.assertEqual(self.outcome(self.connection, end), [(100,)])
 
 
 class FatalSignals(NodeCase):

@@ -3,14 +3,20 @@ import Synchronization
 /// The bytes that all statements on a node may hold together, in memory or on disk.
 final class MemoryPool: Sendable {
   let limit: Int
+  /// The bytes beyond `limit` that only superusers get.
+  let superuserBytes: Int
   private let reserved = Atomic(0)
 
-  init(limit: Int) { self.limit = limit }
+  init(limit: Int, superuserBytes: Int = 0) {
+    self.limit = limit
+    self.superuserBytes = superuserBytes
+  }
 
   var reservedBytes: Int { reserved.load(ordering: .relaxed) }
 
-  func take(_ bytes: Int) -> Bool {
-    guard reserved.add(bytes, ordering: .relaxed).newValue > limit else { return true }
+  func take(_ bytes: Int, asSuperuser: Bool = false) -> Bool {
+    let bytesMax = asSuperuser ? limit + superuserBytes : limit
+    guard reserved.add(bytes, ordering: .relaxed).newValue > bytesMax else { return true }
     give(bytes)
     return false
   }
@@ -23,12 +29,20 @@ package struct StatementBudget: Sendable {
   let memory: MemoryPool
   let spillSpace: MemoryPool
 
-  /// Statements may hold `bytes` in memory, and spill 64 times as much.
-  package init(bytes: Int) { (memory, spillSpace) = (MemoryPool(limit: bytes), MemoryPool(limit: 64 * bytes)) }
+  /// Statements may hold `bytes` in memory, and spill 64 times as much. Superusers get `superuserBytes` more.
+  package init(bytes: Int, superuserBytes: Int = 0) {
+    memory = MemoryPool(limit: bytes, superuserBytes: superuserBytes)
+    spillSpace = MemoryPool(limit: 64 * bytes)
+  }
 }
 
 /// One session's share of the pool. The first chunk is free, so that a large statement cannot make small ones fail.
+///
+/// Listing the sessions in order to end some can need more than that. A superuser's session therefore continues in the pool's
+/// reserve, but only while all that it holds would fit there, so that a large statement leaves the reserve to others.
 final class MemoryAccount {
+  /// Called only when the pool is exhausted.
+  var isSuperuser: () -> Bool = { false }
   private let pool: MemoryPool
   private var used = 0
   private var taken = 0
@@ -40,7 +54,7 @@ final class MemoryAccount {
 
   fileprivate func add(_ bytes: Int) throws {
     let needed = (used + bytes) / Self.chunkBytes * Self.chunkBytes - taken
-    guard needed <= 0 || pool.take(needed) else {
+    guard needed <= 0 || pool.take(needed) || takeFromReserve(needed) else {
       throw SQLError(
         .outOfMemory, "out of memory", detail: "The statements on this node can hold \(pool.limit >> 20) MiB together.",
         hint:
@@ -48,6 +62,10 @@ final class MemoryAccount {
       )
     }
     (used, taken) = (used + bytes, taken + max(needed, 0))
+  }
+
+  private func takeFromReserve(_ bytes: Int) -> Bool {
+    taken + bytes <= pool.superuserBytes && isSuperuser() && pool.take(bytes, asSuperuser: true)
   }
 
   fileprivate func remove(_ bytes: Int) {

@@ -53,6 +53,7 @@ final class SessionState: TypeContext {
     (self.engine, self.host, loginUser, self.processID, memory) = (
       engine, host, user, processID, MemoryAccount(engine.memory)
     )
+    memory.isSuperuser = { [weak self] in self?.access.isKnownSuperuser == true }
   }
 
   // MARK: - Transactions

@@ -16,7 +16,9 @@ package final class SharedSessionState: Sendable {
   package init(sqlBytes: Int = EdgeLimits().sqlBytesMax, directory: String? = nil, autoAnalyze: Bool = true) {
     self.autoAnalyze = autoAnalyze
     resultCacheBytes = sqlBytes / 16
-    statementBudget = StatementBudget(bytes: sqlBytes - sqlBytes / 16)
+    let superuserBytes = sqlBytes / 32
+    statementBudget = StatementBudget(
+      bytes: sqlBytes - resultCacheBytes - superuserBytes, superuserBytes: superuserBytes)
     auditQueue = AuditQueue(directory: directory)
     monitor = StatementMonitor { [latencies] in latencies.record($0, hasFailed: $1) }
   }
