@@ -145,6 +145,11 @@ class DeepStatements(NodeCase):
                 self.check(nested_chain(links[:30]))
 
 
+def large(seed, kilobytes=16000):
+    """Returns an expression whose value counts as this size. Its elements share their storage, so a failing test takes no more."""
+    return f"array_fill(rpad({seed}::text, 1000), array[{kilobytes}])"
+
+
 class RetainedMemory(NodeCase):
     """Each test keeps several times what the node allows SQL, about 130 MiB, unless it is stopped."""
 
@@ -159,37 +164,37 @@ class RetainedMemory(NodeCase):
                 step(number)
         self.connection.execute("rollback")
         self.connection.execute("discard all")
-        self.connection.execute("declare c cursor with hold for select repeat('x', 10000000) from generate_series(1, 4)")
+        self.connection.execute(f"declare c cursor with hold for select {large(0)} from generate_series(1, 2)")
 
     def test_constants_of_cursors(self):
         self.assert_refused(20, lambda n: self.connection.execute(
-            f"declare c{n} cursor with hold for select array_fill({n}, array[1000000])"))
+            f"declare c{n} cursor with hold for select {large(n)}"))
 
     def test_first_rows_of_cursors(self):
         self.assert_refused(20, lambda n: self.connection.execute(
-            f"declare c{n} cursor with hold for select array_fill(g, array[1000000]) from generate_series(1, 1) g"))
+            f"declare c{n} cursor with hold for select {large('g')} from generate_series(1, 1) g"))
 
     def test_parameters_of_cursors(self):
         self.assert_refused(30, lambda n: self.connection.execute(
             f"declare c{n} cursor with hold for select octet_length(%b)", [bytes(10 * MIB)]))
 
     def test_constants_of_prepared_statements(self):
-        self.assert_refused(350, lambda n: self.connection.execute(
-            f"prepare p{n} as select array_fill({n}, array[60000]) where random() < 0; execute p{n}"))
+        self.assert_refused(250, lambda n: self.connection.execute(
+            f"prepare p{n} as select {large(n, 900)} where random() < 0; execute p{n}"))
 
     def test_constants_of_one_statement(self):
-        calls = ", ".join(f"array_fill({n}, array[1000000])" for n in range(20))
+        calls = ", ".join(large(n) for n in range(20))
         self.assert_refused(1, lambda _: self.connection.execute(f"select {calls} where random() < 0"))
 
     def test_settings_in_savepoints(self):
         self.connection.execute("begin")
         self.connection.execute("select set_config('app.v' || g, repeat('x', 8000), false) from generate_series(1, 100) g")
         self.assert_refused(200, lambda n: self.connection.execute(
-            f"savepoint s{n}; select count(set_config('app.v' || g, repeat('{n % 10}', 8000), false)) from generate_series(1, 100) g"))
+            f"savepoint s{n}; select set_config('app.v1', '{n}', false)"))
 
     def test_large_plans_of_recent_queries_are_not_kept(self):
         for number in range(16):
-            self.connection.execute(f"select array_fill({number}, array[1000000]) where random() < 0")
+            self.connection.execute(f"select {large(number)} where random() < 0")
 
     def test_a_superuser_can_list_and_end_the_sessions_that_hold_all_memory(self):
         self.connection.execute("create user greedy")
