@@ -132,7 +132,7 @@ extension Binder {
     } else {
       for scope in scope.chain { if let value = try Scope.find(name, in: scope.visible, at: location) { return value } }
       if let range = try scope.range(named: parts, at: location) {
-        return range.isScalar ? range.columns[0].value : wholeRow(of: range)
+        return wholeRow(of: range)
       }
     }
     if name == "tableoid" {
@@ -158,8 +158,10 @@ extension Binder {
   }
 
   private func wholeRow(of range: Scope.Range) -> Expression {
+    guard !range.isScalar else { return range.columns[0].value }
     let items = range.rowFields ?? range.columns
-    let presence = range.presence.map(reference) ?? Expression(.bool(true), type: .bool)
+    // In PostgreSQL 15, a join with an alias is a row of nulls even if it is missing.
+    let presence = (range.isJoin ? nil : range.presence).map(reference) ?? Expression(.bool(true), type: .bool)
     var row = Expression(.wholeRow, [presence] + items.map(\.value), type: .record)
     row.fields = items.map { Field($0.name, $0.value.type) }
     return row

@@ -235,7 +235,7 @@ extension Binder {
     (result.ranges, result.visible) = (left.ranges + right.ranges, try Self.rename(visible, join.alias))
     result.conditions += right.conditions + (join.kind == .inner ? conditions : [])
     if let alias = join.alias {
-      result.ranges = [Scope.Range(alias: alias.name, columns: result.visible, isSubquery: true)]
+      result.ranges = [Scope.Range(alias: alias.name, columns: result.visible, isSubquery: true, isJoin: true)]
     }
     return result
   }

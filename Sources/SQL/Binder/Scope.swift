@@ -17,6 +17,8 @@ final class Scope {
     /// Whether it is a function with one column, for which the alias also stands.
     var isScalar = false
     var isSubquery = false
+    /// Whether it is a join with an alias.
+    var isJoin = false
 
     var isNullable: Bool { presence != nil }
   }

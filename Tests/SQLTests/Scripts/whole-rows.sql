@@ -74,6 +74,12 @@ create view joined as select a.id, to_jsonb(b) as doc from a left join b using (
 select * from joined order by 1
 > 1|NULL
 > 2|{"id": 2, "note": null}
+select j from a x left join (a join b using (id)) j on x.id = j.id order by x.id
+> (,)
+> (2,)
+select to_json(f.*), to_json(f) from a left join generate_series(2, 2) f on f = a.id order by a.id
+> NULL|NULL
+> 2|2
 -- Whole rows are compared as values, in which nulls are equal
 select x = y, x.* = y.*, row(x.*) = row(y.*), x is distinct from y, x < y from b x, b y
 > t|t|NULL|f|f
