@@ -146,6 +146,13 @@ class OneTable(FeedCase):
                 self.assertEqual(brief(feed(f"subscription={table}")), ["c3"])
                 self.fails("cursor-too-old", feed, f"subscription={table}&after={cursor}")
 
+    def test_a_feed_behind_new_storage_fails_before_its_first_page(self):
+        run("create table backlog (k int primary key, padding text)")
+        cursor = self.subscribe("backlog", "backlog")
+        run("insert into backlog select g, repeat('x', 2000) from generate_series(1, 1000) g", "truncate backlog")
+        for query in ("subscription=backlog", f"table=backlog&after={cursor}"):
+            self.assertEqual(self.fails("cursor-too-old", feed, query).status, 410)
+
     def test_a_truncation_is_not_mistaken_for_the_later_drop(self):
         run("create table twice (k int primary key)")
         cursor = self.subscribe("twice", "twice")

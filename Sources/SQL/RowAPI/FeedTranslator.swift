@@ -28,8 +28,16 @@ final class FeedTranslator {
       case .next: try call.passToNode(.feed(feed))
       case .resubscribe, .listSubscriptions: preconditionFailure("the node serves these calls itself")
       }
+    if case .open = feed, let table = reply.page?.cursor.table { try checkNotReplaced(session.storedTable(table)) }
     if let page = reply.page { reply.page = try translate(page) }
     return reply
+  }
+
+  /// Rejects a feed of replaced storage before its response begins. A later error only aborts the stream, and a consumer would
+  /// resume from the same checkpoint for ever.
+  private func checkNotReplaced(_ stored: Table) throws {
+    guard let source = try sources.source(stored.name), case .replaced? = source.end else { return }
+    throw Problem.replaced(source.table.descriptor)
   }
 
   private func translate(_ page: FeedPage) throws -> FeedPage {
@@ -68,9 +76,7 @@ final class FeedTranslator {
     }
     guard let end = source.end, end.timestamp <= checkpoint.timestamp else { return nil }
     let table = source.table.descriptor
-    guard case .dropped = end else {
-      throw Problem.cursorTooOld(because: "table \(table.name) was truncated or rewritten")
-    }
+    guard case .dropped = end else { throw Problem.replaced(table) }
     return SQLChange(
       table: table.name, scope: source.scope, .schema(.drop, description: TableDefinitions.describe(table, nil)),
       at: TimeMark(end.timestamp, checkpoint.time))
@@ -178,6 +184,12 @@ final class FeedTranslator {
           .schema(.drop, description: TableDefinitions.describe(table, nil)), at: mark)
       }
     }
+  }
+}
+
+extension Problem {
+  fileprivate static func replaced(_ table: TableDescriptor) -> Problem {
+    .cursorTooOld(because: "table \(table.name) was truncated or rewritten")
   }
 }
 
