@@ -192,6 +192,19 @@ class OneTable(FeedCase):
         admin.call("POST", "/v1/tables", {"name": "journal", "columns": COLUMNS, "primary_key": ["k"]})
         self.assertEqual(brief(feed(f"table=journal&after={cursor}")), ["c2", "drop"])
 
+    def test_a_feed_does_not_resume_in_another_database_with_the_same_name(self):
+        client = admin.using({"fs-database": "rebuilt"})
+        self.subscribe("everything")
+        cursors = []
+        for key in (1, 2):
+            run("drop database if exists rebuilt", "create database rebuilt")
+            with postgres.connect(cluster, dbname="rebuilt") as rebuilt:
+                rebuilt.execute("create table log (k int primary key)")
+                cursors.append(self.subscribe(f"log{key}", "log", client))
+                rebuilt.execute(f"insert into log values ({key})")
+        self.fails("cursor-too-old", feed, f"table=log&after={cursors[0]}", client)
+        self.assertEqual(brief(feed(f"table=log&after={cursors[1]}", client)), ["c2"])
+
 
 class AllTables(FeedCase):
     def test_rows_that_their_own_transaction_has_truncated_are_left_out(self):

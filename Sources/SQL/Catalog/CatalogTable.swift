@@ -79,6 +79,7 @@ struct CatalogTable {
   var wholeRange: KeyRange { KeyRange(lower: prefix, upper: prefixEnd(prefix)) }
   var objects: KeyRange { range("object/") }
   var retired: KeyRange { range("retired/") }
+  var droppedDatabases: KeyRange { range("dropped/") }
   var builds: KeyRange { range("build/") }
 
   private func range(_ start: String) -> KeyRange {

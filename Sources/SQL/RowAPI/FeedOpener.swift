@@ -53,6 +53,7 @@ struct FeedOpener {
 
   /// Returns the stored table in which a feed of this table starts. Throws `table-not-found` or `cursor-too-old`.
   private func storedTable(of name: String, after cursor: Timestamp?) throws -> Table {
+    try cursor.map(checkSameDatabase)
     let horizon = try session.readRetention().changeHorizon
     let storage = try call.transaction { transaction in
       let retired = try cursor.flatMap { try firstRetired(name, after: $0, transaction) }
@@ -78,6 +79,27 @@ struct FeedOpener {
       throw Problem.droppedChangesAreGone
     }
     return table
+  }
+
+  /// Throws `cursor-too-old` if a database with the name of the call's one was dropped after a cursor. The present database
+  /// does not know of that one's tables, so the feed would skip their last changes and their drop.
+  private func checkSameDatabase(since cursor: Timestamp) throws {
+    guard call.database != .standard, let catalog = CatalogTable(.standard, in: session.engine.directory) else {
+      return
+    }
+    try session.autonomously { storage in
+      try storage.scan(catalog.droppedDatabases, .never) { rows in
+        let namesakes = try rows.filter { row in
+          // Release 1.0 did not record the name.
+          let json = Array(KeyValueTable.value(in: row.row))
+          return try json.isEmpty || DatabaseDescriptor(json: json).name == call.database.name
+        }
+        guard !namesakes.isEmpty else { return }
+        guard try storage.inspect(namesakes.map(\.key), .snapshot).allSatisfy({ $0.version ?? .zero <= cursor }) else {
+          throw Problem.cursorTooOld(because: "a database was dropped that may have had the name \(call.database.name)")
+        }
+      }
+    }
   }
 
   /// Returns the first table with this name that was dropped, truncated or rewritten after a cursor. Throws `cursor-too-old`
