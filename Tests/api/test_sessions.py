@@ -156,6 +156,17 @@ class ReservedCapacity(Case):
         self.assertGreaterEqual(cluster.metric(2, "filestore_sql_sessions"), 256)
 
 
+class TerminatedStatements(Case):
+    def test_a_client_of_http_is_told_not_to_retry(self):
+        token = self.create_user("runaway")["password"]
+        end = "select count(pg_terminate_backend(pid)) from pg_stat_activity where usename = 'runaway' and state = 'active'"
+        with concurrent.futures.ThreadPoolExecutor(1) as threads:
+            call = threads.submit(cluster.call, "POST", "/v1/sql", {"statement": "select pg_sleep(50)"}, node=1, token=token)
+            cluster.wait(lambda: self.value(end), "the statement runs")
+            response = call.result()
+        self.assertEqual((response.status, response.json["sqlstate"], response.json["retry"]), (409, "57P01", "never"))
+
+
 class DatabasesInUse(Case):
     def test_a_database_with_sessions_is_dropped_only_by_force(self):
         self.admin.execute("create database busy")

@@ -85,14 +85,22 @@ extension Clients {
       }
     case .completed(.failure(let error)):
       if response.hasBegun, response.format != .messages {
-        _ = responder.abortLines(Problem(error), cursor: nil, sqlState: error.state.code, of: handle, in: session)
+        _ = responder.abortLines(problem(for: error), cursor: nil, sqlState: error.state.code, of: handle, in: session)
       } else {
-        respond(Problem(error), sqlState: error.state.code, to: handle, session)
+        respond(problem(for: error), sqlState: error.state.code, to: handle, session)
       }
     case .finished: connection.statements[handle.rawValue] = nil
     case .event, .sweepRequested, .resumedInput, .replied: preconditionFailure("these messages are not for the client")
     }
     markDirty(connection)
+  }
+
+  /// A node that stops terminates its statements as `pg_terminate_backend` does, but only then may the client retry.
+  private func problem(for error: SQLError) -> Problem {
+    guard error.message == SQLError.terminated.message, error.state == .adminShutdown, !isDraining else {
+      return Problem(error)
+    }
+    return Problem(.conflict, "The statement was terminated by an administrator's command.", retry: .never)
   }
 
   /// Returns the number of bytes that wait in the stream.
