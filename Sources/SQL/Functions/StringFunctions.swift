@@ -151,8 +151,12 @@ extension FunctionTable {
     add("reverse", [.text], .text) { .bytes([UInt8](scalars: $0[0].bytes.scalars.reversed())) }
     add("repeat", [.text, .int4], .text) { call in
       let count = call[0].bytes.isEmpty ? 0 : max(call[1].index, 0)
-      try SQLLimits.checkLength(call[0].bytes.count * count)
-      return .bytes(Array(repeatElement(call[0].bytes, count: count).joined()))
+      let length = call[0].bytes.count * count
+      try SQLLimits.checkLength(length)
+      // Doubling takes a few large copies instead of one step for each byte.
+      var result = count == 0 ? [] : call[0].bytes
+      while result.count < length { result += Array(result.prefix(length - result.count)) }
+      return .bytes(result)
     }
     add("translate", [.text, .text, .text], .text) { call in
       let positions = Dictionary(zip(call[1].bytes.scalars, 0...), uniquingKeysWith: min)
