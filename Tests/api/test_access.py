@@ -136,7 +136,7 @@ STATEMENTS = {
     "alterSequence": ("alter sequence s cache 2", "alter sequence s owner to x"),
     "alterEnum": ("alter type e add value 'b'", "alter type e owner to x"),
     "createSchema": ("create schema n", "grant create on database filestore to x"),
-    "rename": ("alter table t rename id to k", OWN_TABLE), "setSchema": ("alter table t set schema public", OWN_TABLE),
+    "rename": ("alter table t rename id to k", OWN_TABLE), "setSchema": ("alter table t set schema public", f"{OWN_TABLE}; {CREATE}"),
     "setOwner": ("alter table t owner to x", f"{OWN_TABLE}; {CREATE}"), "comment": ("comment on table t is 'x'", OWN_TABLE),
     "drop": ("drop table t", OWN_TABLE), "truncate": ("truncate t", "grant truncate on t to x"),
     "createRole": ("create role n", "alter role x createrole"), "alterRole": ("alter role other login", "alter role x createrole"),
@@ -407,7 +407,7 @@ class Locks(unittest.TestCase):
         statements = [
             "grant select on orders to low", "revoke select on orders from low", "grant select on all tables in schema public to low",
             "grant create on schema public to low with grant option; create table n ()", "create view n as select * from orders",
-            "create table n (m mood)", "create table n as select m from orders", "truncate orders", "lock orders",
+            "create table n (m mood)", "create table n as select m from orders", "truncate orders", "lock orders; select",
             "alter table orders add v integer", "create index on orders (m)", "drop table orders", "comment on table orders is 'x'",
             "alter type mood add value 'angry'", "delete from orders", "select from orders for update"]
         self.low.execute("set lock_timeout = '5s'")
