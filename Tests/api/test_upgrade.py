@@ -297,6 +297,27 @@ class UpgradeFromPreviousRelease(Case):
         self.assertEqual(self.execute(site, 2, "select count(*) from shelf"), [(9,)])
         site.cluster.wait_equal(1)
 
+    def test_no_definition_calls_a_function_that_the_previous_release_lacks(self):
+        with self.previous_release():
+            site = self.site()
+        self.restart(site, OLD, 1)
+        self.execute(site, 1, "create type mood as enum ('sad')")
+        new, old = (self.enterContext(postgres.connect(site.cluster, node)) for node in (1, 2))
+        examples = {'"any"': "text", "anyelement": "text", "anynonarray": "text", "anycompatible": "text", "anyarray": "text[]",
+                    "anycompatiblearray": "text[]", "anyenum": "mood"}
+        gated = []
+        for name, types in new.execute("select proname, oidvectortypes(proargtypes) from pg_proc where prokind <> 'w'").fetchall():
+            arguments = ", ".join(f"null::{examples.get(type, type)}" for type in types.split(", ") if type)
+            query = f'select "{name}"({arguments}) is null'
+            in_old, in_new = (node.pgconn.prepare(b"", query.encode()).status == psycopg.pq.ExecStatus.COMMAND_OK for node in (old, new))
+            if in_new and not in_old:
+                gated.append(name)
+                with self.subTest(query), new.transaction(force_rollback=True):
+                    self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, f"create view probe as {query}")
+        self.assertIn("unistr", gated)
+        for definition in ("a text default unistr('a')", "a text check (unistr(a) <> '')"):
+            self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, f"create table probe ({definition})")
+
 
 class UpgradeWithStandby(Case):
     def link(self, code, primary, standby):

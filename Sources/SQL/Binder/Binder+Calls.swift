@@ -12,6 +12,7 @@ extension Binder {
     if types.contains(.unknown), function.isShadowedInPostgres(for: types) {
       return try unresolvedCall(name, arguments, isAmbiguous: false)
     }
+    if function.requiresSecondVersion { newFunction = name }
     let (parameters, result) = try candidates[0].concreteTypes(types)
     if function.comparison != nil || name == "min" || name == "max", !parameters[0].isComparable {
       throw SQLError.noOperator("a comparison", for: parameters[0])

@@ -56,8 +56,14 @@ extension Binder {
       if let enumeration = node.type.enumeration { objects.insert(enumeration.descriptor.oid) }
     }
     if let newType { try session.require(.second, for: "the type \(newType.displayName) in a definition") }
+    try checkVersionOfFunctions()
     stored.objects = objects.sorted()
     return stored
+  }
+
+  /// Throws 55000 if a function that has been bound may not appear in the catalog yet.
+  func checkVersionOfFunctions() throws {
+    if let newFunction { try session.require(.second, for: "the function \(newFunction) in a definition") }
   }
 
   func rule(for index: IndexDescriptor, of table: TableDescriptor, columns ids: [ColumnID]) throws -> IndexRule {

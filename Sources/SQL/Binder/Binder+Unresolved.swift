@@ -15,6 +15,7 @@ extension Binder {
       let operands = try zip(arguments, candidates[0].parameters).map {
         $1.isPolymorphic ? $0 : try coerce($0, to: $1) ?? $0
       }
+      newFunction = name
       return try call(symbol, operands)
     }
     let names = types.map(\.displayName)

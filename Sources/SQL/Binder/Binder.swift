@@ -32,6 +32,8 @@ final class Binder {
   var hasClockValues = false
   /// A literal that would mean something else with the default `DateStyle` and `IntervalStyle`.
   var styleDependentLiteral: String?
+  /// The name of a called function that release 1.0 lacks.
+  var newFunction: String?
   var volatileCalls = VolatileCalls()
   /// Whether a COLLATE clause or a column with a collation has been seen. Until then, collations need not be derived.
   var usesCollations = false

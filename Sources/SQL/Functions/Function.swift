@@ -32,10 +32,13 @@ final class Function: Sendable, Equatable {
   let body: Body
   /// Set for the six comparison operators.
   let comparison: Comparison?
+  /// See `FunctionVersions`.
+  let requiresSecondVersion: Bool
 
   init(_ name: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Traits, _ body: Body) {
     (self.name, self.parameters, self.result, self.traits, self.body) = (name, parameters, result, traits, body)
     comparison = Comparison(rawValue: name)
+    requiresSecondVersion = FunctionVersions.requiresSecondVersion(name, parameters)
   }
 
   static func == (a: Function, b: Function) -> Bool { a === b }

@@ -54,6 +54,7 @@ struct ViewEditor {
         "a view with the literal \"\(literal)\", whose meaning depends on DateStyle or IntervalStyle,",
         hint: "Write dates as YYYY-MM-DD, and give each field of an interval its own sign.")
     }
+    try binder.checkVersionOfFunctions()
     var used: Set<ColumnID> = []
     statement.plan.forEachNested { node in
       used.formUnion(node.usedColumns)
