@@ -151,7 +151,6 @@ extension Syntax.Definition {
     }
   }
 
-  /// Whether the statement runs several transactions of its own.
   /// Whether the statement removes objects or rows, and so is admitted on a full disk.
   var freesSpace: Bool {
     switch self {
@@ -160,6 +159,7 @@ extension Syntax.Definition {
     }
   }
 
+  /// Whether the statement runs several transactions of its own.
   var isConcurrent: Bool {
     switch self {
     case .createIndex(_, _, let isConcurrent, _), .reindex(_, let isConcurrent): isConcurrent
