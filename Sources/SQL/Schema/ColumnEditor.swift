@@ -220,7 +220,11 @@ struct ColumnEditor {
     }
     try rebindExpressions(of: &table, changed: changed.map { table.columns[$0] })
     let keepsRows = changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
-    if !keepsRows { try TableEditor(editor).rewrite(old, as: &table, values: (ids, values)) }
+    if keepsRows {
+      try validateChecks(of: table, afterChangingCollationsOf: old)
+    } else {
+      try TableEditor(editor).rewrite(old, as: &table, values: (ids, values))
+    }
     try editor.save(.table(table))
     for column in changed.map({ table.columns[$0] }) {
       if let sequence = identitySequence(of: column) {
@@ -235,6 +239,13 @@ struct ColumnEditor {
       }
       try ConstraintEditor(editor).recheckForeignKeys(on: column.id, of: oid, validates: !keepsRows)
     }
+  }
+
+  /// With another collation, a check can reject a value that it has accepted. Throws 23514.
+  private func validateChecks(of table: TableDescriptor, afterChangingCollationsOf old: TableDescriptor) throws {
+    let changed = zip(old.columns, table.columns).filter { $0.collation != $1.collation }.map(\.1.id)
+    let affected = table.checks.filter { $0.isValidated && $0.expression.columns.contains(where: changed.contains) }
+    if !affected.isEmpty { try TableRebuilder(session).validate(table, checks: affected.map(\.name)) }
   }
 
   /// Returns the expression for a column's new values. Throws if the column cannot get its new type.

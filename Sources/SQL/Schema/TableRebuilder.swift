@@ -87,6 +87,7 @@ struct TableRebuilder {
     let changed = new.columns.indices.filter { position in
       guard let computed else { return false }
       return position >= computed.ids.count || computed.list[position].column != computed.ids[position]
+        || new.columns[position].collation != old.columns[position].collation
     }.map { new.columns[$0].id }
     checked.checks.removeAll { !$0.isValidated || !$0.expression.columns.contains(where: changed.contains) }
     let (rules, evaluator) = (try rules(for: checked), Evaluator(context))

@@ -112,3 +112,16 @@ select c from copied order by c collate "C"
 > É!
 > Éa
 > é
+-- A column's checks must hold with its new collation
+create table checked (c text check (lower(c) = 'é'), n int)
+> CREATE TABLE
+insert into checked values ('É', 1)
+> INSERT 0 1
+alter table checked alter c type text collate "C"
+> ERROR 23514
+alter table checked alter c type text collate "C", alter n type text
+> ERROR 23514
+update checked set c = 'é'
+> UPDATE 1
+alter table checked alter c type text collate "C"
+> ALTER TABLE
