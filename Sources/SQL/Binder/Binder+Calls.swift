@@ -116,7 +116,12 @@ extension Binder {
   }
 
   private func register(_ call: AggregateCall, in calls: inout [AggregateCall], depth: Int) -> Expression {
-    if let same = calls.first(where: call.isSame) { return reference(same.column) }
+    func collation(of call: AggregateCall) -> Collation? {
+      CollationDerivation(of: call.arguments, columns: columns).collation
+    }
+    if let same = calls.first(where: { call.isSame(as: $0) && collation(of: $0) == collation(of: call) }) {
+      return reference(same.column)
+    }
     calls.append(call)
     calls[calls.count - 1].column = newColumn(call.function.name, type: call.type, depth: depth)
     inheritCollation(of: calls[calls.count - 1].column, from: call.arguments)

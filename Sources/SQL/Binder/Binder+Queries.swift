@@ -139,10 +139,11 @@ extension Binder {
     let scope = try bind(query.with, in: parent, isTopLevel: false)
     var left = try bind(leftSyntax, in: scope)
     let workTable = newColumn(named.name, type: .int8, depth: -1)
-    let typed = left.outputs.map {
-      Output(
-        name: $0.name,
-        value: Expression(.null, type: $0.value.type == .unknown ? .text : $0.value.type, modifier: $0.value.modifier))
+    let typed = left.outputs.map { output -> Output in
+      let type: SQLType = output.value.type == .unknown ? .text : output.value.type
+      var value = Expression(.null, type: type, modifier: output.value.modifier)
+      value.collation = CollationDerivation(of: [output.value], columns: columns).collation
+      return Output(name: output.name, value: value)
     }
     (named.columns, named.state) = (try Self.rename(typed, alias), .workTable(workTable, references: 0))
     let right = try bind(rightSyntax, in: scope)

@@ -212,6 +212,16 @@ final class Binder {
     return expression
   }
 
+  /// Returns a reference to a column that holds the results of `value`. Expressions that differ only in their COLLATE clauses
+  /// share a column, so the reference keeps the collation of `value`.
+  func reference(_ id: ColumnID, replacing value: Expression) -> Expression {
+    var result = reference(id)
+    guard usesCollations else { return result }
+    let collation = CollationDerivation(of: [value], columns: columns).collation
+    if collation != columns[id].collation { result.collation = collation ?? .default }
+    return result
+  }
+
   /// Computes a query's outputs into new columns, which belong to the query at `depth`.
   func materialize(_ query: BoundQuery, as alias: String? = nil, depth: Int = .max) throws -> (
     plan: Plan, columns: [ColumnID]

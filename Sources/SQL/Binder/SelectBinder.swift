@@ -172,7 +172,7 @@ struct SelectBinder {
     let (binder, depth, computed) = (binder, scope.depth, Set(scope.level.aggregates.map(\.column) + windowColumns))
     func rewrite(_ expression: Expression) throws -> Expression {
       try expression.replacing { node in
-        if let key = grouped.first(where: { $0.value == node }) { return binder.reference(key.column) }
+        if let key = grouped.first(where: { $0.value == node }) { return binder.reference(key.column, replacing: node) }
         for id in node.column.map({ [$0] }) ?? node.subquery?.outerColumns ?? [] where binder.columns[id].depth == depth
         {
           guard !computed.contains(id), !keys.contains(id) else { continue }
@@ -249,7 +249,7 @@ struct SelectBinder {
       let column = projector.column(for: value)
       // A locked row may change, and its outputs are then computed again.
       (columns[position], items[position].value) = (
-        column, query.locking.isEmpty || value.isVolatile ? binder.reference(column) : value
+        column, query.locking.isEmpty || value.isVolatile ? binder.reference(column, replacing: value) : value
       )
     }
     plan = plan.projecting(projector.projections)

@@ -125,3 +125,13 @@ update checked set c = 'é'
 > UPDATE 1
 alter table checked alter c type text collate "C"
 > ALTER TABLE
+-- A collation outlasts sorting, grouping, aggregation and recursion
+select lower(x), lower(y) from (select c collate "C" as x, c as y from (values ('É')) v(c) order by 1, 2) sorted
+> É|é
+select lower(x) from (select c collate "C" as x from (values ('É')) v(c) group by 1) grouped
+> É
+select lower(max(c collate "C")), lower(max(c)) from (values ('É')) v(c)
+> É|é
+with recursive r(c, n) as (select 'É' collate "C", 1 union all select lower(c), n + 1 from r where n < 2) select c from r order by n
+> É
+> É
