@@ -172,13 +172,14 @@ struct Expression: Equatable {
       return true
     }
     return conditions.contains { given in
-      guard given != self, let known = given.function?.comparison else { return given == self }
+      guard given != self, given.function?.comparison != nil else { return given == self }
       if operation == .isNull(isNegated: true) {
         return given.arguments.contains { $0.withoutCasts == arguments[0].withoutCasts }
       }
-      guard let wanted = function?.comparison, given.arguments[0] == arguments[0],
-        let value = given.arguments[1].constant,
-        let limit = arguments[1].constant, !value.isNull, !limit.isNull, given.arguments[1].type == arguments[1].type
+      guard let (operand, wanted, bound) = comparisonWithConstant,
+        let (givenOperand, known, givenBound) = given.comparisonWithConstant,
+        givenOperand == operand, givenBound.type == bound.type,
+        let value = givenBound.constant, let limit = bound.constant, !value.isNull, !limit.isNull
       else { return false }
       guard known != .equal else { return wanted.holds(for: value.compare(limit)) }
       // The direction in which the given values extend from their bound.
@@ -187,6 +188,13 @@ struct Expression: Equatable {
       return direction != 0 && wanted.holds(for: direction)
         && (distance > 0 || distance == 0 && (wanted.holds(for: 0) || !known.holds(for: 0)))
     }
+  }
+
+  /// The parts of a comparison with a constant, as if the constant were written on the right.
+  private var comparisonWithConstant: (operand: Expression, comparison: Comparison, bound: Expression)? {
+    guard let comparison = function?.comparison else { return nil }
+    if arguments[1].constant != nil { return (arguments[0], comparison, arguments[1]) }
+    return arguments[0].constant == nil ? nil : (arguments[1], comparison.commuted, arguments[0])
   }
 
   var hasSubquery: Bool { contains { $0.subquery != nil } }

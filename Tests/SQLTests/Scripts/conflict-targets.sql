@@ -35,3 +35,16 @@ insert into u (state, m, price) values ('held', 1, 2) on conflict (m) where stat
 -- So does GROUP BY
 select lower(email) from u group by lower(email::text)
 > a@x
+-- A constant can be on either side of a comparison
+create table sides (k int, n int)
+> CREATE TABLE
+create unique index on sides (k) where 5 < n
+> CREATE INDEX
+insert into sides values (1, 9), (1, 9) on conflict (k) where n > 5 do nothing
+> INSERT 0 1
+insert into sides values (1, 9) on conflict (k) where 7 <= n do nothing
+> INSERT 0 0
+insert into sides values (1, 9) on conflict (k) where 7 > n do nothing
+> ERROR 42P10
+insert into sides values (1, 9) on conflict (k) where n >= 5 do nothing
+> ERROR 42P10
