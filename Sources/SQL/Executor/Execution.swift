@@ -44,7 +44,7 @@ final class Execution {
   }
 
   /// Computes the remaining rows now, so that they do not depend on what the transaction does next.
-  /// With `defersErrors`, an error that the data causes is thrown only when the rows before it have been pulled.
+  /// With `defersErrors`, an error that the data causes is thrown only when the batches before it have been pulled.
   func materialize(defersErrors: Bool = false) throws {
     guard !isFinished else { return }
     let rows = RowBuffer(context.session)
