@@ -97,10 +97,12 @@ extension IndexDescriptor.Method {
 }
 
 extension OperatorClass {
-  /// Also has the default classes, which need not be named.
+  /// Also has the default classes, which need not be named. `varchar` uses those of `text`.
   static let listed: [OperatorClass] = {
     let types =
-      SQLType.all.map(\.type).filter { $0.isStorable && $0.isComparable && $0.element == nil } + [.anyArray, .anyEnum]
+      SQLType.all.map(\.type).filter { $0.isStorable && $0.isComparable && $0.element == nil && $0 != .varchar } + [
+        .anyArray, .anyEnum,
+      ]
     let pairs = [IndexDescriptor.Method.btree, .hash].flatMap { method in types.map { (method, $0) } }
     let defaults = pairs.enumerated().map { number, pair in
       let name = pair.1.isPolymorphic ? String(pair.1.name.dropFirst("any".count)) : pair.1.name
@@ -127,7 +129,8 @@ extension OperatorClass {
   }
 
   static func oid(named name: String?, for type: SQLType, _ method: IndexDescriptor.Method) -> OID {
-    let name = name ?? (type.element != nil ? "array" : type.isEnum ? "enum" : type.name) + "_ops"
+    let indexed = type == .varchar ? .text : type
+    let name = name ?? (indexed.element != nil ? "array" : indexed.isEnum ? "enum" : indexed.name) + "_ops"
     return listed.first { $0.name == name && $0.method == method }?.oid ?? 0
   }
 }

@@ -217,3 +217,9 @@ select * from pg_get_keywords() where word in ('abort', 'select', 'year') order 
 > abort|U|t|unreserved|can be bare label
 > select|R|t|reserved|can be bare label
 > year|U|f|unreserved|requires AS
+create table labeled (label varchar(9) primary key)
+> CREATE TABLE
+select opcname, opcdefault from pg_index join pg_opclass on pg_opclass.oid = indclass[0] where indrelid = 'labeled'::regclass
+> text_ops|t
+select count(*) from pg_opclass where opcdefault and opcintype = 'varchar'::regtype
+> 0
