@@ -15,6 +15,11 @@ import Testing
     #expect(results.dropFirst() == [["ERROR 0A000"], ["ERROR 0A000"], ["CREATE VIEW"]])
   }
 
+  @Test func theStylesAreNotDescribedAsFixed() {
+    let fixed = "select name from pg_settings where short_desc like '%only this value%'"
+    #expect(MemoryNode().run("\(fixed) and name in ('bytea_output', 'DateStyle', 'IntervalStyle')") == ["bytea_output"])
+  }
+
   @Test func theMachinesOwnZoneHasNoName() {
     #expect(MemoryNode().run("set timezone = 'localtime'") == ["ERROR 22023"])
   }

@@ -50,6 +50,13 @@ class Locales(CatalogCase):
                 self.assertEqual(connection.execute(self.REPORT).fetchone(), locale * 2)
                 self.assertEqual(connection.execute(self.LETTERS).fetchone(), self.ASCII if locale[1] == "C" else self.UNICODE)
 
+    def test_the_locale_is_not_listed_as_a_choice_of_the_session(self):
+        connection = self.create_database("listed", "template template0 locale 'C'")
+        listed = connection.execute("select setting, reset_val, source from pg_settings where name in ('lc_collate', 'lc_ctype')")
+        self.assertEqual(listed.fetchall(), [("C", "C", "default")] * 2)
+        for statement in ("set lc_ctype = 'C.UTF-8'", "reset lc_collate"):
+            self.assert_fails("55P02", connection, statement)
+
     def test_indexes_and_collations_in_the_locale_c(self):
         connection = self.create_database("indexed", "template template0 locale 'C'")
         connection.execute("create table t (name text); create unique index on t (lower(name)); insert into t values ('é'), ('É'), ('a')")

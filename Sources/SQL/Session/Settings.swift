@@ -62,9 +62,8 @@ struct Settings {
   ]
   /// The parameters that `SessionState` computes.
   private static let computed = [
-    "audit_log", "in_hot_standby", "is_superuser", "server_version", "session_authorization", "transaction_deferrable",
-    "transaction_isolation",
-    "transaction_read_only",
+    "audit_log", "in_hot_standby", "is_superuser", "lc_collate", "lc_ctype", "server_version",
+    "session_authorization", "transaction_deferrable", "transaction_isolation", "transaction_read_only",
   ]
   static let names = (definitions.map(\.name) + computed).sorted { $0.asciiLowercased < $1.asciiLowercased }
 
@@ -110,8 +109,7 @@ struct Settings {
     Definition("synchronize_seqscans", "on", boolean),
     Definition("synchronous_commit", "on", boolean),
 
-    Definition("integer_datetimes", "on"), Definition("lc_collate", "C.UTF-8"),
-    Definition("lc_ctype", "C.UTF-8"),
+    Definition("integer_datetimes", "on"),
     Definition("max_identifier_length", "63"), Definition("max_index_keys", "32"),
     Definition("server_encoding", "UTF8"),
     Definition("server_version_num", String(SQLEngine.postgresVersion.number)),
