@@ -18,6 +18,19 @@ import Testing
     #expect(node.run(statement).last == "ERROR 0A000")
   }
 
+  @Test(arguments: [
+    "create table n (a text default unistr('a'))", "create table n (a numeric check (gcd(a, 2) = 1))",
+    "create index on t (unistr(a))", "create view n as select textcat(a, a) from t",
+    "create view n as select word from pg_get_keywords()",
+  ])
+  func aFunctionThatThePreviousReleaseLacksWaitsForClusterVersion2(statement: String) {
+    for isFinalized in [false, true] {
+      let node = MemoryNode(isFinalized: isFinalized)
+      node.run("create table t (a text default lower('A'))")
+      #expect((node.run(statement).last == "ERROR 55000") != isFinalized)
+    }
+  }
+
   @Test func aTransactionThatCannotBePreparedIsRolledBack() {
     let results = MemoryNode().run(["begin", "create table t ()", "prepare transaction 'p'", "select from t"])
     #expect(results.suffix(2) == [["ERROR 0A000"], ["ERROR 42P01"]])

@@ -14,13 +14,15 @@ final class MemoryNode {
   var user = Role.administratorName
   fileprivate var now = Instant.zero
   fileprivate var rows = SortedRows()
-  fileprivate(set) var directory = TableDirectory(generation: 1, tables: [], isStandby: false, clusterVersion: .second)
+  fileprivate(set) var directory: TableDirectory
   fileprivate var lastID: UInt32 = 100
   /// The timestamp of the last commit to each table.
   fileprivate var changedAt: [TableID: Timestamp] = [:]
   fileprivate var random = SeededRandom(seed: 1)
 
-  init(memoryBytes: Int = 256 << 20, spillDirectory: String? = nil) {
+  init(memoryBytes: Int = 256 << 20, spillDirectory: String? = nil, isFinalized: Bool = true) {
+    directory = TableDirectory(
+      generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? .second : .first)
     engine = SQLEngine(
       version: "test", budget: StatementBudget(bytes: memoryBytes), resultCacheBytes: 1 << 20, nonce: 1,
       spillDirectory: spillDirectory)
