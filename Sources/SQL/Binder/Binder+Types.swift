@@ -25,6 +25,7 @@ extension Binder {
     // An explicit cast without a modifier removes the old one.
     if value.type == type, value.modifier == modifier || modifier < 0 && context != .explicit { return value }
     guard Cast.isAllowed(from: value.type, to: type, in: context) else { return nil }
+    if type == .byte, value.type == .int4 { newFunction = "\"char\"(integer)" }
     var cast = Expression(.cast(isExplicit: context == .explicit), [value], type: type, modifier: modifier)
     cast.location = value.location
     return cast

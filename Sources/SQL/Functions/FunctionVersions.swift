@@ -8,18 +8,19 @@ enum FunctionVersions {
   private static let newNames = Set(
     """
     _pg_expandarray bit_count boolsend byteasend date_send float4send float8send get_bit int2send int4send int8send
-    interval_send json_object jsonb_object jsonb_set_lax numeric_send oidsend oidvectortypes overlaps pg_char_to_encoding
-    pg_conversion_is_visible pg_function_is_visible pg_get_function_arg_default pg_get_function_arguments
-    pg_get_function_identity_arguments pg_get_function_result pg_get_function_sqlbody pg_get_functiondef pg_get_keywords
-    pg_get_ruledef pg_opclass_is_visible pg_operator_is_visible pg_opfamily_is_visible pg_statistics_obj_is_visible
-    pg_tablespace_location pg_ts_config_is_visible pg_ts_dict_is_visible pg_ts_parser_is_visible pg_ts_template_is_visible
-    regexp_instr set_bit textsend time_send timestamp_send timestamptz_send to_number to_regoper to_regoperator to_regproc
-    to_regprocedure to_regrole unistr uuid_send
+    interval_send json_object jsonb_concat jsonb_contained jsonb_contains jsonb_delete jsonb_delete_path
+    jsonb_exists_all jsonb_exists_any jsonb_object jsonb_set_lax numeric_send oidsend oidvectortypes overlaps
+    pg_char_to_encoding pg_conversion_is_visible pg_function_is_visible pg_get_function_arg_default
+    pg_get_function_arguments pg_get_function_identity_arguments pg_get_function_result pg_get_function_sqlbody
+    pg_get_functiondef pg_get_keywords pg_get_ruledef pg_opclass_is_visible pg_operator_is_visible
+    pg_opfamily_is_visible pg_statistics_obj_is_visible pg_tablespace_location pg_ts_config_is_visible
+    pg_ts_dict_is_visible pg_ts_parser_is_visible pg_ts_template_is_visible regexp_instr set_bit textsend time_send
+    timestamp_send timestamptz_send to_number to_regoper to_regoperator to_regproc to_regprocedure to_regrole unistr
+    uuid_send
     """.split(whereSeparator: \.isWhitespace).map(String.init))
 
   static func requiresSecondVersion(_ name: String, _ parameters: [SQLType]) -> Bool {
     switch name {
-    case "char": parameters == [.int4]
     case "gcd", "lcm": parameters.first == .numeric
     case "like_escape": parameters.first == .bytea
     case "regexp_count", "regexp_substr": parameters.count > 2
