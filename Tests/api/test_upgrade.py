@@ -280,6 +280,18 @@ class UpgradeFromPreviousRelease(Case):
             self.assertEqual(self.execute(site, other, "select * from tables order by 1"), [("author", "r"), ("book", "r")])
             self.execute(site, other, f"drop table {name}_renamed")
 
+    def test_views_keep_their_results_although_the_rules_for_new_queries_have_changed(self):
+        queries = ["""select c collate "C" < 'b' collate "POSIX" from letter""", "select text(letter) from letter",
+                   "with recursive first as (select * from letter), letter as (select 1) select * from first"]
+        with self.previous_release():
+            site = self.site()
+        self.execute(site, 1, "create table letter (c text); insert into letter values ('a')")
+        for number, query in enumerate(queries):
+            self.execute(site, 1, f"create view view_{number} as {query}")
+        self.restart(site, OLD, 1)
+        self.assertEqual(self.execute(site, 1, "select * from view_0, view_1, view_2"), [(True, "(a)", "a")])
+        self.assertRaises(psycopg.errors.CollationMismatch, self.execute, site, 1, f"create view rejected as {queries[0]}")
+
     def test_sql_works_throughout_an_upgrade_with_a_rollback(self):
         with self.previous_release():
             site = self.site()

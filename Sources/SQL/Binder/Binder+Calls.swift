@@ -9,7 +9,7 @@ extension Binder {
     guard candidates.count == 1, let function = candidates.first?.function else {
       return try unresolvedCall(name, arguments, isAmbiguous: !candidates.isEmpty)
     }
-    if types.contains(.unknown), function.isShadowedInPostgres(for: types) {
+    if types.contains(.unknown), !isLenient, function.isShadowedInPostgres(for: types) {
       return try unresolvedCall(name, arguments, isAmbiguous: false)
     }
     if function.requiresSecondVersion { newFunction = name }
@@ -18,8 +18,12 @@ extension Binder {
       throw SQLError.noOperator("a comparison", for: parameters[0])
     }
     let converted = try zip(arguments, parameters).map { $1 == .unknown ? $0 : try coerce($0, to: $1) ?? $0 }
-    let variant =
-      usesCollations ? try CollationDerivation(of: converted, columns: columns).variant(of: function) : function
+    var variant = function
+    if usesCollations {
+      let derivation = CollationDerivation(of: converted, columns: columns)
+      if !isLenient { try derivation.checkAgreement(for: function) }
+      variant = derivation.variant(of: function)
+    }
     var call = Expression(.call(variant), converted, type: result)
     if result == .record {
       call.fields = function.fields.map {

@@ -25,7 +25,7 @@ extension Binder {
       }
       try count(expression)
       // Each field of a row has its own collation.
-      if usesCollations, expression.operation != .row, expression.operation != .rowComparison {
+      if usesCollations, !isLenient, expression.operation != .row, expression.operation != .rowComparison {
         try CollationDerivation(of: expression.arguments, columns: columns).checkExplicit()
       }
       return expression

@@ -73,7 +73,9 @@ extension Binder {
   // MARK: - Tables
 
   private func table(_ name: Syntax.Name, _ alias: Syntax.Alias?, in scope: Scope) throws -> BoundSource {
-    for owner in scope.chain where name.schema == nil {
+    // In a view of release 1.0, a name can mean a table although a later query of WITH RECURSIVE has that name.
+    let isRelation = name.schema != nil || view?.references.contains { $0.location == name.location } == true
+    for owner in scope.chain where !isRelation {
       guard let query = owner.queries.first(where: { $0.name == name.name }) else { continue }
       guard !query.isIncomplete || query === owner.currentQuery else {
         throw SQLError.unsupported("mutual recursion between queries of WITH", at: name.location)

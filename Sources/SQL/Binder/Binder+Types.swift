@@ -139,7 +139,7 @@ extension Binder {
         .datatypeMismatch, "\(construct) types \(type.displayName) and \(mismatch.displayName) cannot be matched",
         at: values.first { $0.type == mismatch }?.location)
     }
-    if usesCollations { try CollationDerivation(of: values, columns: columns).checkExplicit() }
+    if usesCollations, !isLenient { try CollationDerivation(of: values, columns: columns).checkExplicit() }
     let converted = try values.map { value in
       guard let converted = try coerce(value, to: type) else {
         throw SQLError(

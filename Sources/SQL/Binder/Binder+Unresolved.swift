@@ -57,7 +57,7 @@ extension Binder {
     }
     if isInSystemSchema, let type = SQLType(name: name.name), type.category != .pseudo {
       // PostgreSQL converts a record to a string only with the syntax of a cast.
-      return argument.type == .record ? nil : try coerce(argument, to: type, in: .explicit)
+      return argument.type == .record && !isLenient ? nil : try coerce(argument, to: type, in: .explicit)
     }
     guard argument.type == .unknown || argument.type.category == .string || argument.type.isEnum else { return nil }
     if let type = PostgresBuiltins.type(named: name), type.kind != "c" {

@@ -126,6 +126,10 @@ final class Binder {
     requirements.append(Requirement(object: session.securable(relation), privileges: privileges, role: view?.owner))
   }
 
+  /// Whether to accept what release 1.0 accepted and PostgreSQL rejects. A stored view was checked when it was created, and
+  /// must remain readable after an upgrade.
+  var isLenient: Bool { view != nil }
+
   // MARK: - Limits
 
   /// Every query, view and item in FROM passes through here, so this also guards their recursion.

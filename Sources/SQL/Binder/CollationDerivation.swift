@@ -35,16 +35,19 @@ struct CollationDerivation {
       hint: "Use the same COLLATE clause for both, or remove one.")
   }
 
-  /// Returns the variant of a function that obeys the inputs' collation. Throws 42P21 or 42P22 if they disagree.
-  func variant(of function: Function) throws -> Function {
+  /// Throws 42P21 if explicit collations disagree, and 42P22 if implicit ones do and the function needs a collation.
+  func checkAgreement(for function: Function) throws {
     try checkExplicit()
-    guard let variants = Self.variants[ObjectIdentifier(function)] else { return function }
-    guard !explicit.isEmpty || implicit.count < 2 else {
+    guard !explicit.isEmpty || implicit.count < 2 || Self.variants[ObjectIdentifier(function)] == nil else {
       throw SQLError(
         SQLState("42P22"), "could not determine which collation to use for \(function.name)",
         hint: "Use the COLLATE clause to set the collation explicitly.")
     }
-    return collation?.letters.flatMap { variants[$0] } ?? function
+  }
+
+  /// Returns the variant of a function that obeys the inputs' collation.
+  func variant(of function: Function) -> Function {
+    collation?.letters.flatMap { Self.variants[ObjectIdentifier(function)]?[$0] } ?? function
   }
 
   /// The functions and operators that read `Call.letters`.
