@@ -53,7 +53,8 @@ import Testing
   @Test func theLinkHasItsGoldenBytes() throws {
     var sender = record(.following, epoch: 3, term: 1)
     sender.handover = LinkRecord.Handover(kept: mark, start: Timestamp(7), isPlanned: true)
-    let request = LinkRequest(clusterID: "c", record: sender, pull: .after(Timestamp(8)))
+    var request = LinkRequest(clusterID: "c", record: sender, pull: .after(Timestamp(8)))
+    request.versions.supported = VersionRange(ClusterVersion.first...ClusterVersion.first)
     #expect(
       Hex.encode(request.encoded)
         == [

@@ -1,8 +1,12 @@
+import FSAPI
 import FSPrimitives
 import FSRing
 import Glibc
 import Logging
 import Testing
+
+import struct FSTables.ClusterVersion
+import struct FSTables.VersionRange
 
 @testable import FSServer
 
@@ -14,6 +18,7 @@ import Testing
     var hello = Hello(
       cluster: Array(0..<16), node: NodeID(1), to: NodeID(2), incarnation: Incarnation(3), boot: 4, nonce: 5)
     (hello.address, hello.receiverAddress) = ("a:1", "b:22")
+    hello.versions.supported = VersionRange(ClusterVersion.first...ClusterVersion.first)
     return hello
   }
 
