@@ -1,6 +1,7 @@
 #define _GNU_SOURCE
 #include "profiler.h"
 #include "walk.h"
+#include <execinfo.h>
 #include <link.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -105,6 +106,32 @@ static void append_frame(uintptr_t address) {
 // Whether a process sent the signal, as `kill` and `abort` do. Otherwise an instruction caused it.
 static int was_sent(const siginfo_t *information) { return information->si_code <= 0; }
 
+static void flush_line(void) {
+  // Nothing can be done about an error.
+  (void)!write(log_descriptor, line, line_length);
+  line_length = 0;
+}
+
+// Appends the callers of the interrupted instruction, which the C library finds with the unwind tables. Unlike
+// fs_walk_stack, this works in libraries that have no frame pointers, but a damaged stack can make it fault. So what is
+// known already is written first.
+static void append_unwound_callers(uintptr_t interrupted) {
+  flush_line();
+  void *frames[FS_PROFILE_DEPTH_MAX];
+  int depth = backtrace(frames, FS_PROFILE_DEPTH_MAX);
+  // The first frames are those of this handler.
+  int index = 0;
+  while (index < depth && (uintptr_t)frames[index] != interrupted) index++;
+  for (index++; index < depth; index++) {
+    append(",");
+    // A return address is after the call, which may be the last instruction of its function.
+    append_frame((uintptr_t)frames[index] - 1);
+  }
+}
+
+// Whether an address is in the program itself, whose code has frame pointers. The dynamic loader lists it first.
+static int is_in_program(uintptr_t address) { return address >= segments[0].start && address < segments[0].end; }
+
 static void write_report(const char *name, const siginfo_t *information, const ucontext_t *context) {
   if (writes_json) append("{\"time\":\"");
   append_time();
@@ -124,13 +151,17 @@ static void write_report(const char *name, const siginfo_t *information, const u
   begin_field("backtrace");
   uintptr_t frames[FS_PROFILE_DEPTH_MAX];
   size_t depth = fs_walk_stack(context, frames);
-  for (size_t i = 0; i < depth; i++) {
-    if (i > 0) append(",");
-    append_frame(frames[i]);
+  append_frame(frames[0]);
+  if (is_in_program(frames[0])) {
+    for (size_t i = 1; i < depth; i++) {
+      append(",");
+      append_frame(frames[i]);
+    }
+  } else {
+    append_unwound_callers(frames[0]);
   }
   append(writes_json ? "\"}\n" : "\n");
-  // Nothing can be done about an error.
-  (void)!write(log_descriptor, line, line_length);
+  flush_line();
 }
 
 static void handle(int number, siginfo_t *information, void *context) {
@@ -156,6 +187,9 @@ void fs_crash_report_install(int descriptor, int is_json) {
   log_descriptor = descriptor;
   writes_json = is_json;
   dl_iterate_phdr(note_segments, NULL);
+  // The first call loads the unwinder, which allocates memory and so must not happen in the handler.
+  void *unused;
+  backtrace(&unused, 1);
   struct sigaction action = {.sa_sigaction = handle, .sa_flags = SA_SIGINFO | SA_ONSTACK};
   sigfillset(&action.sa_mask);
   for (size_t i = 0; i < COUNT(signals); i++) sigaction(signals[i].number, &action, &signals[i].previous);
