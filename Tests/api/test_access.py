@@ -536,24 +536,24 @@ class Logins(unittest.TestCase):
         self.assertEqual([secret for secret in secrets if any(secret in text for text in visible)], [])
 
     def test_a_token_cannot_replace_or_remove_its_users_password(self):
-        admin.execute("create role erin login createrole")
-        token = cluster.make_token("erin")
+        admin.execute("create role elke login createrole")
+        token = cluster.make_token("elke")
 
         def change(authorization, password):
-            return status(client(authorization), "POST", "/v1/sql", {"statement": f"alter role erin password {password}"})
+            return status(client(authorization), "POST", "/v1/sql", {"statement": f"alter role elke password {password}"})
 
-        with postgres.connect(cluster, 2, user="erin", password=token) as session:
-            session.execute("alter role erin password 'first'; create role deputy createrole role erin")
-            for statement in ("alter role erin password 'stolen'", "alter role current_user password null",
-                              "set role deputy; alter role erin password 'stolen'"):
+        with postgres.connect(cluster, 2, user="elke", password=token) as session:
+            session.execute("alter role elke password 'first'; create role deputy createrole role elke")
+            for statement in ("alter role elke password 'stolen'", "alter role current_user password null",
+                              "set role deputy; alter role elke password 'stolen'"):
                 with self.assertRaisesRegex(psycopg.errors.InsufficientPrivilege, "Log in with the current password"):
                     session.execute(statement)
         self.assertEqual(change(f"Bearer {token}", "'stolen'"), 403)
-        self.assertEqual(change(basic("erin", "first"), "'second'"), 200)
-        with postgres.connect(cluster, 3, user="erin", password="second") as session:
-            session.execute("alter role erin password 'third'")
+        self.assertEqual(change(basic("elke", "first"), "'second'"), 200)
+        with postgres.connect(cluster, 3, user="elke", password="second") as session:
+            session.execute("alter role elke password 'third'")
         self.assertEqual(change(f"Bearer {cluster.token}", "'reset'"), 200)
-        postgres.connect(cluster, user="erin", password="reset").close()
+        postgres.connect(cluster, user="elke", password="reset").close()
 
     def test_guessing_is_throttled(self):
         admin.execute(f"create role target login password '{PASSWORD}'")

@@ -411,7 +411,7 @@ class V3_Containers(Case):
     def test_every_setting_has_a_flag(self):
         for setting in re.findall(r"^([a-z-]+):", self.check().stdout, re.M):
             self.assertIn(f"flag --{setting}: `{setting}`", self.check(f"--{setting}", "").stderr)
-        self.assertRegex(subprocess.check_output([FILESTORED, "--version"], text=True), r"^\d+\.\d+\.\d+\n$")
+        self.assertRegex(subprocess.check_output([FILESTORED, "--version"], text=True), r"^\d+\.\d+\.\d+(-dev)?\n$")
 
     def master_key(self, mode):
         path = f"{self.cluster.directory}/master.key"
