@@ -79,7 +79,7 @@ extension SchemaEditor {
       throw SQLError(.objectInUse, "cannot drop the default or the currently open database")
     }
     let occupancy = DatabaseOccupancy(session)
-    try occupancy.requireVacancy(of: database, terminates: forces)
+    try occupancy.requireNoSessions(of: database, terminates: forces)
     try occupancy.seal(database)
     try ObjectAccess(session).dropped(Securable(database))
     try write(.object(database.oid), nil)

@@ -47,7 +47,7 @@ struct DatabaseOccupancy {
   /// Returns once the database has no sessions. The transaction must have locked its name.
   ///
   /// Throws 55006 if sessions remain. With `terminates`, they are ended first, or 42501 is thrown if the user may not end one.
-  func requireVacancy(of database: DatabaseDescriptor, terminates: Bool) throws {
+  func requireNoSessions(of database: DatabaseDescriptor, terminates: Bool) throws {
     let deadline = session.host.now + Self.exitTime
     let earlierNotices = session.notices
     while true {

@@ -176,7 +176,7 @@ final class SessionState: TypeContext {
     return reply.results[0]
   }
 
-  /// Refreshes the directory, and returns the pinned snapshots and the subscriptions as of the same moment.
+  /// Refreshes the directory, and returns the pinned snapshots and the subscriptions as of the same time.
   func readRetention() throws -> Retention {
     let reply = send(SessionRequest(.autonomous, [.refreshDirectory]))
     if let failure = reply.failure { throw error(for: failure) }

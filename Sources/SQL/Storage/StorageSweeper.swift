@@ -9,7 +9,7 @@ import FSTables
 /// A transaction locks and writes a claim in the catalog before it creates storage. If the sweeper can lock the claim and
 /// finds none, that transaction can no longer commit.
 ///
-/// Unused storage is kept while an older transaction or a pinned snapshot can read it (Docs/Decisions/0079).
+/// Unused storage is kept while an older transaction or a pinned snapshot can read it (Docs/Decisions/0078).
 package final class StorageSweeper {
   /// A stored table that no catalog refers to.
   private struct Garbage {
