@@ -157,7 +157,7 @@ class ReservedCapacity(Case):
 
 
 class TerminatedStatements(Case):
-    def test_a_client_of_http_is_told_not_to_retry(self):
+    def test_a_terminated_http_statement_is_not_retryable(self):
         token = self.create_user("runaway")["password"]
         end = "select count(pg_terminate_backend(pid)) from pg_stat_activity where usename = 'runaway' and state = 'active'"
         with concurrent.futures.ThreadPoolExecutor(1) as threads:
