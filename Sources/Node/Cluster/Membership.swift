@@ -311,19 +311,6 @@ final class Membership {
   }
 }
 
-extension Replica {
-  /// Returns whether the shard's leader has reported a committed configuration with only members of `cluster`.
-  func hasSettledMembers(in cluster: Configuration) -> Bool {
-    shard == ShardID.system
-      || place.report.map { $0.isCommitted && $0.configuration.members.allSatisfy(cluster.contains) } == true
-  }
-
-  /// Returns whether such a replica may be a member. An uncommitted configuration can still revert to the previous one.
-  fileprivate func mayHave(_ isWanted: (Member) -> Bool) -> Bool {
-    place.report?.isCommitted != true || members.members.contains(where: isWanted)
-  }
-}
-
 extension Problem {
   static let removed = Problem(
     .notReady, "This node was removed from the cluster. Stop it, and try another node.", retry: .elsewhere)

@@ -16,47 +16,6 @@ import FSTables
 // snapshot*: a committed position without rows. If the replica's log leads up to that position, its entries are
 // committed and skipped. Otherwise the empty snapshot is installed like any other, and the log restarts there.
 
-extension Replica {
-  /// Whether a configuration without this replica is committed and no later one is known. Indexes from different
-  /// generations are not comparable.
-  var isRemovedFromShard: Bool {
-    guard place.isElsewhere, !isLeader, let report = place.report else { return false }
-    return report.isCommitted && Generation(of: report.term) >= Generation(of: raft.term)
-      && (report.configurationIndex >= raft.configurationIndex || isConfigurationOverruled(in: report.term))
-  }
-
-  /// Whether this is a removed replica whose log has uncommitted entries, or has lost entries to damage.
-  var needsEmptySnapshot: Bool {
-    isPlaceholder && (raft.lastIndex > raft.commitIndex || raft.hardState.promised != nil) && isRemovedFromShard
-  }
-
-  /// Returns whether the local configuration is an uncommitted entry of an earlier leader that the leader of `term`
-  /// lacks. No leader will truncate that entry here. A leader of a still later term might have the entry and rely on
-  /// this replica's rows, so no later term may be known.
-  private func isConfigurationOverruled(in term: Term) -> Bool {
-    guard raft.configurationIndex > raft.commitIndex, let made = raft.term(at: raft.configurationIndex) else {
-      return false
-    }
-    return made < term && raft.term <= term
-  }
-
-  /// Whether a majority has the rows in a checkpoint. Valid on the leader; a follower without such a checkpoint reports
-  /// itself as restoring.
-  var isSavedByMajority: Bool {
-    let saved = raft.followers.filter(\.hasState).map(\.member)
-    return raft.configuration.outcome(
-      granted: checkpoints.checkpointsToKeep == 0 ? saved + [raft.me] : saved, rejected: []) == .won
-  }
-
-  /// The newest configuration that this node knows, from the log or from a report.
-  var members: Configuration {
-    guard let report = place.report, place.isElsewhere || report.configurationIndex > raft.configurationIndex else {
-      return raft.configuration
-    }
-    return report.configuration
-  }
-}
-
 extension SnapshotOffer {
   /// Creates the offer of an empty snapshot that ends at `mark`.
   init(emptyAt mark: SnapshotMark, isHeldByAll: Bool) {

@@ -129,10 +129,3 @@ extension NodeStatus {
       || own.lastIndex > .zero && Generation(of: own.term) >= Generation(of: system.lastTerm)
   }
 }
-
-extension Replica {
-  /// Returns whether `survivors` are a majority of the voters, as far as the voters are known.
-  fileprivate func hasMajority(in survivors: [Member]) -> Bool {
-    !members.isKnown || raft.isRecovering || members.outcome(granted: survivors, rejected: []) == .won
-  }
-}

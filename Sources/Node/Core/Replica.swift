@@ -51,6 +51,8 @@ final class Replica {
 
   var isDamaged: Bool { !_corruption.isNil }
   var lacksState: Bool { isPlaceholder || isDamaged }
+  /// Whether the replica stores rows and receives its leader's entries.
+  var isReadable: Bool { !isPlaceholder && !place.isElsewhere }
 
   /// Creates a replica at the applied state `record`. `checkpointed` is its record in the newest superblock.
   init(shard: ShardID, raft: RaftGroup, machine: ShardMachine, record: ReplicaRecord, checkpointed: ReplicaRecord?) {
@@ -85,6 +87,9 @@ final class Replica {
 
   /// The position of the last fully applied entry.
   var position: LogPosition { LogPosition(index: appliedIndex, term: appliedTerm) }
+
+  /// Identifies the applied state, possibly in the middle of an entry.
+  var point: StatePoint { StatePoint(index: appliedIndex, ordinal: appliedOrdinal, hash: machine.totals.stateHash) }
 
   /// Whether the local log is durable up to the last entry that the running checkpoint refers to.
   var hasLogOfCheckpoint: Bool {
@@ -242,6 +247,9 @@ final class Replica {
     guard let last = history.clockAt else { return 0 }
     return min((now - last).wholeMilliseconds, TableLimits.advanceMax)
   }
+
+  /// Whether this is a leader whose shard has idempotency records (`KeyExpiry`).
+  var hasKeysToExpire: Bool { isLeader && machine.totals.idempotency.bytes > 0 }
 
   /// Resets the leader's timers after a loss of leadership.
   func forgetClock() {

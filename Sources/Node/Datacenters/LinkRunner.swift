@@ -123,4 +123,21 @@ final class LinkRunner {
 
   /// Drops all completions, which hold references to the components that are waiting.
   func cancelAll() { (calls, session) = ([:], nil) }
+
+  /// Reads the row of `fs_replication`, with its version. The result is nil if there is none.
+  func readProgress(
+    in table: Table, at snapshot: Timestamp?, until deadline: Instant,
+    then done: @escaping (Result<(progress: LinkProgress, version: Timestamp?)?, Problem>) -> Void
+  ) {
+    let reader = TransactionID(begin: .zero + 1, coordinator: NodeID(1), user: LinkRecord.subscription)
+    let request = ShardRequest(reader, .get([LinkProgress.stateKey(in: table)], at: snapshot))
+    client.send(request, until: deadline) { [client] result in
+      guard case .success(.rows(let rows, _)) = result else {
+        return done(.failure(client.problem(result, for: request)))
+      }
+      guard let row = rows[0].row else { return done(.success(nil)) }
+      guard let progress = try? LinkProgress(row: row, in: table) else { return done(.failure(.unexpectedResponse)) }
+      done(.success((progress, rows[0].version)))
+    }
+  }
 }

@@ -41,6 +41,9 @@ final class LinkService {
 
   private var record: LinkRecord { lane.catalog.link ?? LinkRecord() }
 
+  /// The URLs of this cluster's nodes.
+  private var endpoints: [String] { peerSet.nodeDirectory.addresses.map { "\(lane.settings.scheme)://\($0.address)" } }
+
   func handle(_ handle: RequestHandle, _ call: LinkCall) {
     guard let request = router.detach(handle) else { return }
     let run = FeedRun(handle, until: request.deadline, lane: lane, router: router, client: client)
@@ -165,7 +168,7 @@ final class LinkService {
   private func reportStatus(at snapshot: Timestamp?, _ run: FeedRun) {
     let record = record
     guard record.phase.isStandby, let table = lane.catalog.progressTable else { return reply(record, nil, run) }
-    client.readProgress(in: table, at: snapshot, until: run.deadline) { [self] result in
+    runner.readProgress(in: table, at: snapshot, until: run.deadline) { [self] result in
       switch result {
       case .success(let found): reply(record, record.position(found?.progress), run)
       case .failure(let problem): run.fail(problem)
@@ -214,7 +217,7 @@ final class LinkService {
     }
     try record.checkSwitchover(at: lane.catalog.clusterVersion, to: request.record, at: request.versions.finalized)
     change(to: record.following(request.record), run) { [self] in
-      var response = LinkResponse(record: record, endpoints: peerSet.endpoints(scheme: lane.settings.scheme))
+      var response = LinkResponse(record: record, endpoints: endpoints)
       response.clusterVersion = lane.catalog.clusterVersion
       if lane.catalog.revoked.linkHash != request.revocationsHash { response.revocations = lane.catalog.revoked }
       guard let pull = request.pull, record.phase == .primary || record.phase == .fenced,
@@ -391,27 +394,6 @@ extension Catalog {
   }
 
   var progressTable: Table? { placement(lineage: LinkProgress.lineage).flatMap { table($0.table) } }
-}
-
-extension PeerSet {
-  func endpoints(scheme: String) -> [String] { nodeDirectory.addresses.map { "\(scheme)://\($0.address)" } }
-}
-
-extension ShardClient {
-  /// Reads the row of `fs_replication`, with its version. The result is nil if there is none.
-  func readProgress(
-    in table: Table, at snapshot: Timestamp?, until deadline: Instant,
-    then done: @escaping (Result<(progress: LinkProgress, version: Timestamp?)?, Problem>) -> Void
-  ) {
-    let reader = TransactionID(begin: .zero + 1, coordinator: NodeID(1), user: LinkRecord.subscription)
-    let request = ShardRequest(reader, .get([LinkProgress.stateKey(in: table)], at: snapshot))
-    send(request, until: deadline) { [self] result in
-      guard case .success(.rows(let rows, _)) = result else { return done(.failure(problem(result, for: request))) }
-      guard let row = rows[0].row else { return done(.success(nil)) }
-      guard let progress = try? LinkProgress(row: row, in: table) else { return done(.failure(.unexpectedResponse)) }
-      done(.success((progress, rows[0].version)))
-    }
-  }
 }
 
 extension Problem {

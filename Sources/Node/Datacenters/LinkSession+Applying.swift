@@ -12,7 +12,7 @@ extension LinkSession {
   func loadProgress(then done: @escaping () -> Void) {
     create(LinkProgress.table, lineage: LinkProgress.lineage) { [self] in
       guard let table = lane.catalog.progressTable else { return fail(.unexpectedResponse) }
-      runner.client.readProgress(in: table, at: nil, until: deadline) { [self] result in
+      runner.readProgress(in: table, at: nil, until: deadline) { [self] result in
         guard !isStopped else { return }
         switch result {
         case .failure(let problem): fail(problem)
@@ -101,9 +101,35 @@ extension LinkSession {
   func write(_ rows: [(key: [UInt8], row: ReplicatedRow)], then done: @escaping () -> Void) {
     guard !rows.isEmpty else { return done() }
     begin { [self] transaction in
-      transaction.buffer(rows[...], through: runner.coordinator, until: { self.deadline }) { [self] problem in
+      buffer(rows[...], in: transaction) { [self] problem in
         if let problem { fail(problem) } else if !isStopped { done() }
       }
+    }
+  }
+
+  /// Buffers replicated rows in a transaction, and stores the buffer whenever it is full.
+  func buffer(
+    _ rows: ArraySlice<(key: [UInt8], row: ReplicatedRow)>, in transaction: Transaction,
+    then done: @escaping ShardClient.Completion
+  ) {
+    guard transaction.end == nil else { return done(Problem(.conflict, "The standby's transaction was aborted.")) }
+    let coordinator = runner.coordinator
+    var rest = rows
+    while let (key, row) = rest.first, !coordinator.isBufferFull(transaction) {
+      var merged = transaction.buffer[key]?.writes.last?.row?.withBytes { ReplicatedRow($0) } ?? ReplicatedRow(nil)
+      merged.change = row.change ?? merged.change
+      merged.records += row.records
+      guard case let bytes = merged.encoded, bytes.count <= ReplicatedRow.bytesMax else { break }
+      // The size of the old row is not known, but is likely to be similar.
+      let state = RowState(version: nil, storedBytes: bytes.count, row: nil, isOwn: false)
+      transaction.buffer.noteLocked(key, .update, state)
+      transaction.buffer.write(key, bytes)
+      rest = rest.dropFirst()
+    }
+    coordinator.recount(transaction)
+    guard !rest.isEmpty else { return done(nil) }
+    coordinator.storeBuffer(of: transaction, until: deadline) { [self] problem in
+      if let problem { done(problem) } else { buffer(rest, in: transaction, then: done) }
     }
   }
 
@@ -158,31 +184,6 @@ extension LinkSession {
       (progress, progressVersion) = (next, timestamp)
       if next.position != nil { runner.noteSuccess() }
       done()
-    }
-  }
-}
-
-extension Transaction {
-  /// Buffers replicated rows, and stores the buffer whenever it is full.
-  func buffer(
-    _ rows: ArraySlice<(key: [UInt8], row: ReplicatedRow)>, through coordinator: TransactionCoordinator,
-    until deadline: @escaping () -> Instant, then done: @escaping ShardClient.Completion
-  ) {
-    guard end == nil else { return done(Problem(.conflict, "The standby's transaction was aborted.")) }
-    var rest = rows
-    while let (key, row) = rest.first, !coordinator.isBufferFull(self) {
-      var merged = buffer[key]?.writes.last?.row?.withBytes { ReplicatedRow($0) } ?? ReplicatedRow(nil)
-      (merged.change, merged.records) = (row.change ?? merged.change, merged.records + row.records)
-      guard case let bytes = merged.encoded, bytes.count <= ReplicatedRow.bytesMax else { break }
-      // The size of the old row is not known, but is likely to be similar.
-      buffer.noteLocked(key, .update, RowState(version: nil, storedBytes: bytes.count, row: nil, isOwn: false))
-      buffer.write(key, bytes)
-      rest = rest.dropFirst()
-    }
-    coordinator.recount(self)
-    guard !rest.isEmpty else { return done(nil) }
-    coordinator.storeBuffer(of: self, until: deadline()) { [self] problem in
-      if let problem { done(problem) } else { buffer(rest, through: coordinator, until: deadline, then: done) }
     }
   }
 }

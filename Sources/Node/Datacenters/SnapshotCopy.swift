@@ -108,7 +108,7 @@ final class SnapshotCopy {
       return session.write(rows, then: done)
     }
     session.beginTransaction { own in
-      own.buffer(rows[...], through: session.runner.coordinator, until: { session.deadline }) { problem in
+      session.buffer(rows[...], in: own) { problem in
         guard problem == nil, !session.isStopped else {
           session.runner.coordinator.rollBack(own)
           return problem.map(session.fail) ?? ()

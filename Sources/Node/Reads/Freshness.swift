@@ -50,8 +50,3 @@ struct Freshness {
     return true
   }
 }
-
-extension Replica {
-  /// Whether the replica stores rows and receives its leader's entries.
-  var isReadable: Bool { !isPlaceholder && !place.isElsewhere }
-}

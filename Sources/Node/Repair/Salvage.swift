@@ -98,7 +98,3 @@ final class RangeAdoption {
     }
   }
 }
-
-extension Replica {
-  var point: StatePoint { StatePoint(index: appliedIndex, ordinal: appliedOrdinal, hash: machine.totals.stateHash) }
-}

@@ -12,7 +12,3 @@ struct KeyExpiry {
 
   var deadline: Instant { isUnfinished ? .zero : dueAt }
 }
-
-extension Replica {
-  var hasKeysToExpire: Bool { isLeader && machine.totals.idempotency.bytes > 0 }
-}

@@ -1,0 +1,62 @@
+import FSPrimitives
+import FSRaft
+import FSTables
+
+// What a replica knows about its shard's members, from its log and from the leader's reports (`ShardPlace`).
+
+extension Replica {
+  /// Whether a configuration without this replica is committed and no later one is known. Indexes from different
+  /// generations are not comparable.
+  var isRemovedFromShard: Bool {
+    guard place.isElsewhere, !isLeader, let report = place.report else { return false }
+    return report.isCommitted && Generation(of: report.term) >= Generation(of: raft.term)
+      && (report.configurationIndex >= raft.configurationIndex || isConfigurationOverruled(in: report.term))
+  }
+
+  /// Whether this is a removed replica whose log has uncommitted entries, or has lost entries to damage.
+  var needsEmptySnapshot: Bool {
+    isPlaceholder && (raft.lastIndex > raft.commitIndex || raft.hardState.promised != nil) && isRemovedFromShard
+  }
+
+  /// Returns whether the local configuration is an uncommitted entry of an earlier leader that the leader of `term`
+  /// lacks. No leader will truncate that entry here. A leader of a still later term might have the entry and rely on
+  /// this replica's rows, so no later term may be known.
+  private func isConfigurationOverruled(in term: Term) -> Bool {
+    guard raft.configurationIndex > raft.commitIndex, let made = raft.term(at: raft.configurationIndex) else {
+      return false
+    }
+    return made < term && raft.term <= term
+  }
+
+  /// Whether a majority has the rows in a checkpoint. Valid on the leader; a follower without such a checkpoint reports
+  /// itself as restoring.
+  var isSavedByMajority: Bool {
+    let saved = raft.followers.filter(\.hasState).map(\.member)
+    return raft.configuration.outcome(
+      granted: checkpoints.checkpointsToKeep == 0 ? saved + [raft.me] : saved, rejected: []) == .won
+  }
+
+  /// The newest configuration that this node knows, from the log or from a report.
+  var members: Configuration {
+    guard let report = place.report, place.isElsewhere || report.configurationIndex > raft.configurationIndex else {
+      return raft.configuration
+    }
+    return report.configuration
+  }
+
+  /// Returns whether the shard's leader has reported a committed configuration with only members of `cluster`.
+  func hasSettledMembers(in cluster: Configuration) -> Bool {
+    shard == ShardID.system
+      || place.report.map { $0.isCommitted && $0.configuration.members.allSatisfy(cluster.contains) } == true
+  }
+
+  /// Returns whether such a replica may be a member. An uncommitted configuration can still revert to the previous one.
+  func mayHave(_ isWanted: (Member) -> Bool) -> Bool {
+    place.report?.isCommitted != true || members.members.contains(where: isWanted)
+  }
+
+  /// Returns whether `survivors` are a majority of the voters, as far as the voters are known.
+  func hasMajority(in survivors: [Member]) -> Bool {
+    !members.isKnown || raft.isRecovering || members.outcome(granted: survivors, rejected: []) == .won
+  }
+}
