@@ -36,9 +36,3 @@ extension Simulation {
     } catch { fail("a node starts from the older superblock", "\(machine.id): \(error)") }
   }
 }
-
-extension DiskFiles: PageSource {
-  func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
-    (try? readPages(offset: page.fileOffset, into: buffer)) != nil
-  }
-}

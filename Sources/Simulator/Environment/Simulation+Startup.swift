@@ -61,6 +61,12 @@ final class DiskFiles: LaneFiles {
   }
 }
 
+extension DiskFiles: PageSource {
+  func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+    (try? readPages(offset: page.fileOffset, into: buffer)) != nil
+  }
+}
+
 extension Simulation {
   static let bootsName = "boots"
 

@@ -148,7 +148,7 @@ package final class HTTP1ServerSession: ServerSession {
     if isDraining || !slot.pointee.flags.contains(.complete) { current.keepsAlive = false }
     exchange = current
 
-    heads.appendHTTP1Head(head)
+    HTTP1Writer.appendHead(head, to: heads)
     if current.delimiter == .lastChunk { heads.append("transfer-encoding: chunked\r\n") }
     if !current.keepsAlive {
       heads.append("connection: close\r\n")
@@ -168,7 +168,7 @@ package final class HTTP1ServerSession: ServerSession {
     let body = UnsafeRawBufferPointer(
       rebasing: slot.pointee.out.bytes[slot.pointee.outSent...].prefix(limits.turnOutputBytes))
     if !body.isEmpty {
-      if delimiter == .lastChunk { output.appendHTTP1Chunk(body) } else { output.append(body) }
+      if delimiter == .lastChunk { HTTP1Writer.appendChunk(body, to: output) } else { output.append(body) }
       slot.pointee.outSent += body.count
       noteSent(body.count)
       noteDrained(slot)
@@ -186,7 +186,8 @@ package final class HTTP1ServerSession: ServerSession {
       output.append("1\r\n")
     } else if current.delimiter == .lastChunk {
       output.append("0\r\n")
-      output.appendHTTP1Fields(UnsafeBufferPointer(start: slot.pointee.trailers, count: slot.pointee.trailerCount))
+      let trailers = UnsafeBufferPointer(start: slot.pointee.trailers, count: slot.pointee.trailerCount)
+      HTTP1Writer.appendFields(trailers, to: output)
       output.append("\r\n")
     }
     exchange = nil

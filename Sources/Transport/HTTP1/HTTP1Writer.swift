@@ -1,36 +1,36 @@
 import FSCNghttp2
 
 /// Serializes the parts of an HTTP/1.1 response (RFC 9112).
-extension OutputBuffer {
+enum HTTP1Writer {
   /// Appends the status line and the fields of `head`, without the empty line that ends them.
-  func appendHTTP1Head(_ head: HeaderBlock) {
+  static func appendHead(_ head: HeaderBlock, to output: OutputBuffer) {
     let fields = head.resolved()
-    append("HTTP/1.1 ")
-    append(UnsafeRawBufferPointer(start: fields[0].value, count: fields[0].valuelen))
-    append(" ")
-    append(Self.reasonPhrase(head.status))
-    append("\r\n")
-    appendHTTP1Fields(UnsafeBufferPointer(start: fields + 1, count: head.count - 1))
+    output.append("HTTP/1.1 ")
+    output.append(UnsafeRawBufferPointer(start: fields[0].value, count: fields[0].valuelen))
+    output.append(" ")
+    output.append(reasonPhrase(head.status))
+    output.append("\r\n")
+    appendFields(UnsafeBufferPointer(start: fields + 1, count: head.count - 1), to: output)
   }
 
-  func appendHTTP1Fields(_ fields: UnsafeBufferPointer<nghttp2_nv>) {
+  static func appendFields(_ fields: UnsafeBufferPointer<nghttp2_nv>, to output: OutputBuffer) {
     for field in fields {
-      append(UnsafeRawBufferPointer(start: field.name, count: field.namelen))
-      append(": ")
+      output.append(UnsafeRawBufferPointer(start: field.name, count: field.namelen))
+      output.append(": ")
       // Values can derive from client input. A line break in one must not become a header of its own (RFC 9110, section 5.5).
-      let target = reserve(field.valuelen).assumingMemoryBound(to: UInt8.self)
+      let target = output.reserve(field.valuelen).assumingMemoryBound(to: UInt8.self)
       for index in 0..<field.valuelen { target[index] = max(field.value[index], 0x20) }
-      commit(field.valuelen)
-      append("\r\n")
+      output.commit(field.valuelen)
+      output.append("\r\n")
     }
   }
 
   /// Appends `data`, which is not empty, as one chunk.
-  func appendHTTP1Chunk(_ data: UnsafeRawBufferPointer) {
-    append(text: String(data.count, radix: 16))
-    append("\r\n")
-    append(data)
-    append("\r\n")
+  static func appendChunk(_ data: UnsafeRawBufferPointer, to output: OutputBuffer) {
+    output.append(text: String(data.count, radix: 16))
+    output.append("\r\n")
+    output.append(data)
+    output.append("\r\n")
   }
 
   /// The phrase is optional, but clients show it in their error messages.
