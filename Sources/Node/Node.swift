@@ -12,17 +12,15 @@
 // state and holds only components below it. Calls in the other direction go through `NodeHooks`
 // (Docs/Decisions/0042-node-components.md).
 //
-//     Dispatch                      picks the component for a request or a peer message
-//     Cluster, Repair, Storage      background work
-//     Diagnostics                   reports of the drivers of this node and its peers
-//     Datacenters                   the link to a primary or a standby
-//     Upgrades                      the cluster version
-//     Changes                       change feeds and the retention of their changes
-//     Sessions                      the requests of SQL sessions
-//     Transactions                  coordinators, row locks, the resolution of intents
-//     Replication, Reads, MVCC      the data path
-//     Routing, Peers                pending requests, links
-//     Core                          the lane, its replicas, page reads, free space
+//     Dispatch                             picks the component for a request or a peer message
+//     Status, Diagnostics                  reports about this node and its peers
+//     Cluster, Repair, Storage, Startup    background work, recovery
+//     Datacenters, Upgrades                the link to a primary or a standby, the cluster version
+//     Sessions, TableLocks, Changes        the requests of SQL sessions, change feeds
+//     Transactions                         coordinators, row locks, the resolution of intents
+//     Replication, Reads, MVCC             the data path
+//     Routing, Peers, Rendering            pending requests, links, reply bodies
+//     Core, Tracing, Wire                  the lane, its replicas, page reads, free space, spans, codecs
 //
 // # Shards
 //
@@ -93,6 +91,7 @@ package final class Node {
   let applier: Applier
   let historyGC: HistoryGC
   let transactions: Transactions
+  let sessions: SessionService
   let feeds: ChangeFeeds
   let changeRetention: ChangeRetention
   let linkRunner: LinkRunner
@@ -167,6 +166,9 @@ package final class Node {
     transactions = Transactions(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
       renderer: renderer, router: router, readPath: readPath, proposer: proposer, writePath: writePath)
+    sessions = SessionService(
+      lane: lane, client: transactions.client, coordinator: transactions.coordinator,
+      statements: transactions.statements, writePath: writePath, monitor: transactions.monitor)
     feeds = ChangeFeeds(lane: lane, router: router, client: transactions.client, renderer: renderer.subscriptions)
     changeRetention = ChangeRetention(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, timestamps: timestamps, proposer: proposer,
@@ -281,7 +283,7 @@ package final class Node {
     case .directoryChanged(let directory): peerDispatcher.adopt(directory)
     case .siblingFailed(let fault): lane.fail(fault.text)
     case .requested(let request): router.accept(request)
-    case .session(let id, let event): transactions.sessions.handle(event, of: id)
+    case .session(let id, let event): sessions.handle(event, of: id)
     case .sqlTableReplied(let id, let reply): sqlTables.replied(id, reply)
     case .diagnosticAnswered(let query, let reply): diagnostics.answered(query, reply)
     case .journal(let event): raftDriver.journalStep(event)
@@ -449,7 +451,7 @@ package final class Node {
     guard !lane.isClosing else { return }
     lane.beginClosing()
     router.finishAllAtClose()
-    transactions.sessions.finishAll()
+    sessions.finishAll()
     fencing.writeSoon()
     raftDriver.journalStep(.shutdown)
   }
@@ -524,7 +526,7 @@ package final class Node {
 extension Node: NodeHooks {
   func failed(_ text: String) {
     router.finishAllAfterFault(text)
-    transactions.sessions.finishAll()
+    sessions.finishAll()
     peerSet.clearOutboxes()
   }
 

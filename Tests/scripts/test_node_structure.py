@@ -1,70 +1,197 @@
 """The structure of Sources/Node: components and their layers (Docs/Decisions/0042)."""
 
-import pathlib
 import re
 import unittest
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2] / "Sources"
-NODE = SOURCES / "Node"
-NODE_FILES = {"Node.swift", "Node+Driver.swift"}
-# A component may hold components of its own layer and of lower ones. Rendering has no layer: its components are
-# ordered only by the order of construction.
-LAYERS = [["Core"], ["Peers", "Routing"], ["Replication", "Reads", "MVCC"], ["Storage", "Repair", "Cluster"], ["Dispatch"]]
+from swift_sources import code, read_sources
+
+NODE_FILES = {"Node/Node.swift", "Node/Node+Driver.swift"}
+# From the lowest layer to the highest.
+LAYERS = [
+    ["Core", "Tracing", "Wire"],
+    ["Peers", "Routing", "Rendering"],
+    ["Replication", "Reads", "MVCC"],
+    ["Transactions"],
+    ["Sessions", "TableLocks", "Changes"],
+    ["Datacenters", "Upgrades"],
+    ["Storage", "Repair", "Cluster", "Startup"],
+    ["Status", "Diagnostics"],
+    ["Dispatch"],
+]
 LAYER_OF = {folder: number for number, folders in enumerate(LAYERS) for folder in folders}
 
-
-def code(path):
-    """Returns a Swift file without its comments and single-line string literals."""
-    return re.sub(r'"(?:[^"\\\n]|\\.)*"|//.*', "", path.read_text(encoding="utf-8"))
-
-
-FILES = {path.relative_to(NODE): code(path) for path in sorted(NODE.rglob("*.swift"))}
-# In the order in which Node constructs them.
-COMPONENTS = re.findall(r"^  let \w+: (\w+)$", FILES[pathlib.Path("Node.swift")], re.M)
+TYPE = re.compile(r"^(?:[@\w]+ )*?(class|struct) (\w+)[^\n]*\{\n(.*?)^\}", re.M | re.S)
+INITIALIZER = re.compile(r"^  (?:\w+ )*init\b(?:[^\n]*\}$|.*?^  \}$)", re.M | re.S)
+# Its modifiers, `let` or `var`, its name, and its type or initial value. It may have observers, but no getter.
+STORED_PROPERTY = re.compile(r"^  ((?:[@\w][\w()]* )*?)(let|var) (\w+)([^{\n]*)(?:\{\s*(?:didSet|willSet).*)?$", re.M)
 
 
-def component(name):
-    """Returns the folder and the class body of a component."""
-    for path, text in FILES.items():
-        if match := re.search(rf"^final class {name} \{{\n(.*?)^\}}", text, re.M | re.S):
-            return path.parts[0], match[1]
-    raise AssertionError(f"{name} is not a final class")
+class Type:
+    """A top-level class or struct."""
+
+    def __init__(self, folder, kind, body):
+        self.folder = folder
+        self.is_class = kind == "class"
+        self.properties = STORED_PROPERTY.findall(body)
+        self.held = {name for *_, rest in self.properties for name in re.findall(r"\b[A-Z]\w*\b(?!\.)", rest)}
+        self.constructed = calls("\n".join([rest for *_, rest in self.properties] + INITIALIZER.findall(body)))
 
 
-def collaborators(name):
-    held = re.findall(r"^  (?:private )?(?:let|var) \w+: (\w+)\??$", component(name)[1], re.M)
-    return [other for other in held if other in COMPONENTS]
+def calls(text):
+    """Returns the names that `text` calls, in the order in which the calls return."""
+    running = []
+    returned = []
+    for match in re.finditer(r"([\w.]*)\(|\)", text):
+        if match[0] == ")":
+            returned.append(running.pop())
+        else:
+            running.append(match[1])
+    return returned
+
+
+class Structure:
+    """The types in the folder Node of `files`. Each rule returns its violations."""
+
+    def __init__(self, files):
+        self.files = {path: code(text) for path, text in files.items() if path.startswith("Node/")}
+        self.types = {
+            name: Type(folder_of(path), kind, body)
+            for path, text in self.files.items()
+            for kind, name, body in TYPE.findall(text)
+        }
+        self.components = self.parts("Node")
+
+    def parts(self, name):
+        """Returns the classes that a type constructs when it is initialized, and their parts, in the order of construction."""
+        found = []
+        for part in self.types[name].constructed:
+            if part in self.types and self.types[part].is_class:
+                found += self.parts(part) + [part]
+        return found
+
+    def folders(self):
+        return {folder_of(path) for path in self.files} - {None}
+
+    def folders_without_layer(self):
+        return sorted(self.folders() - set(LAYER_OF))
+
+    def components_without_layer(self):
+        return [name for name in self.components if self.types[name].folder not in LAYER_OF]
+
+    def references_to_node(self):
+        return [path for path, text in self.files.items() if path not in NODE_FILES and re.search(r"\bNode\b", text)]
+
+    def holders_of_later_components(self):
+        return [
+            f"{name} holds {other}"
+            for position, name in enumerate(self.components)
+            for other in self.components[position:]
+            if other in self.types[name].held
+        ]
+
+    def holders_of_higher_layers(self):
+        return [
+            f"{name} holds {other}"
+            for name, type in self.types.items()
+            for other in self.components
+            if other in type.held and type.folder in LAYER_OF
+            if LAYER_OF.get(self.types[other].folder, 0) > LAYER_OF[type.folder]
+        ]
+
+    def exposed_state(self):
+        """Lane is exempt: it holds the outputs that all components share."""
+        return [
+            f"{name}.{property}"
+            for name in self.components
+            for modifiers, keyword, property, _ in self.types[name].properties
+            if name != "Lane" and keyword == "var" and not re.search(r"\bprivate\b", modifiers)
+        ]
+
+
+def folder_of(path):
+    """Returns the folder directly below Node that contains a file, or None."""
+    parts = path.split("/")
+    return parts[1] if len(parts) > 2 else None
 
 
 class NodeStructure(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.sources = read_sources()
+        cls.node = Structure(cls.sources)
+
     def test_components_are_found(self):
-        self.assertIn("Lane", collaborators("RequestRouter"))
+        self.assertIn("Lane", self.node.types["RequestRouter"].held)
+        self.assertLessEqual({"Tracer", "StatusSearch", "SessionCalls", "LinkService"}, set(self.node.components))
+
+    def test_every_folder_and_component_has_a_layer(self):
+        self.assertEqual(self.node.folders_without_layer(), [])
+        self.assertEqual(self.node.components_without_layer(), [])
+
+    def test_the_layers_list_only_existing_folders(self):
+        self.assertLessEqual(set(LAYER_OF), self.node.folders())
 
     def test_only_node_and_its_driver_interface_extend_node(self):
-        extending = {path.name for path in SOURCES.rglob("*.swift") if re.search(r"\bextension Node\b", code(path))}
+        extending = {path for path, text in self.sources.items() if re.search(r"\bextension Node\b", code(text))}
         self.assertLessEqual(extending, NODE_FILES)
 
     def test_no_component_refers_to_node(self):
-        referring = {str(path) for path, text in FILES.items() if re.search(r"\bNode\b", text)}
-        self.assertLessEqual(referring, NODE_FILES)
+        self.assertEqual(self.node.references_to_node(), [])
 
     def test_components_hold_only_earlier_components(self):
         """This rules out retain cycles."""
-        for position, name in enumerate(COMPONENTS):
-            self.assertLessEqual(set(collaborators(name)), set(COMPONENTS[:position]), name)
+        self.assertEqual(self.node.holders_of_later_components(), [])
 
-    def test_components_hold_nothing_of_a_higher_layer(self):
-        for name in COMPONENTS:
-            for other in collaborators(name):
-                own, held = LAYER_OF.get(component(name)[0]), LAYER_OF.get(component(other)[0])
-                if own is not None and held is not None:
-                    self.assertLessEqual(held, own, f"{name} holds {other}")
+    def test_no_type_holds_a_component_of_a_higher_layer(self):
+        self.assertEqual(self.node.holders_of_higher_layers(), [])
 
     def test_only_its_owner_can_change_the_state_of_a_component(self):
-        """Lane is exempt: it holds the outputs that all components share."""
-        for name in COMPONENTS:
-            if name != "Lane":
-                self.assertEqual(re.findall(r"^  var \w+[^{\n]*$", component(name)[1], re.M), [], name)
+        self.assertEqual(self.node.exposed_state(), [])
+
+
+def example(member="", more=None):
+    """Returns a node with a composite component. Its first part, Client, has `member`."""
+    return Structure(
+        {
+            "Node/Node.swift": "final class Node {\n  init() {\n    feeds = Feeds()\n    all = Transactions()\n  }\n}\n",
+            "Node/Changes/Feeds.swift": "final class Feeds {\n}\n",
+            "Node/Transactions/Transactions.swift": "final class Transactions {\n  init() { calls = Calls(Client()) }\n}\n",
+            "Node/Transactions/Client.swift": f"final class Client {{\n  {member}\n}}\n",
+            "Node/Transactions/Coordinator/Calls.swift": "final class Calls {\n  private var client: Client\n}\n",
+            **(more or {}),
+        }
+    )
+
+
+class RulesCanFail(unittest.TestCase):
+    def test_the_example_obeys_the_rules(self):
+        node = example("var count: Int { 0 }  // Node")
+        self.assertEqual(node.components, ["Feeds", "Client", "Calls", "Transactions"])
+        self.assertEqual(node.folders_without_layer() + node.components_without_layer() + node.references_to_node(), [])
+        self.assertEqual(node.holders_of_later_components() + node.holders_of_higher_layers() + node.exposed_state(), [])
+
+    def test_a_new_folder(self):
+        self.assertEqual(example(more={"Node/Triggers/Trigger.swift": ""}).folders_without_layer(), ["Triggers"])
+
+    def test_a_component_outside_the_folders(self):
+        node = example("let timer = Timer()", {"Node/Timer.swift": "final class Timer {\n}\n"})
+        self.assertEqual(node.components_without_layer(), ["Timer"])
+
+    def test_a_reference_to_node(self):
+        self.assertEqual(example("unowned let node: Node").references_to_node(), ["Node/Transactions/Client.swift"])
+
+    def test_a_part_that_holds_a_later_part_or_its_container(self):
+        self.assertEqual(example("private var calls: [Calls]").holders_of_later_components(), ["Client holds Calls"])
+        self.assertEqual(example("let all: Transactions").holders_of_later_components(), ["Client holds Transactions"])
+
+    def test_a_part_or_a_struct_that_holds_a_higher_layer(self):
+        self.assertEqual(example("private let feeds: Feeds?").holders_of_higher_layers(), ["Client holds Feeds"])
+        node = example(more={"Node/Core/Task.swift": "struct Task {\n  let calls: Calls\n}\n"})
+        self.assertEqual(node.holders_of_higher_layers(), ["Task holds Calls"])
+
+    def test_a_part_with_exposed_state(self):
+        for member in ["var count = 0", "package var count: Int", "var count = 0 { didSet { check() } }"]:
+            self.assertEqual(example(member).exposed_state(), ["Client.count"], member)
 
 
 if __name__ == "__main__":

@@ -30,10 +30,10 @@ final class Transactions {
   let participant: TransactionParticipant
   let resolver: TransactionResolver
   let coordinator: TransactionCoordinator
+  let statements: StatementRunner
   let calls: TransactionCalls
   let batches: CrossShardBatches
   let monitor: TransactionMonitor
-  let sessions: SessionService
   let sqlTables: SQLTableRequests
 
   init(
@@ -48,7 +48,7 @@ final class Transactions {
     coordinator = TransactionCoordinator(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, client: client, committer: committer,
       participant: participant)
-    let statements = StatementRunner(lane: lane, client: client, coordinator: coordinator)
+    statements = StatementRunner(lane: lane, client: client, coordinator: coordinator)
     monitor = TransactionMonitor(
       lane: lane, peerSet: peerSet, participant: participant, resolver: resolver, coordinator: coordinator)
     let rows = TransactionRows(
@@ -61,9 +61,6 @@ final class Transactions {
     batches = CrossShardBatches(
       lane: lane, renderer: renderer, router: router, writePath: writePath, client: client, coordinator: coordinator,
       statements: statements)
-    sessions = SessionService(
-      lane: lane, client: client, coordinator: coordinator, statements: statements, writePath: writePath,
-      monitor: monitor)
   }
 }
 
