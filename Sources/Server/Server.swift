@@ -70,7 +70,7 @@ import Logging
 
 /// One lane of a running node, and its event loop. Lane 0 also does the work that concerns the whole process.
 package final class Server {
-  let configuration: Configuration
+  let configuration: ServerConfiguration
   let ring: Ring
   let log: Logger
   let lanes: Lanes

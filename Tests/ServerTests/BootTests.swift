@@ -172,7 +172,7 @@ import Testing
 
 extension Boot {
   /// Returns the reason why a node with these settings would fail to start, or an empty string.
-  static func checkError(_ configuration: Configuration) -> String {
+  static func checkError(_ configuration: ServerConfiguration) -> String {
     do throws(StartupError) {
       try check(configuration)
       return ""

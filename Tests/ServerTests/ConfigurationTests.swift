@@ -18,13 +18,13 @@ private let good = """
 
 private func read(
   _ yaml: String, environment: [(String, String)] = [], flags: [(Setting, String)] = []
-) -> Result<Configuration, ConfigurationError> {
+) -> Result<ServerConfiguration, ConfigurationError> {
   do throws(ConfigurationError) {
     var raw = RawSettings()
     try raw.readYAML(yaml, path: "/etc/fs/n1/config.yaml")
     raw.readEnvironment(environment.map { (name: $0.0, value: $0.1) })
     for (setting, text) in flags { raw.readFlag(setting, text) }
-    return .success(try Configuration(raw, processors: 1))
+    return .success(try ServerConfiguration(raw, processors: 1))
   } catch { return .failure(error) }
 }
 
@@ -63,7 +63,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     let settings = try read(good, flags: [(.peers, "n1=127.0.0.1:1,n2=127.0.0.1:2")]).get()
     var raw = RawSettings()
     try raw.readYAML(settings.text, path: "/copy")
-    #expect(try Configuration(raw).text.split(separator: "#").count == settings.text.split(separator: "#").count)
+    #expect(try ServerConfiguration(raw).text.split(separator: "#").count == settings.text.split(separator: "#").count)
     #expect(settings.text.contains("# default") && settings.text.contains("# flag --peers"))
   }
 
@@ -72,7 +72,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
       let settings = try read(good, flags: [(.data, path), (.log, "debug:" + path), (.peers, "n1=[::1]:1")]).get()
       var raw = RawSettings()
       try raw.readYAML(settings.text, path: "copy")
-      let again = try Configuration(raw)
+      let again = try ServerConfiguration(raw)
       #expect(again.data == path && again.log == settings.log && again.peers == settings.peers)
     }
     #expect(try read(good).get().text.contains("data: /etc/fs/n1/data "))
@@ -110,7 +110,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     func cores(_ settings: String, processors: Int) throws -> Int {
       var raw = RawSettings()
       try raw.readYAML(good + "\n" + settings, path: "/config.yaml")
-      return try Configuration(raw, processors: processors).cores
+      return try ServerConfiguration(raw, processors: processors).cores
     }
     #expect(try cores("memory: 64GiB", processors: 8) == 8)
     #expect(try cores("memory: 64GiB", processors: 200) == 32)
@@ -134,7 +134,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(lines(good + "\ndisk-limit: much").first?.contains("256MiB") == true)
     var raw = RawSettings()
     try raw.readYAML(good + "\ndisk-limit: 50GiB", path: "c.yaml")
-    #expect(try Configuration(raw).text.contains("disk-limit: 50GiB "))
+    #expect(try ServerConfiguration(raw).text.contains("disk-limit: 50GiB "))
   }
 
   /// Log and pages together stay below the limit, including the extra segment for starting with a full log.
@@ -155,7 +155,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
   func busyPollIsParsed(text: String, microseconds: UInt64) throws {
     var raw = RawSettings()
     try raw.readYAML(good + "\nbusy-poll: \(text)", path: "c.yaml")
-    let configuration = try Configuration(raw)
+    let configuration = try ServerConfiguration(raw)
     #expect(configuration.busyPoll == .microseconds(microseconds))
     #expect(configuration.text.contains("busy-poll: \(text) "))
   }
@@ -170,7 +170,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
   func historyRetentionIsParsed(text: String, seconds: UInt64) throws {
     var raw = RawSettings()
     try raw.readYAML(good + "\nhistory-retention: \(text)", path: "c.yaml")
-    let configuration = try Configuration(raw)
+    let configuration = try ServerConfiguration(raw)
     #expect(configuration.historyRetention == .seconds(seconds))
     #expect(configuration.text.contains("history-retention: \(text) "))
   }
@@ -195,7 +195,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
   func scrubEveryIsParsed(text: String, seconds: UInt64) throws {
     var raw = RawSettings()
     try raw.readYAML(good + "\nscrub-every: \(text)", path: "c.yaml")
-    let configuration = try Configuration(raw)
+    let configuration = try ServerConfiguration(raw)
     #expect(configuration.scrubEvery == .seconds(seconds))
     #expect(configuration.text.contains("scrub-every: \(text) "))
   }
@@ -204,7 +204,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
   func catchUpRateIsParsed(text: String, bytes: Int) throws {
     var raw = RawSettings()
     try raw.readYAML(good + "\ncatch-up-rate: \(text)", path: "c.yaml")
-    let configuration = try Configuration(raw)
+    let configuration = try ServerConfiguration(raw)
     #expect(configuration.catchUpRate == bytes)
     #expect(configuration.text.contains("catch-up-rate: \(text) "))
   }

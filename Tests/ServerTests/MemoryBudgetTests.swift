@@ -18,7 +18,7 @@ import Testing
     ]
     for (setting, text) in given { raw.readFlag(setting, text) }
     if let diskLimit { raw.readFlag(.diskLimit, "\(diskLimit)") }
-    return MemoryBudget(try Configuration(raw, processors: 1))
+    return MemoryBudget(try ServerConfiguration(raw, processors: 1))
   }
 
   @Test(arguments: [128, 129, 224, 256, 1024, 4096, 1 << 20] as [UInt64])

@@ -6,9 +6,6 @@ import FSServer
 import Foundation
 import Logging
 
-/// Avoids the name clash with `FSRaft.Configuration`.
-package typealias EffectiveSettings = Configuration
-
 /// A running node. `stop` shuts it down as SIGTERM does for `filestored`.
 package final class RunningNode: Sendable {
   private struct State {
@@ -27,7 +24,7 @@ package final class RunningNode: Sendable {
 
   /// Starts the node asynchronously. `prepare` is called on the node's thread before the event loop runs.
   package init(
-    _ configuration: Configuration, log: String, limits: EdgeLimits = EdgeLimits(),
+    _ configuration: ServerConfiguration, log: String, limits: EdgeLimits = EdgeLimits(),
     prepare: @escaping @Sendable (Server) -> Void = { _ in }
   ) throws {
     self.log = log
@@ -45,7 +42,7 @@ package final class RunningNode: Sendable {
   }
 
   private func run(
-    _ configuration: Configuration, _ descriptor: Int32, _ limits: EdgeLimits, _ prepare: (Server) -> Void
+    _ configuration: ServerConfiguration, _ descriptor: Int32, _ limits: EdgeLimits, _ prepare: (Server) -> Void
   ) -> Result<Int32, StartupError> {
     let logger = Logger(label: "node") { _ in LineLog(descriptor: descriptor, level: .info) }
     do throws(StartupError) {

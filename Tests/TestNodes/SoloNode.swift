@@ -11,7 +11,7 @@ package final class SoloNode {
   package static let identity = StoreIdentity(
     cluster: Array(1...16), node: NodeID(1), lane: LaneID(0), incarnation: Incarnation(0x1234),
     directory: 0xD1)
-  package static let initialVoters = FSRaft.Configuration(voters: [
+  package static let initialVoters = Configuration(voters: [
     Member(node: NodeID(1), incarnation: identity.incarnation)
   ])
   package static let segmentBytes = 64 << 10

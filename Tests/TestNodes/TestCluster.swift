@@ -52,7 +52,7 @@ package final class TestCluster {
     let identity = StoreIdentity(
       cluster: cluster, node: member.node, lane: LaneID(0), incarnation: member.incarnation, directory: Entropy.number()
     )
-    let pages = formatLane(identity: identity, initialVoters: FSRaft.Configuration(voters: initialVoters))
+    let pages = formatLane(identity: identity, initialVoters: Configuration(voters: initialVoters))
     try FileSystem.replace(path + "/data/lane-0/pages", with: pages)
     try nodeAuthority.issueNode(cluster: id, id: member.node).write(
       certificateFile: path + "/node.pem", keyFile: path + "/node.key")
@@ -72,7 +72,7 @@ package final class TestCluster {
   /// Returns a node's settings. `changes` take precedence, as flags do.
   package func configuration(
     _ node: Int, _ changes: [(Setting, String)] = []
-  ) throws(ConfigurationError) -> EffectiveSettings {
+  ) throws(ConfigurationError) -> ServerConfiguration {
     let peers = ports.enumerated().map { "n\($0 + 1)=127.0.0.1:\($1)" }.joined(separator: ",")
     var raw = RawSettings()
     let values: [(Setting, String)] = [
@@ -82,7 +82,7 @@ package final class TestCluster {
       (.insecure, isInsecure ? "on" : "off"), (.cores, "1"),
     ]
     for (setting, text) in values + changes { raw.readFlag(setting, text) }
-    return try EffectiveSettings(raw)
+    return try ServerConfiguration(raw)
   }
 
   /// Starts the named nodes asynchronously, or all nodes if none is named.

@@ -46,7 +46,7 @@ final class LocalCluster {
       var raw = RawSettings()
       try raw.readFile("\(directory)/\(name)/config.yaml")
       raw.readFlag(.memory, "192MiB")
-      nodes[name] = try RunningNode(Configuration(raw), log: "\(directory)/\(name)/log")
+      nodes[name] = try RunningNode(ServerConfiguration(raw), log: "\(directory)/\(name)/log")
     }
     let client = try Cluster(ClusterDirectory(directory).clientConfiguration(identity: .none)).client
     for name in names {

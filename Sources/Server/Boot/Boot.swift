@@ -11,7 +11,7 @@ import Logging
 
 /// The components that `Boot` assembles into a `Server`.
 struct ServerParts {
-  let configuration: Configuration
+  let configuration: ServerConfiguration
   let ring: Ring
   let log: Logger
   let node: Node
@@ -51,7 +51,7 @@ private struct AcquiredLane {
 
 /// What all lanes start with.
 private struct LanePlan: Sendable {
-  let configuration: Configuration
+  let configuration: ServerConfiguration
   let group: LaneGroup
   let limits: EdgeLimits
   /// Identifies the node by its lane 0.
@@ -67,7 +67,7 @@ package enum Boot {
   package static let version = NodeSettings.release
 
   package static func start(
-    _ configuration: Configuration, log: Logger, limits: EdgeLimits? = nil
+    _ configuration: ServerConfiguration, log: Logger, limits: EdgeLimits? = nil
   ) throws(StartupError) -> Server {
     let eventLog = EventLog()
     let log = eventLog.attach(to: log)
@@ -104,7 +104,7 @@ package enum Boot {
     return server
   }
 
-  private static func laneDirectories(_ configuration: Configuration, _ volume: any Volume) throws(StartupError)
+  private static func laneDirectories(_ configuration: ServerConfiguration, _ volume: any Volume) throws(StartupError)
     -> LaneDirectories
   {
     do throws(VolumeError) { return try LaneDirectories(data: configuration.data, volume: volume) } catch {
@@ -121,7 +121,9 @@ package enum Boot {
   }
 
   /// Must run on the lane's thread. Lane 0 opens the volume.
-  private static func acquire(_ lane: LaneID, in volume: (any Volume)?, _ configuration: Configuration, _ log: Logger)
+  private static func acquire(
+    _ lane: LaneID, in volume: (any Volume)?, _ configuration: ServerConfiguration, _ log: Logger
+  )
     throws(StartupError)
     -> AcquiredLane
   {
@@ -150,7 +152,8 @@ package enum Boot {
   }
 
   private static func plan(
-    _ configuration: Configuration, _ first: AcquiredLane, laneCount: Int, _ limits: EdgeLimits?, _ eventLog: EventLog,
+    _ configuration: ServerConfiguration, _ first: AcquiredLane, laneCount: Int, _ limits: EdgeLimits?,
+    _ eventLog: EventLog,
     _ log: Logger
   ) throws(StartupError) -> LanePlan {
     let budget = MemoryBudget(configuration, lanes: laneCount)
@@ -219,7 +222,7 @@ package enum Boot {
   }
 
   /// Runs the checks that `start` performs before it changes anything. Implements `--check`.
-  package static func check(_ configuration: Configuration) throws(StartupError) {
+  package static func check(_ configuration: ServerConfiguration) throws(StartupError) {
     let identity = try CertificateStore.loadAtStartup(configuration).identity
     _ = try makeRing(configuration)
     try configuration.tracing.checkAuthorityFile()
@@ -232,7 +235,7 @@ package enum Boot {
     }
   }
 
-  private static func check(_ directory: DataDirectory, _ configuration: Configuration, _ identity: NodeIdentity)
+  private static func check(_ directory: DataDirectory, _ configuration: ServerConfiguration, _ identity: NodeIdentity)
     throws(StartupError) -> StoreIdentity
   {
     try directory.checkVersion(isIn: configuration.supportedVersions)
@@ -249,7 +252,7 @@ package enum Boot {
 
   // MARK: - Steps
 
-  private static func makeRing(_ configuration: Configuration) throws(StartupError) -> Ring {
+  private static func makeRing(_ configuration: ServerConfiguration) throws(StartupError) -> Ring {
     let largeEntries = configuration.device.map(RawDevice.needsLargeEntries) ?? false
     do throws(RingError) { return try Ring(entries: 4096, largeEntries: largeEntries) } catch {
       throw StartupError("\(error)")
@@ -260,7 +263,7 @@ package enum Boot {
     do throws(SystemError) { return try body() } catch { throw StartupError("\(error)") }
   }
 
-  private static func warn(_ configuration: Configuration, _ ring: Ring, _ log: Logger) {
+  private static func warn(_ configuration: ServerConfiguration, _ ring: Ring, _ log: Logger) {
     if let setupError = ring.setupError {
       log.warning(
         "io_uring is unavailable; falling back to slower system calls",
@@ -275,7 +278,7 @@ package enum Boot {
   }
 
   /// Resolves the only name that must resolve at startup. The advertised name and those of the peers may appear later.
-  private static func resolveListenAddress(_ configuration: Configuration) throws(StartupError) -> SocketAddress {
+  private static func resolveListenAddress(_ configuration: ServerConfiguration) throws(StartupError) -> SocketAddress {
     do throws(SocketAddress.ParseError) { return try SocketAddress(configuration.listen) } catch {
       throw StartupError(
         "cannot listen on \(configuration.listen): \(error.reason). Set `listen` to an IP address of this machine, or to 0.0.0.0:PORT"

@@ -15,7 +15,7 @@ package func runNode(config: String?, flags: [(Setting, String)], checkOnly: Boo
 private func configureAndRun(config: String?, flags: [(Setting, String)], checkOnly: Bool) -> Int32 {
   Signals.prepareIfFirstProcess()
   Allocator.configure()
-  let configuration: Configuration
+  let configuration: ServerConfiguration
   do throws(ConfigurationError) { configuration = try readConfiguration(config, flags) } catch {
     printErrors(error.lines)
     return 2
@@ -37,7 +37,7 @@ private func configureAndRun(config: String?, flags: [(Setting, String)], checkO
 
 private func readConfiguration(
   _ file: String?, _ flags: [(Setting, String)]
-) throws(ConfigurationError) -> Configuration {
+) throws(ConfigurationError) -> ServerConfiguration {
   var raw = RawSettings()
   let variables = environmentVariables()
   if let file { try raw.readFile(file) }
@@ -47,14 +47,14 @@ private func readConfiguration(
     throw ConfigurationError(
       "no configuration given: run filestored --config FILE (`fscluster init` generates the file)")
   }
-  var configuration = try Configuration(raw)
+  var configuration = try ServerConfiguration(raw)
   if configuration.faults, variables.contains(where: { $0 == (VersionRange.testVariable, "on") }) {
     configuration.supportedVersions = .nextRelease
   }
   return configuration
 }
 
-private func run(_ configuration: Configuration) throws(StartupError) -> Never {
+private func run(_ configuration: ServerConfiguration) throws(StartupError) -> Never {
   let output: LogOutput
   do throws(SystemError) { output = try LogOutput(file: configuration.log.file) } catch {
     throw StartupError("log: \(error)")
@@ -81,7 +81,7 @@ private func run(_ configuration: Configuration) throws(StartupError) -> Never {
   withExtendedLifetime(server) { exit(code) }
 }
 
-private func serve(_ server: Server, _ configuration: Configuration, _ log: Logger) -> Int32 {
+private func serve(_ server: Server, _ configuration: ServerConfiguration, _ log: Logger) -> Int32 {
   do throws(StartupError) { return try server.run() } catch {
     log.error("failed to start", metadata: ["reason": "\(error)"])
     if configuration.log.file != nil { printErrors([error.description]) }

@@ -10,7 +10,7 @@ struct CertificateFiles: Equatable {
     let nodeAuthority: String
     let clientAuthority: String
 
-    init(_ configuration: Configuration) {
+    init(_ configuration: ServerConfiguration) {
       certificate = configuration.certificate
       key = configuration.key
       nodeAuthority = configuration.ca + "/nodes.pem"

@@ -5,12 +5,12 @@ import FSTransport
 /// Reads, validates and replaces a node's certificate files. Every method may block, so a running node calls them only
 /// from a background task.
 struct CertificateStore: Sendable {
-  private let configuration: Configuration
+  private let configuration: ServerConfiguration
   private let paths: CertificateFiles.Paths
   /// The cluster that the node belongs to.
   private let clusterID: String
 
-  init(_ configuration: Configuration, clusterID: String) {
+  init(_ configuration: ServerConfiguration, clusterID: String) {
     self.configuration = configuration
     self.clusterID = clusterID
     paths = CertificateFiles.Paths(configuration)
@@ -19,7 +19,7 @@ struct CertificateStore: Sendable {
   private static var wallSeconds: UInt64 { wallTime() / 1_000_000_000 }
 
   /// Reads and validates the files of a starting node.
-  static func loadAtStartup(_ configuration: Configuration) throws(StartupError) -> NodeCredentials {
+  static func loadAtStartup(_ configuration: ServerConfiguration) throws(StartupError) -> NodeCredentials {
     do throws(TLSError) {
       return try NodeCredentials(
         CertificateFiles(CertificateFiles.Paths(configuration)), configuration, now: wallSeconds)

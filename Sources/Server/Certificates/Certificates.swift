@@ -38,7 +38,7 @@ final class Certificates {
   private static let attemptsBeforeReport = 3
   private static let warningIntervalSeconds: UInt64 = 86400
 
-  private let configuration: Configuration
+  private let configuration: ServerConfiguration
   private let store: CertificateStore
   private let tasks: BackgroundTasks<Outcome>
   private let log: Logger
@@ -61,7 +61,9 @@ final class Certificates {
 
   private static var wallSeconds: UInt64 { wallTime() / 1_000_000_000 }
 
-  init(_ credentials: NodeCredentials, _ configuration: Configuration, ring: Ring, log: Logger) throws(SystemError) {
+  init(_ credentials: NodeCredentials, _ configuration: ServerConfiguration, ring: Ring, log: Logger)
+    throws(SystemError)
+  {
     self.configuration = configuration
     self.log = log
     store = CertificateStore(configuration, clusterID: credentials.identity.clusterID)

@@ -30,7 +30,7 @@ struct NodeCredentials: @unchecked Sendable {
 
   /// Checks that the certificate names this node, is valid at `now` (seconds since 1970), matches the key and leads to
   /// the node CA. The files are validated even with `insecure`.
-  init(_ files: CertificateFiles, _ configuration: Configuration, now: UInt64) throws(TLSError) {
+  init(_ files: CertificateFiles, _ configuration: ServerConfiguration, now: UInt64) throws(TLSError) {
     self.files = files
     identity = try Self.identify(Certificate(files.certificate), configuration, now: now)
     try Certificate.verifyNode(files.certificate, authority: files.nodeAuthority)
@@ -57,7 +57,7 @@ struct NodeCredentials: @unchecked Sendable {
   }
 
   private static func identify(
-    _ certificate: Certificate, _ configuration: Configuration, now: UInt64
+    _ certificate: Certificate, _ configuration: ServerConfiguration, now: UInt64
   ) throws(TLSError) -> NodeIdentity {
     let path = configuration.certificate
     guard case .node(let cluster, let node, _, _) = certificate.identity else {

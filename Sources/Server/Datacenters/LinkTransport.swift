@@ -31,7 +31,7 @@ final class LinkTransport {
   private let slot = Slot()
   private var isRunning = false
 
-  init(_ configuration: Configuration, ring: Ring) throws(SystemError) {
+  init(_ configuration: ServerConfiguration, ring: Ring) throws(SystemError) {
     outcomes = try BackgroundTasks(ring: ring, token: Token(.datacenter).rawValue)
     identity = .certificate(file: configuration.certificate, key: configuration.key)
   }

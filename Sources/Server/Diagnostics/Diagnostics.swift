@@ -15,7 +15,7 @@ package struct DiagnosticsQuery: Equatable, Sendable {
 /// Keeps the node's recent history, and renders `GET /v1/diagnostics` from local state (Docs/Decisions/0064). It only
 /// measures; `fscluster doctor` draws the conclusions.
 final class Diagnostics {
-  private let configuration: Configuration
+  private let configuration: ServerConfiguration
   private let node: Node
   private let ring: Ring
   private let logFiles: LogFiles
@@ -31,7 +31,7 @@ final class Diagnostics {
   var availableDiskBytes: () -> UInt64? = { nil }
 
   init(
-    _ configuration: Configuration, node: Node, ring: Ring, logFiles: LogFiles, certificates: Certificates,
+    _ configuration: ServerConfiguration, node: Node, ring: Ring, logFiles: LogFiles, certificates: Certificates,
     stalls: StallMonitor
   ) {
     self.configuration = configuration

@@ -15,7 +15,7 @@ final class LinkTable {
 
   private let me: NodeID
   /// The `peers` setting.
-  private let configured: [Configuration.Peer]
+  private let configured: [ServerConfiguration.Peer]
   let resolver: Resolver
   private let ring: Ring
   private let inbox: Inbox
@@ -32,7 +32,7 @@ final class LinkTable {
   private(set) var generation: UInt64 = 0
 
   init(
-    me: NodeID, configured: [Configuration.Peer], resolver: Resolver, ring: Ring, inbox: Inbox, log: Logger,
+    me: NodeID, configured: [ServerConfiguration.Peer], resolver: Resolver, ring: Ring, inbox: Inbox, log: Logger,
     settings: LinkSettings
   ) {
     self.me = me

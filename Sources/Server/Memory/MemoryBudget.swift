@@ -41,7 +41,7 @@ struct MemoryBudget: Equatable {
   private let disk: DiskBudget
 
   /// The `lanes` that run get equal parts of the pages and of most limits.
-  init(_ configuration: Configuration, lanes: Int = 1) {
+  init(_ configuration: ServerConfiguration, lanes: Int = 1) {
     (total, self.lanes) = (configuration.memory, UInt64(lanes))
     disk = DiskBudget(limit: configuration.laneDiskLimit, lanes: configuration.cores)
     connections = UInt64(configuration.connections)

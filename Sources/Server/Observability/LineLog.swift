@@ -15,10 +15,10 @@ package struct LineLog: LogHandler {
   package var metadata = Logger.Metadata()
   package var metadataProvider: Logger.MetadataProvider?
   private let descriptor: Int32
-  private let format: Configuration.LogFormat
+  private let format: ServerConfiguration.LogFormat
 
   /// `descriptor` must stay open for the lifetime of the process.
-  package init(descriptor: Int32, level: Logger.Level, format: Configuration.LogFormat = .text) {
+  package init(descriptor: Int32, level: Logger.Level, format: ServerConfiguration.LogFormat = .text) {
     self.descriptor = descriptor
     self.format = format
     logLevel = level
@@ -95,7 +95,7 @@ func timeText(_ time: timespec) -> String {
     + "\(two(parts.tm_hour)):\(two(parts.tm_min)):\(two(parts.tm_sec)).\(milliseconds)Z"
 }
 
-extension Configuration.LogLevel {
+extension ServerConfiguration.LogLevel {
   package var level: Logger.Level {
     switch self {
     case .debug: .debug

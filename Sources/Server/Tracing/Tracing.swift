@@ -10,7 +10,7 @@ final class Tracing: Sendable {
   let exporter: SpanExporter
 
   /// Returns nil if tracing is off.
-  init?(_ configuration: Configuration, log: Logger) throws(StartupError) {
+  init?(_ configuration: ServerConfiguration, log: Logger) throws(StartupError) {
     let settings = configuration.tracing
     guard let url = settings.url else { return nil }
     try settings.checkAuthorityFile()

@@ -44,7 +44,7 @@ final class KilledNode {
   }
 
   private func log(
-    _ rows: Rows, _ commands: RowCommands, logBytes: UInt64, _ initialVoters: FSRaft.Configuration, after: LogIndex
+    _ rows: Rows, _ commands: RowCommands, logBytes: UInt64, _ initialVoters: Configuration, after: LogIndex
   ) throws(BenchError) {
     let directory = try DataDirectory.opened(path)
     let identity = JournalIdentity(
@@ -70,10 +70,10 @@ final class KilledNode {
     return settings
   }
 
-  private static func format(_ path: String) throws(BenchError) -> (StoreIdentity, FSRaft.Configuration) {
+  private static func format(_ path: String) throws(BenchError) -> (StoreIdentity, Configuration) {
     let identity = StoreIdentity(
       cluster: KilledNode.cluster, node: KilledNode.node, lane: LaneID(0), incarnation: Incarnation(1), directory: 1)
-    let initialVoters = FSRaft.Configuration(voters: [Member(node: KilledNode.node, incarnation: identity.incarnation)])
+    let initialVoters = Configuration(voters: [Member(node: KilledNode.node, incarnation: identity.incarnation)])
     try BenchError.system { () throws(SystemError) in
       for part in ["", "/lane-0", "/lane-0/log"] { try FileSystem.makeDirectory(path + part) }
       try FileSystem.replace(path + "/lane-0/pages", with: formatLane(identity: identity, initialVoters: initialVoters))

@@ -59,8 +59,7 @@ final class StoredRows {
   }
 
   /// Creates the table, inserts `count` rows and checkpoints them. Returns the checkpoint's applied index.
-  func fill(_ count: Int, _ commands: RowCommands, _ initialVoters: FSRaft.Configuration) throws(BenchError) -> LogIndex
-  {
+  func fill(_ count: Int, _ commands: RowCommands, _ initialVoters: Configuration) throws(BenchError) -> LogIndex {
     try apply(commands.createTable(initialVoter), LogIndex(1), system)
     try preparing { () throws(PrepareFailure) in try store.prepareShard(machine.shard) }
     store.createShard(machine.shard)
@@ -77,7 +76,7 @@ final class StoredRows {
     return last
   }
 
-  private func record(_ applied: LogIndex, _ machine: ShardMachine, _ initialVoters: FSRaft.Configuration)
+  private func record(_ applied: LogIndex, _ machine: ShardMachine, _ initialVoters: Configuration)
     throws(BenchError)
   {
     let record = ReplicaRecord(

@@ -7,21 +7,21 @@ struct EtcdCounters {
 
   private let system: EtcdSystem
   private let place: EtcdTarget
-  private let settings: TransactionSettings
+  private let settings: CounterSettings
 
   /// Creates the counters by incrementing each once. A bulk load would slow down the later reads of etcd 3.4; see
   /// `fsbench keys --help`.
-  init(_ leader: Endpoint, settings: TransactionSettings) throws(BenchError) {
+  init(_ leader: Endpoint, settings: CounterSettings) throws(BenchError) {
     self.settings = settings
     system = EtcdSystem(leader, tls: nil, metrics: leader, processes: [])
     place = EtcdTarget(endpoint: leader)
-    var plan = settings.plan(clients: TransactionSettings.randomRowClients)
+    var plan = settings.plan(clients: CounterSettings.randomRowClients)
     plan.amount = .requests(Int(settings.rows))
     _ = try run(plan, rows: .sequence(0))
   }
 
   func incrementRandomRows(seed: UInt64) throws(BenchError) -> LoadResult {
-    try run(settings.plan(clients: TransactionSettings.randomRowClients), rows: settings.randomRows(seed: seed))
+    try run(settings.plan(clients: CounterSettings.randomRowClients), rows: settings.randomRows(seed: seed))
   }
 
   /// - Throws: `.failed` if the node is not the leader, or if the sum does not rise by the number of commits.

@@ -14,13 +14,13 @@ struct FileStoreCounters {
   private let client: Client
   private let token: String
   private let tls: TLSContext?
-  private let settings: TransactionSettings
+  private let settings: CounterSettings
   private let counterTable: String
   /// The two tables of `insertRows`.
   private let insertTables: [String]
 
   /// Creates the tables if they are missing, and sets the counters to zero.
-  init(_ address: FileStoreAddress, tls: TLSContext?, settings: TransactionSettings) throws(BenchError) {
+  init(_ address: FileStoreAddress, tls: TLSContext?, settings: CounterSettings) throws(BenchError) {
     do throws(ClientError) {
       client = try Client(
         ClientConfiguration(
@@ -40,12 +40,12 @@ struct FileStoreCounters {
   func incrementRandomRows(_ method: FileStoreIncrement.Method, seed: UInt64) throws(BenchError) -> LoadResult {
     try run(
       method, tables: [counterTable], rows: settings.randomRows(seed: seed),
-      clients: TransactionSettings.randomRowClients)
+      clients: CounterSettings.randomRowClients)
   }
 
   func incrementHotRow() throws(BenchError) -> LoadResult {
     let firstRow = Items.random(SeededRandom(seed: 1), count: 1)
-    return try run(.locking, tables: [counterTable], rows: firstRow, clients: TransactionSettings.hotRowClients)
+    return try run(.locking, tables: [counterTable], rows: firstRow, clients: CounterSettings.hotRowClients)
   }
 
   /// Inserts rows with one client. `method` is `.insert` or `.twoShardInsert`.

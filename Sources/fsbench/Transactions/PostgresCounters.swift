@@ -18,14 +18,14 @@ struct PostgresCounters {
     """
 
   private let primary: String
-  private let settings: TransactionSettings
+  private let settings: CounterSettings
   private let pgbench: Program
   private let psql: Program
 
   /// Replaces the table of counters.
   ///
   /// - Parameter primary: A libpq connection string.
-  init(_ primary: String, settings: TransactionSettings) throws(BenchError) {
+  init(_ primary: String, settings: CounterSettings) throws(BenchError) {
     self.primary = primary
     self.settings = settings
     pgbench = try Program("pgbench", package: "postgresql")
@@ -50,7 +50,7 @@ struct PostgresCounters {
     }
     let before = try sum()
     let output = try pgbench.output([
-      "--no-vacuum", "--protocol=prepared", "--client=\(TransactionSettings.hotRowClients)",
+      "--no-vacuum", "--protocol=prepared", "--client=\(CounterSettings.hotRowClients)",
       "--time=\(settings.seconds)", "--file=\(file)", primary,
     ])
     let result = try Self.parse(String(decoding: output, as: UTF8.self))

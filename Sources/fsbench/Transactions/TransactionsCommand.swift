@@ -46,7 +46,7 @@ struct TransactionsCommand: ParsableCommand {
   func run() throws {
     try reportingErrors { () throws(BenchError) in
       let machine = Machine()
-      let settings = TransactionSettings(rows: UInt64(rows), seconds: seconds)
+      let settings = CounterSettings(rows: UInt64(rows), seconds: seconds)
       let comparison = TransactionComparison(
         fileStore: try FileStoreCounters(try cluster.place(), tls: try cluster.makeTLS(), settings: settings),
         etcd: try etcdEndpoint.map { (leader) throws(BenchError) in try EtcdCounters(leader, settings: settings) },

@@ -30,7 +30,7 @@ extension FuzzTarget {
       try raw.readYAML(file, path: "/etc/filestored.yaml")
       raw.readEnvironment(environment)
       for (setting, value) in flags { raw.readFlag(setting, value) }
-      let configuration = try Configuration(raw)
+      let configuration = try ServerConfiguration(raw)
       require(configuration.peers.contains { $0.node == configuration.node }, "a node is among its peers")
       checkRoundTrip(configuration)
     } catch {
@@ -39,17 +39,17 @@ extension FuzzTarget {
   }
 
   /// Checks that the printed effective settings parse to the same configuration.
-  private static func checkRoundTrip(_ configuration: Configuration) {
+  private static func checkRoundTrip(_ configuration: ServerConfiguration) {
     var raw = RawSettings()
     do throws(ConfigurationError) {
       try raw.readYAML(configuration.text, path: "copy.yaml")
-      let again = try Configuration(raw)
+      let again = try ServerConfiguration(raw)
       require(values(again) == values(configuration), "`\(configuration.text)` says what it shows")
     } catch { fatalError("printed settings were rejected: \(error) in `\(configuration.text)`") }
   }
 
   /// Returns each value without its source.
-  private static func values(_ configuration: Configuration) -> [String] {
+  private static func values(_ configuration: ServerConfiguration) -> [String] {
     [
       configuration.cluster, "\(configuration.node)", configuration.listen, configuration.advertise, configuration.data,
       configuration.ca,

@@ -24,7 +24,7 @@ extension FuzzTarget {
     case 1: checkRoundTrip(sealed(bytes)) { (bytes) throws(DecodeError) in try startedAgain(bytes) }
     case 2:
       checkRoundTrip(bytes, addsGoal: true) { (bytes) throws(DecodeError) in
-        try FSRaft.Configuration(decoding: bytes).encoded()
+        try Configuration(decoding: bytes).encoded()
       }
     case 3: checkRoundTrip(bytes) { (bytes) throws(DecodeError) in try rebuilt(bytes) }
     case 4: reply(bytes)
@@ -116,7 +116,7 @@ extension FuzzTarget {
   private static func recordSeeds() -> [[UInt8]] {
     var peers = PeerMemory()
     peers.noteStart(DirectoryMark(boot: 2, nonce: 3, sequence: 4), of: SoloNode.member(2))
-    let initialVoters = FSRaft.Configuration(voters: (1...3).map { SoloNode.member($0) })
+    let initialVoters = Configuration(voters: (1...3).map { SoloNode.member($0) })
     let record = ReplicaRecord(
       appliedIndex: LogIndex(5), appliedOrdinal: 1, appliedTerm: Term(2), totals: ShardTotals(),
       configurationIndex: LogIndex(1), configuration: initialVoters,

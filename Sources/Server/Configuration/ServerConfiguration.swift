@@ -7,7 +7,7 @@ import enum FSSchema.TableLimits
 import struct FSTables.VersionRange
 
 /// The effective settings of one node: parsed, validated and completed with defaults.
-package struct Configuration: Sendable {
+package struct ServerConfiguration: Sendable {
   package var cluster = ""
   package var node = NodeID(0)
   /// The default of `listen` and `advertise`.
@@ -212,7 +212,7 @@ package struct Configuration: Sendable {
 }
 
 // Parsing of individual values.
-extension Configuration {
+extension ServerConfiguration {
   private func parseName(_ text: String) throws(ValueError) -> String {
     guard ClusterName.isValid(text) else { throw ValueError("`\(text)` is not a valid name: \(ClusterName.rule)") }
     return text
@@ -350,7 +350,7 @@ extension Configuration {
 }
 
 // Checks across settings, and printing.
-extension Configuration {
+extension ServerConfiguration {
   private func place(_ setting: Setting) -> String { "\(sources[setting] ?? .builtIn): `\(setting.rawValue)`" }
 
   private func inconsistencies() -> [String] {

@@ -1,7 +1,7 @@
 import FSPrimitives
 
 /// The parameters that are the same for FileStore and its references.
-struct TransactionSettings {
+struct CounterSettings {
   static let randomRowClients = 16
   static let hotRowClients = 64
 
