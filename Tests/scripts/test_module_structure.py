@@ -1,0 +1,151 @@
+"""The rules of structure that apply to all modules of Sources (Docs/Decisions/0084)."""
+
+import collections
+import unittest
+
+from swift_sources import Modules, read_sources
+
+# The classes that may be extended outside their folders, as "Module.Class", with the reasons. This list may only shrink.
+EXTENDED_ELSEWHERE = {
+    "Store.Store": "The tree, the cache, the allocator and checkpoints are one concern, with common invariants.",
+    "Simulator.Simulation": "The faults, the workloads and the checks all act on one simulated world.",
+    "Schema.Table": "It is an immutable descriptor. Each format adds its stateless codec beside the format's definition.",
+}
+EXTENDED_ELSEWHERE_MAX = 7
+SQL_MODULE_LINES_MAX = 12_000
+# A SQL statement passes through types with these names, in modules that need not import each other.
+UNIQUE_NAMES = ["Transaction", "StatementRunner", "Catalog"]
+
+
+def foreign_extensions(files):
+    """Returns the files that extend a class or an actor outside the folder of its declaration, by "Module.Class"."""
+    modules = Modules(files)
+    found = {}
+    for extension in modules.extensions:
+        type = modules.resolve(extension.name, extension.path)
+        if type and type.kind in ("class", "actor") and type.folder != extension.folder:
+            found.setdefault(f"{type.module}.{type.name}", []).append(extension.path)
+    return found
+
+
+def unlisted_extensions(files, exceptions):
+    return [f"{name} in {path}" for name, paths in foreign_extensions(files).items() if name not in exceptions for path in paths]
+
+
+def unused_exceptions(files, exceptions):
+    return sorted(set(exceptions) - set(foreign_extensions(files)))
+
+
+def oversized_sql_modules(files):
+    """Returns the number of lines of each module of SQL that exceeds the limit."""
+    lines = collections.Counter()
+    for path, text in files.items():
+        lines[path.split("/")[0]] += text.count("\n")
+    return {module: count for module, count in lines.items() if module.startswith("SQL") and count > SQL_MODULE_LINES_MAX}
+
+
+def hidden_types(files):
+    """Lists the top-level types that have the name of a package or public type of a module that their module imports."""
+    modules = Modules(files)
+    return [
+        f"{name} in {own.path} hides the one in {imported.path}"
+        for name, types in modules.types.items()
+        for own in types
+        for imported in types
+        if "." not in name and own is not imported and not own.is_private and imported.is_exported
+        if imported.module in modules.imported_modules(own.module)
+    ]
+
+
+def repeated_names(files):
+    """Returns the files that declare each of `UNIQUE_NAMES` that is declared more than once."""
+    types = Modules(files).types
+    return {name: [type.path for type in types[name]] for name in UNIQUE_NAMES if len(types.get(name, [])) > 1}
+
+
+class ModuleStructure(unittest.TestCase):
+    maxDiff = None
+
+    @classmethod
+    def setUpClass(cls):
+        cls.files = read_sources()
+
+    def test_classes_are_extended_only_in_their_own_folders(self):
+        self.assertEqual(unlisted_extensions(self.files, EXTENDED_ELSEWHERE), [])
+
+    def test_the_exceptions_are_few_and_all_needed(self):
+        self.assertEqual(unused_exceptions(self.files, EXTENDED_ELSEWHERE), [])
+        self.assertLessEqual(len(EXTENDED_ELSEWHERE), EXTENDED_ELSEWHERE_MAX)
+
+    def test_no_module_of_sql_is_too_large(self):
+        self.assertEqual(oversized_sql_modules(self.files), {})
+
+    def test_no_type_hides_an_imported_type(self):
+        self.assertEqual(hidden_types(self.files), [])
+
+    def test_names_on_the_path_of_a_statement_have_one_meaning(self):
+        self.assertEqual(repeated_names(self.files), {})
+
+
+class RulesCanFail(unittest.TestCase):
+    CURSOR = {"Store/Tree/Cursor.swift": "@usableFromInline package final class Cursor<Key>: Sendable {\n}\n"}
+
+    def extended(self, path, text, more=None):
+        """Returns the classes that a file, beside `CURSOR`, extends outside their folders."""
+        return list(foreign_extensions({**self.CURSOR, path: text, **(more or {})}))
+
+    def test_an_extension_in_another_folder(self):
+        self.assertEqual(self.extended("Store/Tree/Seek.swift", "extension Cursor {}"), [])
+        for path in ["Store/Seek.swift", "Store/Cache/Seek.swift", "Store/Tree/Leaves/Seek.swift"]:
+            self.assertEqual(self.extended(path, "private extension Cursor: Rows {}"), ["Store.Cursor"], path)
+
+    def test_an_extension_in_another_module(self):
+        for name in ["Cursor", "FSStore.Cursor"]:
+            self.assertEqual(self.extended("Tables/A.swift", f"import FSStore\nextension {name} {{}}"), ["Store.Cursor"])
+
+    def test_an_extension_through_an_alias_or_a_reexport(self):
+        self.assertEqual(self.extended("Store/A.swift", "typealias Rows = Cursor\nextension Rows {}"), ["Store.Cursor"])
+        more = {"Tables/Tables.swift": "@_exported import FSStore"}
+        self.assertEqual(self.extended("Node/A.swift", "import FSTables\nextension Cursor {}", more), ["Store.Cursor"])
+
+    def test_an_extension_of_an_actor_or_a_nested_class(self):
+        more = {"Store/Pool.swift": "actor Pool {\n  final class Slot {}\n  struct Key {}\n}\n"}
+        text = "extension Pool {}\nextension Pool.Slot {}\nextension Pool.Key {}\nextension Slot {}"
+        self.assertEqual(self.extended("Store/Cache/A.swift", text, more), ["Store.Pool", "Store.Pool.Slot"])
+
+    def test_another_type_with_the_same_name_is_not_the_class(self):
+        self.assertEqual(self.extended("SQL/A.swift", "import Foundation\nextension Cursor {}"), [])
+        more = {"SQL/Session/Cursor.swift": "struct Cursor {}"}
+        self.assertEqual(self.extended("SQL/A.swift", "import FSStore\nextension Cursor {}", more), [])
+        more = {"Ring/Condition.swift": "final class Condition {}"}
+        self.assertEqual(self.extended("API/A.swift", "import FSRing\nextension Condition {}", more), [])
+
+    def test_comments_and_strings_are_not_code(self):
+        self.assertEqual(self.extended("Store/A.swift", '/*\nextension Cursor {}\n*/\nlet a = """\nextension Cursor {}\n"""'), [])
+
+    def test_an_exception_that_is_missing_or_no_longer_needed(self):
+        files = {**self.CURSOR, "Store/A.swift": "extension Cursor {}"}
+        self.assertEqual(unlisted_extensions(files, []), ["Store.Cursor in Store/A.swift"])
+        self.assertEqual(unlisted_extensions(files, ["Store.Cursor"]) + unused_exceptions(files, ["Store.Cursor"]), [])
+        self.assertEqual(unused_exceptions(self.CURSOR, ["Store.Cursor"]), ["Store.Cursor"])
+
+    def test_a_large_module_of_sql(self):
+        full = "\n" * SQL_MODULE_LINES_MAX
+        files = {"SQL/A.swift": full, "SQLTypes/A.swift": full, "SQLTypes/Generated/B.swift": "\n", "Node/A.swift": 2 * full}
+        self.assertEqual(oversized_sql_modules(files), {"SQLTypes": SQL_MODULE_LINES_MAX + 1})
+
+    def test_a_type_that_hides_an_imported_type(self):
+        files = {**self.CURSOR, "SQL/A.swift": "struct Cursor {}"}
+        self.assertEqual(hidden_types(files), [])
+        files["SQL/B.swift"] = "import FSStore"
+        self.assertEqual(hidden_types(files), ["Cursor in SQL/A.swift hides the one in Store/Tree/Cursor.swift"])
+
+    def test_a_repeated_name(self):
+        files = {"Node/A.swift": "final class Transaction {}", "SQL/A.swift": "enum Syntax {\n  struct Transaction {}\n}"}
+        self.assertEqual(repeated_names(files), {})
+        files["SQL/B.swift"] = "struct Transaction {}"
+        self.assertEqual(repeated_names(files), {"Transaction": ["Node/A.swift", "SQL/B.swift"]})
+
+
+if __name__ == "__main__":
+    unittest.main()
