@@ -63,13 +63,6 @@ import Testing
     }
   }
 
-  @Test func datesAndDaysAreInverse() {
-    for days in stride(from: Int64(-719_528), through: 2_932_896, by: 97) {
-      let date = DateTime.date(days: days)
-      #expect(DateTime.days(year: date.year, month: date.month, day: date.day) == days)
-    }
-  }
-
   @Test func uuidsAreReadInAnyCaseAndWrittenInLowerCase() {
     #expect(
       written(.uuid, "123E4567-E89B-12d3-A456-426614174000") == "123e4567-e89b-12d3-a456-426614174000")

@@ -1,5 +1,7 @@
 // Dates count days, and timestamps count microseconds, from 2000-01-01 in the proleptic Gregorian calendar.
 
+import FSEncoding
+
 extension Int64 {
   var isInfiniteTime: Bool { self == .min || self == .max }
 }
@@ -27,30 +29,19 @@ struct CivilDate {
   static let dayNames = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"]
   /// The Julian day number of 2000-01-01.
   static let julianEpoch: Int64 = 2_451_545
+  /// The days from 1970-01-01 to 2000-01-01.
+  private static var daysSince1970: Int64 { 10_957 }
 
   init(year: Int, month: Int, day: Int) { (self.year, self.month, self.day) = (year, month, day) }
 
-  /// The conversions follow Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms".
   init(days: Int64) {
-    let (era, dayOfEra) = (Int(days) + 730_425).floorDivided(by: 146_097)
-    let yearOfEra = (dayOfEra - dayOfEra / 1460 + dayOfEra / 36524 - dayOfEra / 146_096) / 365
-    let dayOfYear = dayOfEra - (365 * yearOfEra + yearOfEra / 4 - yearOfEra / 100)
-    let sinceMarch = (5 * dayOfYear + 2) / 153
-    (month, day) = ((sinceMarch + 2) % 12 + 1, dayOfYear - (153 * sinceMarch + 2) / 5 + 1)
-    year = era * 400 + yearOfEra + (month <= 2 ? 1 : 0)
+    let date = GregorianCalendar.date(days: days + Self.daysSince1970)
+    self.init(year: date.year, month: date.month, day: date.day)
   }
 
-  var days: Int64 {
-    let (era, yearOfEra) = (year - (month <= 2 ? 1 : 0)).floorDivided(by: 400)
-    let dayOfYear = (153 * ((month + 9) % 12) + 2) / 5 + day - 1
-    let dayOfEra = yearOfEra * 365 + yearOfEra / 4 - yearOfEra / 100 + dayOfYear
-    return Int64(era * 146_097 + dayOfEra - 730_425)
-  }
+  var days: Int64 { GregorianCalendar.days(year: year, month: month, day: day) - Self.daysSince1970 }
 
-  var daysInMonth: Int {
-    guard month == 2 else { return [4, 6, 9, 11].contains(month) ? 30 : 31 }
-    return year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) ? 29 : 28
-  }
+  var daysInMonth: Int { GregorianCalendar.daysInMonth(year: year, month: month) }
 
   var isValid: Bool { abs(year) <= Int32.max && (1...12).contains(month) && day >= 1 && day <= daysInMonth }
   /// The year within its era.

@@ -10,53 +10,22 @@ package struct DateTime: Hashable, Comparable, Sendable {
 
   /// Midnight UTC of a proleptic Gregorian date; nil if the month or the day does not exist.
   package init?(year: Int, month: Int, day: Int) {
-    guard (1...12).contains(month), (1...DateTime.daysInMonth(year: year, month: month)).contains(day) else {
+    guard (1...12).contains(month), (1...GregorianCalendar.daysInMonth(year: year, month: month)).contains(day) else {
       return nil
     }
-    microseconds = DateTime.days(year: year, month: month, day: day) * 86_400_000_000
+    microseconds = GregorianCalendar.days(year: year, month: month, day: day) * 86_400_000_000
   }
 
   package static func < (a: DateTime, b: DateTime) -> Bool { a.microseconds < b.microseconds }
 
-  package static let earliest = DateTime(microseconds: days(year: 0, month: 1, day: 1) * 86_400_000_000)
-  package static let latest = DateTime(microseconds: days(year: 10_000, month: 1, day: 1) * 86_400_000_000 - 1)
+  package static let earliest = DateTime(
+    microseconds: GregorianCalendar.days(year: 0, month: 1, day: 1) * 86_400_000_000)
+  package static let latest = DateTime(
+    microseconds: GregorianCalendar.days(year: 10_000, month: 1, day: 1) * 86_400_000_000 - 1)
   package var isPrintable: Bool { self >= DateTime.earliest && self <= DateTime.latest }
 
-  /// Days since 1970-01-01 of a proleptic Gregorian date (Howard Hinnant, "chrono-Compatible Low-Level Date
-  /// Algorithms").
-  package static func days(year: Int, month: Int, day: Int) -> Int64 {
-    let shifted = month <= 2 ? year - 1 : year
-    let era = (shifted >= 0 ? shifted : shifted - 399) / 400
-    let yearOfEra = shifted - era * 400
-    let dayOfYear = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1
-    let dayOfEra = yearOfEra * 365 + yearOfEra / 4 - yearOfEra / 100 + dayOfYear
-    return Int64(era * 146_097 + dayOfEra - 719_468)
-  }
-
-  /// The date of a day since 1970-01-01; the inverse of `days`.
-  package static func date(days: Int64) -> (year: Int, month: Int, day: Int) {
-    let z = Int(days) + 719_468
-    let era = (z >= 0 ? z : z - 146_096) / 146_097
-    // Small unsigned numbers are the cheapest to divide, and cannot overflow here.
-    let dayOfEra = UInt32(z - era * 146_097)
-    let yearOfEra = (dayOfEra &- dayOfEra / 1460 &+ dayOfEra / 36_524 &- dayOfEra / 146_096) / 365
-    let dayOfYear = dayOfEra &- (365 &* yearOfEra &+ yearOfEra / 4 &- yearOfEra / 100)
-    let shiftedMonth = (5 &* dayOfYear &+ 2) / 153
-    let month = shiftedMonth < 10 ? shiftedMonth &+ 3 : shiftedMonth &- 9
-    let year = Int(yearOfEra) + era * 400 + (month <= 2 ? 1 : 0)
-    return (year, Int(month), Int(dayOfYear &- (153 &* shiftedMonth &+ 2) / 5 &+ 1))
-  }
-
-  static func daysInMonth(year: Int, month: Int) -> Int {
-    switch month {
-    case 2: year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) ? 29 : 28
-    case 4, 6, 9, 11: 30
-    default: 31
-    }
-  }
-
   package static func parse(_ text: UnsafeRawBufferPointer) throws(Mismatch) -> DateTime {
-    var parser = DateTimeParser(text: text)
+    var parser = RFC3339Parser(text: text)
     return try parser.parse()
   }
 
@@ -74,7 +43,7 @@ package struct DateTime: Hashable, Comparable, Sendable {
       day -= 1
       rest += dayLength
     }
-    let date = DateTime.date(days: day)
+    let date = GregorianCalendar.date(days: day)
     let second = UInt32(truncatingIfNeeded: UInt64(rest) / 1_000_000)
     let dateDigits = eightDigits(UInt32(date.year) % 10_000 &* 10_000 &+ UInt32(date.month &* 100 &+ date.day))
     let timeDigits = eightDigits(second / 3600 &* 10_000 &+ second / 60 % 60 &* 100 &+ second % 60)
@@ -92,7 +61,7 @@ package struct DateTime: Hashable, Comparable, Sendable {
 }
 
 /// Reads `YYYY-MM-DDTHH:MM:SS[.f…](Z|±HH:MM)`.
-private struct DateTimeParser {
+private struct RFC3339Parser {
   let text: UnsafeRawBufferPointer
   var offset = 0
 
@@ -116,10 +85,10 @@ private struct DateTimeParser {
     let month = try takeNumber(digits: 2)
     try expect("-")
     let day = try takeNumber(digits: 2)
-    guard month >= 1, month <= 12, day >= 1, day <= DateTime.daysInMonth(year: year, month: month) else {
+    guard month >= 1, month <= 12, day >= 1, day <= GregorianCalendar.daysInMonth(year: year, month: month) else {
       throw .notTimestamp
     }
-    return DateTime.days(year: year, month: month, day: day)
+    return GregorianCalendar.days(year: year, month: month, day: day)
   }
 
   @inline(__always) private mutating func takeTimeOfDay() throws(Mismatch) -> Int {
