@@ -20,23 +20,17 @@ extension JSONScanner {
 
   /// Decodes one escape sequence, which the scanner has validated, and returns its length.
   private func unescapeOne(at offset: Int, to out: inout [UInt8]) -> Int {
-    switch bytes[offset + 1] {
-    case UInt8(ascii: "b"): out.append(0x08)
-    case UInt8(ascii: "f"): out.append(0x0C)
-    case UInt8(ascii: "n"): out.append(0x0A)
-    case UInt8(ascii: "r"): out.append(0x0D)
-    case UInt8(ascii: "t"): out.append(0x09)
-    case UInt8(ascii: "u"):
-      let unit = unitAt(offset + 2)
-      guard unit & 0xFC00 == 0xD800 else {
-        appendUTF8(unit, to: &out)
-        return 6
-      }
-      appendUTF8(0x10000 + (unit & 0x3FF) << 10 + unitAt(offset + 8) & 0x3FF, to: &out)
-      return 12
-    default: out.append(bytes[offset + 1])
+    if let byte = Self.escapedByte(bytes[offset + 1]) {
+      out.append(byte)
+      return 2
     }
-    return 2
+    let unit = unitAt(offset + 2)
+    guard unit & 0xFC00 == 0xD800 else {
+      appendUTF8(unit, to: &out)
+      return 6
+    }
+    appendUTF8(0x10000 + (unit & 0x3FF) << 10 + unitAt(offset + 8) & 0x3FF, to: &out)
+    return 12
   }
 
   private func unitAt(_ position: Int) -> UInt32 {

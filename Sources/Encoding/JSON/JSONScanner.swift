@@ -166,6 +166,7 @@
 
   // MARK: Numbers
 
+  /// Consumes a number. After an error, `offset` is at the first byte that does not fit the grammar.
   package mutating func number() throws(JSONError) -> JSONNumber {
     skipSpace()
     let start = offset
@@ -188,7 +189,8 @@
     return JSONNumber(start: start, count: offset - start, isInteger: isInteger)
   }
 
-  @inline(__always) private mutating func takeHere(_ byte: UInt8) -> Bool {
+  /// Consumes `byte` if it is next, without skipping white space.
+  @inline(__always) package mutating func takeHere(_ byte: UInt8) -> Bool {
     guard offset < end, bytes[offset] == byte else { return false }
     offset += 1
     return true

@@ -19,10 +19,10 @@ struct JSONDocument {
 
   /// Throws 22P02 if the text is not JSON (RFC 8259). Unless `decodesStrings`, escapes need not be valid characters.
   init(_ text: [UInt8], decodesStrings: Bool = true) throws {
-    var parser = Parser(scanner: TextScanner(text), decodesStrings: decodesStrings)
-    self = try parser.value(depth: 0)
-    parser.scanner.skipSpaces()
-    guard parser.scanner.isAtEnd else { throw parser.error("end of input") }
+    self = try text.withUnsafeBytes { bytes in
+      var parser = Parser(text: text, scanner: JSONScanner(bytes), decodesStrings: decodesStrings)
+      return try parser.document()
+    }
   }
 
   /// The result of `->>`: a string without its quotes, or null for JSON's null.
@@ -75,46 +75,56 @@ struct JSONDocument {
     if case .array(let elements) = content { elements.element(wrapping: index) } else { nil }
   }
 
+  /// Builds the tree from the tokens of a `JSONScanner`, and applies SQL's limits, errors and rules for `\u` escapes.
   private struct Parser {
-    var scanner: TextScanner
+    /// The bytes that `scanner` reads.
+    let text: [UInt8]
+    var scanner: JSONScanner
     let decodesStrings: Bool
     var count = 0
 
-    func error(_ expected: String) -> SQLError {
+    mutating func document() throws -> JSONDocument {
+      let document = try value(depth: 0)
+      // Unlike between tokens, a form feed and a vertical tab are white space here.
+      if let extra = text[scanner.offset...].firstIndex(where: { !$0.isSpace }) {
+        throw error("end of input", at: extra)
+      }
+      return document
+    }
+
+    /// The next byte, or 0 at the end.
+    private var next: UInt8 { scanner.offset < text.count ? text[scanner.offset] : 0 }
+
+    private func error(_ expected: String, at offset: Int? = nil) -> SQLError {
+      let offset = offset ?? scanner.offset
       let detail =
-        scanner.isAtEnd ? "The input string ended unexpectedly." : "Expected \(expected) at byte \(scanner.offset + 1)."
+        offset == text.count ? "The input string ended unexpectedly." : "Expected \(expected) at byte \(offset + 1)."
       return SQLError(.invalidTextRepresentation, "invalid input syntax for type json", detail: detail)
     }
 
-    private mutating func skipSpaces() { _ = scanner.take { $0 == 0x20 || $0 == 9 || $0 == 10 || $0 == 13 } }
+    private mutating func take(_ character: Unicode.Scalar) -> Bool { scanner.take(UInt8(ascii: character)) }
 
-    private mutating func take(_ character: Unicode.Scalar) -> Bool {
-      skipSpaces()
-      return scanner.take(character)
-    }
-
-    mutating func value(depth: Int) throws -> JSONDocument {
+    private mutating func value(depth: Int) throws -> JSONDocument {
       guard depth < SQLLimits.depthMax else { throw SQLError.tooComplex }
       try StackGuard.check()
       count += 1
       try SQLLimits.checkArrayLength(count)
-      skipSpaces()
+      scanner.skipSpace()
       let start = scanner.offset
       let content: Content
-      if scanner.take("{") {
+      if take("{") {
         content = .object(
           try list(until: "}") { parser in
-            parser.skipSpaces()
             let key = try parser.string()
             guard parser.take(":") else { throw parser.error("\":\"") }
             return (key, try parser.value(depth: depth + 1))
           })
-      } else if scanner.take("[") {
+      } else if take("[") {
         content = .array(try list(until: "]") { try $0.value(depth: depth + 1) })
       } else {
         content = try scalar()
       }
-      return JSONDocument(content, scanner.text[start..<scanner.offset])
+      return JSONDocument(content, text[start..<scanner.offset])
     }
 
     private mutating func list<Item>(until end: Unicode.Scalar, _ item: (inout Parser) throws -> Item) throws -> [Item]
@@ -127,49 +137,44 @@ struct JSONDocument {
     }
 
     private mutating func scalar() throws -> Content {
-      if scanner.next.is("\"") { return .string(try string()) }
+      switch next {
+      case UInt8(ascii: "\""): return .string(try string())
+      case UInt8(ascii: "n"): return try literal("null", as: .null)
+      case UInt8(ascii: "t"): return try literal("true", as: .bool(true))
+      case UInt8(ascii: "f"): return try literal("false", as: .bool(false))
+      default:
+        // The scanner stops at a digit only after a leading zero. The caller reports that digit as the next token.
+        guard (try? scanner.number()) != nil || next.isDigit else { throw error("a JSON value") }
+        return .number
+      }
+    }
+
+    private mutating func literal(_ word: StaticString, as content: Content) throws -> Content {
       let start = scanner.offset
-      switch String(utf8: scanner.take(while: \.isLetter)) {
-      case "null": return .null
-      case "true": return .bool(true)
-      case "false": return .bool(false)
-      default: scanner.offset = start
-      }
-      _ = scanner.take("-")
-      var isValid = scanner.take("0") || !scanner.take(while: \.isDigit).isEmpty
-      if isValid, scanner.take(".") { isValid = !scanner.take(while: \.isDigit).isEmpty }
-      if isValid, scanner.take("e") || scanner.take("E") {
-        _ = scanner.takeSign()
-        isValid = !scanner.take(while: \.isDigit).isEmpty
-      }
-      guard isValid else { throw error("a JSON value") }
-      return .number
+      guard (try? scanner.word(word)) != nil, !next.isLetter else { throw error("a JSON value", at: start) }
+      return content
     }
 
     private mutating func string() throws -> [UInt8] {
-      guard scanner.take("\"") else { throw error("a string") }
+      guard take("\"") else { throw error("a string") }
       var out: [UInt8] = []
-      while true {
-        out += scanner.take { $0 >= 0x20 && !$0.is("\"") && !$0.is("\\") }
-        if scanner.take("\"") { return out }
-        guard scanner.take("\\") else { throw error("an escaped control character") }
-        if scanner.take("u") {
-          out += try unicodeEscape()
-        } else {
-          guard let index = Array("\"\\/bfnrt".utf8).firstIndex(of: scanner.next) else {
-            throw error("an escape sequence")
-          }
-          out.append([0x22, 0x5C, 0x2F, 8, 12, 10, 13, 9][index])
-          scanner.offset += 1
-        }
+      while try decodeString(to: &out) == .unicodeEscape { out += try unicodeEscape() }
+      return out
+    }
+
+    private mutating func decodeString(to out: inout [UInt8]) throws -> JSONScanner.StringStop {
+      do {
+        return try scanner.decodeString(to: &out)
+      } catch let fault {
+        throw error(fault.kind == .badEscape ? "an escape sequence" : "an escaped control character")
       }
     }
 
     private mutating func unicodeEscape() throws -> [UInt8] {
       var code = try codeUnit()
       guard decodesStrings else { return [] }
-      if (0xD800..<0xDC00).contains(code), scanner.take("\\"), scanner.take("u"), case let low = try codeUnit(),
-        (0xDC00..<0xE000).contains(low)
+      if (0xD800..<0xDC00).contains(code), scanner.takeHere(UInt8(ascii: "\\")), scanner.takeHere(UInt8(ascii: "u")),
+        case let low = try codeUnit(), (0xDC00..<0xE000).contains(low)
       {
         code = 0x10000 + (code - 0xD800) << 10 + (low - 0xDC00)
       }
@@ -183,12 +188,8 @@ struct JSONDocument {
     }
 
     private mutating func codeUnit() throws -> UInt32 {
-      var code: UInt32 = 0
-      for _ in 0..<4 {
-        guard let digit = Hex.value(scanner.next) else { throw error("four hexadecimal digits") }
-        (code, scanner.offset) = (code << 4 | UInt32(digit), scanner.offset + 1)
-      }
-      return code
+      guard let unit = try? scanner.codeUnit() else { throw error("four hexadecimal digits") }
+      return unit
     }
   }
 }
@@ -205,15 +206,6 @@ extension Array {
 
 extension Array where Element == UInt8 {
   package mutating func append(jsonString text: [UInt8]) {
-    append("\"")
-    for byte in text {
-      switch byte {
-      case "\"", "\\": self += [0x5C, byte]
-      case 8, 9, 10, 12, 13: self += [0x5C, Array("btn.fr".utf8)[Int(byte) - 8]]
-      case ..<0x20: append("\\u00" + Hex.encode([byte]))
-      default: append(byte)
-      }
-    }
-    append("\"")
+    text.withUnsafeBytes { appendJSONString($0, to: &self) }
   }
 }
