@@ -1,7 +1,8 @@
 // Encoding: the text encodings that all other targets share.
 //
-// This target has the only JSON scanner and writer (`JSON/`) and the only coders for base64, hexadecimal digits and
-// percent-encoding. It knows nothing about tables or requests. Decoders are strict and never trap on their input.
+// This target has the only JSON scanner (`JSON/`), the only CSV tokenizer (`CSV/`), the only calendar arithmetic, and
+// the only coders for base64, hexadecimal digits and percent-encoding. It knows nothing about tables or requests.
+// Decoders never trap on their input.
 //
 // `JSONScanner` and the `append…` functions work on bytes without allocating, and are used for rows. `JSONValue`,
 // `JSONPart` and `JSONObjectWriter` are built on them, for small documents. Foundation's Codable support is used only

@@ -11,6 +11,7 @@ final class CopyReader {
   private let isNeverNull: [Bool]
   private let isNullIfQuoted: [Bool]
 
+  private var tokenizer: CSVTokenizer
   private var chunk: [UInt8] = []
   private var offset = 0
   private var hasMoreChunks = true
@@ -32,6 +33,7 @@ final class CopyReader {
     )
     isNeverNull = try options.columns(columns.map(\.name), forcedBy: "force_not_null")
     isNullIfQuoted = try options.columns(columns.map(\.name), forcedBy: "force_null")
+    tokenizer = CSVTokenizer(Self.dialect(of: options))
     try client.beginCopy(isInput: true, isBinary: options.format == .binary, columnCount: columns.count)
   }
 
@@ -78,52 +80,45 @@ final class CopyReader {
 
   // MARK: - Bytes
 
-  /// Returns nil at the end of the input.
-  private func peek() throws -> UInt8? {
-    while offset == chunk.count {
-      guard hasMoreChunks, let next = try client.receiveCopyData() else {
-        hasMoreChunks = false
-        return nil
-      }
-      try SQLLimits.checkLength(rowBytes)
-      (chunk, offset) = (next, 0)
+  /// Waits for a byte to read. Returns false at the end of the input.
+  private func awaitInput() throws -> Bool {
+    while offset == chunk.count, hasMoreChunks { try receiveChunk() }
+    return offset < chunk.count
+  }
+
+  /// Replaces the consumed part of `chunk` with the client's next chunk, if there is one.
+  private func receiveChunk() throws {
+    guard let next = try client.receiveCopyData() else {
+      hasMoreChunks = false
+      return
     }
-    return chunk[offset]
+    try SQLLimits.checkLength(rowBytes + chunk.count - offset)
+    chunk = offset == chunk.count ? next : chunk[offset...] + next
+    offset = 0
   }
-
-  private func take() throws -> UInt8? {
-    guard let byte = try peek() else { return nil }
-    (offset, rowBytes) = (offset + 1, rowBytes + 1)
-    return byte
-  }
-
-  private func take(if matches: (UInt8) -> Bool) throws -> UInt8? { try peek().map(matches) == true ? try take() : nil }
 
   // MARK: - Text and CSV
 
+  private static func dialect(of options: CopyOptions) -> CSVDialect {
+    let isCSV = options.format == .csv
+    return CSVDialect(
+      delimiter: options.delimiter,
+      quoting: isCSV ? CSVDialect.Quoting(quote: options.quote, escape: options.escape, start: .anywhere) : nil,
+      backslashEscapes: isCSV ? nil : .postgres, lineBreaks: .any)
+  }
+
   /// Returns nil at the end of the data.
   private func textFields() throws -> [[UInt8]?]? {
-    guard try peek() != nil else { return nil }
-    var (fields, raw, value) = ([[UInt8]?](), [UInt8](), [UInt8]())
+    guard try awaitInput() else { return nil }
+    var fields: [[UInt8]?] = []
+    var raw: [UInt8] = []
     while true {
-      let byte = try take()
-      if let byte, byte != options.delimiter, byte != 10, byte != 13 {
-        raw.append(byte)
-        if options.format == .text, byte.is("\\") {
-          guard let next = try take() else { continue }
-          raw.append(next)
-          value.append(try unescape(next))
-        } else if options.format == .csv, byte == options.quote {
-          try takeQuoted(into: &value)
-        } else {
-          value.append(byte)
-        }
-        continue
-      }
-      let endsRow = byte != options.delimiter
-      if byte == 13 { _ = try take { $0 == 10 } }
+      var value: [UInt8] = []
+      raw.removeAll(keepingCapacity: true)
+      let endsRow = try readField(into: &value, raw: &raw)
       if endsRow, fields.isEmpty, raw == [0x5C, 0x2E] { return nil }
-      let (position, isHeader) = (fields.count, line == 1 && options.hasHeader)
+      let position = fields.count
+      let isHeader = line == 1 && options.hasHeader
       if position < columns.count {
         let isNull = raw == options.null ? !isNeverNull[position] : isNullIfQuoted[position] && value == options.null
         fields.append(isNull ? nil : value)
@@ -131,31 +126,32 @@ final class CopyReader {
         throw Self.badFormat("extra data after last expected column")
       }
       if endsRow { return fields }
-      raw.removeAll(keepingCapacity: true)
-      value = []
     }
   }
 
-  /// Decodes the escape sequence that starts with this byte after a backslash.
-  private func unescape(_ first: UInt8) throws -> UInt8 {
-    let (radix, digitsMax): (UInt8, Int) = first.is("x") ? (16, 2) : (8, first &- 0x30 < 8 ? 2 : 0)
-    var (code, count) = (first.is("x") ? 0 : first &- 0x30, 0)
-    while count < digitsMax, let digit = try take(if: { Hex.value($0) ?? radix < radix }).flatMap(Hex.value) {
-      (code, count) = (code &* radix &+ digit, count + 1)
-    }
-    if count > 0 || radix == 8 && digitsMax > 0 { return code }
-    return Self.controlLetters.firstIndex(of: first).map { UInt8($0 + 8) } ?? first
-  }
-
-  private func takeQuoted(into value: inout [UInt8]) throws {
+  /// Reads a field and its terminator, and returns whether the field is the last of its row.
+  ///
+  /// `raw` is the spelling that is compared with the null string and the end marker. It has only the opening quote of
+  /// a quoted section, and only the first two bytes of a backslash sequence.
+  private func readField(into value: inout [UInt8], raw: inout [UInt8]) throws -> Bool {
     while true {
-      guard let byte = try take() else { throw Self.badFormat("unterminated CSV quoted field") }
-      if byte == options.escape, let next = try take(if: { $0 == options.quote || $0 == options.escape }) {
-        value.append(next)
-      } else if byte == options.quote {
-        return
-      } else {
+      let start = offset
+      let token = chunk.withUnsafeBytes { tokenizer.next(in: $0, at: &offset, isAtEnd: !hasMoreChunks) }
+      rowBytes += offset - start
+      switch token {
+      case .text(let range):
+        value += chunk[range]
+        raw += chunk[range]
+      case .quotedText(let range): value += chunk[range]
+      case .escaped(let byte):
         value.append(byte)
+        raw += chunk[start..<start + 2]
+      case .openingQuote, .unfinishedEscape: raw.append(chunk[start])
+      case .closingQuote: break
+      case .delimiter: return false
+      case .lineBreak, .end: return true
+      case .incomplete: try receiveChunk()
+      case .unclosedQuote: throw Self.badFormat("unterminated CSV quoted field")
       }
     }
   }
@@ -166,7 +162,7 @@ final class CopyReader {
     try SQLLimits.checkLength(count)
     var bytes: [UInt8] = []
     while bytes.count < count {
-      guard try peek() != nil else { throw Self.badFormat("unexpected EOF in COPY data") }
+      guard try awaitInput() else { throw Self.badFormat("unexpected EOF in COPY data") }
       let part = chunk[offset...].prefix(count - bytes.count)
       bytes += part
       (offset, rowBytes) = (offset + part.count, rowBytes + part.count)
@@ -186,7 +182,7 @@ final class CopyReader {
       _ = try number(UInt16.self)
       _ = try take(count: number(UInt32.self))
     }
-    guard try peek() != nil, case let count = try number(Int16.self), count != -1 else { return nil }
+    guard try awaitInput(), case let count = try number(Int16.self), count != -1 else { return nil }
     guard count == columns.count else { throw Self.badFormat("row field count is \(count), expected \(columns.count)") }
     return try columns.map { _ in
       let length = try number(Int32.self)

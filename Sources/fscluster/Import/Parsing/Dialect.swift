@@ -1,3 +1,5 @@
+import FSEncoding
+
 /// The file formats that `fscluster import` reads (Docs/Import-export.md).
 enum FileFormat: String, CaseIterable {
   case csv, ndjson
@@ -57,9 +59,15 @@ struct Dialect: Equatable {
   }
 
   var hasQuotes: Bool { format == .csv || format == .mysqlCSV }
-  var hasBackslashEscapes: Bool { format == .postgresText || format.isMySQL }
-  /// MySQL does not escape carriage returns, so one at the end of a line is data.
-  var acceptsCRLF: Bool { !format.isMySQL }
+
+  /// The rules for the tokenizer. MySQL does not escape carriage returns, so one at the end of a line is data.
+  var lexicalRules: CSVDialect {
+    CSVDialect(
+      delimiter: delimiter,
+      quoting: hasQuotes ? CSVDialect.Quoting(quote: ASCII.quote, escape: ASCII.quote, start: .fieldStart) : nil,
+      backslashEscapes: format.isMySQL ? .mysql : format == .postgresText ? .postgres : nil,
+      lineBreaks: format.isMySQL ? .lineFeed : .lineFeedOrCRLF)
+  }
 }
 
 /// The bytes that have a meaning in the file formats.

@@ -1,0 +1,172 @@
+/// Splits delimited text into tokens, incrementally and without copying or allocating.
+///
+///     a,"b""c"⏎  ─►  text  delimiter  openingQuote  quotedText  quotedText  quotedText  closingQuote  lineBreak
+///
+/// The value of a field is the concatenation of its `text`, `quotedText` and `escaped` tokens. The caller decides what
+/// is null, how many fields a record has, and what may follow a closing quote.
+///
+/// **Invariant.** Where the input is cut into buffers changes only where `text` and `quotedText` are split.
+package struct CSVTokenizer {
+  package enum Token: Equatable, Sendable {
+    /// A range of the buffer that is data, outside quotes.
+    case text(Range<Int>)
+    /// A range of the buffer that is data, inside quotes.
+    case quotedText(Range<Int>)
+    /// The byte that a backslash sequence stands for.
+    case escaped(UInt8)
+    case openingQuote
+    case closingQuote
+    case delimiter
+    case lineBreak
+    /// The next token depends on bytes after the buffer. At most three bytes are left unconsumed, and the next buffer
+    /// must start with them.
+    case incomplete
+    /// The input ends outside quotes.
+    case end
+    /// The input ends inside quotes.
+    case unclosedQuote
+    /// The last byte of the input is a backslash outside quotes.
+    case unfinishedEscape
+  }
+
+  private enum State { case fieldStart, unquoted, quoted }
+
+  private let dialect: CSVDialect
+  private var state = State.fieldStart
+
+  /// Creates a tokenizer at the start of a record.
+  package init(_ dialect: CSVDialect) { self.dialect = dialect }
+
+  /// Returns the token at `offset` and advances `offset` past it. `isAtEnd` says that the input ends with `bytes`.
+  package mutating func next(in bytes: UnsafeRawBufferPointer, at offset: inout Int, isAtEnd: Bool) -> Token {
+    guard offset < bytes.count else {
+      guard isAtEnd else { return .incomplete }
+      return state == .quoted ? .unclosedQuote : .end
+    }
+    var cursor = Cursor(bytes: bytes, offset: offset, isAtEnd: isAtEnd)
+    let token: Token
+    if state == .quoted, let quoting = dialect.quoting {
+      token = quotedToken(&cursor, quoting)
+    } else {
+      token = unquotedToken(&cursor)
+    }
+    switch token {
+    case .incomplete: return token
+    case .delimiter, .lineBreak: state = .fieldStart
+    case .openingQuote: state = .quoted
+    case .closingQuote: state = .unquoted
+    default: if state == .fieldStart { state = .unquoted }
+    }
+    offset = cursor.offset
+    return token
+  }
+
+  private func unquotedToken(_ cursor: inout Cursor) -> Token {
+    let start = cursor.offset
+    let byte = cursor.takeByte()
+    if byte == dialect.delimiter { return .delimiter }
+    if byte == lineFeed { return .lineBreak }
+    if byte == carriageReturn, dialect.lineBreaks != .lineFeed {
+      if cursor.needsInput { return .incomplete }
+      if cursor.take(lineFeed) || dialect.lineBreaks == .any { return .lineBreak }
+    }
+    if byte == backslash, let escapes = dialect.backslashEscapes { return cursor.takeEscape(escapes) }
+    // A search for a byte that has no meaning in this dialect is replaced by a second search for the line feed.
+    var quote = lineFeed
+    if let quoting = dialect.quoting, quoting.start == .anywhere || state == .fieldStart {
+      if byte == quoting.quote { return .openingQuote }
+      if quoting.start == .anywhere { quote = quoting.quote }
+    }
+    let delimiter = dialect.delimiter
+    let escape = dialect.backslashEscapes == nil ? lineFeed : backslash
+    cursor.skip { block in
+      let breaks = lanes(block, lineFeed) .| lanes(block, carriageReturn)
+      return breaks .| lanes(block, delimiter) .| lanes(block, quote) .| lanes(block, escape)
+    }
+    return .text(start..<cursor.offset)
+  }
+
+  private func quotedToken(_ cursor: inout Cursor, _ quoting: CSVDialect.Quoting) -> Token {
+    let start = cursor.offset
+    let byte = cursor.takeByte()
+    if byte == quoting.escape {
+      if cursor.needsInput { return .incomplete }
+      if cursor.take(quoting.quote) || cursor.take(quoting.escape) { return .quotedText(start + 1..<cursor.offset) }
+    }
+    if byte == quoting.quote { return .closingQuote }
+    if byte == backslash, let escapes = dialect.backslashEscapes {
+      let token = cursor.takeEscape(escapes)
+      return token == .unfinishedEscape ? .unclosedQuote : token
+    }
+    let escape = dialect.backslashEscapes == nil ? quoting.quote : backslash
+    cursor.skip { lanes($0, quoting.quote) .| lanes($0, quoting.escape) .| lanes($0, escape) }
+    return .quotedText(start..<cursor.offset)
+  }
+}
+
+private var lineFeed: UInt8 { 0x0A }
+private var carriageReturn: UInt8 { 0x0D }
+private var backslash: UInt8 { 0x5C }
+
+/// Marks the lanes of `block` that hold `byte`.
+@inline(__always) private func lanes(_ block: SIMD16<UInt8>, _ byte: UInt8) -> SIMDMask<SIMD16<Int8>> {
+  block .== SIMD16(repeating: byte)
+}
+
+/// A position in the buffer of one call of the tokenizer.
+private struct Cursor {
+  let bytes: UnsafeRawBufferPointer
+  var offset: Int
+  let isAtEnd: Bool
+
+  /// Whether the next byte has yet to arrive.
+  var needsInput: Bool { offset == bytes.count && !isAtEnd }
+
+  mutating func takeByte() -> UInt8 {
+    offset += 1
+    return bytes[offset - 1]
+  }
+
+  mutating func take(_ byte: UInt8) -> Bool {
+    guard offset < bytes.count, bytes[offset] == byte else { return false }
+    offset += 1
+    return true
+  }
+
+  @inline(__always) mutating func skip(until matches: (SIMD16<UInt8>) -> SIMDMask<SIMD16<Int8>>) {
+    offset = bytes.firstOffset(from: offset, to: bytes.count, where: matches)
+  }
+
+  /// Decodes what follows a backslash.
+  mutating func takeEscape(_ escapes: CSVDialect.BackslashEscapes) -> CSVTokenizer.Token {
+    guard offset < bytes.count else { return isAtEnd ? .unfinishedEscape : .incomplete }
+    let byte = takeByte()
+    switch (Unicode.Scalar(byte), escapes) {
+    case ("b", _): return .escaped(0x08)
+    case ("t", _): return .escaped(0x09)
+    case ("n", _): return .escaped(lineFeed)
+    case ("r", _): return .escaped(carriageReturn)
+    case ("0", .mysql): return .escaped(0)
+    case ("Z", .mysql): return .escaped(0x1A)
+    case ("f", .postgres): return .escaped(0x0C)
+    case ("v", .postgres): return .escaped(0x0B)
+    case ("0"..."7", .postgres):
+      offset -= 1
+      return takeNumber(radix: 8, digitsMax: 3, otherwise: byte)
+    case ("x", .postgres): return takeNumber(radix: 16, digitsMax: 2, otherwise: byte)
+    default: return .escaped(byte)
+    }
+  }
+
+  /// Decodes a byte from its digits, modulo 256. Without any digit, the byte is `letter`.
+  private mutating func takeNumber(radix: UInt8, digitsMax: Int, otherwise letter: UInt8) -> CSVTokenizer.Token {
+    var value: UInt8?
+    for _ in 0..<digitsMax {
+      if needsInput { return .incomplete }
+      guard offset < bytes.count, let digit = Hex.value(bytes[offset]), digit < radix else { break }
+      value = (value ?? 0) &* radix &+ digit
+      offset += 1
+    }
+    return .escaped(value ?? letter)
+  }
+}
