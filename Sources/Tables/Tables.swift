@@ -20,7 +20,7 @@
 // Reads are similar: `ReadWriter` encodes a request, and `ShardMachine.read` returns the rows. Typed requests
 // (`Typed/`) arrive with encoded keys and rows, and get binary rows back instead of JSON.
 //
-// # Components, from the bottom up
+// # Concepts, from the bottom up
 //
 // - *Catalog*: the tables of a shard. The first shard holds the system tables. (`Catalog/`)
 // - *Shared shard*: a shard that holds the tables of a colocation group, and their definitions. Every other user shard
@@ -35,6 +35,28 @@
 // - *Staged batch*: a batch that is too large for one command, divided into parts. (`Batches/`)
 //
 // Docs/Formats-tables.md documents the byte layouts, and golden tests fail when they change.
+//
+// # Components
+//
+// `ShardMachine` dispatches a command and commits its changes. A component never sees the machine. It stages commands
+// through a `StagingArea`, or reads through a `ShardView`. Its state is the entries of its kinds in the tree, and its
+// part of the totals or the catalog.
+//
+//     folder         stages commands                                 reads
+//     Apply          RowOperations
+//     Reads                                                          RowReader
+//     Catalog        TableCommands, MembershipCommands, SystemRows
+//     MVCC           VersionWriter, HistoryCollector, PinCommands    Snapshot
+//     Idempotency    IdempotentWrites                                IdempotencyReader
+//     Batches        StagedBatchCommands
+//     Transactions   TransactionCommands, TransactionEntryWriter     TransactionReader, TransactionLookup
+//     TableLocks     TableLockCommands                               TableLockLookup
+//     Pushdown                                                       ScanEvaluator
+//     Changes        ChangeCapture, SubscriptionCommands             ChangeIndexReader
+//     Shards         JobCommands, SpanCommands                       MergeChunkReader
+//     Colocation     SharedTableCommands
+//     Datacenters    LinkCommands, ReplicatedRowWriter
+//     Upgrades       UpgradeCommands
 //
 // # Invariants
 //

@@ -254,7 +254,7 @@ final class ShardLifecycle {
   func applySplit(_ parent: Replica, _ command: UnsafeRawBufferPointer, _ version: Timestamp) throws(PrepareFailure)
     -> Bool
   {
-    let cut = parent.apply.cut ?? ShardSplitter(command, of: parent.machine)
+    let cut = parent.apply.cut ?? parent.machine.splitter(for: command)
     if replicaSet.wasNeverCreated(cut.child, namedIn: Generation(of: version)) { return true }
     let child = replicaSet.replica(cut.child)
     let catalog = lane.catalog
@@ -272,14 +272,14 @@ final class ShardLifecycle {
       cut.fillsChild = false
     }
     parent.apply.cut = cut
-    guard try cut.step(store) else {
+    guard try parent.machine.step(cut, store: store) else {
       applier.exhaustBudget()
       return false
     }
     parent.apply.cut = nil
     parent.place.sample = nil
     parent.place.load /= 2
-    guard let child, let machine = cut.childMachine else { return true }
+    guard let child, let machine = parent.machine.makeChild(of: cut) else { return true }
     var record = child.record
     (record.totals, record.latestVersion, record.isPlaceholder) = (machine.totals, version, false)
     if child.receiving.hasIncoming { child.receiving.abort() }

@@ -194,16 +194,19 @@ final class ReplicaSet {
   private func prefetchQueued(applying: Bool) {
     prefetchQueued(.first, applying) { replica in
       prefetch(object: replica.raft, bytes: 768)
-      prefetch(object: replica.machine, bytes: 256)
+      prefetch(object: replica.machine, bytes: 128)
       prefetch(list: &replica.apply.committed)
       prefetch(list: &replica.proposals.unstamped)
       prefetch(list: &replica.proposals.appended)
     }
     prefetchQueued(.second, applying) { replica in
       replica.raft.prefetchLists()
+      replica.machine.prefetchState()
+    }
+    prefetchQueued(.third, applying) { replica in
+      replica.raft.prefetchInflight()
       if applying { replica.machine.prefetchTable() }
     }
-    prefetchQueued(.third, applying) { $0.raft.prefetchInflight() }
     prefetchQueue.removeAll(keepingCapacity: true)
   }
 

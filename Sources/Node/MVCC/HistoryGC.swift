@@ -4,7 +4,7 @@ import FSRaft
 import FSTables
 
 // Pinned snapshots (`/v1/snapshots`) are timestamps whose versions are retained on request, each with an owner and an
-// age. They cover all tables, and the system shard stores the list (`Tables/MVCC/ShardMachine+Pins.swift`):
+// age. They cover all tables, and the system shard stores the list (`Tables/MVCC/PinCommands.swift`):
 //
 //     request ─► every user shard holds, retaining replaced versions from now on ─► pin at a later timestamp
 //

@@ -65,7 +65,7 @@ extension ShardMachine {
     var reader = ByteReader(IdempotentWriteView(command)?.write ?? command)
     var (patched, captured) = (0, 0)
     func capture(_ key: UnsafeRawBufferPointer) {
-      guard totals.changes.isCapturing else { return }
+      guard state.totals.changes.isCapturing else { return }
       captured += assumesLargest ? valueCount(key, store) : (try? store.valueCountToWrite(shard, key)) ?? 0
     }
     do throws(DecodeError) {
@@ -81,7 +81,7 @@ extension ShardMachine {
         if view.kind != .check { capture(view.stateKey) }
       }
     } catch {}
-    return (totals.changes.isCapturing ? 2 : 1) * patched + min(captured, TableLimits.partRowBytesMax)
+    return (state.totals.changes.isCapturing ? 2 : 1) * patched + min(captured, TableLimits.partRowBytesMax)
   }
 
   private func valueCount(_ key: UnsafeRawBufferPointer, _ store: Store) -> Int {

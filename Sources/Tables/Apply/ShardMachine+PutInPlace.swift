@@ -20,7 +20,7 @@ extension ShardMachine {
     _ command: UnsafeRawBufferPointer, _ version: Timestamp, _ store: Store, _ ahead: LeafHint
   ) throws(PrepareFailure) -> CommandResult? {
     guard let view = OperationView(single: command), view.kind == .put, isValid(view),
-      totals.transactions.participants == 0, !totals.changes.isCapturing
+      state.totals.transactions.participants == 0, !state.totals.changes.isCapturing
     else { return nil }
     let place: LeafPosition?
     do throws(PageMissing) { place = try store.fastPathPosition(shard, view.stateKey, ahead: ahead) } catch {
@@ -30,7 +30,7 @@ extension ShardMachine {
       case let old = value.map({ entryHash(key: view.stateKey, value: $0) }),
       let target = store.open(place, view.stateKey, valueCount: StoredValue.headerBytes + view.body.count)
     else { return nil }
-    let isRetained = old != nil && totals.history.isRetained
+    let isRetained = old != nil && state.totals.history.isRetained
     // Opening an existing row has not changed it, so the slow path can still take over.
     if isRetained, !retainInPlace(UnsafeRawBufferPointer(target), until: version, store) { return nil }
     StoredValue.write(version, previous: isRetained ? 0 : StoredValue.noPrevious, view.body, to: target)
@@ -62,10 +62,10 @@ extension ShardMachine {
   }
 
   private func cachedTable(_ id: TableID) -> CachedTable? {
-    if let cached, cached.id == id, cached.generation == catalog.generation { return cached }
-    guard let table = catalog.table(id), !table.id.isSystem else { return nil }
+    if let cached, cached.id == id, cached.generation == state.catalog.generation { return cached }
+    guard let table = state.catalog.table(id), !table.id.isSystem else { return nil }
     cached = CachedTable(
-      generation: catalog.generation, id: id, schema: table.schema, table: Unmanaged.passUnretained(table))
+      generation: state.catalog.generation, id: id, schema: table.schema, table: Unmanaged.passUnretained(table))
     return cached
   }
 

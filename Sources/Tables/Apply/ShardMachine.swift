@@ -11,26 +11,35 @@ import FSStore
 ///
 /// The operations of a batch are staged in order, and each sees the changes of those before it. Most single-row puts
 /// skip staging and preparation (`putInPlace`).
+///
+/// The machine dispatches and commits. Each feature is a component in its own folder, which stages a command through a
+/// `StagingArea` or executes a read through a `ShardView`. Tables.swift lists them.
 package final class ShardMachine {
   package let shard: ShardID
-  /// The shard's tables as of the last applied command.
-  @exclusivity(unchecked) package private(set) var catalog: Catalog
-  @exclusivity(unchecked) package private(set) var totals: ShardTotals
-  @exclusivity(unchecked) package private(set) var span = ShardSpan()
-  /// Whether this is the shard of a colocation group. A table that it lacks may be in another shard.
-  package let isShared: Bool
-  /// Incremented by every command that changes the tree.
-  @exclusivity(unchecked) package private(set) var changes: UInt64 = 0
-  /// Non-nil while parts of the tree may be ahead of the commands being applied.
-  @exclusivity(unchecked) package var replay: Replay?
+  let state: AppliedState
   /// Whether the oracle has marked the entry of the next command. The caller sets it for each entry.
   @exclusivity(unchecked) package var isFenced = false
   /// The newest cluster version that the system shard's machine supports. Later commands are unknown to it.
   @exclusivity(unchecked) package private(set) var newestVersion = VersionRange.release.newest
-  var isReplaying: Bool { replay != nil }
   let buffers: StagingBuffers
   @exclusivity(unchecked) var cached: CachedTable?
   @exclusivity(unchecked) var changeTimes: ChangeTimes?
+
+  /// The shard's tables as of the last applied command.
+  package var catalog: Catalog { state.catalog }
+  package var totals: ShardTotals { state.totals }
+  package var span: ShardSpan { state.span }
+  /// Whether this is the shard of a colocation group. A table that it lacks may be in another shard.
+  package var isShared: Bool { state.isShared }
+  /// Whether this is a user shard that no longer accepts commands.
+  package var isClosed: Bool { state.isClosed }
+  /// Incremented by every command that changes the tree.
+  package var changes: UInt64 { state.changes }
+  /// Non-nil while parts of the tree may be ahead of the commands being applied.
+  package var replay: Replay? {
+    get { state.replay }
+    set { state.replay = newValue }
+  }
 
   /// Creates the system shard's machine. `totals` are those saved with the applied index. Call `restore` before any
   /// other method.
@@ -39,8 +48,7 @@ package final class ShardMachine {
   ) {
     self.newestVersion = newestVersion
     self.shard = shard
-    self.totals = totals
-    (catalog, isShared) = (Catalog(), false)
+    state = AppliedState(shard: shard, catalog: Catalog(), totals: totals, span: ShardSpan(), isShared: false)
     buffers = StagingBuffers()
   }
 
@@ -51,26 +59,25 @@ package final class ShardMachine {
     _ table: Table?, shard: ShardID, totals: ShardTotals = ShardTotals(), span: ShardSpan = ShardSpan(),
     beside neighbour: ShardMachine? = nil
   ) {
-    self.span = span
     self.shard = shard
-    self.totals = totals
-    catalog = Catalog(only: table)
-    isShared = table?.description.isParent ?? (totals.tables.lastDefined != nil)
+    state = AppliedState(
+      shard: shard, catalog: Catalog(only: table), totals: totals, span: span,
+      isShared: table?.description.isParent ?? (totals.tables.lastDefined != nil))
     buffers = neighbour?.buffers ?? StagingBuffers()
   }
 
   /// Frees the staging buffers, which the next command would otherwise reuse.
   package func releaseBuffers() { if !buffers.staging.isNew { buffers.staging = Staging() } }
 
-  /// Prefetches the table of the last command into the CPU cache.
+  /// Prefetches the applied state into the CPU cache.
+  package func prefetchState() { prefetch(object: state, bytes: 256) }
+
+  /// Prefetches the table of the last command into the CPU cache. It reads the applied state.
   package func prefetchTable() {
-    catalog.prefetchParts()
+    state.catalog.prefetchParts()
     // The table may have been freed, so use only its address.
     if let cached { prefetch(cached.table.toOpaque(), bytes: 192) }
   }
-
-  /// Whether this is a user shard that no longer accepts commands.
-  package var isClosed: Bool { catalog.hasNoTables }
 
   /// Loads the catalog from the tree. Throws if a page is missing; load the page and retry.
   package func restore(_ store: Store) throws(PageMissing) { try restore(store, from: shard) }
@@ -78,10 +85,10 @@ package final class ShardMachine {
   /// Loads the catalog from the tree of `source`, which is about to replace this shard's tree.
   package func restore(_ store: Store, from source: ShardID) throws(PageMissing) {
     changeTimes = nil
-    if catalog.isSystemCatalog {
-      catalog = try loadCatalog(source, store)
-    } else if totals.tables.entries > 0, !isClosed {
-      try catalog.loadDefinitions(source, store)
+    if state.catalog.isSystemCatalog {
+      state.catalog = try loadCatalog(source, store)
+    } else if state.totals.tables.entries > 0, !isClosed {
+      try state.catalog.loadDefinitions(source, store)
     }
   }
 
@@ -94,11 +101,11 @@ package final class ShardMachine {
     _ command: UnsafeRawBufferPointer, version: Timestamp, store: Store, ahead: LeafHint = .none
   ) throws(PrepareFailure) -> CommandResult {
     precondition(version > .zero, "version 0 is reserved for a missing row")
-    if isShared || !span.isPristine, belongsToAnotherShard(command) { return .wrongShard }
-    if isFenced, writesRows(command) { return .fenced }
-    if !isReplaying, let reply = try putInPlace(command, version, store, ahead) { return reply }
-    return try staged(store) { () throws(PrepareFailure) in
-      let result = try decide(command, version, store)
+    if state.isShared || !state.span.isPristine, belongsToAnotherShard(command) { return .wrongShard }
+    if isFenced, LinkCommands.writesRows(command) { return .fenced }
+    if !state.isReplaying, let reply = try putInPlace(command, version, store, ahead) { return reply }
+    return try staged(store) { (area) throws(PrepareFailure) in
+      let result = try decide(command, version, area)
       if let changeTimes { noteStagedChanges(in: changeTimes, at: version) }
       return result
     }
@@ -110,26 +117,86 @@ package final class ShardMachine {
     #if PLANTED_BUGS
       if PlantedBug.spanIgnored.isPlanted { return false }
     #endif
-    return OperationView(first: IdempotentWriteView(command)?.write ?? command).map { !owns($0) } ?? false
+    return OperationView(first: IdempotentWriteView(command)?.write ?? command).map { !state.owns($0) } ?? false
   }
 
-  func owns(_ view: OperationView) -> Bool { span.holds(view.key) && (!isShared || catalog.table(view.table) != nil) }
+  /// Completes a command to which `apply` replied `.definitionPending`. Throws like `apply`.
+  package func define(_ command: UnsafeRawBufferPointer, store: Store) throws(PrepareFailure) {
+    var reader = ByteReader(command, offset: 2)
+    guard case .define(let description)? = try? SharedTableCommand(from: &reader) else {
+      preconditionFailure("only a define command leaves a definition pending")
+    }
+    guard !state.hasDefined(description.id) else { return }
+    try staged(store) { (area) throws(PrepareFailure) in try SharedTableCommands(area: area).define(description) }
+  }
 
-  /// Updates the state after a split or a detach has moved rows out of the tree.
-  func shrink(to rest: ShardSpan, _ totals: ShardTotals, without table: TableID?) {
-    (span, self.totals, changeTimes) = (rest, totals, nil)
-    changes += 1
+  /// The first state key of the idempotency entries.
+  package static let firstRecordKey = [IdempotencyRecord.rowRecordKind]
+
+  /// Sets a row or an idempotency entry to the value that another replica has; nil deletes it. Other kinds of entry are
+  /// ignored.
+  package func adopt(key: [UInt8], value: [UInt8]?, store: Store) throws(PrepareFailure) {
+    guard !key.isEmpty else { return }
+    changeTimes = nil
+    try staged(store) { (area) throws(PrepareFailure) in
+      let old = try area.entry(key)
+      guard old?.value != value, let bytes = value ?? old?.value else { return }
+      if key[0] == StateKey.rowKind { return try adoptRow(key, value, old: old?.hash, area) }
+      guard key.withBytes({ key in bytes.withBytes { IdempotencyRecord.isEntry(key, $0) } }) else { return }
+      let entry = TreeEntry(key: key, value: bytes)
+      let idempotency = IdempotentWrites(area: area)
+      if value == nil { try idempotency.forget(entry) } else { try idempotency.remember(entry, inPlaceOf: old) }
+    }
+  }
+
+  private func adoptRow(_ key: [UInt8], _ value: [UInt8]?, old: UInt64?, _ area: StagingArea) throws(PrepareFailure) {
+    try key.withBytes { (key) throws(PrepareFailure) in
+      if let value {
+        let start = buffers.staging.appendRawValue { $0.append(contentsOf: value) }
+        try area.put(key, valueStart: start, old: old)
+      } else if let old {
+        try area.delete(key, old: old)
+      }
+    }
+  }
+
+  // MARK: Splits
+
+  /// Returns the splitter for a command to which `apply` replied `.splitPending`.
+  package func splitter(for command: UnsafeRawBufferPointer) -> ShardSplitter { ShardSplitter(command, of: state) }
+
+  /// Does a bounded amount of a split's work and returns true once the split is applied. Throws like `apply`, in which
+  /// case the caller retries.
+  package func step(_ splitter: ShardSplitter, store: Store) throws(PrepareFailure) -> Bool {
+    guard let rest = try splitter.step(store) else { return false }
+    state.span = rest.span
+    state.totals = rest.totals
+    state.changes += 1
+    changeTimes = nil
     #if PLANTED_BUGS
-      if PlantedBug.detachedTableServed.isPlanted { return }
+      if PlantedBug.detachedTableServed.isPlanted { return true }
     #endif
-    if let table { catalog.remove(table) }
+    if let table = rest.detachedTable { state.catalog.remove(table) }
+    return true
   }
+
+  /// Creates the machine of the shard that a split has filled. Returns nil before the split is applied, or if the rows
+  /// were discarded.
+  package func makeChild(of splitter: ShardSplitter) -> ShardMachine? {
+    splitter.filledChild.map {
+      ShardMachine($0.table, shard: splitter.child, totals: $0.totals, span: $0.span, beside: self)
+    }
+  }
+
+  // MARK: Staging
 
   /// Runs both passes, with `body` as the staging pass.
-  @inline(__always) func staged<T>(_ store: Store, _ body: () throws(PrepareFailure) -> T) throws(PrepareFailure) -> T {
-    buffers.staging.begin(totals)
+  @inline(__always) private func staged<T>(_ store: Store, _ body: (StagingArea) throws(PrepareFailure) -> T)
+    throws(PrepareFailure) -> T
+  {
+    buffers.staging.begin(state.totals)
     do throws(PrepareFailure) {
-      let reply = try body()
+      let reply = try body(StagingArea(state: state, store: store, buffers: buffers))
       commit(store)
       return reply
     } catch {
@@ -138,44 +205,47 @@ package final class ShardMachine {
     }
   }
 
-  func decide(
-    _ command: UnsafeRawBufferPointer, _ version: Timestamp, _ store: Store
+  /// Has the component that owns the command stage it.
+  private func decide(
+    _ command: UnsafeRawBufferPointer, _ version: Timestamp, _ area: StagingArea
   ) throws(PrepareFailure) -> CommandResult {
     var reader = ByteReader(command)
     guard let kind = commandKind(&reader) else { return command.count < 2 ? .malformed : .unknownCommand }
     switch kind {
-    case .operation: return try operation(&reader, version, store)
-    case .batch: return try batch(&reader, version, store)
-    case .stagePart: return try stagePart(&reader, version, store)
-    case .checkPart: return try checkPart(&reader, version, store)
-    case .concludeBatch: return try concludeBatch(version, store)
-    case .writePart: return try writePart(&reader, version, store)
-    case .createTable: return try createTable(&reader, version, store)
-    case .dropTable: return try dropTable(&reader, version, store)
-    case .removeTable: return try removeTable(&reader, version, store)
+    case .operation: return try RowOperations(area: area).operation(&reader, version)
+    case .batch: return try RowOperations(area: area).batch(&reader, version)
+    case .stagePart: return try StagedBatchCommands(area: area).stagePart(&reader, version)
+    case .checkPart: return try StagedBatchCommands(area: area).checkPart(&reader, version)
+    case .concludeBatch: return try StagedBatchCommands(area: area).concludeBatch(version)
+    case .writePart: return try StagedBatchCommands(area: area).writePart(&reader, version)
+    case .createTable: return try TableCommands(area: area).createTable(&reader, version)
+    case .dropTable: return try TableCommands(area: area).dropTable(&reader, version)
+    case .removeTable: return try TableCommands(area: area).removeTable(&reader, version)
     case .idempotent:
       guard let view = IdempotentWriteView(command) else { return .malformed }
-      return try idempotent(view, version, store)
-    case .expire: return try expire(&reader, store)
-    case .job: return try setJob(&reader, version, store)
-    case .splitOrMerge: return try splitOrMerge(&reader, store)
-    case .close: return try close(reader, store)
-    case .hold: return hold(&reader, version)
-    case .revoke: return try revoke(&reader, version, store)
-    case .advance: return try advance(&reader, version, store)
-    case .setNode: return try setNode(&reader, version, store)
-    case .join: return try join(&reader, version, store)
-    case .pin: return try pin(&reader, version, store)
-    case .renew: return try renew(&reader, version, store)
-    case .release: return try release(&reader, version, store)
-    case .transaction: return try transaction(&reader, version, store)
-    case .expireRecords: return try expireRecords(&reader, store)
-    case .sharedTable: return try sharedTable(&reader, store)
-    case .capture: return try setCapture(&reader, version, store)
-    case .subscription: return try subscription(&reader, version, store)
-    case .upgrade: return try upgrade(&reader, version, store)
-    case .markTime: return try markTime(&reader, version, store)
-    case .link: return try link(&reader, version, store)
+      return try IdempotentWrites(area: area).idempotent(view, version) { () throws(PrepareFailure) in
+        try decide(view.write, version, area)
+      }
+    case .expire: return try IdempotentWrites(area: area).expire(&reader)
+    case .job: return try JobCommands(area: area).setJob(&reader, version)
+    case .splitOrMerge: return try SpanCommands(area: area).splitOrMerge(&reader)
+    case .close: return try TableCommands(area: area).close(reader)
+    case .hold: return PinCommands(area: area).hold(&reader, version)
+    case .revoke: return try MembershipCommands(area: area).revoke(&reader, version)
+    case .advance: return try HistoryCollector(area: area).advance(&reader, version)
+    case .setNode: return try MembershipCommands(area: area).setNode(&reader, version)
+    case .join: return try MembershipCommands(area: area).join(&reader, version)
+    case .pin: return try PinCommands(area: area).pin(&reader, version)
+    case .renew: return try PinCommands(area: area).renew(&reader, version)
+    case .release: return try PinCommands(area: area).release(&reader, version)
+    case .transaction: return try TransactionCommands(area: area, isFenced: isFenced).transaction(&reader, version)
+    case .expireRecords: return try TransactionEntryWriter(area: area).expireRecords(&reader)
+    case .sharedTable: return try SharedTableCommands(area: area).sharedTable(&reader)
+    case .capture: return try ChangeCapture(area: area).setCapture(&reader, version)
+    case .subscription: return try SubscriptionCommands(area: area).subscription(&reader, version)
+    case .upgrade: return try UpgradeCommands(area: area, newestVersion: newestVersion).upgrade(&reader, version)
+    case .markTime: return try ChangeCapture(area: area).markTime(&reader, version)
+    case .link: return try LinkCommands(area: area).link(&reader, version)
     }
   }
 
@@ -187,34 +257,66 @@ package final class ShardMachine {
     } catch { return nil }
   }
 
-  /// Updates the totals after a put. `old` is nil for a new row.
-  func count(old: UInt64?, new: UInt64) {
-    totals.stateHash &+= new
-    if let old { totals.stateHash &-= old } else { totals.rows += 1 }
-    changes += 1
-  }
-
-  /// Updates the totals after a version was added to the history.
-  func countRetained(_ hash: UInt64, bytes: Int) {
-    totals.stateHash &+= hash
-    totals.history.count(hash, bytes: bytes)
+  @inline(never) private func noteStagedChanges(in times: ChangeTimes, at version: Timestamp) {
+    if buffers.staging.ranges.contains(where: \.isRows) { changeTimes = nil }
+    times.noteStagedRows(in: buffers, at: version)
   }
 
   // MARK: Commit
 
+  /// Updates the totals after a put. `old` is nil for a new row.
+  func count(old: UInt64?, new: UInt64) {
+    state.totals.stateHash &+= new
+    if let old { state.totals.stateHash &-= old } else { state.totals.rows += 1 }
+    state.changes += 1
+  }
+
+  /// Updates the totals after a version was added to the history.
+  func countRetained(_ hash: UInt64, bytes: Int) {
+    state.totals.stateHash &+= hash
+    state.totals.history.count(hash, bytes: bytes)
+  }
+
   private func commit(_ store: Store) {
-    buffers.staging.applyChanges(shard, store, &totals)
-    if !buffers.staging.steps.isEmpty || !buffers.staging.ranges.isEmpty { changes += 1 }
+    buffers.staging.applyChanges(shard, store, &state.totals)
+    if !buffers.staging.steps.isEmpty || !buffers.staging.ranges.isEmpty { state.changes += 1 }
     if buffers.staging.isStoreTouched { store.endWrite() }
     for change in buffers.staging.catalogChanges {
       switch change {
-      case .spanSet(let next): (span, changeTimes) = (next, nil)
-      case .tableTotalsSet(let next): totals.tables = next
-      case .changeTotalsSet(let next): totals.changes = next
-      default: catalog.take(change)
+      case .spanSet(let next):
+        state.span = next
+        changeTimes = nil
+      case .tableTotalsSet(let next): state.totals.tables = next
+      case .changeTotalsSet(let next): state.totals.changes = next
+      default: state.catalog.take(change)
       }
     }
-    totals.changes.bytes &+= UInt64(truncatingIfNeeded: buffers.staging.changeBytes)
+    state.totals.changes.bytes &+= UInt64(truncatingIfNeeded: buffers.staging.changeBytes)
+  }
+}
+
+/// The part of a shard's replicated state that is kept in memory, as of the last applied command. Components read it, and
+/// only `ShardMachine` changes it.
+final class AppliedState {
+  let shard: ShardID
+  /// Whether this is the shard of a colocation group.
+  let isShared: Bool
+  @exclusivity(unchecked) fileprivate(set) var catalog: Catalog
+  @exclusivity(unchecked) fileprivate(set) var totals: ShardTotals
+  @exclusivity(unchecked) fileprivate(set) var span: ShardSpan
+  /// Incremented by every command that changes the tree.
+  @exclusivity(unchecked) fileprivate(set) var changes: UInt64 = 0
+  /// Non-nil while parts of the tree may be ahead of the commands being applied.
+  @exclusivity(unchecked) fileprivate(set) var replay: Replay?
+
+  var isReplaying: Bool { replay != nil }
+
+  fileprivate init(shard: ShardID, catalog: Catalog, totals: ShardTotals, span: ShardSpan, isShared: Bool) {
+    self.shard = shard
+    self.catalog = catalog
+    self.totals = totals
+    self.span = span
+    self.isShared = isShared
   }
 }
 

@@ -1,6 +1,5 @@
 import FSPrimitives
 import FSSchema
-import FSStore
 
 /// Records which node used a join token. It is a row of `fs_joins`. Records are never deleted, but each belongs to a
 /// new node, so there are at most `TableLimits.nodesMax`.
@@ -33,25 +32,5 @@ package struct JoinRecord: Hashable, Sendable {
     else { return nil }
     self.init(token: token, node: NodeID(node), incarnation: incarnation, publicKey: publicKey)
     guard isWellFormed else { return nil }
-  }
-}
-
-extension ShardMachine {
-  /// Consumes a join token and records its node, atomically.
-  func join(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult {
-    guard catalog.isSystemCatalog, let node = try? NodeRecord(command: &reader), !node.isRemoved,
-      let token = try? reader.readText(limit: JoinRecord.textBytesMax),
-      let publicKey = try? reader.readText(limit: JoinRecord.textBytesMax), reader.isAtEnd,
-      case let join = JoinRecord(token: token, node: node.node, incarnation: node.incarnation, publicKey: publicKey),
-      join.isWellFormed
-    else { return .malformed }
-    guard catalog.join(token) == nil, catalog.node(node.node) == nil,
-      !catalog.nodes.contains(where: { !$0.isRemoved && $0.address == node.address })
-    else { return .joinRejected }
-    guard catalog.nodes.count < TableLimits.nodesMax else { return .tooManyNodes }
-    try stagePut(SystemTables.nodes, node.key, node.row, version, store)
-    try stagePut(SystemTables.joins, join.key, join.row, version, store)
-    buffers.staging.catalogChanges += [.nodeSet(node), .joined(join)]
-    return .nodeSet
   }
 }

@@ -75,8 +75,8 @@ extension Catalog {
   /// Adds the definitions in a user shard's tree. Throws, and changes nothing, if a page has to be loaded first.
   mutating func loadDefinitions(_ shard: ShardID, _ store: Store) throws(PageMissing) {
     // Every missing page restarts this function, so parse nothing until all entries have been read.
-    var stored: [ShardMachine.Entry] = []
-    let cursor = try store.cursor(shard)
+    var stored: [TreeEntry] = []
+    let cursor = try TreeCursor(shard, store)
     var isOn = try cursor.seek(atOrAfter: [TableKey.kind])
     while isOn, try cursor.key()[0] == TableKey.kind {
       stored.append(.init(key: Array(try cursor.key()), value: Array(try cursor.value())))

@@ -70,7 +70,7 @@ struct IdempotencyRecord {
   }
 }
 
-extension ShardMachine.Entry {
+extension TreeEntry {
   /// The expiry time of a record or a staged batch part. Both values begin with `until` and `version`.
   var until: UInt64 { value.withBytes { $0.littleEndian(0) } }
 

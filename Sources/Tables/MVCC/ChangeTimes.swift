@@ -28,22 +28,14 @@ final class ChangeTimes {
     if let latest, latest.table != table { others[latest.table] = latest.timestamp }
     latest = (table, timestamp)
   }
-}
 
-extension ShardMachine {
-  /// Starts to keep `changeTimes`, unless it already does. No row may be newer than `timestamp`.
-  package func trackChanges(after timestamp: Timestamp) {
-    if changeTimes?.isOverfull ?? true { changeTimes = ChangeTimes(since: timestamp) }
-  }
-
-  /// Notes the changes that are staged.
-  @inline(never) func noteStagedChanges(in times: ChangeTimes, at version: Timestamp) {
-    if buffers.staging.ranges.contains(where: \.isRows) { changeTimes = nil }
+  /// Notes the rows that the command `version` has staged one by one.
+  func noteStagedRows(in buffers: StagingBuffers, at version: Timestamp) {
     for step in buffers.staging.steps where step.isRow {
       #if PLANTED_BUGS
         if PlantedBug.deletionKeepsCache.isPlanted, step.value == nil { continue }
       #endif
-      times.note(TableID(buffers.staging.bytes.withBytes { $0.bigEndian(step.key.lowerBound + 1) }), changedAt: version)
+      note(TableID(buffers.staging.bytes.withBytes { $0.bigEndian(step.key.lowerBound + 1) }), changedAt: version)
     }
   }
 }

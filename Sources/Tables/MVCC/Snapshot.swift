@@ -28,13 +28,15 @@ struct Snapshot {
 
   /// Follows a version chain back to the value that is visible in this snapshot.
   private func older(_ from: Timestamp, _ ordinal: UInt16) throws(PageMissing) -> UnsafeRawBufferPointer? {
-    var (above, previous) = (from, ordinal)
+    var above = from
+    var previous = ordinal
     while previous != StoredValue.noPrevious {
       let key = HistoryKey.retained(above, previous)
       let retained = try key.withBytes { (key) throws(PageMissing) in try store.get(shard, key) }
       guard let retained else { preconditionFailure("a version chain must be complete above the horizon") }
       if StoredValue.version(retained) <= version { return retained }
-      (above, previous) = (StoredValue.version(retained), StoredValue.previous(retained))
+      above = StoredValue.version(retained)
+      previous = StoredValue.previous(retained)
     }
     return nil
   }
@@ -51,8 +53,42 @@ struct Snapshot {
     let key = try cursor.key()
     guard key.count == from.count, from.withBytes({ key.part(0, key.count - 8).equals($0.part(0, key.count - 8)) })
     else { return nil }
-    let (ended, value) = (Timestamp(key.bigEndian(key.count - 8)), try cursor.value())
+    let ended = Timestamp(key.bigEndian(key.count - 8))
+    let value = try cursor.value()
     return (ended, value.count > 2 ? Timestamp(value.littleEndian(2)) : ended, value.littleEndian(0))
+  }
+
+  /// Calls `visit` with the state key and the stored value of the first rows of the snapshot. Returns the part of the range
+  /// that it has covered.
+  func visitRows(
+    in range: KeyRange, limit: Int, bytesMax: Int,
+    until isFull: () -> Bool = { false }, _ visit: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
+  ) throws(PageMissing) -> KeyRange {
+    let cursor = try SnapshotCursor(
+      self, from: range.lower, to: range.upper, keysMax: TransactionLimits.examinedMax)
+    var last = [UInt8]()
+    var count = 0
+    var bytes = 0
+    var examined: [UInt8]? { cursor.lastSkipped.isEmpty ? count > 0 ? last : nil : cursor.lastSkipped }
+    do throws(PageMissing) {
+      var isOn = try (range.isDescending ? range.upper : range.lower).withBytes { (key) throws(PageMissing) in
+        range.isDescending ? try cursor.seek(before: key) : try cursor.seek(atOrAfter: key)
+      }
+      while isOn {
+        // Stop only when another row exists, so that a complete scan has no cursor.
+        if count > 0, count == limit || bytes >= bytesMax || isFull() { return range.through(last) }
+        visit(cursor.key(), cursor.value())
+        last.removeAll(keepingCapacity: true)
+        last.append(contentsOf: cursor.key())
+        count = count + 1
+        bytes = bytes + last.count + cursor.value().count
+        isOn = range.isDescending ? try cursor.previous() : try cursor.next()
+      }
+    } catch {
+      guard let examined else { throw error }
+      return range.through(examined)
+    }
+    return cursor.isExhausted ? examined.map(range.through) ?? range : range
   }
 }
 
@@ -69,11 +105,6 @@ protocol RowCursor {
   var lastSkipped: [UInt8] { get }
   /// Whether the cursor stopped because it reached its limit on skipped keys.
   var isExhausted: Bool { get }
-}
-
-extension Cursor: RowCursor {
-  var lastSkipped: [UInt8] { [] }
-  var isExhausted: Bool { false }
 }
 
 /// Iterates over a snapshot's rows in key order, including rows that have since been deleted. After a page miss, create
@@ -99,7 +130,9 @@ final class SnapshotCursor: RowCursor {
 
   init(_ snapshot: Snapshot, from lower: [UInt8], to upper: [UInt8], keysMax: Int) throws(PageMissing) {
     self.snapshot = snapshot
-    (self.lower, self.upper, keysLeft) = (lower, upper, keysMax)
+    self.lower = lower
+    self.upper = upper
+    keysLeft = keysMax
     rows = try snapshot.store.cursor(snapshot.shard)
     deletions = try snapshot.store.cursor(snapshot.shard)
   }
@@ -174,7 +207,8 @@ final class SnapshotCursor: RowCursor {
       if key == row { rowsAreLeft = isForward ? try rows.next() : try rows.previous() }
       if key == deleted { try seekDeletions(seekKeyPast(key)) }
       guard isThere else {
-        (lastSkipped, keysLeft) = (key, keysLeft - 1)
+        lastSkipped = key
+        keysLeft = keysLeft - 1
         continue
       }
       key.withBytes { keyCopy.set($0) }

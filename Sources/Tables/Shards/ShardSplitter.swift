@@ -11,13 +11,21 @@ import FSStore
 ///
 /// The parent does not change before the last step, so after a crash the split simply restarts.
 package final class ShardSplitter {
+  /// What is left of the parent after the split.
+  struct Remainder {
+    let span: ShardSpan
+    let totals: ShardTotals
+    /// The table that has left a shared shard.
+    let detachedTable: TableID?
+  }
+
   private static let stepBytes = 512 << 10
 
   package let child: ShardID
   /// Whether a local replica of the child is waiting for the rows. If false, the rows are discarded. While true, the
   /// splitter owns the child's tree, which must start empty.
   package var fillsChild = false
-  private let parent: ShardMachine
+  private let parent: AppliedState
   private let table: Table
   /// The state keys of the departing rows, and the spans of both shards afterwards.
   private let range: (from: [UInt8], to: [UInt8])
@@ -28,7 +36,7 @@ package final class ShardSplitter {
   private var copied = (hash: UInt64(0), transactions: TransactionTotals(), changeBytes: UInt64(0))
 
   /// Creates a splitter for a command to which `parent` replied `.splitPending`.
-  package init(_ command: UnsafeRawBufferPointer, of parent: ShardMachine) {
+  init(_ command: UnsafeRawBufferPointer, of parent: AppliedState) {
     var reader = ByteReader(command, offset: 2)
     switch ((try? SplitMergeCommand(from: &reader))?.step, parent.catalog.allTables.first) {
     case (.split(let key, let child)?, let table?):
@@ -43,12 +51,12 @@ package final class ShardSplitter {
     (self.parent, next) = (parent, range.from)
   }
 
-  /// Does a bounded amount of work and returns true once the split is applied. Throws like `ShardMachine.apply`, in
-  /// which case the caller retries.
-  package func step(_ store: Store) throws(PrepareFailure) -> Bool {
+  /// Does a bounded amount of work and returns nil until the rows have left the parent's tree. Throws like
+  /// `ShardMachine.apply`, in which case the caller retries.
+  func step(_ store: Store) throws(PrepareFailure) -> Remainder? {
     defer { store.endWrite() }
     if let start = next {
-      var copies: [ShardMachine.Entry] = []
+      var copies: [TreeEntry] = []
       let rest: [UInt8]?
       do throws(PageMissing) { rest = try read(from: start, &copies, store) } catch {
         guard let last = copies.last else { throw .missing(error) }
@@ -56,18 +64,17 @@ package final class ShardSplitter {
       }
       try append(copies, store)
       next = rest
-      if rest != nil { return false }
+      if rest != nil { return nil }
       store.endWrite()
     }
-    try cut(store)
-    return true
+    return try cut(store)
   }
 
-  /// The child's state machine, available once the split is applied.
-  package private(set) var childMachine: ShardMachine?
+  /// The child's initial state, available once the split has filled its tree.
+  private(set) var filledChild: (table: Table, totals: ShardTotals, span: ShardSpan)?
 
   /// Counts rows, advancing `next` past each one, and collects the other entries. Returns the key at which to resume.
-  private func read(from start: [UInt8], _ copies: inout [ShardMachine.Entry], _ store: Store) throws(PageMissing)
+  private func read(from start: [UInt8], _ copies: inout [TreeEntry], _ store: Store) throws(PageMissing)
     -> [UInt8]?
   {
     let cursor = try store.cursor(parent.shard)
@@ -103,7 +110,7 @@ package final class ShardSplitter {
     return row.table == table.id && spans.right.holds(row.key)
   }
 
-  private func append(_ copies: [ShardMachine.Entry], _ store: Store) throws(PrepareFailure) {
+  private func append(_ copies: [TreeEntry], _ store: Store) throws(PrepareFailure) {
     guard !copies.isEmpty else { return }
     try copies.flatMap { $0.key + $0.value }.withBytes { (all) throws(PrepareFailure) in
       var offset = 0
@@ -128,8 +135,16 @@ package final class ShardSplitter {
     }
   }
 
-  private func cut(_ store: Store) throws(PrepareFailure) {
-    let definition = try parent.definition(of: table.id, store)
+  /// Returns the entry that defines the table, if the parent's tree has one.
+  private func definition(_ store: Store) throws(PrepareFailure) -> TreeEntry? {
+    guard parent.totals.tables.entries > 0, case let key = TableKey.definition(table.id) else { return nil }
+    return try staging { () throws(PageMissing) in
+      try ShardView(state: parent, store: store).get(key).map { TreeEntry(key: key, value: Array($0)) }
+    }
+  }
+
+  private func cut(_ store: Store) throws(PrepareFailure) -> Remainder {
+    let definition = try definition(store)
     try withBytes(range.from, range.to) { (from, to) throws(PrepareFailure) in
       try withBytes(definition?.key ?? [], definition?.value ?? []) { (key, value) throws(PrepareFailure) in
         try move(from, to, definition: definition == nil ? nil : (key, value), store)
@@ -140,12 +155,12 @@ package final class ShardSplitter {
     (right.rows, right.stateHash) = (rows.count, rows.hash &+ copied.hash &+ (definition?.hash ?? 0))
     (right.transactions, right.tables) = (copied.transactions, TableTotals(entries: definition == nil ? 0 : 1))
     right.changes.bytes = copied.changeBytes
-    if fillsChild { childMachine = ShardMachine(table, shard: child, totals: right, span: spans.right, beside: parent) }
+    if fillsChild { filledChild = (table, right, spans.right) }
     if parent.isShared, let definition {
       (left.stateHash, left.tables.entries) = (left.stateHash &- definition.hash, left.tables.entries - 1)
       left.tables.lastChild = child
     }
-    parent.shrink(to: spans.left, left, without: parent.isShared ? table.id : nil)
+    return Remainder(span: spans.left, totals: left, detachedTable: parent.isShared ? table.id : nil)
   }
 
   /// Moves or discards the rows in one batch with the table's definition, of which a split leaves a copy behind.

@@ -82,7 +82,7 @@ struct MergeChunk {
   /// The source shard's idempotency clock.
   var clock: UInt64
   var isLast = false
-  var entries: [ShardMachine.Entry] = []
+  var entries: [TreeEntry] = []
 
   var encoded: [UInt8] {
     var writer = ByteWriter()

@@ -1,7 +1,6 @@
 import FSEncoding
 import FSPrimitives
 import FSSchema
-import FSStore
 
 /// A command of the system shard about the cluster version.
 ///
@@ -60,46 +59,6 @@ package enum UpgradeCommand: Equatable, Sendable {
     case 3: self = .setTestNote(try reader.readText(limit: Self.noteBytesMax))
     default: throw .invalid("an unknown upgrade command")
     }
-  }
-}
-
-extension ShardMachine {
-  func upgrade(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult
-  {
-    // A later release may have more of these commands, so one that cannot be decoded must not be skipped.
-    guard let command = try? UpgradeCommand(from: &reader), command.requiredVersion <= newestVersion else {
-      return .unknownCommand
-    }
-    guard catalog.isSystemCatalog, reader.isAtEnd else { return .malformed }
-    switch command {
-    case .finalize(let target, let promises, let linkEpoch):
-      let isChecked = catalog.nodes.allSatisfy {
-        $0.isRemoved || promises.contains(.init(node: $0.node, incarnation: $0.incarnation))
-      }
-      guard target <= catalog.clusterVersion || isChecked && linkEpoch == catalog.link?.epoch ?? 0 else {
-        return .upgradeOutdated
-      }
-      return try raiseClusterVersion(to: target, version, store)
-    case .record(let target): return try raiseClusterVersion(to: target, version, store)
-    case .setTestNote(let note):
-      var json = JSONObjectWriter()
-      json.add("note", note)
-      try stagePut(SystemTables.settings, [.string("test_note")], [.json(json.finish())], version, store)
-      return .upgradeApplied
-    }
-  }
-
-  private func raiseClusterVersion(to target: ClusterVersion, _ version: Timestamp, _ store: Store)
-    throws(PrepareFailure) -> CommandResult
-  {
-    guard target > catalog.clusterVersion else { return .upgradeApplied }
-    // Even the commands that this binary knows may have another effect from here on.
-    guard target <= newestVersion else { return .unknownCommand }
-    try stagePut(
-      SystemTables.settings, [.string(SystemTables.clusterVersionSetting)], [.json(Array(target.description.utf8))],
-      version, store)
-    buffers.staging.catalogChanges.append(.clusterVersionSet(target))
-    return .upgradeApplied
   }
 }
 

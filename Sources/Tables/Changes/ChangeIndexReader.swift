@@ -2,8 +2,6 @@ import FSPrimitives
 import FSSchema
 import FSStore
 
-// The reads of change feeds. A read that has made enough progress returns that much when it misses a page.
-
 /// The result of a `ChangeRequest` that is not a write.
 package enum ChangeOutcome: Equatable {
   case response(ChangeResponse)
@@ -13,32 +11,26 @@ package enum ChangeOutcome: Equatable {
   case blocked
 }
 
-extension ShardMachine {
-  /// Returns the first part of `wanted` if its changes are in this shard, and otherwise nil. A shared shard forgets the
-  /// tables that it has closed, so `isClosedHere` says which of the tables that it lacks were closed and not detached.
-  package func covering(_ wanted: ChangeSpan, isClosedHere: (TableID) -> Bool) -> ChangeSpan? {
-    guard !isShared else {
-      let tables = wanted.tables.filter { hosts($0) || hasDefined($0) && isClosedHere($0) }
-      return tables.first == wanted.tables[0] ? ChangeSpan(tables, start: wanted.start, end: wanted.end) : nil
-    }
-    guard span.holds(wanted.start) else { return nil }
-    let endsHere = !span.end.isEmpty && (wanted.end.isEmpty || span.end.lexicographicallyPrecedes(wanted.end))
-    return ChangeSpan([wanted.tables[0]], start: wanted.start, end: endsHere ? span.end : wanted.end)
-  }
+/// Executes the reads of change feeds. A read that has made enough progress returns that much when it misses a page.
+struct ChangeIndexReader {
+  let applied: ShardView
+
+  private var locks: TableLockLookup { TableLockLookup(applied: applied) }
+  private var transactions: TransactionLookup { TransactionLookup(applied: applied) }
 
   /// Executes a request whose span is the result of `covering`, or the catalog. The state must be complete through
   /// `request.readTimestamp`. Throws if a page has to be loaded first.
-  package func read(_ request: ChangeRequest, store: Store) throws(PageMissing) -> ChangeOutcome {
+  func read(_ request: ChangeRequest) throws(PageMissing) -> ChangeOutcome {
     switch request.action {
-    case .resolve(let after, let through) where catalog.isSystemCatalog:
-      return .response(try marks(after: after, through: through, request, store))
+    case .resolve(let after, let through) where applied.catalog.isSystemCatalog:
+      return .response(try marks(after: after, through: through, request))
     case .resolve(let after, let through):
-      return hasChanges(after: after) ? .response(try resolve(after: after, through: through, request, store)) : .tooOld
+      return hasChanges(after: after) ? .response(try resolve(after: after, through: through, request)) : .tooOld
     case .read(let after, let through, let from):
       guard hasChanges(after: after) else { return .tooOld }
       let start = from.isEmpty ? ChangeKey.start(of: after + 1) : from
-      return .response(try page(from: start, through, request, store))
-    case .scan(let timestamp): return try scan(at: timestamp, request, store)
+      return .response(try page(from: start, through, request))
+    case .scan(let timestamp): return try scan(at: timestamp, request)
     case .start: preconditionFailure("writes are applied, not read")
     }
   }
@@ -47,15 +39,15 @@ extension ShardMachine {
     #if PLANTED_BUGS
       if PlantedBug.trimmedChangesSkipped.isPlanted { return true }
     #endif
-    return totals.changes.isCapturing && timestamp >= totals.changes.completeAfter
+    return applied.totals.changes.isCapturing && timestamp >= applied.totals.changes.completeAfter
   }
 
-  private func resolve(after: Timestamp, through: Timestamp, _ request: ChangeRequest, _ store: Store)
+  private func resolve(after: Timestamp, through: Timestamp, _ request: ChangeRequest)
     throws(PageMissing) -> ChangeResponse
   {
     var response = ChangeResponse(covered: request.span)
     response.resolved = through
-    for participant in try participants(store) where participant.blocksRead(at: through) {
+    for participant in try transactions.participants() where participant.blocksRead(at: through) {
       #if PLANTED_BUGS
         if PlantedBug.resolvedPassesPrepared.isPlanted { break }
       #endif
@@ -64,19 +56,22 @@ extension ShardMachine {
     }
     // A feed passes a table's replacement only once it knows of the drop, and then no longer asks for that table.
     for table in request.span.tables {
-      guard let replaced = try replacementTime(of: table, store) else { continue }
+      guard let replaced = try locks.replacementTime(of: table) else { continue }
       response.resolved = min(response.resolved, Timestamp(replaced.rawValue - 1))
     }
-    guard totals.changes.bytes > 0 else { return response }
-    var (count, last) = (0, after)
+    guard applied.totals.changes.bytes > 0 else { return response }
+    var count = 0
+    var last = after
     do throws(PageMissing) {
-      let cursor = try store.cursor(shard)
+      let cursor = try applied.cursor()
       var isOn = try cursor.seek(atOrAfter: ChangeKey.start(of: after + 1))
       while count < request.entriesMax {
         guard isOn, let timestamp = ChangeKey.timestamp(of: try cursor.key()), timestamp <= response.resolved else {
           return response
         }
-        (response.first, count, last) = (response.first ?? timestamp, count + 1, timestamp)
+        response.first = response.first ?? timestamp
+        count = count + 1
+        last = timestamp
         isOn = try cursor.next()
       }
     } catch {
@@ -86,12 +81,12 @@ extension ShardMachine {
     return response
   }
 
-  private func marks(after: Timestamp, through: Timestamp, _ request: ChangeRequest, _ store: Store)
+  private func marks(after: Timestamp, through: Timestamp, _ request: ChangeRequest)
     throws(PageMissing) -> ChangeResponse
   {
     var response = ChangeResponse(covered: request.span)
     response.resolved = through
-    let cursor = try store.cursor(shard)
+    let cursor = try applied.cursor()
     var isOn = try cursor.seek(atOrAfter: ChangeKey.start(of: after + 1))
     while isOn, let timestamp = ChangeKey.timestamp(of: try cursor.key()) {
       response.marks.append(TimeMark(timestamp, DateTime(microseconds: try cursor.value().littleEndian(0))))
@@ -102,21 +97,24 @@ extension ShardMachine {
     return response
   }
 
-  private func page(from start: [UInt8], _ through: Timestamp, _ request: ChangeRequest, _ store: Store)
+  private func page(from start: [UInt8], _ through: Timestamp, _ request: ChangeRequest)
     throws(PageMissing) -> ChangeResponse
   {
     var response = ChangeResponse(covered: request.span)
     // The change that is being read, the common prefix of its entries, and the number of changes before it.
-    var (current, position, count) = (RowChange?.none, [UInt8](), -1)
+    var current = RowChange?.none
+    var position = [UInt8]()
+    var count = -1
     var bytes = 0
     do throws(PageMissing) {
-      let cursor = try store.cursor(shard)
+      let cursor = try applied.cursor()
       var isOn = try cursor.seek(atOrAfter: start)
       while isOn, case let key = try cursor.key(), let timestamp = ChangeKey.timestamp(of: key), timestamp <= through {
         let side = ChangeKey.Side(rawValue: key[key.count - 1])
         if !key.dropLast().elementsEqual(position) {
           if let change = current.take() { response.changes.append(change) }
-          (position, count) = (Array(key.dropLast()), count + 1)
+          position = Array(key.dropLast())
+          count = count + 1
           guard count < request.entriesMax, bytes < request.bytesMax else {
             response.next = position
             return response
@@ -147,19 +145,20 @@ extension ShardMachine {
     return response
   }
 
-  private func scan(at timestamp: Timestamp, _ request: ChangeRequest, _ store: Store) throws(PageMissing)
-    -> ChangeOutcome
-  {
-    let (table, wanted) = (request.span.tables[0], request.span)
-    guard !isShared || hosts(table), canRead(at: timestamp) else { return .tooOld }
-    if let replaced = try replacementTime(of: table, store), replaced <= timestamp { return .tooOld }
+  private func scan(at timestamp: Timestamp, _ request: ChangeRequest) throws(PageMissing) -> ChangeOutcome {
+    let table = request.span.tables[0]
+    let wanted = request.span
+    guard !applied.state.isShared || applied.state.hosts(table), applied.state.canRead(at: timestamp) else {
+      return .tooOld
+    }
+    if let replaced = try locks.replacementTime(of: table), replaced <= timestamp { return .tooOld }
     let prefix = StateKey.rowPrefix(table)
     let range = KeyRange(
       lower: prefix + wanted.start, upper: wanted.end.isEmpty ? StateKey.rowsEnd(of: table) : prefix + wanted.end)
-    guard try blocker(in: range, at: timestamp, store) == nil else { return .blocked }
+    guard try transactions.blocker(in: range, at: timestamp) == nil else { return .blocked }
     var response = ChangeResponse(covered: wanted)
-    let covered = try visitCommittedRows(
-      in: range, limit: request.entriesMax, bytesMax: request.bytesMax, at: timestamp, store
+    let covered = try applied.snapshot(at: timestamp).visitRows(
+      in: range, limit: request.entriesMax, bytesMax: request.bytesMax
     ) { key, value in
       response.changes.append(
         RowChange(

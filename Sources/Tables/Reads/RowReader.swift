@@ -22,7 +22,7 @@ package struct ReadProgress: Sendable {
   /// first attempt.
   fileprivate var start: Int?
   fileprivate var end = 0
-  /// `ShardMachine.changes` at the first attempt.
+  /// `AppliedState.changes` at the first attempt.
   fileprivate var changes: UInt64 = 0
   /// The latest version at the first attempt. The rows are as of this timestamp, unless the read names a snapshot.
   package fileprivate(set) var timestamp = Timestamp.zero
@@ -44,7 +44,13 @@ package struct ReadProgress: Sendable {
   }
 }
 
-extension ShardMachine {
+/// Executes gets, lookups and scans outside transactions. The state of a read is in the caller's `ReadProgress`.
+struct RowReader {
+  let applied: ShardView
+
+  private var locks: TableLockLookup { TableLockLookup(applied: applied) }
+  private var transactions: TransactionLookup { TransactionLookup(applied: applied) }
+
   /// Executes one read (see `ReadWriter`) and appends its rows to `out`. If it throws, load the page and call it again with
   /// the same `progress` and an unmodified `out`. If the read does not succeed, `out` is restored. `latestVersion` is
   /// the version of the last applied command.
@@ -52,68 +58,68 @@ extension ShardMachine {
   /// A scan prints at most `bytesMax` bytes, but always at least one row. A larger lookup returns `.overBudget`. A row
   /// that is stored in more than `rowBytesMax` bytes is not printed: it ends the page of a scan, and gives
   /// `.rowTooLong` if it is the page's first row or belongs to a get or a lookup.
-  package func read(
-    _ request: UnsafeRawBufferPointer, latestVersion: Timestamp, store: Store, progress: inout ReadProgress,
-    bytesMax: Int = TableLimits.pageBytesMax, rowBytesMax: Int = .max, into out: inout [UInt8]
+  func read(
+    _ request: UnsafeRawBufferPointer, latestVersion: Timestamp, progress: inout ReadProgress,
+    bytesMax: Int, rowBytesMax: Int, into out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
     var view: ReadView
     do throws(DecodeError) { view = try ReadView(request) } catch { return .malformed }
     let start = progress.start ?? out.count
-    if progress.rows > 0, view.kind == .lookup, view.snapshot == nil, progress.changes != changes,
-      progress.epoch == span.epoch, rejection(of: progress.timestamp, latestVersion) == nil
+    if progress.rows > 0, view.kind == .lookup, view.snapshot == nil, progress.changes != applied.state.changes,
+      progress.epoch == applied.span.epoch, rejection(of: progress.timestamp, latestVersion) == nil
     {
       view.snapshot = progress.timestamp
     }
-    let isStale = progress.start != nil && view.snapshot == nil && progress.changes != changes
+    let isStale = progress.start != nil && view.snapshot == nil && progress.changes != applied.state.changes
     // One response must not mix rows from different timestamps.
-    let isDifferentSource = progress.table != view.table || progress.epoch != span.epoch
+    let isDifferentSource = progress.table != view.table || progress.epoch != applied.span.epoch
     let endsHere = isStale && view.kind == .scan && progress.rows > 0 && !isDifferentSource
-    if isDifferentSource || isStale && !endsHere { progress.restart(at: start, view.table, changes, latestVersion) }
-    progress.epoch = span.epoch
+    if isDifferentSource || isStale && !endsHere {
+      progress.restart(at: start, view.table, applied.state.changes, latestVersion)
+    }
+    progress.epoch = applied.span.epoch
     out.removeLast(out.count - progress.end)
     let limits = PageLimits(
       bytesMax: min(bytesMax, TableLimits.pageBytesMax), rowBytesMax: rowBytesMax, endsHere: endsHere)
-    let outcome = try execute(view, latestVersion, store, limits, &progress, &out)
+    let outcome = try execute(view, latestVersion, limits, &progress, &out)
     if !outcome.isSuccess { out.removeLast(out.count - start) }
     return outcome
   }
 
   private func execute(
-    _ view: ReadView, _ latestVersion: Timestamp, _ store: Store, _ limits: PageLimits, _ progress: inout ReadProgress,
+    _ view: ReadView, _ latestVersion: Timestamp, _ limits: PageLimits, _ progress: inout ReadProgress,
     _ out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
-    if !span.isPristine, !holds(view) { return .wrongShard }
+    if !applied.span.isPristine, !holds(view) { return .wrongShard }
     if let rejection = rejection(of: view.snapshot, latestVersion) { return rejection }
-    guard let table = catalog.table(view.table) else { return .tableNotFound }
+    guard let table = applied.catalog.table(view.table) else { return .tableNotFound }
     guard table.schema == view.schema else { return .schemaChanged }
-    guard let read = TableRead(view, table, shard, store) else { return .malformed }
-    if totals.transactions.participants > 0 {
-      if try isSealed(view.table, store) { return .tableNotFound }
-      if let other = try blocker(of: view, store) { return .blocked(by: other.id.begin) }
+    guard let read = TableRead(view, table, applied.shard, applied.store) else { return .malformed }
+    if applied.totals.transactions.participants > 0 {
+      if try locks.isSealed(view.table) { return .tableNotFound }
+      if let other = try blocker(of: view) { return .blocked(by: other.id.begin) }
     }
     switch view.kind {
     case .get: return try read.get(bytesMax: limits.rowBytesMax, &out)
     case .lookup: return try read.lookup(limits, &progress, &out)
-    case .scan: return try read.scan(in: span, limits, &progress, &out)
+    case .scan: return try read.scan(in: applied.span, limits, &progress, &out)
     }
   }
-}
 
-extension ShardMachine {
   /// Whether this shard holds all of the read's keys, or the start of its scan. A malformed read is rejected later.
   private func holds(_ view: ReadView) -> Bool {
-    if view.kind == .scan { return view.range?.beginning.isIn(span) ?? true }
+    if view.kind == .scan { return view.range?.beginning.isIn(applied.span) ?? true }
     var keys = view.keys
-    while let key = keys.next() { if !span.holds(key.dropFirst(StateKey.rowPrefixBytes)) { return false } }
+    while let key = keys.next() { if !applied.span.holds(key.dropFirst(StateKey.rowPrefixBytes)) { return false } }
     return true
   }
 
   /// Returns a prepared transaction whose outcome the read depends on.
-  @inline(never) private func blocker(of view: ReadView, _ store: Store) throws(PageMissing) -> Participant? {
-    if let range = view.range { return try blocker(in: range, at: view.snapshot, store) }
+  @inline(never) private func blocker(of view: ReadView) throws(PageMissing) -> Participant? {
+    if let range = view.range { return try transactions.blocker(in: range, at: view.snapshot) }
     var keys = view.keys
     while let key = keys.next() {
-      if let other = try writer(of: key, store), other.blocksRead(at: view.snapshot) { return other }
+      if let other = try transactions.writer(of: key), other.blocksRead(at: view.snapshot) { return other }
     }
     return nil
   }
@@ -122,7 +128,7 @@ extension ShardMachine {
   private func rejection(of snapshot: Timestamp?, _ latestVersion: Timestamp) -> ReadOutcome? {
     guard let snapshot, snapshot != latestVersion else { return nil }
     if snapshot > latestVersion { return .snapshotInFuture(latestVersion: latestVersion) }
-    let horizon = totals.history.isRetained ? totals.history.horizon : latestVersion
+    let horizon = applied.totals.history.isRetained ? applied.totals.history.horizon : latestVersion
     return snapshot < horizon ? .snapshotTooOld(horizon: horizon) : nil
   }
 }
@@ -150,11 +156,13 @@ struct ReadView {
 
   init(_ bytes: UnsafeRawBufferPointer) throws(DecodeError) {
     var reader = ByteReader(bytes)
-    let (format, tag) = (try reader.read(UInt8.self), try reader.read(UInt8.self))
+    let format = try reader.read(UInt8.self)
+    let tag = try reader.read(UInt8.self)
     guard format == ReadFormat.version, let kind = ReadKind(rawValue: tag & ~ReadFormat.typed) else {
       throw .invalid("an unknown read format")
     }
-    (self.kind, isTyped) = (kind, tag & ReadFormat.typed != 0)
+    self.kind = kind
+    isTyped = tag & ReadFormat.typed != 0
     table = TableID(try reader.read())
     schema = try reader.read()
     let count: UInt16 = try reader.read()
@@ -295,11 +303,10 @@ private struct TableRead {
       limit: Int(limit), bytesMax: limits.bytesMax, rowBytesMax: limits.rowBytesMax)
     if limits.endsHere { return .rows(cursor: page.end(progress, &out)) }
     if let snapshot {
-      let cursor = try SnapshotCursor(
-        snapshot, from: here.lower, to: here.upper, keysMax: TableLimits.skippedKeysMax)
+      let cursor = try SnapshotCursor(snapshot, from: here.lower, to: here.upper, keysMax: TableLimits.skippedKeysMax)
       return try page.fill(cursor, &progress, &out)
     }
-    return try page.fill(try store.cursor(shard), &progress, &out)
+    return try page.fill(try TreeCursor(shard, store), &progress, &out)
   }
 
   private func print(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ out: inout [UInt8]) {

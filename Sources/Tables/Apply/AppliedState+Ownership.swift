@@ -1,0 +1,47 @@
+import FSPrimitives
+import FSSchema
+
+// Which tables, keys and timestamps a shard serves.
+
+extension AppliedState {
+  /// Whether this is a user shard that no longer accepts commands.
+  var isClosed: Bool { catalog.hasNoTables }
+
+  func owns(_ view: OperationView) -> Bool { span.holds(view.key) && (!isShared || catalog.table(view.table) != nil) }
+
+  /// Whether the row with this state key belongs to this shard.
+  func owns(_ key: [UInt8]) -> Bool {
+    table(StateKey.table(of: key)) != nil && span.holds(key.dropFirst(StateKey.rowPrefixBytes))
+  }
+
+  /// Returns a table whose rows are in this shard. The system shard's catalog also describes all other tables.
+  func table(_ id: TableID) -> Table? { id.isSystem == catalog.isSystemCatalog ? catalog.table(id) : nil }
+
+  /// Returns the response to a request that this shard cannot serve, or nil if it can.
+  func misrouting(of request: ShardRequest) -> ShardResponse? {
+    guard catalog.table(request.table) != nil else { return isShared ? .wrongShard : .tableDropped }
+    return table(request.table) != nil && request.place.isIn(span) ? nil : .wrongShard
+  }
+
+  /// Whether this shared shard has or once had the table.
+  func hasDefined(_ table: TableID) -> Bool { totals.tables.lastDefined.map { table <= $0 } ?? false }
+
+  /// Whether this is a shared shard that serves the table.
+  func hosts(_ table: TableID) -> Bool { isShared && catalog.table(table)?.description.isParent == false }
+
+  func canRead(at timestamp: Timestamp?) -> Bool {
+    timestamp.map { totals.history.isRetained && $0 >= totals.history.horizon } ?? true
+  }
+
+  /// Returns the first part of `wanted` if its changes are in this shard, and otherwise nil. A shared shard forgets the
+  /// tables that it has closed, so `isClosedHere` says which of the tables that it lacks were closed and not detached.
+  func covering(_ wanted: ChangeSpan, isClosedHere: (TableID) -> Bool) -> ChangeSpan? {
+    guard !isShared else {
+      let tables = wanted.tables.filter { hosts($0) || hasDefined($0) && isClosedHere($0) }
+      return tables.first == wanted.tables[0] ? ChangeSpan(tables, start: wanted.start, end: wanted.end) : nil
+    }
+    guard span.holds(wanted.start) else { return nil }
+    let endsHere = !span.end.isEmpty && (wanted.end.isEmpty || span.end.lexicographicallyPrecedes(wanted.end))
+    return ChangeSpan([wanted.tables[0]], start: wanted.start, end: endsHere ? span.end : wanted.end)
+  }
+}

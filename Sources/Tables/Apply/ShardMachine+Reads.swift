@@ -1,0 +1,73 @@
+import FSPrimitives
+import FSSchema
+import FSStore
+
+// The entry points of reads. Each one passes a view of the shard to the component that executes it. Those that take a
+// store throw if a page has to be loaded first.
+
+extension ShardMachine {
+  @inline(__always) private func view(_ store: Store) -> ShardView { ShardView(state: state, store: store) }
+
+  /// Executes a get, a lookup or a scan, and appends its rows to `out`. See `RowReader.read`.
+  package func read(
+    _ request: UnsafeRawBufferPointer, latestVersion: Timestamp, store: Store, progress: inout ReadProgress,
+    bytesMax: Int = TableLimits.pageBytesMax, rowBytesMax: Int = .max, into out: inout [UInt8]
+  ) throws(PageMissing) -> ReadOutcome {
+    try RowReader(applied: view(store)).read(
+      request, latestVersion: latestVersion, progress: &progress, bytesMax: bytesMax, rowBytesMax: rowBytesMax,
+      into: &out)
+  }
+
+  /// Executes a transaction's request that is not a write. See `TransactionReader.read`.
+  package func read(_ request: ShardRequest, store: Store) throws(PageMissing) -> ShardResponse {
+    try TransactionReader(applied: view(store), changeTimes: changeTimes).read(request)
+  }
+
+  /// Executes a change feed's request that is not a write. See `ChangeIndexReader.read`.
+  package func read(_ request: ChangeRequest, store: Store) throws(PageMissing) -> ChangeOutcome {
+    try ChangeIndexReader(applied: view(store)).read(request)
+  }
+
+  /// Reads the next entries of a frozen shard. See `MergeChunkReader.mergeChunk`.
+  package func mergeChunk(from start: [UInt8], count: Int, latestVersion: Timestamp, store: Store) throws(PageMissing)
+    -> (bytes: [UInt8], next: [UInt8]?)
+  {
+    try MergeChunkReader(applied: view(store)).mergeChunk(from: start, count: count, latestVersion: latestVersion)
+  }
+
+  /// Returns this shard's part in a transaction, or nil if it has none.
+  package func participant(_ id: TransactionID, _ store: Store) throws(PageMissing) -> Participant? {
+    try TransactionLookup(applied: view(store)).participant(id)
+  }
+
+  /// Returns all participants, oldest first.
+  package func participants(_ store: Store) throws(PageMissing) -> [Participant] {
+    try TransactionLookup(applied: view(store)).participants()
+  }
+
+  /// Returns the locks of the tables that are not closed.
+  package func tableLocks(_ store: Store) throws(PageMissing) -> [TableLock] {
+    try TableLockLookup(applied: view(store)).tableLocks()
+  }
+
+  /// Starts to keep `changeTimes`, unless it already does. No row may be newer than `timestamp`.
+  package func trackChanges(after timestamp: Timestamp) {
+    if changeTimes?.isOverfull ?? true { changeTimes = ChangeTimes(since: timestamp) }
+  }
+
+  // MARK: Routing
+
+  /// Whether the row with this state key belongs to this shard.
+  package func owns(_ key: [UInt8]) -> Bool { state.owns(key) }
+
+  /// Returns the response to a request that this shard cannot serve, or nil if it can.
+  package func misrouting(of request: ShardRequest) -> ShardResponse? { state.misrouting(of: request) }
+
+  /// Whether this shared shard has or once had the table.
+  package func hasDefined(_ table: TableID) -> Bool { state.hasDefined(table) }
+
+  /// Returns the first part of `wanted` if its changes are in this shard. See `AppliedState.covering`.
+  package func covering(_ wanted: ChangeSpan, isClosedHere: (TableID) -> Bool) -> ChangeSpan? {
+    state.covering(wanted, isClosedHere: isClosedHere)
+  }
+}

@@ -1,0 +1,41 @@
+import FSPrimitives
+import FSSchema
+import FSStore
+
+/// Validates and applies the rows that a standby receives from the primary datacenter. They arrive as intents, and keep
+/// the primary's ETags and idempotency records.
+struct ReplicatedRowWriter {
+  let area: StagingArea
+
+  private var versions: VersionWriter { VersionWriter(area: area) }
+  private var idempotency: IdempotentWrites { IdempotentWrites(area: area) }
+
+  func areValidReplicated(_ writes: [RowWrite]) -> Bool {
+    writes.allSatisfy { write in
+      guard let table = area.state.table(StateKey.table(of: write.key)), !table.id.isSystem,
+        write.key.withBytes({ table.isValidKey($0.rest(StateKey.rowPrefixBytes)) }),
+        let replicated = write.row?.withBytes({ ReplicatedRow($0) })
+      else { return false }
+      guard case .put(let row, _)? = replicated.change else { return true }
+      return row.withBytes { table.isValidRow($0) }
+    }
+  }
+
+  /// Applies a replicated intent of a transaction that has committed at `timestamp`. Returns the size of the old row.
+  func writeReplicated(
+    _ key: [UInt8], _ intent: ArraySlice<UInt8>, at timestamp: Timestamp, _ version: Timestamp
+  ) throws(PrepareFailure) -> Int {
+    guard let replicated = intent.withUnsafeBytes({ ReplicatedRow($0) }) else {
+      preconditionFailure("a replicated intent was validated when it was stored")
+    }
+    for case let record? in replicated.records.map(CarriedRecord.init) {
+      let result = record.result(for: key)
+      if try idempotency.obstacle(to: result) == nil { try idempotency.remember(result, version) }
+    }
+    switch replicated.change {
+    case .put(let row, let etag)?: return try versions.writeLate(key, row[...], etag: etag, at: timestamp, version)
+    case .delete?: return try versions.writeLate(key, nil, at: timestamp, version)
+    case nil: return 0
+    }
+  }
+}

@@ -1,0 +1,134 @@
+import FSPrimitives
+import FSSchema
+import FSStore
+
+/// Writes and deletes rows, and moves the versions that they replace into the MVCC history. It owns the links between a
+/// row's versions, and the tombstones. `HistoryCollector` removes them later.
+struct VersionWriter {
+  let area: StagingArea
+
+  private var changeIndex: ChangeCapture { ChangeCapture(area: area) }
+
+  /// Decides whether to retain the version that a write replaces. A value written by the same command is not retained;
+  /// the new value inherits its link to the previous version.
+  func displace(_ found: FoundRow?, _ version: Timestamp) -> (previous: UInt16, retained: RetainedVersion?) {
+    guard let found else { return (StoredValue.noPrevious, nil) }
+    guard case .tree(let stored) = found.stored else { return (found.previous, nil) }
+    guard area.history.isRetained else { return (StoredValue.noPrevious, nil) }
+    let retained = area.buffers.staging.retain(stored, until: version)
+    return (retained.ordinal, retained)
+  }
+
+  /// Stages the deletion of an existing row. If an old version is retained, also stages two tombstones: one by key for
+  /// snapshot reads, and one by time for garbage collection.
+  func delete(_ stateKey: UnsafeRawBufferPointer, _ found: FoundRow, _ version: Timestamp) throws(PrepareFailure) {
+    let (previous, retained) = displace(found, version)
+    try area.delete(stateKey, old: found.hash, retaining: retained)
+    try changeIndex.capture(stateKey, at: version)
+    guard previous != StoredValue.noPrevious else { return }
+    var key: [UInt8] = []
+    HistoryKey.appendDeleted(stateKey, version, to: &key)
+    try area.stageMetadata(key) { $0.appendLittleEndian(previous) }
+    key.removeAll(keepingCapacity: true)
+    HistoryKey.appendDeletion(version, previous, to: &key)
+    try area.stageMetadata(key) { $0.append(contentsOf: stateKey) }
+  }
+
+  /// Writes or deletes a row with a version that is older than the command. The history is ordered by command, so the
+  /// version that it replaces is linked through a tombstone. Returns that version's size.
+  func writeLate(
+    _ key: [UInt8], _ row: ArraySlice<UInt8>?, etag: Timestamp? = nil, at timestamp: Timestamp, _ version: Timestamp
+  ) throws(PrepareFailure) -> Int {
+    try key.withBytes { (key) throws(PrepareFailure) in
+      let found = try area.find(key)
+      var retained = RetainedVersion?.none
+      var oldBytes = 0
+      if let found, found.version != timestamp, case .tree(let stored) = found.stored {
+        oldBytes = stored.count
+        if area.history.isRetained { retained = area.buffers.staging.retain(stored, until: version) }
+      }
+      if let row {
+        let start = area.buffers.staging.beginValue(
+          timestamp, previous: etag == nil ? StoredValue.noPrevious : StoredValue.hasOrigin)
+        if let etag { _ = area.buffers.staging.appendRawValue { $0.appendLittleEndian(etag.rawValue) } }
+        row.withUnsafeBytes { area.buffers.staging.appendValue($0) }
+        try area.put(key, valueStart: start, old: found?.hash, retaining: retained, mayUseReserve: true)
+      } else if let found {
+        try area.delete(key, old: found.hash, retaining: retained)
+      }
+      if row != nil || found != nil { try changeIndex.capture(key, at: timestamp) }
+      #if PLANTED_BUGS
+        if PlantedBug.lateVersionUnlinked.isPlanted { return oldBytes }
+      #endif
+      if let retained { try stageLateTombstones(key, at: timestamp, retainedBy: version, retained.ordinal) }
+      return oldBytes
+    }
+  }
+
+  /// Stages the tombstones of a write at `timestamp` that the later command `version` has applied.
+  private func stageLateTombstones(
+    _ stateKey: UnsafeRawBufferPointer, at timestamp: Timestamp, retainedBy version: Timestamp, _ ordinal: UInt16
+  ) throws(PrepareFailure) {
+    var byTime = TreeEntry(key: [], value: [])
+    HistoryKey.appendDeletion(version, ordinal, to: &byTime.key)
+    HistoryKey.appendDeleted(stateKey, timestamp, to: &byTime.value)
+    try stageTombstones(byTime)
+  }
+
+  private func stageTombstones(_ byTime: TreeEntry) throws(PrepareFailure) {
+    for entry in [byTime.tombstoneByKey, byTime] {
+      try area.stageMetadata(entry.key) { $0.append(contentsOf: entry.value) }
+    }
+  }
+
+  // MARK: Merges
+
+  /// Adopts a retained version or a tombstone by time from a shard that is being merged into this one. Both shards have
+  /// the entries from before their split, and those below the horizon are not needed.
+  func absorbHistory(_ new: TreeEntry) throws(PrepareFailure) {
+    let version = Timestamp(new.key.withBytes { $0.bigEndian(1) })
+    guard area.totals.history.isRetained, version > area.totals.history.horizon, try area.entry(new.key) == nil else {
+      return
+    }
+    guard new.key[0] == HistoryKey.retainedKind else {
+      if try area.entry(new.tombstoneByKey.key) == nil { try stageTombstones(new) }
+      return
+    }
+    try area.stageMetadata(new.key) { $0.append(contentsOf: new.value) }
+    guard let closed = try chunk(covering: version), var chunk = closed.value.withBytes({ HistoryChunk($0) })
+    else { return area.history.count(new.hash, bytes: new.byteCount) }
+    chunk.records = chunk.records + 1
+    chunk.bytes = chunk.bytes + UInt64(new.byteCount)
+    chunk.hash &+= new.hash
+    area.history.records += 1
+    area.history.bytes += UInt64(new.byteCount)
+    try area.stageMetadata(closed.key, old: closed.hash) { chunk.append(to: &$0) }
+  }
+
+  /// Returns the closed chunk that counts the versions retained at `version`, or nil if the open chunk does.
+  private func chunk(covering version: Timestamp) throws(PrepareFailure) -> TreeEntry? {
+    var start: [UInt8] = []
+    HistoryKey.appendChunk(version, to: &start)
+    let key = try staging { () throws(PageMissing) -> [UInt8]? in
+      let cursor = try area.applied.cursor()
+      return try cursor.seek(atOrAfter: start) ? Array(try cursor.key()) : nil
+    }
+    guard let key, key[0] == HistoryKey.chunkKind else { return nil }
+    return try area.entry(key)
+  }
+}
+
+extension TreeEntry {
+  /// The tombstone by key that belongs to this tombstone by time.
+  var tombstoneByKey: TreeEntry {
+    let version = Timestamp(key.withBytes { $0.bigEndian(1) })
+    var byKey = TreeEntry(key: [], value: key.suffix(2).reversed())
+    if value[0] == HistoryKey.deletedKind {
+      byKey.key = value
+      byKey.value.appendLittleEndian(version.rawValue)
+    } else {
+      value.withBytes { HistoryKey.appendDeleted($0, version, to: &byKey.key) }
+    }
+    return byKey
+  }
+}

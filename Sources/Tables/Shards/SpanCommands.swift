@@ -1,0 +1,81 @@
+import FSPrimitives
+import FSSchema
+import FSStore
+
+/// The commands that change a user shard's span. A split or a detach is only admitted here; `ShardSplitter` performs
+/// it.
+///
+/// In a merge (Docs/Decisions/0029), the right shard is frozen, and its rows, history and records are replicated
+/// through the left shard's log in chunks. Each entry goes to the component that owns its kind. The last chunk extends
+/// the left shard's span.
+struct SpanCommands {
+  let area: StagingArea
+
+  private var versions: VersionWriter { VersionWriter(area: area) }
+  private var locks: TableLockLookup { TableLockLookup(applied: area.applied) }
+  private var sharedTables: SharedTableCommands { SharedTableCommands(area: area) }
+  private var idempotency: IdempotentWrites { IdempotentWrites(area: area) }
+  private var changeIndex: ChangeCapture { ChangeCapture(area: area) }
+  private var transactionEntries: TransactionEntryWriter { TransactionEntryWriter(area: area) }
+
+  func splitOrMerge(_ reader: inout ByteReader) throws(PrepareFailure) -> CommandResult {
+    guard !area.catalog.isSystemCatalog, let request = try? SplitMergeCommand(from: &reader), reader.isAtEnd else {
+      return .malformed
+    }
+    guard request.epoch == area.span.epoch, !area.span.isFrozen, let table = area.catalog.allTables.first else {
+      return .splitMergeApplied
+    }
+    var next = area.span.fenced
+    func isSealed(_ table: TableID) throws(PrepareFailure) -> Bool {
+      try staging { () throws(PageMissing) in try locks.isSealed(table) }
+    }
+    switch request.step {
+    // The drop of a sealed table waits for its jobs, so they are cancelled.
+    case .detach(let id, _) where try isSealed(id): break
+    case .split where try isSealed(table.id), .freeze where try isSealed(table.id): break
+    case .detach(let id, _):
+      if area.state.hosts(id) { return try sharedTables.hasTransactions(on: id) ? .transactionsPending : .splitPending }
+    case _ where area.state.isShared, .fence: break
+    case .split(let key, _):
+      if area.span.canSplit(at: key) {
+        return area.totals.transactions.participants > 0 ? .transactionsPending : .splitPending
+      }
+    case .freeze:
+      guard area.totals.transactions.participants == 0 else { return .transactionsPending }
+      next.isFrozen = true
+    case .absorb(let bytes):
+      guard let chunk = try? MergeChunk(bytes), fits(chunk, table) else { return .malformed }
+      try absorb(chunk)
+      guard chunk.isLast else { return .splitMergeApplied }
+      next = area.span.extended(to: chunk.span.end)
+      area.history.horizon = max(area.totals.history.horizon, chunk.horizon)
+      changeIndex.finishAbsorbingChanges(completeAfter: chunk.changesAfter)
+    }
+    area.stage(.spanSet(next))
+    return .splitMergeApplied
+  }
+
+  private func fits(_ chunk: MergeChunk, _ table: Table) -> Bool {
+    var audit = StateAudit(area.catalog)
+    return !area.span.end.isEmpty && chunk.span.start == area.span.end
+      && chunk.entries.allSatisfy { entry in
+        let found = entry.key.withBytes { key in entry.value.withBytes { audit.take(key: key, value: $0) } }
+        if entry.key[0] == ChangeKey.kind { return found == .history && entry.key.count > ChangeKey.prefixBytes }
+        return found == .row(table.id)
+          ? !area.span.holds(entry.key.dropFirst(StateKey.rowPrefixBytes)) : found == .history && entry.isMerged
+      }
+  }
+
+  private func absorb(_ chunk: MergeChunk) throws(PrepareFailure) {
+    area.buffers.staging.isBatch = true
+    for entry in chunk.entries {
+      switch entry.key[0] {
+      case StateKey.rowKind: try area.setRow(entry)
+      case HistoryKey.retainedKind, HistoryKey.deletionKind: try versions.absorbHistory(entry)
+      case ChangeKey.kind: try changeIndex.absorbChange(entry)
+      case TransactionKey.recordKind: try transactionEntries.absorbTransactionRecord(entry)
+      default: try idempotency.absorbRecord(entry, clock: chunk.clock)
+      }
+    }
+  }
+}

@@ -1,0 +1,275 @@
+import FSPrimitives
+import FSSchema
+import FSStore
+
+/// The commands of transactions. Each one checks everything before it stages a change, and may be applied more than
+/// once.
+///
+///     one shard        commit
+///     several shards   write (prepares) in each ─► decide at the anchor ─► resolve in each ─► forget at the anchor
+///
+/// The commit timestamp is the largest timestamp of the prepares. Intents are resolved by later commands, so a row's
+/// version can be older than the command that wrote it.
+struct TransactionCommands {
+  let area: StagingArea
+  /// Whether the oracle has marked the command's entry. See `LinkCommands`.
+  let isFenced: Bool
+
+  private var versions: VersionWriter { VersionWriter(area: area) }
+  private var locks: TableLockLookup { TableLockLookup(applied: area.applied) }
+  private var lockCommands: TableLockCommands { TableLockCommands(area: area) }
+  private var idempotency: IdempotentWrites { IdempotentWrites(area: area) }
+  private var changeIndex: ChangeCapture { ChangeCapture(area: area) }
+  private var replicatedRows: ReplicatedRowWriter { ReplicatedRowWriter(area: area) }
+  private var transactionEntries: TransactionEntryWriter { TransactionEntryWriter(area: area) }
+  private var transactions: TransactionLookup { TransactionLookup(applied: area.applied) }
+
+  func transaction(_ reader: inout ByteReader, _ version: Timestamp) throws(PrepareFailure) -> CommandResult {
+    // A tree that is being reassembled may have intents without their participant.
+    guard !area.state.isReplaying, let request = try? ShardRequest(from: &reader), reader.isAtEnd, request.isWrite
+    else { return .malformed }
+    let id = request.transaction
+    if let response = area.state.misrouting(of: request) { return .transaction(id, response) }
+    if area.totals.transactions.hasTableLocks,
+      let response = try staging({ () throws(PageMissing) in try locks.tableLockObstacle(to: request) })
+    {
+      return .transaction(id, response)
+    }
+    area.buffers.staging.isBatch = true
+    let response: ShardResponse
+    switch request.action {
+    case .write(let write):
+      guard write.rows.allSatisfy({ area.state.owns($0.key) }) else { return .transaction(id, .wrongShard) }
+      guard write.isReplicated ? replicatedRows.areValidReplicated(write.rows) : areValid(write.rows) else {
+        return .malformed
+      }
+      guard write.isReplicated == isFenced else { return .transaction(id, .fenced) }
+      response = try storeIntents(write, request, version)
+    case .commit(let writes, let checks):
+      guard writes.allSatisfy({ area.state.owns($0.key) }), checks.allSatisfy({ area.state.owns($0.key) }) else {
+        return .transaction(id, .spansShards)
+      }
+      guard areValid(writes) else { return .malformed }
+      guard !isFenced else { return .transaction(id, .fenced) }
+      response = try commit(writes, checks, id, version)
+    case .decide(let decision):
+      guard decision.timestamp ?? .zero < version else { return .malformed }
+      response = try decide(decision, request, version)
+    case .abort: response = status(try abort(request, version))
+    case .resolve(_, let timestamp):
+      guard timestamp ?? .zero < version else { return .malformed }
+      try resolve(committedAt: timestamp, request, version)
+      response = .done
+    case .lockTable(_, let anchor, let generation):
+      guard !area.catalog.isSystemCatalog else { return .malformed }
+      response = isFenced ? .fenced : try lockCommands.lockTable(request, anchor: anchor, generation: generation)
+    case .releaseTable:
+      try lockCommands.releaseTable(request.table)
+      response = .done
+    default:
+      if var own = try staging({ () throws(PageMissing) in try transactions.participant(id) }) {
+        own.others = []
+        try transactionEntries.save(own)
+      }
+      response = .done
+    }
+    return .transaction(id, response)
+  }
+
+  private func areValid(_ writes: [RowWrite]) -> Bool {
+    !area.catalog.isSystemCatalog
+      && writes.allSatisfy { write in
+        guard let table = area.catalog.table(StateKey.table(of: write.key)) else { return false }
+        return write.key.withBytes { table.isValidKey($0.rest(StateKey.rowPrefixBytes)) }
+          && write.row?.withBytes { table.isValidRow($0) } ?? true
+      }
+  }
+
+  private func status(_ status: TransactionStatus) -> ShardResponse { .status(status, spanEnd: area.span.end) }
+
+  /// Returns the conflict if a row is not the version that the transaction saw, or another transaction writes it.
+  /// With `checked`, only that row's version counts.
+  private func conflict(with writes: [RowWrite], _ id: TransactionID, checking checked: [UInt8]? = nil)
+    throws(PageMissing) -> Conflict?
+  {
+    for write in writes {
+      if let other = try transactions.writer(of: write.key), other.id != id {
+        return Conflict(.beingChanged, key: write.key, other: other.id)
+      }
+      guard write.key == checked ?? write.key else { continue }
+      if let conflict = try conflict(write.key, expecting: write.version) { return conflict }
+    }
+    return nil
+  }
+
+  private func conflict(_ key: [UInt8], expecting version: Timestamp?) throws(PageMissing) -> Conflict? {
+    let latest = try area.applied.get(key).map(StoredValue.version)
+    return latest == version ? nil : Conflict(.changed, key: key, committedAt: latest)
+  }
+
+  // MARK: One shard
+
+  private func commit(
+    _ writes: [RowWrite], _ checks: [RowCheck], _ id: TransactionID, _ version: Timestamp
+  ) throws(PrepareFailure) -> ShardResponse {
+    let obstacle = try staging { () throws(PageMissing) -> ShardResponse? in
+      if let recorded = try transactions.recordedStatus(of: id) { return status(recorded) }
+      if let conflict = try conflict(with: writes, id) { return .conflict(conflict) }
+      for check in checks {
+        if let other = try transactions.writer(of: check.key), other.blocksRead(at: nil) {
+          return .blocked(by: other.id, key: check.key)
+        }
+        if let conflict = try conflict(check.key, expecting: check.version) { return .conflict(conflict) }
+      }
+      return nil
+    }
+    if let obstacle { return obstacle }
+    for write in writes {
+      try write.key.withBytes { (key) throws(PrepareFailure) in
+        let found = try area.find(key)
+        guard let row = write.row else {
+          if let found { try versions.delete(key, found, version) }
+          return
+        }
+        let (previous, retained) = versions.displace(found, version)
+        let start = area.buffers.staging.beginValue(version, previous: previous)
+        row.withBytes { area.buffers.staging.appendValue($0) }
+        try area.put(key, valueStart: start, old: found?.hash, retaining: retained)
+        try changeIndex.capture(key, at: version)
+      }
+    }
+    try transactionEntries.record(id, committedAt: version)
+    return status(.committed(version, isResolving: false))
+  }
+
+  // MARK: Several shards
+
+  private func storeIntents(_ write: WriteRequest, _ request: ShardRequest, _ version: Timestamp)
+    throws(PrepareFailure) -> ShardResponse
+  {
+    let id = request.transaction
+    var own =
+      try staging { () throws(PageMissing) in try transactions.participant(begunAt: id.begin) }
+      ?? Participant(id, anchor: write.anchor, key: write.key)
+    let obstacle = try staging { () throws(PageMissing) -> Conflict? in
+      guard own.id == id, !own.isDecided, try transactions.recordedStatus(of: id) == nil else {
+        return Conflict(.aborted, key: write.key)
+      }
+      return try conflict(with: write.rows, id, checking: write.isReplicated ? write.anchor : nil)
+    }
+    if let obstacle { return .conflict(obstacle) }
+    for row in write.rows {
+      let intent = row.row.map { [write.isReplicated ? 2 : 1] + $0 } ?? [0]
+      guard try transactionEntries.set(TransactionKey.intent(row.key, id.begin, row.generation), to: intent) == nil
+      else {
+        continue
+      }
+      try transactionEntries.set(TransactionKey.listed(row.key, id.begin, row.generation), to: [])
+      own.addIntent(on: row.key)
+    }
+    if write.prepares {
+      own.preparedAt = own.preparedAt ?? version
+      own.discarded = request.discarded
+    }
+    try transactionEntries.save(own)
+    return .written(write.rows.count, area.shard, at: version)
+  }
+
+  private func decide(_ decision: CommitDecision, _ request: ShardRequest, _ version: Timestamp)
+    throws(PrepareFailure) -> ShardResponse
+  {
+    let id = request.transaction
+    let found = try staging { () throws(PageMissing) in try transactions.participant(id) }
+    var recorded = try staging { () throws(PageMissing) in try transactions.recordedStatus(of: id) }
+    if let timestamp = found?.committedAt { return status(.committed(timestamp, isResolving: true)) }
+    if let recorded, case .committed = recorded { return status(recorded) }
+    if let result = decision.result, let earlier = try idempotency.obstacle(to: result) {
+      _ = try abort(request, version)
+      return .notExecuted(earlier)
+    }
+    guard let timestamp = decision.timestamp else {
+      if let result = decision.result, result.reply.isRowOutcome { try idempotency.remember(result, version) }
+      return .done
+    }
+    #if PLANTED_BUGS
+      if PlantedBug.commitAfterAbort.isPlanted, found == nil || found?.isDecided == true {
+        try transactionEntries.record(id, committedAt: timestamp)
+        return status(.committed(timestamp, isResolving: false))
+      }
+    #endif
+    guard var own = found, !own.isDecided, recorded == nil, let preparedAt = own.preparedAt, preparedAt <= timestamp
+    else {
+      recorded = try abort(request, version)
+      return status(recorded ?? .aborted)
+    }
+    own.isDecided = true
+    own.committedAt = timestamp
+    own.others = decision.participants.filter { !area.state.owns($0) }.map(StateKey.routingPrefix)
+    if let result = decision.result {
+      try idempotency.remember(result, version)
+      try decision.anchor.withBytes { (key) throws(PrepareFailure) in
+        try changeIndex.capture(result, of: key, at: timestamp)
+      }
+    }
+    try transactionEntries.record(id, committedAt: timestamp)
+    try resolveIntents(of: &own, request.intentsMax, version)
+    return status(.committed(timestamp, isResolving: !own.isFinished))
+  }
+
+  /// Only the anchor can abort a participant. Any other shard just records that it accepts no further writes.
+  private func abort(_ request: ShardRequest, _ version: Timestamp) throws(PrepareFailure) -> TransactionStatus {
+    let id = request.transaction
+    guard id.begin < version else { return .forgotten }
+    let found = try staging { () throws(PageMissing) in try transactions.participant(id) }
+    let recorded = try staging { () throws(PageMissing) in try transactions.recordedStatus(of: id) }
+    if let timestamp = found?.committedAt { return .committed(timestamp, isResolving: true) }
+    if let recorded, case .committed = recorded { return recorded }
+    if recorded == nil { try transactionEntries.record(id, committedAt: nil) }
+    guard var own = found, area.state.owns(own.anchor) else { return recorded ?? .aborted }
+    own.isDecided = true
+    try resolveIntents(of: &own, request.intentsMax, version)
+    return .aborted
+  }
+
+  private func resolve(committedAt timestamp: Timestamp?, _ request: ShardRequest, _ version: Timestamp)
+    throws(PrepareFailure)
+  {
+    guard var own = try staging({ () throws(PageMissing) in try transactions.participant(request.transaction) }) else {
+      return
+    }
+    if !own.isDecided {
+      // Intents that were not prepared before the commit come from a delayed duplicate.
+      let isPart = own.preparedAt.map { $0 <= timestamp ?? .zero } ?? false
+      own.isDecided = true
+      own.committedAt = isPart ? timestamp : nil
+    }
+    try resolveIntents(of: &own, request.intentsMax, version)
+  }
+
+  /// Applies or discards the participant's first intents, oldest generation first, and saves the participant.
+  private func resolveIntents(of own: inout Participant, _ countMax: Int, _ version: Timestamp) throws(PrepareFailure) {
+    let begin = own.id.begin
+    let list = TransactionKey.list(own.id.begin)
+    var bytes = 0
+    let before = own.intents
+    for listed in try area.firstEntries(from: list, withPrefix: list, max: countMax) {
+      guard bytes < TableLimits.partBytesMax else { break }
+      let (key, generation) = TransactionKey.decodeListed(listed.key)
+      guard let intent = try transactionEntries.set(TransactionKey.intent(key, begin, generation), to: nil) else {
+        preconditionFailure("a listed intent exists")
+      }
+      try transactionEntries.set(listed.key, to: nil)
+      own.intents -= 1
+      bytes += key.count + intent.count
+      guard let timestamp = own.committedAt, !own.discarded.covers(generation) else { continue }
+      bytes +=
+        intent[0] == 2
+        ? try replicatedRows.writeReplicated(key, intent.dropFirst(), at: timestamp, version)
+        : try versions.writeLate(key, intent[0] == 0 ? nil : intent.dropFirst(), at: timestamp, version)
+    }
+    if own.intents == own.lockedTables.count {
+      try lockCommands.resolveTableLocks(of: &own, countMax - Int(before - own.intents))
+    }
+    try transactionEntries.save(own)
+  }
+}

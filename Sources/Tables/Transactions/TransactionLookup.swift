@@ -1,0 +1,117 @@
+import FSPrimitives
+import FSSchema
+import FSStore
+
+/// Finds a shard's participants, intents and transaction records, for both reads and commands. It does not see staged
+/// changes.
+struct TransactionLookup {
+  let applied: ShardView
+
+  private var locks: TableLockLookup { TableLockLookup(applied: applied) }
+
+  /// Returns this shard's part in a transaction, or nil if it has none. Throws if a page has to be loaded first.
+  func participant(_ id: TransactionID) throws(PageMissing) -> Participant? {
+    try participant(begunAt: id.begin).flatMap { $0.id == id ? $0 : nil }
+  }
+
+  func participant(begunAt begin: Timestamp) throws(PageMissing) -> Participant? {
+    guard applied.totals.transactions.participants > 0 else { return nil }
+    return try applied.get(TransactionKey.participant(begin)).map(Self.decodeParticipant)
+  }
+
+  /// Returns all participants, oldest first. Throws if a page has to be loaded first.
+  func participants() throws(PageMissing) -> [Participant] {
+    guard applied.totals.transactions.participants > 0 else { return [] }
+    var found: [Participant] = []
+    let cursor = try applied.cursor()
+    var isOn = try cursor.seek(atOrAfter: [TransactionKey.participantKind])
+    while isOn, try cursor.key()[0] == TransactionKey.participantKind {
+      found.append(Self.decodeParticipant(try cursor.value()))
+      isOn = try cursor.next()
+    }
+    return found
+  }
+
+  private static func decodeParticipant(_ value: UnsafeRawBufferPointer) -> Participant {
+    guard let participant = Participant(value) else { preconditionFailure("a participant entry must be valid") }
+    return participant
+  }
+
+  /// Returns the transaction that has an intent on a row, or the lock on its table.
+  func writer(of row: some Collection<UInt8>) throws(PageMissing) -> Participant? {
+    guard applied.totals.transactions.participants > 0 else { return nil }
+    if applied.totals.transactions.hasTableLocks, let holder = try locks.lockHolder(of: StateKey.table(of: Array(row)))
+    {
+      return holder
+    }
+    let prefix = [TransactionKey.intentKind] + row.dropFirst()
+    let cursor = try applied.cursor()
+    guard try cursor.seek(atOrAfter: prefix), case let key = try cursor.key(),
+      key.count == prefix.count + TransactionKey.writerBytes, key.starts(with: prefix)
+    else { return nil }
+    return try participant(begunAt: TransactionKey.writer(ofIntent: key).begin)
+  }
+
+  /// Returns another transaction whose intents in `range` a read at `timestamp` may have to wait for.
+  func blocker(in range: KeyRange, at timestamp: Timestamp?, besides own: TransactionID? = nil)
+    throws(PageMissing) -> Participant?
+  {
+    try participants().first { $0.id != own && $0.blocksRead(at: timestamp) && $0.mayHaveIntents(in: range) }
+  }
+
+  /// Returns the status that this shard has recorded for a transaction, or nil if the transaction may still commit.
+  func recordedStatus(of id: TransactionID) throws(PageMissing) -> TransactionStatus? {
+    guard applied.totals.transactions.bytes > 0 else { return nil }
+    let record = try applied.get(TransactionKey.record(id)).flatMap { TransactionRecord($0) }
+    if let timestamp = record?.committedAt { return .committed(timestamp, isResolving: false) }
+    // The horizon overrides an abort. It also covers merged shards, and in the system shard dropped tables, in which the
+    // transaction may have committed.
+    let horizon: UInt64? = try applied.get(TransactionKey.horizon)?.littleEndian(0)
+    return id.begin.rawValue <= horizon ?? 0 ? .forgotten : record == nil ? nil : .aborted
+  }
+
+  /// Visits, in scan order, the entries for the rows in `range` whose keys are `kind`, the row's key and `suffixBytes`
+  /// more. `visit` returns the bytes that it has read. Returns the part of the range that fit the limits of a request.
+  func visitEntries(
+    of kind: UInt8, suffixBytes: Int, in range: KeyRange,
+    _ visit: (_ row: [UInt8], TreeCursor) throws(PageMissing) -> Int
+  ) throws(PageMissing) -> KeyRange {
+    let cursor = try applied.cursor()
+    var isOn =
+      range.isDescending
+      ? try cursor.seek(before: [kind] + range.upper.dropFirst())
+      : try cursor.seek(atOrAfter: [kind] + range.lower.dropFirst())
+    var last = [UInt8]()
+    var count = 0
+    var bytes = 0
+    do throws(PageMissing) {
+      while isOn, case let key = try cursor.key(), key[0] == kind {
+        let row = [StateKey.rowKind] + key.dropFirst().dropLast(suffixBytes)
+        if range.ends(before: row) { break }
+        if row != last, count >= TransactionLimits.examinedMax || bytes >= TransactionLimits.responseBytes {
+          return range.through(last)
+        }
+        if range.contains(row) {
+          bytes += try visit(row, cursor)
+          last = row
+          count = count + 1
+        }
+        isOn = range.isDescending ? try cursor.previous() : try cursor.next()
+      }
+    } catch {
+      // With one entry per row, the progress so far is usable. Otherwise the last row may have further entries.
+      guard suffixBytes == 0, count > 0 else { throw error }
+      return range.through(last)
+    }
+    return range
+  }
+}
+
+extension Participant {
+  /// Returns the response for a read by transaction `reader` that this participant's intent on `key` may invalidate. Only
+  /// the older transaction waits, so two that have read each other's rows cannot deadlock.
+  func response(toReadOf key: [UInt8], by reader: TransactionID) -> ShardResponse {
+    reader.begin < id.begin || isDecided
+      ? .blocked(by: id, key: key) : .conflict(Conflict(.beingChanged, key: key, other: id))
+  }
+}

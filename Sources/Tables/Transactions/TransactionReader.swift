@@ -1,0 +1,260 @@
+import FSPrimitives
+import FSSchema
+import FSStore
+
+/// Executes the reads and validations of transactions. A read that has made progress returns that much when it misses a
+/// page, and its sender continues from there, so no state is kept between attempts.
+struct TransactionReader {
+  let applied: ShardView
+  /// Nil unless the shard tracks when its tables last changed.
+  let changeTimes: ChangeTimes?
+
+  private var locks: TableLockLookup { TableLockLookup(applied: applied) }
+  private var idempotencyRecords: IdempotencyReader { IdempotencyReader(applied: applied) }
+  private var evaluator: ScanEvaluator { ScanEvaluator(applied: applied) }
+  private var transactions: TransactionLookup { TransactionLookup(applied: applied) }
+
+  /// Executes a request that is not a write. The state must be complete through `request.readTimestamp`, and the caller
+  /// acquires or checks locks. Throws if a page has to be loaded first.
+  func read(_ request: ShardRequest) throws(PageMissing) -> ShardResponse {
+    if let response = applied.state.misrouting(of: request) { return response }
+    if applied.totals.transactions.hasTableLocks, let response = try locks.tableLockObstacle(to: request) {
+      return response
+    }
+    let id = request.transaction
+    let tooOld = ShardResponse.conflict(Conflict(.snapshotTooOld, key: request.key))
+    switch request.action {
+    case .get(let keys, let timestamp):
+      guard applied.state.canRead(at: timestamp) else { return tooOld }
+      return try get(keys, at: timestamp, request)
+    case .scan(let range, let limit, let timestamp):
+      return applied.state.canRead(at: timestamp) ? try scan(range, limit: limit, at: timestamp, request) : tooOld
+    case .evaluate(let range, let program, let limit, let timestamp):
+      guard applied.state.canRead(at: timestamp) else { return tooOld }
+      return try evaluator.evaluate(program, on: range, limit: limit, at: timestamp, request)
+    case .lock(let lock): return applied.state.canRead(at: lock.since) ? try readLocked(lock, request) : tooOld
+    case .check(let checks, let since, let through):
+      return applied.state.canRead(at: since) ? try check(checks, since: since, through: through, id) : tooOld
+    case .checkRange(let range, let since, let through):
+      return applied.state.canRead(at: since) ? try check(range, since: since, through: through, id) : tooOld
+    case .checkTable(let range, let since, let through):
+      return try checkTable(range, since: since, through: through)
+    case .checkActive(let key):
+      return try transactions.recordedStatus(of: id) == nil ? .done : .conflict(Conflict(.aborted, key: key))
+    case .readRecords(let position): return .records(try idempotencyRecords.records(from: position))
+    default: preconditionFailure("writes are applied, not read")
+    }
+  }
+
+  // MARK: Single rows
+
+  /// Either a row or the reason why the request stops at it.
+  private enum Step {
+    case row(RowState)
+    case stop(ShardResponse)
+  }
+
+  /// Reads the keys in order, as far as the shard owns them and the response has space.
+  private func readEach(_ keys: [[UInt8]], _ read: (Int) throws(PageMissing) -> Step)
+    throws(PageMissing) -> ShardResponse
+  {
+    var rows = [RowState]()
+    var bytes = 0
+    while rows.count < keys.count, bytes < TransactionLimits.responseBytes, applied.state.owns(keys[rows.count]) {
+      let step: Step
+      do throws(PageMissing) { step = try read(rows.count) } catch {
+        guard rows.isEmpty else { break }
+        for key in keys.dropFirst() where applied.state.owns(key) {
+          guard key.withBytes({ applied.store.noteReadAhead(applied.shard, $0) }) else { break }
+        }
+        throw error
+      }
+      switch step {
+      case .row(let state):
+        rows.append(state)
+        bytes += max(state.storedBytes, state.row?.count ?? 0)
+      case .stop(let response): return rows.isEmpty ? response : .rows(rows, applied.shard)
+      }
+    }
+    return .rows(rows, applied.shard)
+  }
+
+  private func get(_ keys: [[UInt8]], at timestamp: Timestamp?, _ request: ShardRequest)
+    throws(PageMissing) -> ShardResponse
+  {
+    try readEach(keys) { (index) throws(PageMissing) in
+      let key = keys[index]
+      let writer = try transactions.writer(of: keys[index])
+      if let writer, writer.id != request.transaction, writer.blocksRead(at: timestamp) {
+        return .stop(.blocked(by: writer.id, key: key))
+      }
+      return .row(try state(of: key, at: timestamp, hasIntent: writer?.id == request.transaction, request))
+    }
+  }
+
+  private func readLocked(_ lock: LockRequest, _ request: ShardRequest) throws(PageMissing) -> ShardResponse {
+    let keys = lock.rows.map(\.key)
+    return try readEach(keys) { (index) throws(PageMissing) in
+      let key = keys[index]
+      let writer = try transactions.writer(of: keys[index])
+      if let writer, writer.id != request.transaction { return .stop(.blocked(by: writer.id, key: key)) }
+      var state = try state(of: key, at: nil, hasIntent: writer != nil, request)
+      if let since = lock.since, let changed = try change(of: key, latest: state.version, after: since) {
+        return .stop(.conflict(Conflict(.changed, key: key, committedAt: changed)))
+      }
+      if !lock.returnsRows, state.row != nil { state.row = [] }
+      return .row(state)
+    }
+  }
+
+  private func state(
+    of key: [UInt8], at timestamp: Timestamp?, hasIntent: Bool, _ request: ShardRequest
+  )
+    throws(PageMissing) -> RowState
+  {
+    let stored = try key.withBytes { (key) throws(PageMissing) in
+      guard let timestamp else { return try applied.get(key) }
+      return try applied.snapshot(at: timestamp).value(key)
+    }
+    var state = RowState(
+      version: stored.map(StoredValue.version), storedBytes: stored?.count ?? 0,
+      row: stored.map { Array(StoredValue.row($0)) }, isOwn: false, origin: stored.flatMap(StoredValue.origin))
+    if hasIntent, let own = try ownWrites(in: KeyRange(only: key), request).writes.first {
+      state.row = own.row
+      state.isOwn = true
+    }
+    return state
+  }
+
+  /// Returns the timestamp of a change to a row after `snapshot`. `latest` is the row's latest version.
+  private func change(of key: [UInt8], latest: Timestamp?, after snapshot: Timestamp)
+    throws(PageMissing) -> Timestamp?
+  {
+    #if PLANTED_BUGS
+      if PlantedBug.lostUpdate.isPlanted { return nil }
+    #endif
+    if let latest { return latest > snapshot ? latest : nil }
+    return try key.withBytes { (key) throws(PageMissing) in
+      try applied.snapshot(at: snapshot).nextTombstone(key)?.version
+    }
+  }
+
+  // MARK: Ranges
+
+  /// Returns the transaction's latest intent for each row, in the part of `range` that fit the limits of a request.
+  private func ownWrites(in range: KeyRange, _ request: ShardRequest) throws(PageMissing) -> (
+    writes: [(key: [UInt8], row: [UInt8]?)], covered: KeyRange
+  ) {
+    var writes: [(key: [UInt8], row: [UInt8]?)] = []
+    let covered = try transactions.visitEntries(
+      of: TransactionKey.intentKind, suffixBytes: TransactionKey.writerBytes, in: range
+    ) { (row, cursor) throws(PageMissing) in
+      let (begin, generation) = TransactionKey.writer(ofIntent: try cursor.key())
+      guard begin == request.transaction.begin, !request.discarded.covers(generation) else { return 0 }
+      // The intents on one row are ordered by generation.
+      if writes.last?.key == row {
+        if range.isDescending { return 0 }
+        writes.removeLast()
+      }
+      let value = try cursor.value()
+      writes.append((row, value[0] == 0 ? nil : Array(value.rest(1))))
+      return row.count + value.count
+    }
+    return (writes, covered)
+  }
+
+  private func scan(_ whole: KeyRange, limit: Int, at timestamp: Timestamp, _ request: ShardRequest)
+    throws(PageMissing) -> ShardResponse
+  {
+    let here = whole.divided(by: applied.span).here
+    if let other = try transactions.blocker(in: here, at: timestamp, besides: request.transaction) {
+      return .blocked(by: other.id, key: other.lowest)
+    }
+    let hasIntents = try transactions.participant(request.transaction) != nil
+    let own = hasIntents ? try ownWrites(in: here, request) : (writes: [], covered: here)
+    var rows: [KeyedRow] = []
+    let covered = try applied.snapshot(at: timestamp).visitRows(
+      in: own.covered, limit: limit, bytesMax: TransactionLimits.responseBytes
+    ) { rows.append(KeyedRow(key: Array($0), row: Array(StoredValue.row($1)))) }
+    return .page(covered.overlay(rows, with: own.writes), covered: covered)
+  }
+
+  // MARK: Validation
+
+  private func check(_ checks: [RowCheck], since: Timestamp?, through: Timestamp?, _ id: TransactionID)
+    throws(PageMissing) -> ShardResponse
+  {
+    let response = try readEach(checks.map(\.key)) { (index) throws(PageMissing) in
+      let key = checks[index].key
+      if let other = try transactions.writer(of: key), other.id != id, other.blocksRead(at: through) {
+        return .stop(other.response(toReadOf: key, by: id))
+      }
+      let stored = try applied.get(key)
+      let latest = stored.map(StoredValue.version)
+      let storedBytes = stored?.count ?? 0
+      // A row that is missing again may have existed at the commit timestamp.
+      var changed = latest == checks[index].version ? nil : latest
+      if latest == nil, let since { changed = try change(of: key, latest: nil, after: since) }
+      guard latest == checks[index].version, changed == nil else {
+        return .stop(.conflict(Conflict(.changed, key: key, committedAt: changed)))
+      }
+      return .row(RowState(version: latest, storedBytes: storedBytes, row: nil, isOwn: false))
+    }
+    if case .rows(let rows, _) = response { return .checked(rows.count) }
+    return response
+  }
+
+  private func checkTable(_ whole: KeyRange, since: Timestamp, through: Timestamp) throws(PageMissing)
+    -> ShardResponse
+  {
+    let here = whole.divided(by: applied.span).here
+    let lastChange = changeTimes?[StateKey.table(of: whole.lower)]
+    guard let lastChange, lastChange <= since else { return .conflict(Conflict(.changed, key: whole.lower)) }
+    #if PLANTED_BUGS
+      if PlantedBug.cacheIgnoresPrepared.isPlanted { return .page([], covered: here) }
+    #endif
+    return try transactions.blocker(in: here, at: through).map {
+      .conflict(Conflict(.beingChanged, key: whole.lower, other: $0.id))
+    }
+      ?? .page([], covered: here)
+  }
+
+  /// Looks for newer rows, newer tombstones and prepared intents. Changes after the commit timestamp count too, which
+  /// is safe and needs no walk along version chains.
+  private func check(_ whole: KeyRange, since: Timestamp, through: Timestamp, _ id: TransactionID)
+    throws(PageMissing) -> ShardResponse
+  {
+    var failure: ShardResponse?
+    func note(_ version: Timestamp, _ row: [UInt8]) {
+      if version > since, failure == nil { failure = .conflict(Conflict(.changed, key: row, committedAt: version)) }
+    }
+    var covered = try transactions.visitEntries(
+      of: StateKey.rowKind, suffixBytes: 0, in: whole.divided(by: applied.span).here
+    ) {
+      (row, cursor) throws(PageMissing) in
+      let value = try cursor.value()
+      note(StoredValue.version(value), row)
+      return value.count
+    }
+    covered = try transactions.visitEntries(of: HistoryKey.deletedKind, suffixBytes: 8, in: covered) {
+      (row, cursor) throws(PageMissing) in
+      let key = try cursor.key()
+      note(Timestamp(key.bigEndian(key.count - 8)), row)
+      return 0
+    }
+    let others = try transactions.participants().filter { $0.id != id && $0.blocksRead(at: through) }
+    guard failure == nil, others.contains(where: { $0.mayHaveIntents(in: covered) }) else {
+      return failure ?? .page([], covered: covered)
+    }
+    covered = try transactions.visitEntries(
+      of: TransactionKey.intentKind, suffixBytes: TransactionKey.writerBytes, in: covered
+    ) { (row, cursor) throws(PageMissing) in
+      let begin = TransactionKey.writer(ofIntent: try cursor.key()).begin
+      if failure == nil, let other = others.first(where: { $0.id.begin == begin }) {
+        failure = other.response(toReadOf: row, by: id)
+      }
+      return 0
+    }
+    return failure ?? .page([], covered: covered)
+  }
+}
