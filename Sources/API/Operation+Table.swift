@@ -88,7 +88,7 @@ extension Catalog {
   package func usesOtherTables(_ operation: Operation, than first: Table) -> Bool {
     switch operation {
     case .idempotent(_, let write): return usesOtherTables(write, than: first)
-    case .batch(let body): return body.withBytes { first.isOnlyTable(ofBatch: $0) == false }
+    case .batch(let body): return body.withBytes { BatchReader.namesOnly(first, in: $0) == false }
     case .write(let write): return write.changes.contains { Name($0.table.name) != Name(first.name) }
     case .shard(let request):
       switch request.action {
@@ -105,14 +105,15 @@ extension Table {
   /// Returns the position in the table's key space at which `operation` starts, or nil if it cannot be parsed.
   package func place(of operation: Operation) -> KeyPlace? {
     switch operation {
-    case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): place(path: path.key)
-    case .scan(let query): query.withParameters { place(ofScan: $0) }
+    case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _):
+      KeyPlace.of(path: path.key, in: self)
+    case .scan(let query): query.withParameters { KeyPlace.of(scan: $0, in: self) }
     case .snapshot(_, let inner), .follower(let inner), .idempotent(_, let inner): place(of: inner)
-    case .lookup(let body): body.withBytes { place(ofLookup: $0) }
-    case .batch(let body): body.withBytes { place(ofBatch: $0) }
+    case .lookup(let body): body.withBytes { KeyPlace.of(lookup: $0, in: self) }
+    case .batch(let body): body.withBytes { KeyPlace.of(batch: $0, in: self) }
     case .shard(let request): request.place
     case .changes(let request): .at(request.span.start)
-    case .read(let read): place(of: read)
+    case .read(let read): KeyPlace.of(read: read, in: self)
     case .write(let write): .at(write.changes[0].key)
     default: nil
     }

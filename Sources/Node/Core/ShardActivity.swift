@@ -97,7 +97,7 @@ final class ShardActivity {
       guard table.description.autoSplits, !operation.isScan, case .at(let key)? = table.place(of: operation) else {
         return nil
       }
-      return table.splitKey(near: key)
+      return ShardSpan.splitKey(near: key, of: table)
     }
     return machine.catalog.usesOtherTables(operation, than: table) ? LoadSample.undivided : StateKey.rowPrefix(table.id)
   }

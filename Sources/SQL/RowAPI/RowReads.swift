@@ -219,7 +219,7 @@ struct RowReads {
     func values(_ bound: [UInt8]) throws -> [Datum] {
       let path =
         try scan.hasTextBounds
-        ? bound.withBytes { try table.facade.pathKey(textBound: $0, keyCount: types.count) } : bound
+        ? bound.withBytes { try KeyRange.pathKey(textBound: $0, of: table.facade, keyCount: types.count) } : bound
       return try table.values(path: path, as: types)
     }
     func key(_ values: [Datum]) throws -> [UInt8] {

@@ -190,7 +190,7 @@ package struct CommandWriter {
 
   private mutating func append(_ change: TypedWrite.Change, to table: Table) throws(Rejection) {
     _ = try operation(change.kind, table, change.condition) { (out) throws(Rejection) in
-      try table.appendKey(encoded: change.key, to: &out)
+      try appendEncodedKey(change.key, of: table, to: &out)
     }
     // A patch is checked when it is applied.
     guard

@@ -36,15 +36,15 @@ extension Catalog {
   }
 }
 
-extension Table {
-  /// Returns whether the first hundred operations of a `POST /v1/batch` body all name this table, or nil if the body
+extension BatchReader {
+  /// Returns whether the first hundred operations of a `POST /v1/batch` body all name `table`, or nil if the body
   /// cannot be parsed.
-  package func isOnlyTable(ofBatch json: UnsafeRawBufferPointer) -> Bool? {
+  package static func namesOnly(_ table: Table, in json: UnsafeRawBufferPointer) -> Bool? {
     do throws(Rejection) {
       var (scanner, reader, left) = (JSONScanner(json), BatchReader(), 100)
       try reader.open(&scanner)
       while left > 0, let request = try reader.next(&scanner) {
-        guard Name(request.table) == Name(name) else { return false }
+        guard Name(request.table) == Name(table.name) else { return false }
         left -= 1
       }
       return true

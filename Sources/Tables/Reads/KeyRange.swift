@@ -105,7 +105,7 @@ package struct KeyRange: Hashable, Sendable {
     _ table: Table, _ text: UnsafeRawBufferPointer, isText: Bool, openEnd: Bool
   ) throws(Rejection) -> [UInt8] {
     if isText {
-      return try table.pathKey(textBound: text, keyCount: table.keyColumns.count).withBytes {
+      return try KeyRange.pathKey(textBound: text, of: table, keyCount: table.keyColumns.count).withBytes {
         (path) throws(Rejection) in
         try bound(table, path, isText: false, openEnd: openEnd)
       }
@@ -156,17 +156,19 @@ package struct KeyRange: Hashable, Sendable {
   }
 }
 
-extension Table {
+extension KeyRange {
   /// Converts a bound that was given as plain text to a path key, for a key of `keyCount` values. Throws `invalid-key`.
-  package func pathKey(textBound text: UnsafeRawBufferPointer, keyCount: Int) throws(Rejection) -> [UInt8] {
+  package static func pathKey(textBound text: UnsafeRawBufferPointer, of table: Table, keyCount: Int) throws(Rejection)
+    -> [UInt8]
+  {
     let comma = UInt8(ascii: ",")
     guard keyCount > 1 else {
       return Array(text.split(separator: comma, omittingEmptySubsequences: false).joined(separator: "%2C".utf8))
     }
     // Either guess would silently return the wrong rows to some callers.
     guard !text.indices.contains(where: { Percent.escapedByte(at: $0, in: text) == comma }) else {
-      throw invalidKey(
-        "Table \(name) has a composite key (\(keyList)), so %2C in start, end or prefix could be "
+      throw table.invalidKey(
+        "Table \(table.name) has a composite key (\(table.keyList)), so %2C in start, end or prefix could be "
           + "a separator or part of a value. Give a JSON array in start_key, end_key or prefix_key: "
           + #"["x",1] is two values, and ["x,1"] is one."#
       )

@@ -114,12 +114,12 @@ package struct ReadWriter {
     switch read.target {
     case .row(let encoded):
       begin(.get, table, columns)
-      try key(table) { (out) throws(Rejection) in try table.appendKey(encoded: encoded, to: &out) }
+      try key(table) { (out) throws(Rejection) in try appendEncodedKey(encoded, of: table, to: &out) }
     case .rows(let keys):
       begin(.lookup, table, columns)
       bytes.appendLittleEndian(UInt16(keys.count))
       for encoded in keys {
-        try key(table) { (out) throws(Rejection) in try table.appendKey(encoded: encoded, to: &out) }
+        try key(table) { (out) throws(Rejection) in try appendEncodedKey(encoded, of: table, to: &out) }
       }
     case .page(let scan):
       begin(.scan, table, columns)

@@ -5,31 +5,46 @@ import FSEncoding
 import FSPrimitives
 import FSSchema
 
-extension Table {
-  package func place(path: [UInt8]) -> KeyPlace? {
+// Each function returns nil if the request or its key is not valid for the table.
+extension KeyPlace {
+  /// Returns the position of a key that is given as a path.
+  package static func of(path: [UInt8], in table: Table) -> KeyPlace? {
     var key: [UInt8] = []
-    return path.withBytes { try? appendKey(path: $0, to: &key) }.map { .at(key) }
+    return path.withBytes { try? table.appendKey(path: $0, to: &key) }.map { .at(key) }
   }
 
   /// Returns the position of the batch's first key.
-  package func place(ofBatch json: UnsafeRawBufferPointer) -> KeyPlace? {
-    var (scanner, reader) = (JSONScanner(json), BatchReader())
+  package static func of(batch json: UnsafeRawBufferPointer, in table: Table) -> KeyPlace? {
+    var scanner = JSONScanner(json)
+    var reader = BatchReader()
     guard (try? reader.open(&scanner)) != nil, let first = try? reader.next(&scanner) else { return nil }
-    return place(json: json.part(first.key.lowerBound, first.key.count))
+    return of(json: json.part(first.key.lowerBound, first.key.count), in: table)
   }
 
   /// Returns the position of the lookup's first key.
-  package func place(ofLookup json: UnsafeRawBufferPointer) -> KeyPlace? {
-    (try? LookupRequest(json)).flatMap { elements(json, $0.keys, countMax: 1)?.first }.flatMap { place(json: $0) }
+  package static func of(lookup json: UnsafeRawBufferPointer, in table: Table) -> KeyPlace? {
+    (try? LookupRequest(json)).flatMap { elements(json, $0.keys, countMax: 1)?.first }.flatMap {
+      of(json: $0, in: table)
+    }
   }
 
-  package func place(ofScan parameters: ScanParameters) -> KeyPlace? {
-    (try? KeyRange(self, parameters))?.beginning
+  /// Returns the position at which a scan starts.
+  package static func of(scan parameters: ScanParameters, in table: Table) -> KeyPlace? {
+    (try? KeyRange(table, parameters))?.beginning
   }
 
-  fileprivate func place(json: UnsafeRawBufferPointer) -> KeyPlace? {
+  /// Returns the position at which a typed read starts.
+  package static func of(read: TypedRead, in table: Table) -> KeyPlace? {
+    switch read.target {
+    case .row(let key): .at(key)
+    case .rows(let keys): keys.first.map { .at($0) }
+    case .page(let scan): (try? KeyRange(table, scan))?.beginning
+    }
+  }
+
+  fileprivate static func of(json: UnsafeRawBufferPointer, in table: Table) -> KeyPlace? {
     var key: [UInt8] = []
-    return (try? appendKey(json: json, to: &key)).map { .at(key) }
+    return (try? table.appendKey(json: json, to: &key)).map { .at(key) }
   }
 }
 
@@ -90,7 +105,7 @@ package struct ScatteredLookup {
     head = Array(JSONValue.object(members).bytes.dropLast()) + Array(#","keys":["#.utf8)
     var numbers: [ShardID: Int] = [:]
     for key in keys {
-      guard let shard = table.place(json: key).map({ catalog.shard(of: table.id, $0) }) else { return nil }
+      guard let shard = KeyPlace.of(json: key, in: table).map({ catalog.shard(of: table.id, $0) }) else { return nil }
       let part = numbers[shard] ?? bodies.count
       numbers[shard] = part
       if part == bodies.count { bodies.append([]) } else { bodies[part] += ",".utf8 }

@@ -90,9 +90,9 @@ package enum KeyPlace: Equatable, Sendable {
   }
 }
 
-extension Table {
+extension ShardSpan {
   /// Returns a split point near a valid key, such that rows with the same first key value stay together.
-  package func splitKey(near key: [UInt8]) -> [UInt8] {
-    key.withBytes { Array($0.prefix(min(keyOffset + component(0, of: $0).count, ShardSpan.keyBytesMax))) }
+  package static func splitKey(near key: [UInt8], of table: Table) -> [UInt8] {
+    key.withBytes { Array($0.prefix(min(table.keyOffset + table.component(0, of: $0).count, keyBytesMax))) }
   }
 }

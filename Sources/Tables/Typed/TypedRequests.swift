@@ -108,21 +108,10 @@ extension Catalog {
   }
 }
 
-extension Table {
-  /// Appends an encoded key from another node. Throws `invalid-key` if it is not a key of this table.
-  func appendKey(encoded key: [UInt8], to out: inout [UInt8]) throws(Rejection) {
-    guard key.count <= TableLimits.keyBytesMax, key.withBytes({ isValidKey($0) }) else {
-      throw invalidKey("The key was not encoded for table \(name). This is a bug: please report it.")
-    }
-    out += key
+/// Appends an encoded key from another node. Throws `invalid-key` if it is not a key of `table`.
+func appendEncodedKey(_ key: [UInt8], of table: Table, to out: inout [UInt8]) throws(Rejection) {
+  guard key.count <= TableLimits.keyBytesMax, key.withBytes({ table.isValidKey($0) }) else {
+    throw table.invalidKey("The key was not encoded for table \(table.name). This is a bug: please report it.")
   }
-
-  /// Returns the position at which a typed read starts, or nil if it is not valid.
-  package func place(of read: TypedRead) -> KeyPlace? {
-    switch read.target {
-    case .row(let key): .at(key)
-    case .rows(let keys): keys.first.map { .at($0) }
-    case .page(let scan): (try? KeyRange(self, scan))?.beginning
-    }
-  }
+  out += key
 }
