@@ -25,7 +25,9 @@
 // - Encryption/: key rotation, and the destruction of old keys.
 // - Memory/: the division of the memory budget, and the measurement that enforces it.
 // - Files/: the log segments and the page file.
-// - Connections/: accepted connections, authentication, requests and row streams.
+// - Connections/: the table of accepted connections, their I/O, and the verification of tokens.
+// - Requests/: the path of an HTTP request from its session to the node and back, row streams, watches and probes.
+// - Join/: the requests of a node that joins the cluster.
 // - Access/: the rule of each route, the lease on the access policy, passwords and their throttling.
 // - Audit/: the node's queue of audit records.
 // - Admission/: admission control, which shares memory and turns fairly between connections, and sheds load.
@@ -88,7 +90,14 @@ package final class Server {
   let logFiles: LogFiles
   let pageFile: PageFile
   private let peersFile: PeersFile
-  let arrivals: PeerArrivals
+  private let responder: Responder
+  let sql: SQLSessions
+  /// Nil unless the setting `otlp-endpoint` is given.
+  let tracing: Tracing?
+  /// Nil unless the setting `faults` is on.
+  let faults: InjectedFaults?
+  let diskSpace: DiskSpace
+  let reporter: DiagnosticReporter
   /// Holds the directory's lock for the lifetime of the server.
   private let directory: DataDirectory
   let encryption: Encryption?
@@ -149,7 +158,13 @@ package final class Server {
     logFiles = parts.logFiles
     pageFile = parts.pageFile
     peersFile = PeersFile(path: parts.directory.peersPath, ring: parts.ring)
-    arrivals = parts.arrivals
+    responder = parts.responder
+    sql = parts.sql
+    tracing = parts.tracing
+    faults = parts.faults
+    diskSpace = DiskSpace(directory: parts.directory, node: parts.node, laneCount: parts.lanes.count)
+    reporter = DiagnosticReporter(
+      node: parts.node, inbox: parts.inbox, lanes: parts.lanes, sql: parts.sql, log: parts.log.recording(nil))
     directory = parts.directory
     encryption = parts.encryption
     keys = KeyRotator(parts.encryption, node: parts.node, ring: parts.ring, log: parts.log)
@@ -157,15 +172,11 @@ package final class Server {
     stalls = StallMonitor(log: parts.log.recording(.stall))
     diagnostics = Diagnostics(
       parts.configuration, node: parts.node, ring: parts.ring, logFiles: parts.logFiles,
-      certificates: parts.certificates, stalls: stalls)
+      certificates: parts.certificates, stalls: stalls, diskSpace: diskSpace)
     now = parts.ring.now()
     startedAt = now
-    (clients.lanes, lanes.server) = (lanes, self)
-    diagnostics.availableDiskBytes = { [unowned self] in self.availableDiskBytes }
-    arrivals.greeted = { [lanes] hello in lanes.runInAll { $0.greeted(by: hello) } }
-    guard configuration.faults else { return }
-    clients.faults = InjectedFaults()
-    ring.faults = clients.faults
+    lanes.server = self
+    if let faults { ring.faults = faults }
   }
 
   /// Runs until a signal stops the node, and returns the exit code.
@@ -177,7 +188,7 @@ package final class Server {
     turn()
     while phase != .stopped {
       let polling = now < busyUntil ? configuration.busyPoll : .zero
-      let due = inbox.isEmpty && !clients.hasQueuedInput && !clients.sql.hasQueuedMessages ? nextDeadline : .zero
+      let due = inbox.isEmpty && !clients.hasQueuedInput && !sql.hasQueuedMessages ? nextDeadline : .zero
       stalls.endTurn()
       let completions = ring.wait(until: due, polling: polling)
       now = ring.now()
@@ -195,10 +206,10 @@ package final class Server {
       }
       if let startupError { throw startupError }
     }
-    clients.tracing?.exporter.stop()
+    tracing?.exporter.stop()
     guard let process else { return 0 }
     process.threads.waitForEnd(atMost: .seconds(6))
-    logSlowStatements()
+    reporter.logSlowStatements()
     log.info("stopped")
     return 0
   }
@@ -232,7 +243,7 @@ package final class Server {
       stalls.enter(.phase(.queuedEvents))
       takeEvents()
     }
-    serve(.sqlSessions, while: clients.sql.hasQueuedMessages) { clients.sql.handleQueuedMessage(at: now) }
+    serve(.sqlSessions, while: sql.hasQueuedMessages) { sql.handleQueuedMessage(at: now) }
     serve(.clientInput, while: clients.hasQueuedInput) { clients.handleQueuedInput() }
     endTurn()
   }
@@ -281,10 +292,12 @@ package final class Server {
 
   func publishConnections() {
     let takesMore = phase == .serving && node.isReady && node.isMember
-    lanes.publish(connections: clients.clientCount, bytes: clients.clientBytes, takesMore: takesMore)
+    lanes.publish(
+      connections: clients.connections.clientCount, bytes: clients.connections.clientBytes, takesMore: takesMore)
   }
 
-  private func greeted(by hello: Hello) {
+  /// Receives each hello of a lane 0 that has passed all checks.
+  func greeted(by hello: Hello) {
     links.greeted(by: hello, now)
     if lanes.isFirst { publisher.greeted(by: hello, now) }
   }
@@ -303,11 +316,11 @@ package final class Server {
   private func measureResources() {
     nextMeasurement = now + .seconds(1)
     step(.memoryMeasured(MemoryStatus(resident: memoryMonitor.resident, budget: memoryMonitor.budget.total)))
-    if let free = freeDiskBytes { step(.fileSystemMeasured(freeBytes: free)) }
+    if let free = diskSpace.freeBytes { step(.fileSystemMeasured(freeBytes: free)) }
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     keys.maintain()
     checkOtherLanes()
-    clients.sqlTables.releaseIdleThreads()
+    clients.tableCalls.releaseIdleThreads()
     if phase == .serving {
       clients.access.auditor.tick(at: now, isWritable: lanes.isFirst && node.isReady && !node.catalog.isFenced)
     }
@@ -335,17 +348,14 @@ package final class Server {
   /// Does the periodic work that concerns all lanes.
   private func maintainProcess() {
     certificates.check()
-    logSlowStatements()
+    reporter.logSlowStatements()
     if phase == .serving, node.isLeader, node.catalog.table(named: StorageName.catalog) != nil {
-      clients.sql.sweepIfDue(at: now)
+      sql.sweepIfDue(at: now)
     }
     try? lanes.gather({ ($0.diagnostics.totals($0.clients.counters), $0.node.lockWaiters) }) { [unowned self] in
       diagnostics.observe($0, at: now)
     }
   }
-
-  /// This lane's part of the unallocated space of the file system or device. Nil if it cannot be queried.
-  var freeDiskBytes: UInt64? { (try? directory.volume.freeBytes()).map { $0 / UInt64(lanes.count) } }
 
   private func observeHealth() {
     let rejections: [Limit: UInt64] = [
@@ -374,8 +384,8 @@ package final class Server {
     let directory = node.nodeDirectory
     let peers = directory.addresses.map(\.node).filter { $0 != configuration.node }
     links.follow(node, now)
-    arrivals.follow(peers, clients)
-    clients.responder.addresses = directory.addresses.map { ("\($0.node)", "\(configuration.scheme)://\($0.address)") }
+    clients.arrivals.follow(peers)
+    responder.addresses = directory.addresses.map { ("\($0.node)", "\(configuration.scheme)://\($0.address)") }
     guard lanes.isFirst else { return }
     publisher.check(at: now)
     lanes.runInOthers { $0.inbox.put(.directoryChanged(directory)) }
@@ -388,7 +398,9 @@ package final class Server {
 
   private func followLink() {
     linkEpoch = node.linkEpoch
-    if case let peer = node.catalog.link?.peer, peer != clients.linkedCluster { clients.trust(peer) }
+    if case let peer = node.catalog.link?.peer, peer != clients.trust.linkedCluster {
+      clients.trust.link(peer, credentials: certificates.current)
+    }
     guard lanes.isFirst else { return }
     log.recording(.replication).info(
       "the link to the other datacenter has a new state",
@@ -424,7 +436,7 @@ package final class Server {
     case .datacenter: for event in linkTransport?.complete(result) ?? [] { step(event) }
     case .profile:
       if let done = diagnostics.profiler.taskFinished(result) { lanes.respond(done.reply, to: done.request) }
-    case .sessions: clients.sql.complete(result, at: now)
+    case .sessions: sql.complete(result, at: now)
     case .lanes: lanes.receive(result)
     case .signal: handleSignal(result)
     case nil: preconditionFailure("a completion carries a known token")
@@ -484,7 +496,7 @@ package final class Server {
   }
 
   private func adopt(_ credentials: NodeCredentials) {
-    clients.adopt(credentials)
+    clients.trust.adopt(credentials)
     if let context = credentials.client { links.adopt(context, now) }
   }
 
@@ -508,10 +520,10 @@ package final class Server {
     for send in effects.linkSends { perform(send) }
     if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
-    for (id, reply) in effects.sessionReplies { clients.sql.deliver(reply, to: id) }
-    for (id, request) in effects.sqlTableRequests { clients.run(request, id: id) }
-    for query in effects.diagnosticQueries { answer(query) }
-    if !effects.spans.isEmpty { clients.tracing?.export(ofTurn: effects.spans) }
+    for (id, reply) in effects.sessionReplies { sql.deliver(reply, to: id) }
+    for (id, request) in effects.sqlTableRequests { clients.tableCalls.run(request, id: id) }
+    for query in effects.diagnosticQueries { reporter.answer(query) }
+    if !effects.spans.isEmpty { tracing?.export(ofTurn: effects.spans) }
     for notice in effects.notices { report(notice) }
     if let failure = effects.failed {
       lanes.runInOthers { $0.inbox.put(.siblingFailed(failure)) }
@@ -551,9 +563,9 @@ package final class Server {
 
   /// If no descriptor is free, the request is lost, and the node repeats it.
   private func perform(_ send: LinkSend) {
-    guard clients.faults?.isDatacenterCut != true else { return }
+    guard faults?.isDatacenterCut != true else { return }
     if linkTransport == nil { linkTransport = try? LinkTransport(configuration, ring: ring) }
-    linkTransport?.send(send, injectedDelay: clients.faults?.datacenterDelay ?? .zero)
+    linkTransport?.send(send, injectedDelay: faults?.datacenterDelay ?? .zero)
   }
 
   private func perform(_ read: ScrubRead) {

@@ -14,11 +14,11 @@ import Testing
 @Suite(.serialized) struct NodeDirectoryTests {
   /// Submits a node record on the node's thread. The reply is discarded, because no connection has this number.
   private static func submit(_ record: NodeRecord, to clients: Clients) {
-    let id = clients.pending.insert(
+    let id = clients.connections.pending.insert(
       PendingRequest(
         connection: .max, slot: 0, kind: .write, isStream: false, stream: StreamHandle(rawValue: 0),
         startedAt: clients.now))
-    clients.passToNode(
+    clients.submitter.passToNode(
       Request(id: id, deadline: clients.now + .seconds(30), operation: .setNode(record)), .write, slot: 0)
   }
 

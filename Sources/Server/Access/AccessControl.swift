@@ -11,6 +11,7 @@ import FSPrimitives
 import FSSQL
 import FSSchema
 import FSTables
+import FSTransport
 
 /// Decides whether an authenticated request may proceed, and holds the requests that wait for that decision.
 final class AccessControl {
@@ -21,11 +22,19 @@ final class AccessControl {
     case waiting
   }
 
+  /// Work that waits for the policy, for a password's hash or for an audit record.
+  enum Waiter {
+    /// A request that is processed again from the start.
+    case request(StreamHandle, Connection, ServerSession)
+    /// The next step of a login or of a stream.
+    case continuation(() -> Void)
+  }
+
   let lease: PolicyLease
   let passwords: Passwords
   let auditor: Auditor
   private let node: Node
-  private var waiting: [() -> Void] = []
+  private var waiting: [Waiter] = []
   /// When the waiting requests are processed again, so that they notice their deadlines.
   private(set) var nextRetry = Instant.never
   private var seenGeneration: UInt64 = 0
@@ -35,8 +44,9 @@ final class AccessControl {
 
   private static let waitingMax = 10_000
 
-  init(node: Node, sessions: SQLSessions) {
-    (self.node, lease) = (node, PolicyLease(sessions: sessions))
+  init(node: Node, sessions: SQLSessions, clock: TurnClock) {
+    self.node = node
+    lease = PolicyLease(sessions: sessions, clock: clock)
     passwords = Passwords(sessions: sessions, lease: lease)
     auditor = Auditor(queue: sessions.auditQueue, sessions: sessions, node: "\(node.settings.me.node.host)")
     let retrySoon: () -> Void = { [unowned self] in nextRetry = .zero }
@@ -54,17 +64,21 @@ final class AccessControl {
 
   // MARK: - Waiting
 
-  /// Calls `retry` once something has changed, or after 50 ms. Returns false if too many requests are waiting.
-  func wait(at now: Instant, _ retry: @escaping () -> Void) -> Bool {
+  /// Like `wait(_:at:)`, for a continuation.
+  func wait(at now: Instant, _ retry: @escaping () -> Void) -> Bool { wait(.continuation(retry), at: now) }
+
+  /// Keeps `waiter` until something has changed, or for 50 ms. Returns false if too many requests are waiting.
+  func wait(_ waiter: Waiter, at now: Instant) -> Bool {
     guard waiting.count < Self.waitingMax else { return false }
-    waiting.append(retry)
+    waiting.append(waiter)
     nextRetry = min(nextRetry, now + .milliseconds(50))
     return true
   }
 
-  func retryWaiting() {
+  /// Removes and returns the waiters, oldest first. Call at `nextRetry`.
+  func takeWaiting() -> [Waiter] {
     nextRetry = .never
-    for retry in exchange(&waiting, with: []) { retry() }
+    return exchange(&waiting, with: [])
   }
 
   /// Returns whether the policy has changed since the last call.

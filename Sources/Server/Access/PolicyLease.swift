@@ -6,6 +6,7 @@ import FSSchema
 /// no work.
 final class PolicyLease {
   private let sessions: SQLSessions
+  private let clock: TurnClock
   private(set) var policy = AccessPolicy()
   /// Increases whenever `policy` changes.
   private(set) var generation: UInt64 = 0
@@ -23,7 +24,6 @@ final class PolicyLease {
   private var principals: [Name: Principal] = [:]
   /// Called when a read has ended, with or without success.
   var finished: () -> Void = {}
-  var clock: () -> Instant = { .zero }
 
   /// A node that cannot read the policy uses its last one for this long, but only for requests that need no quorum.
   static let gracePeriod = Nanoseconds.seconds(300)
@@ -33,7 +33,10 @@ final class PolicyLease {
   private static let retryInterval = Nanoseconds.milliseconds(100)
   private static let principalsMax = 10_000
 
-  init(sessions: SQLSessions) { self.sessions = sessions }
+  init(sessions: SQLSessions, clock: TurnClock) {
+    self.sessions = sessions
+    self.clock = clock
+  }
 
   /// Returns whether the lease is valid, and renews it if that is due.
   @inline(__always) func isValid(at now: Instant) -> Bool { now < renewsAt || renew(at: now) }
@@ -70,7 +73,7 @@ final class PolicyLease {
     isReading = sessions.runInBackground { thread, engine in
       (try? AccessService(engine: engine, host: thread, timeout: Self.readTime).refreshPolicy()) != nil
     } then: { [unowned self] hasSucceeded in
-      (isReading, failedAt) = (false, hasSucceeded ? nil : clock())
+      (isReading, failedAt) = (false, hasSucceeded ? nil : clock.now)
       if hasSucceeded { adopt(sessions.engine.policy, readAt: now) }
       finished()
     }

@@ -14,10 +14,6 @@ struct ShedResponder {
 
   /// Sends the same response as `Responder` would for `reason.problem`.
   func send(_ reason: ShedReason, to handle: StreamHandle, of session: ServerSession, with responder: Responder) {
-    if let view = session.request(handle), CallFraming.isCall(view) {
-      responder.send(reason.problem, to: handle, of: session)
-      return
-    }
     responder.begin(Int(ErrorCode.overloaded.status))
     responder.head.add("content-type", "application/problem+json")
     responder.head.add("retry-after", "1")

@@ -25,7 +25,10 @@ struct ServerParts {
   let storage: any LaneStorage
   let logFiles: LogFiles
   let pageFile: PageFile
-  let arrivals: PeerArrivals
+  let responder: Responder
+  let sql: SQLSessions
+  let tracing: Tracing?
+  let faults: InjectedFaults?
   let directory: DataDirectory
   let encryption: Encryption?
   let certificates: Certificates
@@ -341,17 +344,22 @@ package enum Boot {
     var hello = plan.hello
     let inbox = Inbox()
     let scratch = TransportScratch()
-    // The peers and their addresses are filled in from the node directory in the first turn.
-    let arrivals = PeerArrivals(hello: hello, clusterID: identity.clusterID, peers: [], node: node, inbox: inbox)
+    let lanes = Lanes(lane.id.lane, in: plan.group, ring: ring, inbox: inbox, queuedBytesMax: 2 * limits.linkBytesMax)
+    // The nodes' addresses are filled in from the node directory in the first turn.
     let responder = Responder(prefix: "\(lane.id)-\(hello.boot)", addresses: [])
     let credentials = certificates.current
+    let tracing = try Tracing(configuration, log: log)
+    let faults = configuration.faults ? InjectedFaults() : nil
+    let sql = SQLSessions(
+      ring: ring, inbox: inbox, node: node.settings.me.node, shared: plan.group.sessions, limits: limits,
+      tracing: tracing)
     let clients = Clients(
-      ring: ring, node: node, inbox: inbox, log: log.recording(nil), limits: limits, context: credentials.server,
-      scratch: scratch, responder: responder, authenticator: Authenticator(credentials.verifier, node: node),
-      arrivals: arrivals, shared: plan.group.sessions)
-    clients.authorities = configuration.ca
-    clients.certificates = certificates
-    clients.tracing = try Tracing(configuration, log: log)
+      ClientParts(
+        ring: ring, node: node, inbox: inbox, lanes: lanes, log: log.recording(nil), limits: limits,
+        context: credentials.server,
+        scratch: scratch, responder: responder, authenticator: Authenticator(credentials.verifier, node: node),
+        hello: hello, sql: sql,
+        authorities: configuration.ca, certificates: certificates, tracing: tracing, faults: faults))
     hello.node = lane.id
     var peerLog = log.recording(lane.id.isHost ? .peer : nil)
     // The links of the other lanes open and close together with those of lane 0.
@@ -372,11 +380,11 @@ package enum Boot {
       try PageFile(storage: storage, ring: ring, sealer: encryption?.sealer, frames: node.lendFrames(PageFile.readsMax))
     }
     if lane.id.isHost { IOPath.report(storage.features, ring: ring, to: log) }
-    let lanes = Lanes(lane.id.lane, in: plan.group, ring: ring, inbox: inbox, queuedBytesMax: 2 * limits.linkBytesMax)
     return Server(
       ServerParts(
         configuration: configuration, ring: ring, log: log, node: node, memory: memory, inbox: inbox, clients: clients,
         links: links, lanes: lanes, process: process, storage: storage, logFiles: logFiles, pageFile: pageFile,
-        arrivals: arrivals, directory: directory, encryption: encryption, certificates: certificates))
+        responder: responder, sql: sql, tracing: tracing, faults: faults, directory: directory, encryption: encryption,
+        certificates: certificates))
   }
 }

@@ -1,4 +1,3 @@
-import FSAPI
 import FSCConsole
 import FSTransport
 import Glibc
@@ -38,31 +37,5 @@ struct ConsoleFile {
     contentType = known.type
     body = UnsafeRawBufferPointer(
       start: text, count: strlen(UnsafeRawPointer(text).assumingMemoryBound(to: CChar.self)))
-  }
-}
-
-extension Responder {
-  func send(_ file: ConsoleFile, to handle: StreamHandle, of session: ServerSession) {
-    begin(200)
-    head.add("content-type", file.contentType)
-    head.add("content-security-policy", ConsoleFile.contentSecurityPolicy)
-    head.add("x-content-type-options", "nosniff")
-    head.add("referrer-policy", "no-referrer")
-    head.add("cross-origin-opener-policy", "same-origin")
-    // A browser must not combine the files of two versions after an upgrade.
-    head.add("cache-control", "no-cache")
-    session.respond(handle, head, body: file.body)
-  }
-}
-
-extension Clients {
-  @inline(never)
-  func serveConsole(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
-    if let problem = overload(.read, connection) { return respond(problem, to: handle, session) }
-    guard let view = session.request(handle), let file = ConsoleFile(target: RequestHead(view).target) else {
-      return respond(Problem(.notFound, "The console has no such file. Open /console."), to: handle, session)
-    }
-    counters.responses[2] += 1
-    responder.send(file, to: handle, of: session)
   }
 }

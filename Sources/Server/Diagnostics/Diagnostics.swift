@@ -21,18 +21,17 @@ final class Diagnostics {
   private let logFiles: LogFiles
   private let certificates: Certificates
   private let stalls: StallMonitor
+  private let diskSpace: DiskSpace
   private let startedAt: Instant
   private var history = ActivityHistory()
   private var problems: [String] = []
   let profiler: Profiler
   /// Nil unless the server is the whole process.
   var recentLog: RecentLog?
-  /// Returns the bytes by which the data can grow. Set by the server.
-  var availableDiskBytes: () -> UInt64? = { nil }
 
   init(
     _ configuration: ServerConfiguration, node: Node, ring: Ring, logFiles: LogFiles, certificates: Certificates,
-    stalls: StallMonitor
+    stalls: StallMonitor, diskSpace: DiskSpace
   ) {
     self.configuration = configuration
     self.node = node
@@ -40,6 +39,7 @@ final class Diagnostics {
     self.logFiles = logFiles
     self.certificates = certificates
     self.stalls = stalls
+    self.diskSpace = diskSpace
     startedAt = ring.now()
     profiler = Profiler(node: configuration.node, ring: ring)
   }
@@ -103,7 +103,7 @@ final class Diagnostics {
     var json = JSONObjectWriter()
     json.add("shortage", shortage)
     json.add("data_bytes", node.diskStatus.data)
-    if let bytes = availableDiskBytes() { json.add("available_bytes", bytes) }
+    if let bytes = diskSpace.availableBytes { json.add("available_bytes", bytes) }
     json.add("pending_write_ms", (now - (logFiles.oldestWriteStartedAt ?? now)).rawValue / 1_000_000)
     return json.finish()
   }

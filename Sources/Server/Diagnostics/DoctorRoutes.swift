@@ -15,26 +15,3 @@ enum DoctorRoutes {
     do throws(Problem) { return .profile(seconds: try Router.profileSeconds(target)) } catch { return .rejected(error) }
   }
 }
-
-extension Clients {
-  @inline(never)
-  func serveDiagnostics(
-    _ query: DiagnosticsQuery, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
-  ) {
-    // Only this connection's unread responses count, because an overloaded node needs a diagnosis most.
-    guard session.waitingBytes <= limits.admission.connectionBufferedBytesMax else {
-      return respond(.overloaded("this connection has too many unread responses"), to: handle, session)
-    }
-    respond(to: handle, connection, gathering: { $0.diagnostics.report(query) }) {
-      Reply(outcome: .result, body: Diagnostics.merge($0))
-    }
-  }
-
-  @inline(never)
-  func startProfile(seconds: Int, _ handle: StreamHandle, _ connection: Connection) {
-    serveInFirstLane(handle, connection) { (server, request) throws(Problem) in
-      try server.diagnostics.profiler.start(seconds: seconds, for: request)
-      return nil
-    }
-  }
-}

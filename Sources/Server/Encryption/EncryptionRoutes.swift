@@ -23,15 +23,3 @@ enum EncryptionRoutes {
     return .encryption(request)
   }
 }
-
-extension Clients {
-  @inline(never)
-  func serve(_ request: EncryptionRequest, _ handle: StreamHandle, _ connection: Connection) {
-    respond(to: handle, connection, gathering: { $0.keys.serve(request) }) { [node] results in
-      do throws(Problem) {
-        let statuses = try results.map { (result) throws(Problem) in try result.get() }
-        return Reply(outcome: .result, body: KeyStatus.json(of: statuses, on: node.settings.me.node.host))
-      } catch { return Reply(error) }
-    }
-  }
-}

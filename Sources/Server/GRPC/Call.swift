@@ -48,6 +48,12 @@ struct Call {
     }
   }
 
+  /// Returns a page of a scan as a framed message.
+  func page(_ reply: Reply, at now: Instant) throws(Problem) -> [UInt8] {
+    if let deadline, deadline <= now { throw .callExpired }
+    return CallFraming.framed(try message(reply))
+  }
+
   private func transaction(_ json: JSONPart) -> ProtoWriter {
     var message = ProtoWriter()
     if let id = json["id"]?.string { message.add(1, id) }

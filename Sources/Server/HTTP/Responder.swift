@@ -36,10 +36,8 @@ package final class Responder {
     if let age = provenance.staleness { head.add("fs-staleness-ms", (age.rawValue + 999_999) / 1_000_000) }
   }
 
-  /// Sends a reply from the node. Returns the request ID if the reply is a problem.
-  @discardableResult
-  func send(_ reply: Reply, to handle: StreamHandle, of session: ServerSession) -> String? {
-    if let problem = reply.problem { return send(problem, Provenance(reply), to: handle, of: session) }
+  /// Sends a reply from the node that is not a problem.
+  func send(_ reply: Reply, to handle: StreamHandle, of session: ServerSession) {
     begin(Int(reply.status))
     if let etag = reply.etag { addETag(etag) }
     add(Provenance(reply))
@@ -47,18 +45,17 @@ package final class Responder {
     if let location = reply.resource?.location { location.withUnsafeBytes { head.add("location", $0) } }
     guard !reply.body.isEmpty else {
       session.respond(handle, head)
-      return nil
+      return
     }
     guard reply.outcome != .linkPage else {
       head.add("content-type", "application/octet-stream")
       LinkPayload.compressed(reply.body).withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
-      return nil
+      return
     }
     let type: StaticString = reply.outcome == .text ? "text/plain; charset=utf-8" : "application/json"
     head.add("content-type", type)
     let body = reply.outcome == .batch ? batchResultsJSON(reply.batchOutcomes) : reply.body
     body.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
-    return nil
   }
 
   /// Sends 304 for a row that the client already has.
@@ -70,15 +67,11 @@ package final class Responder {
   }
 
   /// Sends a problem and returns its request ID.
-  @discardableResult
   func send(
     _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, sqlState: String? = nil,
     to handle: StreamHandle,
     of session: ServerSession
   ) -> String {
-    if let view = session.request(handle), CallFraming.isCall(view) {
-      return failCall(problem, provenance, sqlState: sqlState, view, handle, of: session)
-    }
     let id = nextRequestID()
     begin(Int(problem.code.status))
     head.add("content-type", "application/problem+json")

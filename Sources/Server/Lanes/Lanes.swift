@@ -131,7 +131,7 @@ final class Lanes {
 
   /// Responds to a request of any lane.
   func respond(_ reply: Reply, to request: PendingRequest) {
-    run(in: Connection.lane(of: request.connection)) { $0.clients.respond(reply, to: request) }
+    run(in: Connection.lane(of: request.connection)) { $0.clients.http.deliver(reply, to: request) }
   }
 
   // MARK: - Connections

@@ -30,7 +30,7 @@ final class SQLSessions {
   let engine: SQLEngine
   let shared: SharedSessionState
   var auditQueue: AuditQueue { shared.auditQueue }
-  var tracing: Tracing?
+  private let tracing: Tracing?
   private let ring: Ring
   private let inbox: Inbox
   /// Created with the first session, so that a node without any needs no descriptor for it.
@@ -59,8 +59,11 @@ final class SQLSessions {
   /// range.
   private static let processIDsPerNode: Int32 = 1_000_000
 
-  init(ring: Ring, inbox: Inbox, node: NodeID, shared: SharedSessionState, limits: EdgeLimits) {
-    (self.ring, self.inbox, self.shared) = (ring, inbox, shared)
+  init(ring: Ring, inbox: Inbox, node: NodeID, shared: SharedSessionState, limits: EdgeLimits, tracing: Tracing?) {
+    self.ring = ring
+    self.inbox = inbox
+    self.shared = shared
+    self.tracing = tracing
     let audit = AuditSink(node: "\(node.host)") { [auditQueue = shared.auditQueue] in
       auditQueue.add($0)
       auditQueue.flush()

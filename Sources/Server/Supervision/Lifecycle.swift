@@ -93,7 +93,7 @@ final class Lifecycle {
       phase = .leaving(until: now + .milliseconds(500))
       clients.finishAll()
       links.finish()
-    case .leaving(let until) where clients.count == 0 || now >= until: phase = .stopped
+    case .leaving(let until) where clients.connections.count == 0 || now >= until: phase = .stopped
     default: break
     }
   }

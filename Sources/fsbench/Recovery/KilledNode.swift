@@ -46,14 +46,14 @@ final class KilledNode {
   private func log(
     _ rows: Rows, _ commands: RowCommands, logBytes: UInt64, _ initialVoters: Configuration, after: LogIndex
   ) throws(BenchError) {
-    let directory = try DataDirectory.opened(path)
+    let directory = try AcquiredDirectory(path: path)
     let identity = JournalIdentity(
       directory: directory.identity.directory, lane: directory.identity.lane, boot: directory.start.boot.number)
     try directory.count(found: 0)
     let driver = try LogDriver(
       directory: directory.files.logPath, identity: identity, settings: journalSettings, frees: false,
       after: after)
-    if let start = driver.openedStart { try directory.files.note(start) }
+    if let start = driver.openedStart { try directory.noteOpened(start) }
     var entry = EntryBuilder()
     try log(rows, commands, &entry, to: driver, logBytes: logBytes)
     self.logBytes = driver.statistics.bytesWritten
@@ -110,25 +110,23 @@ struct AcquiredDirectory {
   let identity: StoreIdentity
   let start: NumberedStart
 
+  /// Runs the steps of `Boot` that precede recovery.
+  init(path: String) throws(BenchError) {
+    do throws(StartupError) {
+      files = try DataDirectory(path: path)
+      identity = try files.checkIdentity(
+        cluster: KilledNode.cluster, clusterID: KilledNode.clusterID, node: KilledNode.node)
+      start = try files.acquire(identity)
+    } catch { throw .failed("\(error)") }
+  }
+
+  /// Records that the start block is durable.
+  func noteOpened(_ start: OpenedStart) throws(BenchError) {
+    do throws(StartupError) { try files.noteOpened(start) } catch { throw .failed("\(error)") }
+  }
+
   /// Records the start once recovery has accepted the data.
   func count(found: UInt64) throws(BenchError) {
     do throws(StartupError) { try files.recordBoot(found: found) } catch { throw .failed("\(error)") }
-  }
-}
-
-extension DataDirectory {
-  /// Records that the start block is durable.
-  func note(_ start: OpenedStart) throws(BenchError) {
-    do throws(StartupError) { try noteOpened(start) } catch { throw .failed("\(error)") }
-  }
-
-  /// Runs the steps of `Boot` that precede recovery.
-  static func opened(_ path: String) throws(BenchError) -> AcquiredDirectory {
-    do throws(StartupError) {
-      let files = try DataDirectory(path: path)
-      let identity = try files.checkIdentity(
-        cluster: KilledNode.cluster, clusterID: KilledNode.clusterID, node: KilledNode.node)
-      return AcquiredDirectory(files: files, identity: identity, start: try files.acquire(identity))
-    } catch { throw .failed("\(error)") }
   }
 }

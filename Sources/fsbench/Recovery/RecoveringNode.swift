@@ -22,7 +22,7 @@ final class RecoveringNode {
 
   private let killed: KilledNode
   private let logPath: String
-  private let lock: DataDirectory
+  private let lock: AcquiredDirectory
   private let ring: Ring
   private let pages: OpenFile
   private let node: Node
@@ -42,8 +42,8 @@ final class RecoveringNode {
     self.killed = killed
     self.skipsWaits = skipsWaits
     now = bootTime()
-    let taken = try DataDirectory.opened(killed.path)
-    lock = taken.files
+    let taken = try AcquiredDirectory(path: killed.path)
+    lock = taken
     logPath = taken.files.logPath
     ring = try BenchError.ring(entries: 256)
     pages = try OpenFile(killed.path + "/lane-0/pages", [.read, .write, .direct])
@@ -91,7 +91,7 @@ final class RecoveringNode {
   /// Runs until the log has recorded this start, which is when a server would begin listening.
   func begin() throws(BenchError) {
     try turns { node.isOpen && events.isEmpty }
-    if let start = node.openedStart { try lock.note(start) }
+    if let start = node.openedStart { try lock.noteOpened(start) }
   }
 
   /// The replica of the table's shard.

@@ -27,14 +27,13 @@ final class Edge {
     }
     let hello = Hello(
       cluster: Array(1...16), node: leader.id, to: leader.id, incarnation: Incarnation(17), boot: 1, nonce: 1)
-    let arrivals = PeerArrivals(
-      hello: hello, clusterID: Trio.clusterID, peers: trio.followers.map(\.id), node: leader.node, inbox: inbox)
-    clients = Clients(
-      ring: ring, node: leader.node, inbox: inbox, log: Logger(label: "budgets") { _ in SwiftLogNoOpLogHandler() },
-      limits: EdgeLimits(), context: context, scratch: TransportScratch(),
-      responder: Responder(prefix: "n1-1", addresses: []), authenticator: Authenticator(verifier, node: leader.node),
-      arrivals: arrivals)
-    clients.assume(Self.policy)
+    let log = Logger(label: "budgets") { _ in SwiftLogNoOpLogHandler() }
+    clients = mustSucceed("the connections") { [ring, inbox, node = leader.node] () throws(SystemError) in
+      try Clients(
+        ring: ring, node: node, inbox: inbox, log: log, context: context,
+        responder: Responder(prefix: "n1-1", addresses: []),
+        authenticator: Authenticator(verifier, node: node), hello: hello, policy: Self.policy)
+    }
   }
 
   /// The token's user is not a superuser, so the budgets include the check of its privileges.

@@ -3,8 +3,6 @@ import FSPrimitives
 import FSSQL
 import FSTransport
 
-// Statements over HTTP and gRPC. Each runs in a session of its own, and a slow client holds back that session.
-
 /// The state of one statement's response.
 final class SQLResponse {
   fileprivate let format: SQLRequest.Format
@@ -19,15 +17,46 @@ final class SQLResponse {
   func drained() { thread?.acknowledge(bytes: exchange(&unacknowledgedBytes, with: 0)) }
 }
 
-extension Clients {
+/// Serves SQL statements over HTTP and gRPC. Each runs in a session of its own, and a slow client holds back that session.
+final class StatementHandler {
+  private let clock: TurnClock
+  private let limits: EdgeLimits
+  private let availability: Availability
+  private let connections: ConnectionTable
+  private let scheduler: InputScheduler
+  private let sql: SQLSessions
+  private let identities: CredentialChecker
+  private let replies: ReplyWriter
+  private let submitter: RequestSubmitter
+
+  init(
+    clock: TurnClock, limits: EdgeLimits, availability: Availability, connections: ConnectionTable,
+    scheduler: InputScheduler, sql: SQLSessions, identities: CredentialChecker, replies: ReplyWriter,
+    submitter: RequestSubmitter
+  ) {
+    self.clock = clock
+    self.limits = limits
+    self.availability = availability
+    self.connections = connections
+    self.scheduler = scheduler
+    self.sql = sql
+    self.identities = identities
+    self.replies = replies
+    self.submitter = submitter
+  }
+
+  private var now: Instant { clock.now }
+
   @inline(never)
   func run(
     _ request: SQLRequest, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession
   ) {
-    if let problem = endOfService ?? overload(.scan, connection) { return respond(problem, to: handle, session) }
+    if let problem = availability.endOfService ?? submitter.overload(.scan, connection) {
+      return replies.respond(problem, to: handle, session)
+    }
     let tooMany = Problem.overloaded("too many SQL statements are running")
-    guard canStartStatement(view, connection) else { return respond(tooMany, to: handle, session) }
+    guard canStart(view, connection) else { return replies.respond(tooMany, to: handle, session) }
     let timeout: UInt64
     switch scheduler.admit(
       .statement(bytes: view.body.count),
@@ -35,9 +64,9 @@ extension Clients {
       furtherDelay: sql.queueDelay(at: now))
     {
     case .admitted(let timeLeft): timeout = UInt64(timeLeft.wholeMilliseconds)
-    case .shed(let reason): return shed(reason, handle, session)
+    case .shed(let reason): return replies.shed(reason, handle, session)
     }
-    let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
+    let user = identities.user(view, connection)
     let credential = connection.cachedToken.credential(view)
     let response = SQLResponse(request.format)
     let parent = view.traceParent
@@ -52,16 +81,16 @@ extension Clients {
           request, user: user, credential: credential, timeoutMilliseconds: timeout, engine: engine, thread: thread,
           processID: key.processID)
       }
-    } catch { return respond(tooMany, to: handle, session) }
+    } catch { return replies.respond(tooMany, to: handle, session) }
     connection.statements[handle.rawValue] = response
     session.dropBody(handle)
   }
 
   /// Whether a thread is available for this request's statement. Some are reserved for superusers.
-  func canStartStatement(_ view: RequestView, _ connection: Connection) -> Bool {
+  func canStart(_ view: RequestView, _ connection: Connection) -> Bool {
     let running = sql.count(of: .statement)
     return running < limits.sqlRequestsMax
-      || running < limits.sqlRequestsMax + limits.superuserRequestsMax && isSuperuser(view, connection)
+      || running < limits.sqlRequestsMax + limits.superuserRequestsMax && identities.isSuperuser(view, connection)
   }
 
   private func deliver(
@@ -75,29 +104,30 @@ extension Clients {
       response.unacknowledgedBytes += bytes.count
       if write(bytes, response, handle, session) < limits.http.streamLowBytes { response.drained() }
     case .completed(.success(let bytes)) where response.format == .json && !response.hasBegun:
-      respond(Reply(outcome: .result, body: bytes), to: handle, session)
+      replies.respond(Reply(outcome: .result, body: bytes), to: handle, session)
     case .completed(.success(let bytes)):
       _ = write(bytes, response, handle, session)
       if response.format == .messages {
-        responder.endCall(handle, of: session)
+        replies.grpc.end(handle, of: session)
       } else {
-        responder.endLines(cursor: nil, of: handle, in: session)
+        replies.http.endLines(cursor: nil, of: handle, in: session)
       }
     case .completed(.failure(let error)):
       if response.hasBegun, response.format != .messages {
-        _ = responder.abortLines(problem(for: error), cursor: nil, sqlState: error.state.code, of: handle, in: session)
+        _ = replies.http.abortLines(
+          problem(for: error), cursor: nil, sqlState: error.state.code, of: handle, in: session)
       } else {
-        respond(problem(for: error), sqlState: error.state.code, to: handle, session)
+        replies.respond(problem(for: error), sqlState: error.state.code, to: handle, session)
       }
     case .finished: connection.statements[handle.rawValue] = nil
     case .event, .sweepRequested, .resumedInput, .replied: preconditionFailure("these messages are not for the client")
     }
-    markDirty(connection)
+    connections.markDirty(connection)
   }
 
   /// A node that stops terminates its statements as `pg_terminate_backend` does, but only then may the client retry.
   private func problem(for error: SQLError) -> Problem {
-    guard error.message == SQLError.terminated.message, error.state == .adminShutdown, !isDraining else {
+    guard error.message == SQLError.terminated.message, error.state == .adminShutdown, !availability.isDraining else {
       return Problem(error)
     }
     return Problem(.conflict, "The statement was terminated by an administrator's command.", retry: .never)
@@ -106,12 +136,13 @@ extension Clients {
   /// Returns the number of bytes that wait in the stream.
   private func write(_ bytes: [UInt8], _ response: SQLResponse, _ handle: StreamHandle, _ session: ServerSession) -> Int
   {
-    if !exchange(&response.hasBegun, with: true) {
-      counters.responses[2] += 1
+    if !response.hasBegun {
+      response.hasBegun = true
+      replies.count(status: 200)
       switch response.format {
-      case .json: responder.beginLines(handle, snapshot: nil, type: "application/json", of: session)
-      case .lines: responder.beginLines(handle, snapshot: nil, of: session)
-      case .messages: responder.beginCall(Reply(outcome: .result), handle, of: session)
+      case .json: replies.http.beginLines(handle, snapshot: nil, type: "application/json", of: session)
+      case .lines: replies.http.beginLines(handle, snapshot: nil, of: session)
+      case .messages: replies.grpc.begin(Reply(outcome: .result), handle, of: session)
       }
     }
     return bytes.withUnsafeBytes { session.write(handle, $0) } ?? 0

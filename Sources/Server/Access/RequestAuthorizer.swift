@@ -1,48 +1,70 @@
 import FSAPI
+import FSNode
 import FSPrimitives
 import FSSQL
 import FSTables
 import FSTransport
 
-// Applies the decisions of `AccessControl` to HTTP requests and gRPC calls.
+/// Applies the decisions of `AccessControl` to HTTP requests and gRPC calls, and writes their audit records.
+///
+/// A request that cannot be decided yet is postponed: it stays in its stream, and `HTTPHandler.resume` processes it again from the
+/// start.
+final class RequestAuthorizer {
+  private let node: Node
+  private let clock: TurnClock
+  private let availability: Availability
+  private let connections: ConnectionTable
+  private let access: AccessControl
+  private let identities: CredentialChecker
+  private let replies: ReplyWriter
 
-extension Clients {
+  init(
+    node: Node, clock: TurnClock, availability: Availability, connections: ConnectionTable, access: AccessControl,
+    identities: CredentialChecker, replies: ReplyWriter
+  ) {
+    self.node = node
+    self.clock = clock
+    self.availability = availability
+    self.connections = connections
+    self.access = access
+    self.identities = identities
+    self.replies = replies
+  }
+
+  private var now: Instant { clock.now }
+
   /// The longest time that an operation waits for its audit record to become durable.
   private static let auditWait = Nanoseconds.seconds(1)
 
-  /// For benchmarks that run no SQL threads: uses this policy for ever.
-  package func assume(_ policy: AccessPolicy) { access.lease.adopt(policy, readAt: .never) }
-
-  /// The user of the request that was authenticated last on this connection.
-  func caller(_ view: RequestView, _ connection: Connection) -> Caller {
-    Caller(
-      user: authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken),
-      isAdministrator: connection.cachedToken.isAdministrator)
-  }
-
-  /// Whether the user of an authenticated request is a superuser, as far as the node knows. This decides only who gets
-  /// reserved capacity, and grants no right.
-  func isSuperuser(_ view: RequestView, _ connection: Connection) -> Bool {
-    let caller = caller(view, connection)
-    return caller.isAdministrator || access.lease.policy.role(named: caller.user)?.isSuperuser == true
-  }
-
   private var cannotReadPolicy: Bool { access.lease.isCutOff(at: now) || !node.knowsSystemLeader }
+
+  /// Handles an authenticated request on a connection that is not admitted yet: its first one, or any one in the reserve.
+  /// If the result is false, the request has been rejected.
+  @inline(never)
+  func admit(_ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) -> Bool {
+    connection.isAuthenticated = true
+    if availability.isDraining { session.drain() }
+    if connection.isInReserve, connections.reachedConnectionLimit != nil, connections.reserve.admitsOperatorRequest,
+      ConnectionReserve.serves(view, isSuperuser: identities.isSuperuser(view, connection))
+    {
+      return true
+    }
+    guard !connections.admit(connection) else { return true }
+    session.drain()
+    replies.respond(.overloaded("it has no capacity for another connection"), to: handle, session)
+    return false
+  }
 
   /// Processes a request again later, unless its deadline has passed.
   func postpone(_ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(RequestHead(view)) ?? Router.timeoutDefault)
     guard now < view.startedAt + timeout else {
-      return respond(cannotReadPolicy ? .noQuorum : .deadlinePassed(executed: false), to: handle, session)
+      return replies.respond(cannotReadPolicy ? .noQuorum : .deadlinePassed(executed: false), to: handle, session)
     }
-    let isWaiting = access.wait(at: now) { [unowned self] in
-      guard !connection.isEnding, session.request(handle)?.hasResponse == false else {
-        return connection.auditedRequests[handle.rawValue] = nil
-      }
-      requested(handle, connection, session)
-      markDirty(connection)
+    let isWaiting = access.wait(.request(handle, connection, session), at: now)
+    if !isWaiting {
+      replies.respond(.overloaded("too many requests are waiting to be authorized"), to: handle, session)
     }
-    if !isWaiting { respond(.overloaded("too many requests are waiting to be authorized"), to: handle, session) }
   }
 
   /// Decides about a routed request. `scope` becomes the one in which it must run. If the result is false, the request has been
@@ -66,8 +88,10 @@ extension Clients {
     _ connection: Connection, _ session: ServerSession
   ) -> Bool {
     guard Router.probe(view.path) == nil else { return true }
-    let (caller, isRead) = (caller(view, connection), view.method == .get || view.method == .head)
-    let (rule, operation) = (route.rule(in: scope, isRead: isRead), route.firstOperation(typed: typed))
+    let caller = identities.caller(view, connection)
+    let isRead = view.method == .get || view.method == .head
+    let rule = route.rule(in: scope, isRead: isRead)
+    let operation = route.firstOperation(typed: typed)
     // The administrator waits only to learn what has to be audited, and only while the node can read the policy.
     if caller.isAdministrator, rule == .tables || scope == .storage || !isRead, !access.lease.isValid(at: now),
       !cannotReadPolicy
@@ -80,7 +104,7 @@ extension Clients {
     case .waiting: postpone(view, handle, connection, session)
     case .denied(let problem):
       if access.isAuditing { access.auditor.record(.denied, action, user: caller.user, address: connection.address) }
-      respond(problem, to: handle, session)
+      replies.respond(problem, to: handle, session)
     case .allowed(let allowed):
       if access.isAuditing {
         access.auditor.recordOnce(
@@ -97,9 +121,8 @@ extension Clients {
       }
       scope = allowed
       if view.header(.authorization) != nil, access.lease.principal(caller.user).role?.canLogIn == true {
-        (connection.cachedToken.principal, connection.cachedToken.principalGeneration) = (
-          access.lease.principal(caller.user), access.lease.generation
-        )
+        connection.cachedToken.principal = access.lease.principal(caller.user)
+        connection.cachedToken.principalGeneration = access.lease.generation
       }
       return true
     }
@@ -134,7 +157,7 @@ extension Clients {
 
   /// Returns the operation that lists the subscriptions which the caller may see.
   func subscriptionListing(_ view: RequestView, _ connection: Connection) -> Operation {
-    let caller = caller(view, connection)
+    let caller = identities.caller(view, connection)
     let seesAll =
       caller.isAdministrator
       || AccessRule.subscriptionObservers.contains(where: access.lease.principal(caller.user).has)
@@ -144,12 +167,12 @@ extension Clients {
   /// Returns why a stream that has begun must end: its credentials or its role are no longer valid, or it has lost a role
   /// that `rule` requires. The result is `awaitsPolicy` if that is not known yet.
   func revocation(of rule: AccessRule, _ view: RequestView, _ connection: Connection) -> Problem? {
-    if let problem = identityProblem(view, connection) { return problem }
+    if let problem = identities.problem(view, connection) { return problem }
     guard !connection.cachedToken.isAdministrator else { return nil }
     guard access.lease.isValid(at: now) || rule != .tables && access.lease.isInGracePeriod(at: now) else {
       return access.lease.isCutOff(at: now) ? .noQuorum : .awaitsPolicy
     }
-    return access.denial(by: rule, of: access.lease.principal(caller(view, connection).user))
+    return access.denial(by: rule, of: access.lease.principal(identities.caller(view, connection).user))
   }
 
   /// Calls `resume` later if a stream's problem is `awaitsPolicy`. Returns whether it will.
@@ -158,57 +181,8 @@ extension Clients {
       && access.wait(at: now) { [unowned self] in
         guard !connection.isEnding else { return }
         resume()
-        markDirty(connection)
+        connections.markDirty(connection)
       }
-  }
-
-  /// Processes the waiting requests again, and after a change of the policy checks the open sessions.
-  func followAccess() {
-    access.retryWaiting()
-    guard access.takePolicyChange() else { return }
-    for case let connection? in connections { connection.postgreSQL.map { checkCredentials($0, connection) } }
-  }
-
-  /// Passes a call of the row API to SQL's threads, with its user. The user is missing if the call was authorized for a table of
-  /// the row API, which has been converted or replaced since.
-  func run(_ call: SQLTableRequest, id: RequestID) {
-    guard call.scope.user == nil, let request = call.client.flatMap({ pending[$0] }), !request.isUnrestricted
-    else { return sqlTables.run(call, id: id) }
-    guard let connection = connections[Int(request.slot)], connection.number == request.connection,
-      let view = connection.transport.session?.request(request.stream), identityProblem(view, connection) == nil
-    else {
-      return inbox.put(
-        .sqlTableReplied(id, Reply(Problem(.conflict, "The table has changed, and nothing was executed: retry."))))
-    }
-    var checked = call
-    checked.scope.user = caller(view, connection).user
-    sqlTables.run(checked, id: id)
-  }
-
-  /// Serves a call about the caller, tokens or the audit log.
-  @inline(never) func run(
-    _ call: AccessCall, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
-    _ session: ServerSession
-  ) {
-    var known = call
-    if case .issueToken(let user, let lifetime, _) = call {
-      known = .issueToken(user: user, lifetimeSeconds: lifetime, hasPassword: connection.cachedToken.hasPassword(view))
-    }
-    let (user, timeout) = (caller(view, connection).user, Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
-    let request = PendingRequest(
-      connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: handle,
-      startedAt: view.startedAt)
-    func deliver(_ message: SessionThread.Message) {
-      if case .replied(let reply) = message { respond(reply, to: request) }
-    }
-    if let problem = endOfService { return respond(problem, to: handle, session) }
-    guard canStartStatement(view, connection),
-      (try? sql.start(.statement, deliver: deliver) { [call = known] thread, engine, _ in
-        thread.reply(
-          AccessService(engine: engine, host: thread, user: user, timeout: .milliseconds(timeout)).serve(call))
-      }) != nil
-    else { return respond(.overloaded("too many SQL statements are running"), to: handle, session) }
-    session.dropBody(handle)
   }
 }
 

@@ -1,23 +1,27 @@
 import FSNode
 import FSPrimitives
-import FSRing
-import FSStore
 import FSTables
 
-// The summaries that the alert rules in Deploy/monitoring are based on.
+/// The summaries that the alert rules in Deploy/monitoring are based on.
+struct HealthMetrics {
+  let host: NodeID
+  let node: Node
+  let links: LinkTable
+  let diskSpace: DiskSpace
+  let undecidedDivergences: UInt64
+  let now: Instant
 
-extension Server {
   func addHealth(_ page: inout Exposition, replicas: [ReplicaStatus]) {
     page.gauge(
       "info", "Always 1. The labels give the node's name and version.",
-      by: [("node_id=\"\(configuration.node)\",version=\"\(node.settings.version)\"", 1)])
+      by: [("node_id=\"\(host)\",version=\"\(node.settings.version)\"", 1)])
     let members = node.raft.configuration
     page.gauge("members", "Voting members of the cluster.", UInt64(members.voters.count), across: .first)
     page.gauge(
       "membership_changing", "1 while a node is joining or leaving.", members.isSettled ? 0 : 1, across: .first)
     addShards(&page, replicas: replicas)
     addJobs(&page)
-    if let bytes = availableDiskBytes {
+    if let bytes = diskSpace.availableBytes {
       page.gauge(
         "disk_available_bytes", "Bytes by which the data can grow before the disk is full or disk-limit is reached.",
         bytes, across: .min)
@@ -25,8 +29,8 @@ extension Server {
   }
 
   private func addShards(_ page: inout Exposition, replicas: [ReplicaStatus]) {
-    let health = ShardHealth(node, now: ring.now()) {
-      $0.host == configuration.node || links.link(to: $0.host)?.isOpen == true
+    let health = ShardHealth(node, now: now) {
+      $0.host == host || links.link(to: $0.host)?.isOpen == true
     }
     page.gauge("shards", "Shards of the whole cluster.", health.shards, across: .first)
     page.gauge("shards_led", "Shards that this node leads.", health.led)
@@ -41,7 +45,7 @@ extension Server {
       UInt64(replicas.count { $0.leader == nil }))
     page.counter(
       "undecided_divergences_total", "Times that the replicas of a shard differed and no majority agreed.",
-      notices.undecidedDivergences)
+      undecidedDivergences)
   }
 
   private func addJobs(_ page: inout Exposition) {
@@ -51,17 +55,5 @@ extension Server {
       "jobs_running", "Splits, merges, moves and leadership transfers in progress.", UInt64(jobs.count), across: .first)
     page.gauge(
       "oldest_job_id", "ID of the oldest of those jobs; 0 if there is none.", jobs.first?.id ?? 0, across: .first)
-  }
-
-  /// The space left for pages, without the reserves at which writes are rejected and without the space that the log may
-  /// still take. It is multiplied by the lanes, so that their minimum is what the node can take until one lane is full.
-  /// Nil if the file system cannot be queried.
-  var availableDiskBytes: UInt64? {
-    guard let fileSystem = freeDiskBytes else { return nil }
-    let logGrowth = node.logBytesMax - min(node.logBytesMax, node.diskStatus.log)
-    let possible = (fileSystem - min(fileSystem, logGrowth)) / UInt64(Store.pageBytes)
-    let pages = node.storeFreeSpace
-    let left = pages.free + pages.pendingFree + min(pages.more, Int(possible)) - pages.low
-    return UInt64(max(0, left)) * UInt64(Store.pageBytes * lanes.count)
   }
 }

@@ -6,27 +6,60 @@ import FSSchema
 import FSTables
 import FSTransport
 
-// gRPC support. A call about rows becomes a typed operation, without any JSON (Docs/Decisions/0050). Any other call is
-// translated to the equivalent JSON API request. Both then follow the path of an HTTP request, including headers, limits
-// and forwarding, and the reply is translated back to a message.
-//
-//     call ─► authenticate ─► RowRequest or JSONRequest ─► dispatch … reply ─► Call.message
-//                               └─ unknown table or mismatched values: fetch the description from the leader first
-//
-// Compressed responses and gRPC-Web are not supported.
+/// Serves gRPC calls, and the standard health and reflection services.
+///
+/// A call about rows becomes a typed operation, without any JSON (Docs/Decisions/0050). Any other call is translated to the equivalent
+/// JSON API request. Both then follow the path of an HTTP request, including headers, limits and forwarding, and the reply is
+/// translated back to a message.
+///
+///     call ─► authenticate ─► RowRequest or JSONRequest ─► dispatch … reply ─► Call.message
+///                               └─ unknown table or mismatched values: fetch the description from the leader first
+///
+/// Compressed responses and gRPC-Web are not supported.
+final class CallHandler {
+  private let node: Node
+  private let clock: TurnClock
+  private let limits: EdgeLimits
+  private let counters: EdgeCounters
+  private let availability: Availability
+  private let connections: ConnectionTable
+  private let authorizer: RequestAuthorizer
+  private let replies: ReplyWriter
+  private let submitter: RequestSubmitter
+  private let dispatcher: RouteDispatcher
+  private var rowEncoder = RowEncoder()
+  private var inflater = MessageInflater()
 
-extension Clients {
+  init(
+    node: Node, clock: TurnClock, limits: EdgeLimits, counters: EdgeCounters, availability: Availability,
+    connections: ConnectionTable, authorizer: RequestAuthorizer, replies: ReplyWriter, submitter: RequestSubmitter,
+    dispatcher: RouteDispatcher
+  ) {
+    self.node = node
+    self.clock = clock
+    self.limits = limits
+    self.counters = counters
+    self.availability = availability
+    self.connections = connections
+    self.authorizer = authorizer
+    self.replies = replies
+    self.submitter = submitter
+    self.dispatcher = dispatcher
+  }
+
+  private var now: Instant { clock.now }
+
   /// Handles a complete call, or more data of a reflection stream.
   @inline(never)
-  func handleCall(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
+  func serve(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     guard let view = session.request(handle), CallFraming.hasCallType(view) else { return }
     guard !view.isHTTP1 else {
       let detail = "gRPC requires HTTP/2. Use the JSON API over HTTP/1.1, or have the proxy forward HTTP/2."
-      return respond(Problem(.unsupportedType, detail), to: handle, session)
+      return replies.respond(Problem(.unsupportedType, detail), to: handle, session)
     }
     guard !view.isFinished else { return session.dropBody(handle) }
     let isProbe = view.path.starts(with: "/grpc.health.v1.Health/")
-    guard isProbe || authenticate(view, handle, connection, session) else { return }
+    guard isProbe || dispatcher.authenticate(view, handle, connection, session) else { return }
     do throws(Problem) {
       try CallFraming.check(contentType: view.header(.contentType))
       let head = RequestHead(view)
@@ -40,7 +73,7 @@ extension Clients {
       var call = Call(method: try CallMethod(path: view.path))
       if let text = view.header(.grpcTimeout) { call.deadline = view.startedAt + (try CallFraming.time(timeout: text)) }
       try begin(call, view, handle, connection, session)
-    } catch { respond(error, to: handle, session) }
+    } catch { replies.respond(error, to: handle, session) }
   }
 
   private func begin(
@@ -77,12 +110,14 @@ extension Clients {
       do throws(Problem) { operation = try request.operation(call.method, message, &rowEncoder) } catch {
         return try handleFailure(error, of: request, call, view, handle, connection)
       }
-      (call.selections, call.rows) = (request.selections, request.rows)
+      call.selections = request.selections
+      call.rows = request.rows
       var plain = Route.operation(operation)
       if case .read(let read) = operation, case .page(let scan) = read.target {
         var query = ScanQuery(table: read.table.name)
         query.cursor = scan.cursor
-        (plain, typed) = (.stream(query, rowsMax: request.rowsMax), read)
+        plain = .stream(query, rowsMax: request.rowsMax)
+        typed = read
       }
       route = Router.applyHeaders(RequestHead(view), to: plain)
     } else if call.method == .execute {
@@ -93,7 +128,7 @@ extension Clients {
     let hasStarted = Array(String(try milliseconds(call, view)).utf8).withUnsafeBytes { timeout in
       var head = RequestHead(view)
       head.timeout = timeout
-      return dispatch(route, typed: typed, head, view, handle, connection, session)
+      return dispatcher.dispatch(route, typed: typed, head, view, handle, connection, session)
     }
     guard hasStarted, !view.hasResponse, call.method != .execute else { return }
     call.awaitsTable = false
@@ -103,7 +138,7 @@ extension Clients {
     } else if call.method == .watch {
       connection.feeds[handle.rawValue]?.call = call
     } else {
-      connection.setPendingCall(call, handle)
+      awaitReply(to: call, handle, connection)
     }
   }
 
@@ -119,8 +154,10 @@ extension Clients {
     {
       return try fetchTable(name, for: call, view, handle, connection)
     }
-    var (problem, failed) = (error, call)
-    (problem.table, failed.rows) = (name, request.rows)
+    var problem = error
+    var failed = call
+    problem.table = name
+    failed.rows = request.rows
     throw failed.describingRow(of: problem)
   }
 
@@ -137,43 +174,49 @@ extension Clients {
   private func fetchTable(
     _ name: String, for call: Call, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection
   ) throws(Problem) {
-    if let problem = overload(.other, connection) { throw problem }
-    var (scope, description) = (view.scope, Operation.describeTable(name))
+    if let problem = submitter.overload(.other, connection) { throw problem }
+    var scope = view.scope
+    var description = Operation.describeTable(name)
     guard let session = connection.transport.session,
-      authorize(.operation(description), typed: nil, &scope, view, handle, connection, session)
+      authorizer.authorize(.operation(description), typed: nil, &scope, view, handle, connection, session)
     else { return }
     description = description.scoped(scope)
     let deadline = now + .milliseconds(try milliseconds(call, view))
     var call = call
     call.awaitsTable = true
     if call.method != .scan { call.deadline = deadline }
-    connection.setPendingCall(call, handle)
-    let id = pending.insert(
+    awaitReply(to: call, handle, connection)
+    let id = connections.pending.insert(
       PendingRequest(
         connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: handle,
         startedAt: now))
-    passToNode(
+    submitter.passToNode(
       Request(id: id, deadline: deadline, operation: description), .other,
       slot: connection.slot)
   }
 
   // MARK: - Replies
 
+  private func awaitReply(to call: Call, _ handle: StreamHandle, _ connection: Connection) {
+    connection.hasCalled = true
+    connection.calls[handle.rawValue] = call
+  }
+
   /// Handles the node's reply to a call. Returns false if the caller must respond instead.
   @inline(never)
-  func respondToCall(_ reply: Reply, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession)
+  func handleReply(_ reply: Reply, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession)
     -> Bool
   {
     guard var call = connection.calls.removeValue(forKey: handle.rawValue) else { return false }
     if let problem = reply.problem {
-      respond(call.describingRow(of: problem), Provenance(reply), to: handle, session)
+      replies.respond(call.describingRow(of: problem), Provenance(reply), to: handle, session)
       return true
     }
     guard let view = session.request(handle) else { return true }
     do throws(Problem) {
       if call.awaitsTable {
         // The connection caches only its last token, which may be another user's by now.
-        guard authenticate(view, handle, connection, session) else { return true }
+        guard dispatcher.authenticate(view, handle, connection, session) else { return true }
         guard let description = try? TableDescription.parse(response: reply.body) else {
           throw Problem(.internalError, "The table's description could not be read.")
         }
@@ -181,24 +224,18 @@ extension Clients {
         try begin(call, view, handle, connection, session)
       } else {
         let message = try call.message(reply)
-        counters.responses[2] += 1
-        responder.beginCall(reply, handle, of: session)
-        responder.write(message, to: handle, of: session)
-        responder.endCall(handle, of: session)
+        replies.count(status: 200)
+        replies.grpc.begin(reply, handle, of: session)
+        replies.grpc.write(message, to: handle, of: session)
+        replies.grpc.end(handle, of: session)
       }
-    } catch { respond(error, to: handle, session) }
+    } catch { replies.respond(error, to: handle, session) }
     return true
-  }
-
-  /// Returns a page of a scan as a framed message.
-  func page(_ reply: Reply, of call: Call) throws(Problem) -> [UInt8] {
-    if let deadline = call.deadline, deadline <= now { throw .callExpired }
-    return CallFraming.framed(try call.message(reply))
   }
 
   // MARK: - Standard gRPC services
 
-  private var servingStatus: ServingStatus { readiness == nil ? .serving : .notServing }
+  private var servingStatus: ServingStatus { availability.readiness == nil ? .serving : .notServing }
 
   /// The service that a health request names, and its status. The node and each of its services are serving when `/readyz` is 200.
   private func health(_ view: RequestView) throws(Problem) -> (service: String, status: ServingStatus) {
@@ -215,9 +252,9 @@ extension Clients {
   private func checkHealth(_ view: RequestView, _ handle: StreamHandle, _ session: ServerSession) throws(Problem) {
     let (service, status) = try health(view)
     guard status != .serviceUnknown else { throw Problem(.notFound, "Unknown service `\(service)`.") }
-    responder.beginCall(Reply(outcome: .result), handle, of: session)
-    responder.write(status.message, to: handle, of: session)
-    responder.endCall(handle, of: session)
+    replies.grpc.begin(Reply(outcome: .result), handle, of: session)
+    replies.grpc.write(status.message, to: handle, of: session)
+    replies.grpc.end(handle, of: session)
   }
 
   private func watchHealth(
@@ -225,8 +262,8 @@ extension Clients {
   ) throws(Problem) {
     let status = try health(view).status
     session.dropBody(handle)
-    responder.beginCall(Reply(outcome: .result), handle, of: session)
-    responder.write(status.message, to: handle, of: session)
+    replies.grpc.begin(Reply(outcome: .result), handle, of: session)
+    replies.grpc.write(status.message, to: handle, of: session)
     connection.healthWatches.add(handle, sent: status)
   }
 
@@ -235,22 +272,22 @@ extension Clients {
     guard !connection.healthWatches.isEmpty, let session = connection.transport.session else { return }
     let status = servingStatus
     for handle in connection.healthWatches.update(to: status) {
-      responder.write(status.message, to: handle, of: session)
+      replies.grpc.write(status.message, to: handle, of: session)
     }
-    guard isDraining, let problem = endOfService else { return }
-    for handle in connection.healthWatches.removeAll() { respond(problem, to: handle, session) }
+    guard availability.isDraining, let problem = availability.endOfService else { return }
+    for handle in connection.healthWatches.removeAll() { replies.respond(problem, to: handle, session) }
   }
 
   /// Responds to the reflection requests that have been received completely.
   private func reflect(
     _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
   ) throws(Problem) {
-    if let problem = overload(.read, connection) { throw problem }
-    responder.beginCall(Reply(outcome: .result), handle, of: session)
+    if let problem = submitter.overload(.read, connection) { throw problem }
+    replies.grpc.begin(Reply(outcome: .result), handle, of: session)
     var taken = 0
     while let frame = try CallFraming.first(in: UnsafeRawBufferPointer(rebasing: view.body[taken...])) {
       let response = try withMessage(frame, of: view, bytesMax: Reflection.requestBytesMax, Reflection.response)
-      let waiting = responder.write(response, to: handle, of: session)
+      let waiting = replies.grpc.write(response, to: handle, of: session)
       guard waiting <= limits.admission.connectionBufferedBytesMax / 8 else {
         throw .overloaded("too many responses have not been read by their clients")
       }
@@ -258,15 +295,8 @@ extension Clients {
     }
     guard view.isComplete else { return session.consume(handle, taken) }
     guard taken == view.body.count else { throw .malformed("it is truncated") }
-    counters.responses[2] += 1
-    responder.endCall(handle, of: session)
-  }
-}
-
-extension Connection {
-  fileprivate func setPendingCall(_ call: Call, _ handle: StreamHandle) {
-    hasCalled = true
-    calls[handle.rawValue] = call
+    replies.count(status: 200)
+    replies.grpc.end(handle, of: session)
   }
 }
 

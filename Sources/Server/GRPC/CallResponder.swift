@@ -5,13 +5,19 @@ import FSPrimitives
 import FSTables
 import FSTransport
 
-// gRPC responses: headers, messages, and the status in trailers.
+/// Writes gRPC responses: headers, messages, and the status in trailers. It shares the header blocks and the request IDs of the
+/// lane's `Responder`.
+struct CallResponder {
+  private let http: Responder
+  private var head: HeaderBlock { http.head }
+  private var trailers: HeaderBlock { http.trailers }
 
-extension Responder {
+  init(_ http: Responder) { self.http = http }
+
   /// Sends the response headers unless they have already been sent.
-  func beginCall(_ reply: Reply, _ handle: StreamHandle, of session: ServerSession) {
-    beginCallHead()
-    add(Provenance(reply))
+  func begin(_ reply: Reply, _ handle: StreamHandle, of session: ServerSession) {
+    beginHead()
+    http.add(Provenance(reply))
     if let snapshot = reply.snapshot { head.add("fs-snapshot", snapshot.rawValue) }
     session.respondDuplex(handle, head)
   }
@@ -22,7 +28,7 @@ extension Responder {
     CallFraming.framed(message).withUnsafeBytes { session.write(handle, $0) } ?? 0
   }
 
-  func endCall(_ handle: StreamHandle, of session: ServerSession) {
+  func end(_ handle: StreamHandle, of session: ServerSession) {
     trailers.clear()
     trailers.add("grpc-status", CallStatus.ok.rawValue)
     session.finish(handle, trailers: trailers)
@@ -31,13 +37,13 @@ extension Responder {
 
   /// Ends a call with an error and returns the request ID. If possible, the status goes into the headers (a
   /// trailers-only response), because clients' retry policies apply only then.
-  func failCall(
+  func fail(
     _ problem: Problem, _ provenance: Provenance, sqlState: String?, _ view: RequestView, _ handle: StreamHandle,
     of session: ServerSession
   ) -> String {
-    let id = nextRequestID()
-    beginCallHead()
-    add(provenance)
+    let id = http.nextRequestID()
+    beginHead()
+    http.add(provenance)
     if view.isComplete, !view.hasResponse {
       add(problem, id: id, sqlState: sqlState, to: head)
       session.respond(handle, head)
@@ -51,8 +57,8 @@ extension Responder {
     return id
   }
 
-  private func beginCallHead() {
-    begin(200)
+  private func beginHead() {
+    http.begin(200)
     head.add("content-type", "application/grpc")
     head.add("grpc-accept-encoding", "identity,gzip")
   }
@@ -61,7 +67,9 @@ extension Responder {
     // Standard clients accept at most 8 KiB of trailers.
     func cut(_ text: String) -> String { String(decoding: text.utf8.prefix(512), as: UTF8.self) }
     var problem = whole
-    (problem.detail, problem.table, problem.key) = (cut(whole.detail), whole.table.map(cut), whole.key.map(cut))
+    problem.detail = cut(whole.detail)
+    problem.table = whole.table.map(cut)
+    problem.key = whole.key.map(cut)
     // A header value must not end with a space.
     while problem.detail.last == " " { problem.detail.removeLast() }
     block.add("grpc-status", CallStatus(problem).rawValue)
@@ -72,12 +80,12 @@ extension Responder {
     block.add("fs-request-id", id)
     if let sqlState { block.add("fs-sqlstate", sqlState) }
     if let leader = problem.leader { block.add("fs-leader", leader) }
-    if let address = address(of: problem.leader) { block.add("fs-leader-address", address) }
+    if let address = http.address(of: problem.leader) { block.add("fs-leader-address", address) }
   }
 
   /// Returns a google.rpc.Status that contains one filestore.v1.Error, in base64 without padding.
   private func details(_ problem: Problem, id: String) -> [UInt8] {
-    let json = problemBody(problem, requestID: id, leaderAddress: address(of: problem.leader))
+    let json = problemBody(problem, requestID: id, leaderAddress: http.address(of: problem.leader))
     var error = json.withUnsafeBytes { MessageShape.error.message(JSONPart($0)) }
     if let seconds = problem.retryAfterSeconds { error.add(11, unsigned: UInt64(seconds)) }
     var any = ProtoWriter()

@@ -2,7 +2,10 @@ import FSAPI
 import FSNode
 import FSTables
 
-extension Server {
+/// The metrics of the cluster version, and of the versions that this binary supports.
+struct VersionMetrics {
+  let node: Node
+
   func addVersions(_ page: inout Exposition) {
     let claim = node.versionClaim
     page.gauge("cluster_version", "The cluster version, as far as this node knows.", UInt64(claim.finalized.rawValue))

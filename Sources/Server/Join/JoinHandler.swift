@@ -8,11 +8,32 @@ import FSTransport
 import struct FSTables.JoinRecord
 import struct FSTables.VersionRange
 
-// `/v1/join`, the only endpoint that accepts a join token (Docs/API.md, section 8; Docs/Decisions/0030). The node
-// tracks whether a token has been used and by whom. This file does the parts that need files, the wall clock or
-// OpenSSL.
+/// Serves `/v1/join`, the only endpoint that accepts a join token (Docs/API.md, section 8; Docs/Decisions/0030).
+///
+/// The node tracks whether a token has been used and by whom. This handler does the parts that need files, the wall clock or OpenSSL.
+final class JoinHandler {
+  private let node: Node
+  private let clock: TurnClock
+  private let log: ThrottledLog
+  private let authenticator: Authenticator
+  private let replies: ReplyWriter
+  private let submitter: RequestSubmitter
+  /// The directory given by the setting `ca`.
+  private let authorities: String
 
-extension Clients {
+  init(
+    node: Node, clock: TurnClock, log: ThrottledLog, authenticator: Authenticator, replies: ReplyWriter,
+    submitter: RequestSubmitter, authorities: String
+  ) {
+    self.node = node
+    self.clock = clock
+    self.log = log
+    self.authenticator = authenticator
+    self.replies = replies
+    self.submitter = submitter
+    self.authorities = authorities
+  }
+
   /// Safety never depends on wall clocks, but the expiry of tokens and certificates does.
   private static let clockSkewSecondsMax: UInt64 = 60
   /// The highest node name that can be requested. Unnamed nodes get the next number, so there must be one left.
@@ -20,11 +41,12 @@ extension Clients {
 
   /// Serves a join request. Returns false if this is not one, in which case `rejection` applies.
   @inline(never)
-  func serveJoin(
+  func serve(
     _ rejection: Problem, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession
   ) -> Bool {
-    let (head, target) = (RequestHead(view), Target(view.path))
+    let head = RequestHead(view)
+    let target = Target(view.path)
     guard let token = authenticator.restrictedToken(rejection, connection.cachedToken), !token.isForLinking,
       !CallFraming.isCall(view),
       (2...3).contains(target.count), target[0].equals("v1"), target[1].equals("join")
@@ -36,12 +58,13 @@ extension Clients {
           .invalidArgument, "`idempotency-key` and `fs-read` apply only to rows. Every join step is safe to retry.")
       }
       func submit(_ step: JoinStep) {
-        self.submit(.join(token: token.serial, step), head, view.startedAt, handle, connection, session)
+        submitter.submit(.join(token: token.serial, step), head, view.startedAt, handle, connection, session)
       }
       switch (head.method, target.count == 3 ? target[2].text : "") {
       case (.post, ""): submit(try enrolment(head.body, host: token.joinHost))
-      case (.get, ""), (.head, ""): respond(describe(try standing(token)), to: handle, session)
-      case (.post, "certificate"): respond(try certify(try standing(token, proof: head.body)), to: handle, session)
+      case (.get, ""), (.head, ""): replies.respond(describe(try standing(token)), to: handle, session)
+      case (.post, "certificate"):
+        replies.respond(try certify(try standing(token, proof: head.body)), to: handle, session)
       case (.post, "member"):
         // A membership change for a node that is not running would block all other changes.
         guard try standing(token, proof: head.body).isHeard else {
@@ -50,10 +73,10 @@ extension Clients {
         submit(.enter)
       case (.post, "jobs"):
         _ = try standing(token, proof: head.body)
-        self.submit(.listJobs(.running), head, view.startedAt, handle, connection, session)
+        submitter.submit(.listJobs(.running), head, view.startedAt, handle, connection, session)
       default: return false
       }
-    } catch { respond(error, to: handle, session) }
+    } catch { replies.respond(error, to: handle, session) }
     return true
   }
 
@@ -121,7 +144,8 @@ extension Clients {
         "The cluster runs version \(node.settings.version), but the node runs \(release.prefix(32)). Install the same version."
       )
     }
-    let (supported, version) = (VersionRange(oldest...newest), node.versionClaim.finalized)
+    let supported = VersionRange(oldest...newest)
+    let version = node.versionClaim.finalized
     guard supported.contains(version) else {
       throw Problem(
         .invalidArgument,
@@ -131,18 +155,19 @@ extension Clients {
   }
 
   private func checkClock(_ time: UInt64) throws(Problem) {
-    let skew = max(time, wallSeconds) - min(time, wallSeconds)
+    let skew = max(time, clock.wallSeconds) - min(time, clock.wallSeconds)
     guard skew <= Self.clockSkewSecondsMax else {
       throw Problem(
         .invalidArgument,
-        "The node's clock is \(skew) s \(time > wallSeconds ? "ahead of" : "behind") that of \(node.settings.me.node). "
+        "The node's clock is \(skew) s \(time > clock.wallSeconds ? "ahead of" : "behind") that of \(node.settings.me.node). "
           + "Synchronize it, because the expiry of tokens and certificates depends on it.")
     }
   }
 
   private static func host(of address: String) -> String? {
     guard let colon = address.lastIndex(of: ":"), UInt16(address[colon...].dropFirst()) ?? 0 > 0 else { return nil }
-    let (text, isBracketed) = (address[..<colon], address.hasPrefix("[") && address[..<colon].hasSuffix("]"))
+    let text = address[..<colon]
+    let isBracketed = address.hasPrefix("[") && address[..<colon].hasSuffix("]")
     let host = String(isBracketed ? text.dropFirst().dropLast() : text)
     return isHost(host) && host.contains(":") == isBracketed ? host.lowercased() : nil
   }
@@ -160,7 +185,8 @@ extension Clients {
   }
 
   private func describe(_ standing: JoinStatus) -> Reply {
-    var (json, peers) = (JSONObjectWriter(), JSONObjectWriter())
+    var json = JSONObjectWriter()
+    var peers = JSONObjectWriter()
     for (node, address) in node.nodeDirectory.addresses { peers.add(node.description, address) }
     json.add("cluster", node.settings.clusterName)
     json.add("node", standing.record.node.description)
@@ -188,7 +214,7 @@ extension Clients {
         json.add("\(kind)_authority", String(decoding: bundle, as: UTF8.self))
       }
     } catch { throw Problem(.internalError, "Could not issue the certificate: \(error).") }
-    logThrottled(.info, "issued a certificate to a joining node", ["peer": "\(join.node)", "token": "\(join.token)"])
+    log.write(.info, "issued a certificate to a joining node", ["peer": "\(join.node)", "token": "\(join.token)"])
     return Reply(outcome: .result, body: json.finish())
   }
 

@@ -4,16 +4,31 @@ import FSNode
 import FSSQL
 import Logging
 
-extension Server {
+/// Produces the reports that other nodes and SQL's monitoring views request from this node, and logs slow statements.
+final class DiagnosticReporter {
+  private let node: Node
+  private let inbox: Inbox
+  private let lanes: Lanes
+  private let sql: SQLSessions
+  private let log: Logger
+
+  init(node: Node, inbox: Inbox, lanes: Lanes, sql: SQLSessions, log: Logger) {
+    self.node = node
+    self.inbox = inbox
+    self.lanes = lanes
+    self.sql = sql
+    self.log = log
+  }
+
   /// Produces the report that this node or a peer has requested. It runs on the event loop, so a report that takes long must
   /// be produced elsewhere, and put into the inbox when it is ready.
   @inline(never) func answer(_ query: DiagnosticQuery) {
     func finish(_ reply: Reply) { inbox.put(.diagnosticAnswered(query, reply)) }
     do throws(Problem) {
       switch query.kind {
-      case .metrics: try lanes.gatherMetrics { finish(Reply(outcome: .text, body: $0)) }
+      case .metrics: try Exposition.gather(from: lanes) { finish(Reply(outcome: .text, body: $0)) }
       case .activity:
-        try lanes.gather({ $0.activity }) { finish(Reply(outcome: .result, body: LaneReports.merge($0))) }
+        try lanes.gather({ $0.reporter.activity }) { finish(Reply(outcome: .result, body: LaneReports.merge($0))) }
       default: finish(report(for: query))
       }
     } catch { finish(Reply(error)) }
@@ -22,14 +37,14 @@ extension Server {
   private var activity: [UInt8] {
     let activity = node.transactionActivity
     var json = JSONObjectWriter()
-    json.add("sessions", lanes.isFirst ? clients.sql.engine.monitor.sessionRows : [])
-    json.add("transactions", activity.transactions.map { $0.row(processID: $0.session.flatMap(clients.sql.processID)) })
+    json.add("sessions", lanes.isFirst ? sql.engine.monitor.sessionRows : [])
+    json.add("transactions", activity.transactions.map { $0.row(processID: $0.session.flatMap(sql.processID)) })
     json.add("lock_waits", activity.waits.map(\.row))
     return json.finish()
   }
 
   private func report(for query: DiagnosticQuery) -> Reply {
-    let monitor = clients.sql.engine.monitor
+    let monitor = sql.engine.monitor
     var json = JSONObjectWriter()
     switch query.kind {
     case .statementStatistics: json.add("rows", monitor.statisticsRows)
@@ -40,24 +55,25 @@ extension Server {
       guard let processID = Int32(String(decoding: query.argument, as: UTF8.self)) else {
         return Reply(Problem(.invalidArgument, "The argument must be the pid of a session."))
       }
-      lanes.runInAll { $0.clients.sql.signal(processID: processID, terminates: query.kind == .terminateSession) }
-    default: return Reply(Problem(.notSupported, "Node \(configuration.node) does not have this report. Upgrade it."))
+      lanes.runInAll { $0.sql.signal(processID: processID, terminates: query.kind == .terminateSession) }
+    default:
+      return Reply(Problem(.notSupported, "Node \(node.settings.me.node.host) does not have this report. Upgrade it."))
     }
     return Reply(outcome: .result, body: json.finish())
   }
 
   /// Writes the slow statements of the last second to the log, up to a limit.
   func logSlowStatements() {
-    let (statements, omitted) = clients.sql.engine.monitor.takeUnlogged(limit: 20)
+    let (statements, omitted) = sql.engine.monitor.takeUnlogged(limit: 20)
     for statement in statements {
       let fields: Logger.Metadata = [
         "query": "\(statement.query)", "database": "\(statement.database)", "user": "\(statement.user)",
         "pid": "\(statement.processID)", "milliseconds": "\(statement.duration.wholeMilliseconds)",
         "rows": "\(statement.rows)", "sqlstate": "\(statement.sqlState ?? "00000")",
       ]
-      clients.log.info("slow statement", metadata: fields)
+      log.info("slow statement", metadata: fields)
     }
-    if omitted > 0 { clients.log.info("more slow statements were not logged", metadata: ["count": "\(omitted)"]) }
+    if omitted > 0 { log.info("more slow statements were not logged", metadata: ["count": "\(omitted)"]) }
   }
 }
 

@@ -5,10 +5,7 @@ import FSRing
 import FSSQL
 import FSTransport
 
-// Connections that speak PostgreSQL's protocol. The node's thread does the handshake and TLS, and otherwise only moves bytes to and
-// from the session's thread.
-
-/// The state of such a connection.
+/// The state of a connection that speaks PostgreSQL's protocol.
 final class PostgreSQLConnection {
   fileprivate var handshake: Handshake? = Handshake()
   fileprivate(set) var thread: SessionThread?
@@ -39,18 +36,60 @@ private enum Credentials {
   }
 }
 
-extension Clients {
+/// Serves the connections that speak PostgreSQL's protocol.
+///
+///     open ─► handshake: startup message, token, certificate or SCRAM ─► session ─► close
+///
+/// The lane's thread does the handshake and TLS. After that it only moves bytes to and from the session's thread, with backpressure in
+/// both directions, and ends the session when its credentials are no longer valid. It uses nothing of the HTTP request path.
+final class PostgreSQLHandler {
+  private let lanes: Lanes
+  private let clock: TurnClock
+  private let limits: EdgeLimits
+  private let availability: Availability
+  private let connections: ConnectionTable
+  private let sql: SQLSessions
+  private let access: AccessControl
+  private let identities: CredentialChecker
+  /// False only with the setting `insecure`.
+  private let requiresTLS: Bool
+
+  init(
+    lanes: Lanes, clock: TurnClock, limits: EdgeLimits, availability: Availability, connections: ConnectionTable,
+    sql: SQLSessions, access: AccessControl, identities: CredentialChecker, requiresTLS: Bool
+  ) {
+    self.lanes = lanes
+    self.clock = clock
+    self.limits = limits
+    self.availability = availability
+    self.connections = connections
+    self.sql = sql
+    self.access = access
+    self.identities = identities
+    self.requiresTLS = requiresTLS
+  }
+
+  private var now: Instant { clock.now }
+
   /// With this startup parameter set to `token`, a role that has a password can present a token instead.
   private static let authenticationParameter = "filestore.authentication"
   private static let handshakeBytesMax = 64 << 10
 
-  func receivePostgreSQL(_ connection: Connection) {
+  /// Takes over a connection whose first bytes belong to PostgreSQL's protocol.
+  func open(_ connection: Connection) { connection.postgreSQL = PostgreSQLConnection() }
+
+  /// Handles the bytes that have arrived on a connection.
+  func receive(_ connection: Connection) {
     let bytes = connection.transport.takeBytes()
     guard let state = connection.postgreSQL else { return }
-    guard state.handshake != nil else { return state.isInputFull = state.thread?.deliver(input: bytes) == false }
+    guard state.handshake != nil else {
+      state.isInputFull = state.thread?.deliver(input: bytes) == false
+      return
+    }
     state.handshake?.receive(bytes)
     guard !state.isWaiting else {
-      return state.isInputFull = state.handshake?.input.count ?? 0 > Self.handshakeBytesMax
+      state.isInputFull = state.handshake?.input.count ?? 0 > Self.handshakeBytesMax
+      return
     }
     continueHandshake(from: nil, since: now, state, connection)
   }
@@ -67,9 +106,10 @@ extension Clients {
           now < start + .seconds(5)
           && access.wait(at: now) { [unowned self] in
             guard !connection.isEnding else { return }
-            (state.isWaiting, state.isInputFull) = (false, false)
+            state.isWaiting = false
+            state.isInputFull = false
             continueHandshake(from: event, since: start, state, connection)
-            markDirty(connection)
+            connections.markDirty(connection)
           }
         guard !state.isWaiting else { break }
         throw SQLError(
@@ -89,9 +129,11 @@ extension Clients {
   }
 
   private func close(_ state: PostgreSQLConnection, _ connection: Connection) {
-    (state.handshake, state.thread, state.isInputFull) = (nil, nil, false)
+    state.handshake = nil
+    state.thread = nil
+    state.isInputFull = false
     connection.transport.finish()
-    markDirty(connection)
+    connections.markDirty(connection)
   }
 
   /// Returns false if the event has to wait for the access policy.
@@ -103,7 +145,7 @@ extension Clients {
     switch event {
     case .cancel(let key):
       // Clients send this without TLS. The key is secret, and can only cancel a statement.
-      lanes?.runInAll { $0.clients.sql.cancel(key) }
+      lanes.runInAll { $0.sql.cancel(key) }
       close(state, connection)
       return true
     case .started(let request): return try chooseMethod(request, since: start, state, connection)
@@ -112,7 +154,7 @@ extension Clients {
       return try logIn(request, state, connection)
     case .scram(let message, let request):
       guard case .scram(let exchange) = state.credentials else {
-        let verifier = access.passwords.verifier(of: request.user, now: wallSeconds)
+        let verifier = access.passwords.verifier(of: request.user, now: clock.wallSeconds)
         let exchange = try ScramExchange(message, verifier: verifier, nonce: Entropy.bytes(18))
         state.credentials = .scram(exchange)
         state.handshake?.continueScram(exchange.challenge)
@@ -120,7 +162,7 @@ extension Clients {
       }
       // The password may have changed during the exchange.
       guard access.lease.isValid(at: now) else { return false }
-      let isCurrent = exchange.verifier == access.passwords.verifier(of: request.user, now: wallSeconds)
+      let isCurrent = exchange.verifier == access.passwords.verifier(of: request.user, now: clock.wallSeconds)
       let signature = try isCurrent ? exchange.finish(message) : nil
       let outcome = access.passwords.conclude(signature != nil, request.user, from: connection.address, at: now)
       guard outcome == .accepted, let signature else {
@@ -140,7 +182,7 @@ extension Clients {
   )
     throws -> Bool
   {
-    guard context == nil || connection.transport.isEncrypted else {
+    guard !requiresTLS || connection.transport.isEncrypted else {
       throw SQLError(
         .invalidAuthorization, "the server accepts only connections with TLS", hint: "Connect with sslmode=verify-full."
       )
@@ -165,8 +207,8 @@ extension Clients {
   /// Returns why the connection's token or certificate does not identify `user` now.
   private func credentialsProblem(_ user: String, _ state: PostgreSQLConnection, _ connection: Connection) -> String? {
     func check(_ header: UnsafeRawBufferPointer?) -> String? {
-      if let problem = identityProblem(header, connection, since: .zero) { return problem.detail }
-      let owner = authenticator.user(header, connection.transport.identity, connection.cachedToken)
+      if let problem = identities.problem(header, connection, since: .zero) { return problem.detail }
+      let owner = identities.user(header, connection)
       return owner.utf8.elementsEqual(user.utf8) ? nil : "The credentials belong to user \"\(owner)\"."
     }
     switch state.credentials {
@@ -205,7 +247,8 @@ extension Clients {
       _ = rejectLogin(request, message, state, connection)
       throw SQLError(.invalidAuthorization, message)
     }
-    (state.user, state.incarnation) = (request.user, role.incarnation)
+    state.user = request.user
+    state.incarnation = role.incarnation
     try startSession(request, isSuperuser: role.isSuperuser, state, connection)
     if access.isAuditing {
       access.auditor.record(.login, state.credentials.kind.rawValue, user: request.user, address: connection.address)
@@ -216,10 +259,12 @@ extension Clients {
   private func startSession(
     _ request: StartupRequest, isSuperuser: Bool, _ state: PostgreSQLConnection, _ connection: Connection
   ) throws {
-    guard !isDraining else {
+    guard !availability.isDraining else {
       throw SQLError(.cannotConnectNow, "the node is shutting down", hint: "Connect to another node.")
     }
-    guard admit(connection) || isSuperuser && reserve.admitsSuperuserSession, let handshake = state.handshake else {
+    guard connections.admit(connection) || isSuperuser && connections.reserve.admitsSuperuserSession,
+      let handshake = state.handshake
+    else {
       throw SQLError(
         .tooManyConnections, "sorry, too many clients already",
         hint: "Connect to another node. A superuser can end sessions with `fscluster sql` and pg_terminate_backend.")
@@ -235,7 +280,9 @@ extension Clients {
       }
     } catch { throw SQLError(.tooManyConnections, "could not start a session: \(error)") }
     sendHandshakeOutput(state, connection)
-    (state.handshake, state.thread, connection.isOpened) = (nil, thread, true)
+    state.handshake = nil
+    state.thread = thread
+    connection.isOpened = true
     state.isInputFull = !thread.deliver(input: handshake.input)
   }
 
@@ -262,7 +309,7 @@ extension Clients {
     case .finished: close(state, connection)
     case .event, .sweepRequested, .completed, .replied: preconditionFailure("these messages are not for the client")
     }
-    markDirty(connection)
+    connections.markDirty(connection)
   }
 
   /// Lets the session continue once its output has been sent. Called after each flush.
@@ -283,5 +330,12 @@ extension Clients {
         || role?.incarnation != state.incarnation
     else { return }
     thread.terminate(isDisconnected: false)
+  }
+
+  /// Checks all sessions at once. Called after a change of the access policy.
+  func checkAllCredentials() {
+    for case let connection? in connections.slots {
+      if let state = connection.postgreSQL { checkCredentials(state, connection) }
+    }
   }
 }

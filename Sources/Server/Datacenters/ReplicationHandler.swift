@@ -4,17 +4,39 @@ import FSNode
 import FSTables
 import FSTransport
 
-// The requests about a link that do not come from an ordinary client: those with a link token, and those of the linked
-// cluster's nodes.
+/// Serves the requests about a link that do not come from an ordinary client: those with a link token, and those of the linked
+/// cluster's nodes.
+final class ReplicationHandler {
+  private let node: Node
+  private let clock: TurnClock
+  private let authenticator: Authenticator
+  private let authorizer: RequestAuthorizer
+  private let replies: ReplyWriter
+  private let submitter: RequestSubmitter
+  /// Nil in benchmarks, which have no certificate files.
+  private let certificates: Certificates?
 
-extension Clients {
+  init(
+    node: Node, clock: TurnClock, authenticator: Authenticator, authorizer: RequestAuthorizer, replies: ReplyWriter,
+    submitter: RequestSubmitter, certificates: Certificates?
+  ) {
+    self.node = node
+    self.clock = clock
+    self.authenticator = authenticator
+    self.authorizer = authorizer
+    self.replies = replies
+    self.submitter = submitter
+    self.certificates = certificates
+  }
+
   /// Serves such a request. Returns false if this is not one, in which case `rejection` applies.
   @inline(never)
-  func serveLink(
+  func serve(
     _ rejection: Problem, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession
   ) -> Bool {
-    let (head, target) = (RequestHead(view), Target(view.path))
+    let head = RequestHead(view)
+    let target = Target(view.path)
     guard !CallFraming.isCall(view), target.count == 3, target[0].equals("v1"), target[1].equals("replication") else {
       return false
     }
@@ -22,8 +44,8 @@ extension Clients {
     do throws(Problem) {
       let call: LinkCall
       switch (head.method, target[2].text, token) {
-      case (.post, "peer", nil) where authenticator.isLinkedNode(connection.transport.identity, now: wallSeconds):
-        guard connection.isAdmitted || admit(view, handle, connection, session) else { return true }
+      case (.post, "peer", nil) where authenticator.isLinkedNode(connection.transport.identity, now: clock.wallSeconds):
+        guard connection.isAdmitted || authorizer.admit(view, handle, connection, session) else { return true }
         call = .peer(Array(head.body))
       case (.get, "identity", .some):
         describeIdentity(to: handle, session)
@@ -35,48 +57,31 @@ extension Clients {
       default: return false
       }
       if let problem = Router.checkHeaders(head) { throw problem }
-      submit(.link(call), head, view.startedAt, handle, connection, session)
-    } catch { respond(error, to: handle, session) }
+      submitter.submit(.link(call), head, view.startedAt, handle, connection, session)
+    } catch { replies.respond(error, to: handle, session) }
     return true
   }
 
   /// Serves `GET /v1/replication/identity`: what another cluster needs in order to reach and to trust this one.
   func describeIdentity(to handle: StreamHandle, _ session: ServerSession) {
-    guard context != nil, let files = certificates?.current.files else {
-      return respond(
+    guard let credentials = certificates?.current, credentials.server != nil else {
+      return replies.respond(
         Problem(.conflict, "A cluster without TLS cannot be linked. Remove `insecure`."), to: handle, session)
     }
+    let files = credentials.files
     var json = JSONObjectWriter()
     json.add("cluster_id", node.settings.clusterID)
     json.add("cluster_version", node.versionClaim.finalized.description)
-    json.add("endpoints", responder.addresses.map(\.address).joined(separator: ","))
+    json.add("endpoints", replies.http.addresses.map(\.address).joined(separator: ","))
     for (name, source) in [("nodes_authority", files.nodeAuthority), ("clients_authority", files.clientAuthority)] {
       json.add(name, String(decoding: (try? Certificate.publicPEM(of: source)) ?? [], as: UTF8.self))
     }
-    respond(Reply(outcome: .result, body: json.finish()), to: handle, session)
+    replies.respond(Reply(outcome: .result, body: json.finish()), to: handle, session)
   }
 
   /// Rejects `fs-read: linearizable` unless this cluster is the primary, because the other one may have later writes.
   @inline(never) func standbyRejection(ofRead read: UnsafeRawBufferPointer) -> Problem? {
     node.catalog.isFenced && read.equals("linearizable")
       ? .standby(node.catalog.link, rejects: "linearizable reads") : nil
-  }
-
-  /// Accepts the nodes and the clients of the linked cluster, and no longer those of an earlier one.
-  func trust(_ peer: LinkRecord.Peer?) {
-    guard let credentials = certificates?.current else { return }
-    linkedCluster = peer
-    adopt(credentials)
-  }
-
-  /// Adds the linked cluster's CAs to new credentials. They were validated before they entered the catalog.
-  func addLinkedCluster(to credentials: NodeCredentials) {
-    let authorities = linkedCluster.map { peer in
-      (nodes: PEMSource.text(Array(peer.nodeAuthority.utf8)), clients: PEMSource.text(Array(peer.clientAuthority.utf8)))
-    }
-    credentials.server?.trustLinkedCluster(nodeAuthority: authorities?.nodes, clientAuthority: authorities?.clients)
-    authenticator.linked = linkedCluster.flatMap { peer in
-      authorities.flatMap { try? TokenVerifier(authority: $0.clients, cluster: peer.clusterID) }
-    }
   }
 }

@@ -3,9 +3,6 @@ import FSNode
 import FSPrimitives
 import FSTransport
 
-// Open change feeds. Like a streaming scan, a feed asks the node for its next page when the client has read most of the
-// previous one, so a slow client holds one page.
-
 /// The state of one open feed.
 struct FeedStream {
   /// The time that the node has for a page once the feed has begun. It covers a failover.
@@ -23,67 +20,98 @@ struct FeedStream {
   var call: Call?
 }
 
-extension Clients {
-  func openFeed(
+/// Serves open change feeds.
+///
+/// Like a streaming scan, a feed asks the node for its next page when the client has read most of the previous one, so a slow client
+/// holds one page.
+final class FeedHandler {
+  private let clock: TurnClock
+  private let limits: EdgeLimits
+  private let connections: ConnectionTable
+  private let authorizer: RequestAuthorizer
+  private let replies: ReplyWriter
+  private let submitter: RequestSubmitter
+
+  init(
+    clock: TurnClock, limits: EdgeLimits, connections: ConnectionTable, authorizer: RequestAuthorizer,
+    replies: ReplyWriter, submitter: RequestSubmitter
+  ) {
+    self.clock = clock
+    self.limits = limits
+    self.connections = connections
+    self.authorizer = authorizer
+    self.replies = replies
+    self.submitter = submitter
+  }
+
+  private var now: Instant { clock.now }
+
+  func open(
     _ options: FeedOptions, in scope: TableScope?, _ head: RequestHead, _ handle: StreamHandle,
     _ connection: Connection,
     _ session: ServerSession
   ) {
-    guard connections.reduce(0, { $0 + ($1?.feeds.count ?? 0) }) < limits.feedsMax else {
-      return respond(.overloaded("too many change feeds are open"), to: handle, session)
+    guard connections.slots.reduce(0, { $0 + ($1?.feeds.count ?? 0) }) < limits.feedsMax else {
+      return replies.respond(.overloaded("too many change feeds are open"), to: handle, session)
     }
-    if let problem = overload(.scan, connection) { return respond(problem, to: handle, session) }
+    if let problem = submitter.overload(.scan, connection) { return replies.respond(problem, to: handle, session) }
     connection.feeds[handle.rawValue] = FeedStream(next: .open(options), scope: scope)
-    fetchFeed(handle, connection, within: .milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault))
+    fetch(handle, connection, within: .milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault))
   }
 
   /// Asks the node for the feed's next page, unless it is working on one.
-  func fetchFeed(_ handle: StreamHandle, _ connection: Connection, within time: Nanoseconds = FeedStream.pageTime) {
+  func fetch(_ handle: StreamHandle, _ connection: Connection, within time: Nanoseconds = FeedStream.pageTime) {
     guard let call = connection.feeds[handle.rawValue]?.next.take() else { return }
     connection.feeds[handle.rawValue]?.fullSince = .never
-    let id = pending.insert(
+    let id = connections.pending.insert(
       PendingRequest(
         connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: true, stream: handle,
         startedAt: now))
     let operation = Operation.feed(call).scoped(connection.feeds[handle.rawValue]?.scope)
-    passToNode(Request(id: id, deadline: now + time, operation: operation), .other, slot: connection.slot)
+    submitter.passToNode(Request(id: id, deadline: now + time, operation: operation), .other, slot: connection.slot)
   }
 
-  func handleFeedPage(_ reply: Reply, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
+  func handlePage(_ reply: Reply, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     guard var feed = connection.feeds.removeValue(forKey: handle.rawValue), let view = session.request(handle) else {
       return
     }
     let body: [UInt8]
     do throws(Problem) {
       // A feed outlives the check of its credentials and its roles, which may have been revoked since.
-      if let problem = reply.problem ?? revocation(of: feed.scope == .storage ? .backup : .tables, view, connection) {
+      if let problem = reply.problem
+        ?? authorizer.revocation(of: feed.scope == .storage ? .backup : .tables, view, connection)
+      {
         throw problem
       }
       body = try self.body(of: reply.page?.events ?? [], feed.call)
     } catch {
-      if postponeStream(after: error, connection, { self.handleFeedPage(reply, handle, connection, session) }) {
-        return connection.feeds[handle.rawValue] = feed
+      if authorizer.postponeStream(
+        after: error, connection, { [unowned self] in handlePage(reply, handle, connection, session) })
+      {
+        connection.feeds[handle.rawValue] = feed
+        return
       }
-      guard feed.hasBegun, feed.call == nil else { return respond(error, to: handle, session) }
-      return abortLines(error, cursor: nil, handle, session)
+      guard feed.hasBegun, feed.call == nil else { return replies.respond(error, to: handle, session) }
+      return replies.abortLines(error, cursor: nil, handle, session)
     }
     if !feed.hasBegun {
       feed.hasBegun = true
-      counters.responses[2] += 1
+      replies.count(status: 200)
       if feed.call == nil {
-        responder.beginLines(handle, snapshot: nil, of: session)
+        replies.http.beginLines(handle, snapshot: nil, of: session)
       } else {
-        responder.beginCall(reply, handle, of: session)
+        replies.grpc.begin(reply, handle, of: session)
       }
     }
     guard let waiting = body.withUnsafeBytes({ session.write(handle, $0) }) else { return }
     guard let cursor = reply.page?.next else {
       return feed.call == nil
-        ? responder.endLines(cursor: nil, of: handle, in: session) : responder.endCall(handle, of: session)
+        ? replies.http.endLines(cursor: nil, of: handle, in: session) : replies.grpc.end(handle, of: session)
     }
-    (feed.next, feed.fullSince) = (.next(cursor), now)
+    feed.next = .next(cursor)
+    feed.fullSince = now
     connection.feeds[handle.rawValue] = feed
-    if waiting < limits.http.streamLowBytes { fetchFeed(handle, connection) }
+    if waiting < limits.http.streamLowBytes { fetch(handle, connection) }
   }
 
   private func body(of events: [FeedEvent], _ call: Call?) throws(Problem) -> [UInt8] {
@@ -96,7 +124,7 @@ extension Clients {
   }
 
   /// Resets the feeds whose clients have stopped reading.
-  func checkFeeds(_ connection: Connection, _ session: ServerSession) {
+  func resetStalled(_ connection: Connection, _ session: ServerSession) {
     for (name, feed) in connection.feeds where now - feed.fullSince > FeedStream.stallTime {
       connection.feeds[name] = nil
       session.reset(StreamHandle(rawValue: name))

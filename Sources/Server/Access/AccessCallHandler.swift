@@ -1,0 +1,53 @@
+import FSAPI
+import FSNode
+import FSPrimitives
+import FSSQL
+import FSTransport
+
+/// Serves the requests about the caller, tokens and the audit log. Each runs in an SQL session of its own.
+final class AccessCallHandler {
+  private let lanes: Lanes
+  private let availability: Availability
+  private let sql: SQLSessions
+  private let identities: CredentialChecker
+  private let replies: ReplyWriter
+  private let statements: StatementHandler
+
+  init(
+    lanes: Lanes, availability: Availability, sql: SQLSessions, identities: CredentialChecker, replies: ReplyWriter,
+    statements: StatementHandler
+  ) {
+    self.lanes = lanes
+    self.availability = availability
+    self.sql = sql
+    self.identities = identities
+    self.replies = replies
+    self.statements = statements
+  }
+
+  @inline(never) func serve(
+    _ call: AccessCall, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
+    _ session: ServerSession
+  ) {
+    var known = call
+    if case .issueToken(let user, let lifetime, _) = call {
+      known = .issueToken(user: user, lifetimeSeconds: lifetime, hasPassword: connection.cachedToken.hasPassword(view))
+    }
+    let user = identities.caller(view, connection).user
+    let timeout = Router.timeoutMilliseconds(head) ?? Router.timeoutDefault
+    let request = PendingRequest(
+      connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: handle,
+      startedAt: view.startedAt)
+    let deliver = { [lanes] (message: SessionThread.Message) in
+      if case .replied(let reply) = message { lanes.respond(reply, to: request) }
+    }
+    if let problem = availability.endOfService { return replies.respond(problem, to: handle, session) }
+    guard statements.canStart(view, connection),
+      (try? sql.start(.statement, deliver: deliver) { [call = known] thread, engine, _ in
+        thread.reply(
+          AccessService(engine: engine, host: thread, user: user, timeout: .milliseconds(timeout)).serve(call))
+      }) != nil
+    else { return replies.respond(.overloaded("too many SQL statements are running"), to: handle, session) }
+    session.dropBody(handle)
+  }
+}

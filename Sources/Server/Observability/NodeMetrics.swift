@@ -1,0 +1,144 @@
+import FSAPI
+import FSNode
+import FSPrimitives
+import FSSQL
+import FSTables
+
+/// The metrics of a lane's requests, transactions and replicas, and of the link to another datacenter.
+struct NodeMetrics {
+  let node: Node
+  let sql: SQLSessions
+
+  func addNode(_ page: inout Exposition) {
+    let statistics = node.statistics
+    page.gauge("ready", "1 if the node is ready to serve requests.", node.isReady ? 1 : 0, across: .first)
+    page.gauge("failed", "1 if the node stopped serving after a disk fault.", node.failure == nil ? 0 : 1, across: .max)
+    page.counter("requests_total", "Requests received by the node.", statistics.requests)
+    page.counter("replies_total", "Replies sent by the node.", statistics.replies)
+    page.counter(
+      "redirected_total", "Requests with fs-route: direct that reached a node other than the leader.",
+      statistics.redirected)
+    page.counter(
+      "stale_routes_total", "Requests rerouted because their shard was being split or merged.",
+      statistics.staleRoutes)
+    page.counter("forwarded_total", "Requests forwarded to the leader.", statistics.forwarded)
+    page.counter(
+      "writes_replayed_total", "Retried writes whose result was replayed from an idempotency record.",
+      statistics.writesReplayed)
+    page.counter("commands_applied_total", "Client commands applied on this node.", statistics.commandsApplied)
+    page.counter(
+      "internal_commands_applied_total",
+      "Internal commands applied, such as garbage collection of dropped data and old versions.",
+      statistics.internalCommandsApplied)
+    page.counter("entries_applied_total", "Log entries applied on this node.", statistics.entriesApplied)
+    page.counter("reads_total", "Reads served from the applied state.", statistics.reads)
+    page.counter("read_rounds_total", "Reads that needed a quorum round to confirm leadership.", statistics.readRounds)
+    page.counter("overloaded_total", "Requests rejected because the node was overloaded.", statistics.overloaded)
+    page.counter(
+      "writes_throttled_total", "Times that backpressure began to delay a shard's writes.", statistics.writesThrottled)
+    page.counter("batches_staged_total", "Batches written to the log in several parts.", statistics.batchesStaged)
+    page.counter("deadlines_missed_total", "Requests whose deadline passed.", statistics.deadlinesMissed)
+    page.counter("leader_changes_total", "Times that this node became leader.", statistics.leaderChanges)
+    page.counter("checkpoints_total", "Checkpoints finished.", statistics.checkpoints)
+    page.counter("page_misses_total", "Page cache misses.", statistics.pageMisses)
+    page.counter(
+      "payloads_undecodable_total", "Peer messages that could not be decoded.", statistics.payloadsUndecodable)
+    page.gauge("requests_waiting", "Requests waiting inside the node.", UInt64(node.waitingRequests))
+  }
+
+  func addTransactions(_ page: inout Exposition) {
+    let statistics = node.statistics
+    let gauges = node.transactionGauges
+    page.gauge("sql_sessions", "SQL sessions, including statements over HTTP and gRPC.", UInt64(sql.count))
+    page.gauge(
+      "sql_memory_bytes", "Memory that SQL statements hold.", UInt64(sql.engine.reservedBytes), across: .first)
+    page.histogram(
+      "sql_statement_seconds", "Duration of SQL statements.", by: "outcome", sql.shared.latencies.byOutcome,
+      across: .first)
+    let cache = sql.engine.resultCacheStatistics
+    page.counter("sql_result_cache_hits_total", "Queries that the result cache answered.", UInt64(cache.hits))
+    page.counter("sql_result_cache_misses_total", "Cacheable queries that had to be executed.", UInt64(cache.misses))
+    page.gauge("sql_result_cache_bytes", "Memory that cached results hold.", UInt64(cache.bytes))
+    page.gauge("transactions_active", "Open transactions that this node coordinates.", UInt64(gauges.active))
+    page.gauge(
+      "transaction_oldest_age_seconds", "Age of the oldest of them, whose snapshot holds back garbage collection.",
+      UInt64(gauges.oldestAge.wholeMilliseconds / 1000), across: .max)
+    page.counter("transactions_committed_total", "Transactions committed.", statistics.transactionsCommitted)
+    page.counter(
+      "transactions_rolled_back_total", "Transactions rolled back on request.", statistics.transactionsRolledBack)
+    page.counter(
+      "transactions_aborted_total", "Transactions rolled back because of a conflict, a timeout or a failure.",
+      statistics.transactionsAborted)
+    page.counter(
+      "two_phase_commits_total", "Commits that used the protocol for several shards.", statistics.twoPhaseCommits)
+    page.counter(
+      "transactions_abandoned_total",
+      "Times that a shard discarded the writes of a transaction whose coordinator was silent.",
+      statistics.transactionsAbandoned)
+    page.gauge("row_locks", "Row locks in the shards that this node leads.", UInt64(gauges.locks))
+    page.gauge("lock_waiters", "Requests that are waiting for a transaction.", UInt64(gauges.lockWaits))
+    page.counter("lock_waits_total", "Times that a request had to wait for a transaction.", statistics.lockWaits)
+    page.counter("deadlocks_total", "Deadlocks that this node ended.", statistics.deadlocks)
+  }
+
+  func addAudit(_ page: inout Exposition) {
+    let queue = sql.auditQueue.statistics
+    page.gauge("audit_queued_records", "Audit records of this node that are not in the log yet.", UInt64(queue.waiting))
+    page.counter("audit_discarded_records_total", "Audit records that exceeded the queue's limits.", queue.discarded)
+    page.counter("audit_write_failures_total", "Failed writes of the audit queue's file.", queue.writeFailures)
+  }
+
+  func addDatacenters(_ page: inout Exposition) {
+    let phase = node.catalog.link?.phase ?? .primary
+    let activity = node.linkActivity
+    page.gauge("standby", "1 if the cluster is a standby.", phase.isStandby ? 1 : 0, across: .first)
+    page.gauge(
+      "replication_fenced", "1 if the cluster accepts no writes although it is not a standby.",
+      phase == .fenced || phase == .deposed ? 1 : 0, across: .first)
+    page.gauge(
+      "replication_failing", "1 if this node runs the link to another datacenter, and the link does not work.",
+      activity.problem == nil ? 0 : 1, across: .max)
+    page.seconds(
+      "replication_lag_seconds", "Age of a standby's state on the node that runs the link, and 0 on the others.",
+      kind: "gauge", nanoseconds: min(activity.position?.lagMilliseconds(at: node.wallTime) ?? 0, 1 << 40) * 1_000_000,
+      across: .max)
+    page.counter(
+      "replication_received_bytes_total", "Bytes received from the other datacenter, after decompression.",
+      node.linkBytesReceived)
+  }
+
+  func addReplica(_ page: inout Exposition, replicas: [ReplicaStatus]) {
+    func each(_ value: (ReplicaStatus) -> UInt64) -> [(String, UInt64)] {
+      replicas.map { ("shard=\"\($0.shard.rawValue)\"", value($0)) }
+    }
+    page.gauge(
+      "raft_role", "1 for the replica's current Raft role.",
+      by: replicas.flatMap { replica in
+        ["leader", "candidate", "follower"].map {
+          ("shard=\"\(replica.shard.rawValue)\",role=\"\($0)\"", $0 == replica.role ? 1 : 0)
+        }
+      })
+    page.gauge("raft_term", "Current Raft term.", by: each(\.term.rawValue))
+    page.gauge("raft_commit_index", "Index of the last committed entry.", by: each(\.commitIndex.rawValue))
+    page.gauge("raft_applied_index", "Index of the last applied entry.", by: each(\.appliedIndex.rawValue))
+    page.gauge("raft_last_index", "Index of the last entry in the log.", by: each(\.lastIndex.rawValue))
+    page.gauge(
+      "raft_held_by_all_index", "Index of the last entry replicated to every member.", by: each(\.heldByAll.rawValue))
+    page.gauge("rows", "Rows in the replica.", by: each(\.rows))
+    page.gauge("log_bytes", "Bytes of live log segments.", node.logBytes)
+    page.gauge("log_bytes_max", "Size limit of the log.", node.logBytesMax)
+    let statistics = node.statistics
+    page.counter("snapshot_sent_bytes_total", "Bytes of snapshots sent to other nodes.", statistics.snapshotBytesSent)
+    page.counter("snapshot_received_bytes_total", "Bytes of snapshots received.", statistics.snapshotBytesReceived)
+    page.counter(
+      "snapshots_installed_total", "Snapshots installed on this node.", statistics.snapshotsInstalled)
+    page.counter(
+      "corrupt_replicas_total", "Corrupt replicas that had to be rebuilt from the leader.",
+      statistics.corruptReplicasFound)
+    page.counter(
+      "snapshots_rejected_total", "Received snapshots that failed verification.", statistics.snapshotsRejected)
+    page.gauge(
+      "log_full", "1 if writes are rejected because the log or disk is full.", node.shortage == nil ? 0 : 1,
+      across: .max)
+  }
+}

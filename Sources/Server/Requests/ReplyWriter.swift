@@ -1,0 +1,68 @@
+import FSAPI
+import FSNode
+import FSTransport
+
+/// Responds to requests over HTTP and gRPC, counts the responses, and logs the errors that an operator must see.
+///
+/// A problem is written in the protocol of its request. A handler that streams its response uses `http` or `grpc` directly, and calls
+/// `count` once.
+final class ReplyWriter {
+  private let log: ThrottledLog
+  private let counters: EdgeCounters
+  let http: Responder
+  let grpc: CallResponder
+  private let shedResponder = ShedResponder()
+
+  init(log: ThrottledLog, counters: EdgeCounters, http: Responder) {
+    self.log = log
+    self.counters = counters
+    self.http = http
+    grpc = CallResponder(http)
+  }
+
+  /// Counts a response for `/metrics`.
+  @inline(__always) func count(status: Int) { counters.responses[status / 100] += 1 }
+
+  func respond(_ reply: Reply, to handle: StreamHandle, _ session: ServerSession) {
+    if let problem = reply.problem { return respond(problem, Provenance(reply), to: handle, session) }
+    count(status: Int(reply.status))
+    http.send(reply, to: handle, of: session)
+  }
+
+  func respond(
+    _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, sqlState: String? = nil,
+    to handle: StreamHandle, _ session: ServerSession
+  ) {
+    count(status: Int(problem.code.status))
+    if problem.code == .overloaded { counters.overloaded += 1 }
+    let id =
+      if let view = session.request(handle), CallFraming.isCall(view) {
+        grpc.fail(problem, provenance, sqlState: sqlState, view, handle, of: session)
+      } else {
+        http.send(problem, provenance, allow: allow, sqlState: sqlState, to: handle, of: session)
+      }
+    if problem.code == .internalError {
+      log.write(
+        .error, "request failed with an internal error", ["request_id": "\(id)", "detail": "\(problem.detail)"])
+    }
+  }
+
+  /// Rejects a request that the scheduler has not admitted.
+  @inline(never) func shed(_ reason: ShedReason, _ handle: StreamHandle, _ session: ServerSession) {
+    count(status: 429)
+    counters.overloaded += 1
+    if let view = session.request(handle), CallFraming.isCall(view) {
+      _ = grpc.fail(reason.problem, Provenance(), sqlState: nil, view, handle, of: session)
+    } else {
+      shedResponder.send(reason, to: handle, of: session, with: http)
+    }
+  }
+
+  /// Aborts a scan or a watch that has begun. Most clients show only a transport error, so the cause is also logged.
+  func abortLines(_ problem: Problem, cursor: [UInt8]?, _ handle: StreamHandle, _ session: ServerSession) {
+    let id = http.abortLines(problem, cursor: cursor, of: handle, in: session)
+    log.write(
+      problem.code == .internalError ? .error : .info, "aborted a stream",
+      ["request_id": "\(id)", "code": "\(problem.code.name)", "detail": "\(problem.detail)"])
+  }
+}

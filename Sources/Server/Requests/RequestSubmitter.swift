@@ -1,0 +1,84 @@
+import FSAPI
+import FSNode
+import FSPrimitives
+import FSTransport
+
+/// Passes the operations of clients to the node, as far as admission control and the scheduler allow.
+///
+/// Each operation has an entry in the table of pending requests until `HTTPHandler.reply` receives the node's reply.
+final class RequestSubmitter {
+  private let inbox: Inbox
+  private let clock: TurnClock
+  private let connections: ConnectionTable
+  private let admission: AdmissionController
+  private let scheduler: InputScheduler
+  private let tracing: Tracing?
+  private let replies: ReplyWriter
+
+  init(
+    inbox: Inbox, clock: TurnClock, connections: ConnectionTable, admission: AdmissionController,
+    scheduler: InputScheduler, tracing: Tracing?, replies: ReplyWriter
+  ) {
+    self.inbox = inbox
+    self.clock = clock
+    self.connections = connections
+    self.admission = admission
+    self.scheduler = scheduler
+    self.tracing = tracing
+    self.replies = replies
+  }
+
+  private var now: Instant { clock.now }
+
+  /// Submits an operation whose reply becomes the response, or rejects it if the node is overloaded.
+  func submit(
+    _ operation: Operation, _ head: RequestHead, _ startedAt: Instant, _ handle: StreamHandle,
+    _ connection: Connection, _ session: ServerSession
+  ) {
+    let kind = RequestKind(operation)
+    let bytes = kind == .read ? 0 : operation.byteCount
+    let isEssential = operation.isEssential(kind)
+    if let problem = admission.rejection(kind, bytes: bytes, isEssential: isEssential, slot: connection.slot) {
+      return replies.respond(problem, to: handle, session)
+    }
+    var timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
+    switch scheduler.admit(operation.cost(kind, bytes: bytes), timeout: timeout, isEssential: isEssential) {
+    case .admitted(let timeLeft): timeout = timeLeft
+    case .shed(let reason): return replies.shed(reason, handle, session)
+    }
+    let trace = tracing?.sample(operation, session.request(handle), receivedAt: startedAt, now: now)
+    session.dropBody(handle)
+    let id = connections.pending.insert(
+      PendingRequest(
+        connection: connection.number, slot: Int32(connection.slot), kind: kind, isStream: false,
+        isConditionalRead: kind == .read && head.ifNoneMatch != nil,
+        isUnrestricted: connection.cachedToken.isAdministrator, stream: handle, startedAt: startedAt))
+    passToNode(
+      Request(id: id, deadline: now + timeout, operation: operation, isDirect: head.route != nil, trace: trace),
+      kind, slot: connection.slot)
+  }
+
+  /// Passes a request that is in the pending table to the node, now or when admission control lets it run.
+  func passToNode(_ request: consuming Request, _ kind: RequestKind, slot: Int) {
+    if admission.submit(&request, kind, slot: slot) { inbox.put(.requested(request)) }
+  }
+
+  /// Passes the queued reads that can run now to the node, and drops those that their clients have cancelled.
+  func startQueuedReads() {
+    while let request = admission.next() {
+      if let waiting = connections.pending[request.id],
+        connections.slots[Int(waiting.slot)]?.transport.session?.isOpen(waiting.stream) == true
+      {
+        inbox.put(.requested(request))
+      } else {
+        admission.cancel(request.id)
+        _ = connections.pending.remove(request.id)
+      }
+    }
+  }
+
+  /// Returns the error for a small request that cannot be accepted now, or nil if it can.
+  func overload(_ kind: RequestKind, _ connection: Connection) -> Problem? {
+    admission.rejection(kind, slot: connection.slot)
+  }
+}

@@ -1,0 +1,219 @@
+import FSAPI
+import FSNode
+import FSPrimitives
+import FSSQL
+import FSSchema
+import FSTables
+import FSTransport
+
+/// The steps that HTTP requests and gRPC calls have in common: authentication, authorization, and the choice of a handler.
+///
+/// An operation goes to the node through `RequestSubmitter`, and every other route to the handler of its feature. A request that does
+/// not authenticate as a client's may still be one of a joining node or of a linked cluster.
+final class RouteDispatcher {
+  private let clock: TurnClock
+  private let log: ThrottledLog
+  private let limits: EdgeLimits
+  private let authenticator: Authenticator
+  private let access: AccessControl
+  private let identities: CredentialChecker
+  private let authorizer: RequestAuthorizer
+  private let replies: ReplyWriter
+  private let submitter: RequestSubmitter
+  private let laneRequests: LaneRequests
+  private let scans: ScanHandler
+  private let watches: ShardWatchHandler
+  private let feeds: FeedHandler
+  private let statements: StatementHandler
+  private let accessCalls: AccessCallHandler
+  private let joins: JoinHandler
+  private let replication: ReplicationHandler
+  private let certificates: CertificateHandler
+  private let doctor: DoctorHandler
+  private let encryption: EncryptionHandler
+  private let probes: ProbeHandler
+  /// The setting `faults`.
+  private let allowsFaults: Bool
+
+  init(
+    clock: TurnClock, log: ThrottledLog, limits: EdgeLimits, authenticator: Authenticator, access: AccessControl,
+    identities: CredentialChecker, authorizer: RequestAuthorizer, replies: ReplyWriter, submitter: RequestSubmitter,
+    laneRequests: LaneRequests, scans: ScanHandler, watches: ShardWatchHandler, feeds: FeedHandler,
+    statements: StatementHandler, accessCalls: AccessCallHandler, joins: JoinHandler, replication: ReplicationHandler,
+    certificates: CertificateHandler, doctor: DoctorHandler, encryption: EncryptionHandler, probes: ProbeHandler,
+    allowsFaults: Bool
+  ) {
+    self.clock = clock
+    self.log = log
+    self.limits = limits
+    self.authenticator = authenticator
+    self.access = access
+    self.identities = identities
+    self.authorizer = authorizer
+    self.replies = replies
+    self.submitter = submitter
+    self.laneRequests = laneRequests
+    self.scans = scans
+    self.watches = watches
+    self.feeds = feeds
+    self.statements = statements
+    self.accessCalls = accessCalls
+    self.joins = joins
+    self.replication = replication
+    self.certificates = certificates
+    self.doctor = doctor
+    self.encryption = encryption
+    self.probes = probes
+    self.allowsFaults = allowsFaults
+  }
+
+  /// Handles `expect: 100-continue`: asks for the body, unless the headers alone show that the request will be rejected.
+  @inline(never)
+  func handleExpectContinue(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
+    guard let view = session.request(handle) else { return }
+    guard !CallFraming.hasCallType(view), let (problem, allow) = rejectionByHeaders(view, connection) else {
+      return session.sendContinue(handle)
+    }
+    session.declineBody(handle)
+    replies.respond(problem, allow: allow, to: handle, session)
+  }
+
+  private func rejectionByHeaders(_ view: RequestView, _ connection: Connection) -> (Problem, allow: String?)? {
+    let head = RequestHead(view)
+    // Checking these may have to wait, which only a complete request can.
+    if view.header(.authorization).map(StoredCredentials.concerns) == true { return nil }
+    if Router.probe(head.target) == nil, let problem = identities.problem(view, connection) {
+      return authenticator.restrictedToken(problem, connection.cachedToken) == nil ? (problem, nil) : nil
+    }
+    if let problem = Router.checkHeaders(head) { return (problem, nil) }
+    // The router reads some bodies, so its status 400 may only mean that the body has not arrived yet.
+    if case .rejected(let problem, let allow) = Router.route(head), problem.code.status != 400 {
+      return (problem, allow)
+    }
+    return submitter.overload(.write, connection).map { ($0, nil) }
+  }
+
+  /// Authenticates a request. If the result is false, the request has already been handled.
+  @inline(__always) func authenticate(
+    _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
+  ) -> Bool {
+    if let problem = identities.problem(view, connection) {
+      handleRejection(problem, view, handle, connection, session)
+      return false
+    }
+    return connection.isAdmitted || authorizer.admit(view, handle, connection, session)
+  }
+
+  @inline(never) private func handleRejection(
+    _ problem: Problem, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
+  ) {
+    if problem == .awaitsPolicy { return authorizer.postpone(view, handle, connection, session) }
+    if joins.serve(problem, view, handle, connection, session) { return }
+    if replication.serve(problem, view, handle, connection, session) { return }
+    if access.isAuditing, let header = view.header(.authorization) {
+      let user = StoredCredentials.basic(header)?.user ?? ""
+      access.auditor.record(.loginFailed, problem.detail, user: user, address: connection.address)
+    }
+    replies.respond(problem, to: handle, session)
+  }
+
+  /// Authorizes a routed request and starts it. If the route is a stream of rows, `typed` replaces its query. Returns false if
+  /// the request was denied or postponed.
+  @inline(__always) @discardableResult func dispatch(
+    _ route: consuming Route, typed: TypedRead? = nil, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle,
+    _ connection: Connection, _ session: ServerSession
+  ) -> Bool {
+    var scope = view.scope
+    guard authorizer.authorize(route, typed: typed, &scope, view, handle, connection, session) else { return false }
+    start(route, typed: typed, in: scope, head, view, handle, connection, session)
+    return true
+  }
+
+  @inline(__always) private func start(
+    _ route: consuming Route, typed: TypedRead?, in scope: TableScope?, _ head: RequestHead, _ view: RequestView,
+    _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
+  ) {
+    if let read = head.read, let problem = replication.standbyRejection(ofRead: read) {
+      return replies.respond(problem, to: handle, session)
+    }
+    switch route {
+    case .operation(.pinSnapshot(_, let milliseconds)):
+      let user = identities.user(view, connection)
+      submitter.submit(
+        .pinSnapshot(owner: user, milliseconds: milliseconds), head, view.startedAt, handle, connection, session)
+    case .operation(.idempotent(var key, let write)):
+      key.user = identities.user(view, connection)
+      submitter.submit(
+        Operation.idempotent(key, write).scoped(scope), head, view.startedAt, handle, connection, session)
+    case .operation(.transaction(var call)):
+      if call.action == .list, limits.laneCount > 1 { return listTransactions(handle, connection) }
+      call.user = identities.user(view, connection)
+      if case .begin(let isolation, let isReadOnly, _) = call.action {
+        call.action = .begin(
+          isolation, isReadOnly: isReadOnly, now: DateTime(microseconds: Int64(clock.wallSeconds) * 1_000_000))
+      }
+      submitter.submit(Operation.transaction(call).scoped(scope), head, view.startedAt, handle, connection, session)
+    case .operation(.feed(.subscribe(let name, let table, _))):
+      let user = identities.user(view, connection)
+      let owner = String(decoding: user.utf8.prefix(TableLimits.pinOwnerBytesMax - 3), as: UTF8.self)
+      submitter.submit(
+        Operation.feed(.subscribe(name: name, table: table, owner: owner)).scoped(scope), head, view.startedAt,
+        handle, connection, session)
+    case .operation(.listSubscriptions(nil)):
+      submitter.submit(
+        authorizer.subscriptionListing(view, connection), head, view.startedAt, handle, connection, session)
+    case .operation(var operation):
+      if let scope { operation = operation.scoped(scope) }
+      submitter.submit(operation, head, view.startedAt, handle, connection, session)
+    case .stream where !view.allowsStreaming, .watchShards where !view.allowsStreaming,
+      .feed where !view.allowsStreaming, .sql where !view.allowsStreaming:
+      replies.respond(.streamOverHTTP10, to: handle, session)
+    case .stream(let query, let rowsMax, let snapshot, var transaction):
+      transaction?.user = identities.user(view, connection)
+      let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
+      let stream = RowStream(
+        query: query, rowsLeft: rowsMax, timeout: timeout, snapshot: snapshot, transaction: transaction,
+        isDirect: head.route != nil, typed: typed, scope: view.scope)
+      scans.open(stream, handle, connection, session)
+    case .watchShards(let table): watches.open(of: table, head, handle, connection, session)
+    case .feed(var options):
+      options.user = identities.user(view, connection)
+      feeds.open(options, in: scope, head, handle, connection, session)
+    case .sql(let request): statements.run(request, head, view, handle, connection, session)
+    case .access(let call): accessCalls.serve(call, head, view, handle, connection, session)
+    case .probe(let probe): probes.serve(probe, handle, connection, session)
+    case .openAPI: describeAPI(to: handle, connection, session)
+    case .linkIdentity: replication.describeIdentity(to: handle, session)
+    case .certificates: certificates.serve(view, handle, connection, session)
+    case .diagnostics(let query): doctor.report(query, handle, connection, session)
+    case .profile(let seconds): doctor.startProfile(seconds: seconds, handle, connection)
+    case .encryption(let request): encryption.serve(request, handle, connection)
+    case .faults(let change):
+      guard allowsFaults else { return replies.respond(.faultsAreOff, to: handle, session) }
+      log.write(.warning, "fault injection changed", change.fields)
+      laneRequests.respond(to: handle, connection, gathering: { $0.faults?.apply(change) }) { _ in
+        Reply(outcome: .done)
+      }
+    case .rejected(let problem, let allow): replies.respond(problem, allow: allow, to: handle, session)
+    }
+  }
+
+  @inline(never)
+  private func describeAPI(to handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
+    if let problem = submitter.overload(.read, connection) { return replies.respond(problem, to: handle, session) }
+    replies.respond(Reply(outcome: .result, body: Array(openAPIDescription.utf8)), to: handle, session)
+  }
+
+  @inline(never) private func listTransactions(_ handle: StreamHandle, _ connection: Connection) {
+    laneRequests.respond(to: handle, connection, gathering: { $0.node.transactionListJSON }) {
+      Reply(outcome: .result, body: LaneReports.merge($0))
+    }
+  }
+}
+
+extension Problem {
+  static let streamOverHTTP10 = Problem(
+    .invalidArgument,
+    "Streams require HTTP/1.1 or HTTP/2, because HTTP/1.0 cannot signal that a stream failed. "
+      + "In nginx, set `proxy_http_version 1.1`. A scan without `accept: application/x-ndjson` returns pages instead.")
+}

@@ -1,0 +1,141 @@
+import FSNode
+import FSPrimitives
+import FSSchema
+import FSTables
+import FSTransport
+
+/// The state of one open watch.
+private final class ShardWatch {
+  let connection: Connection
+  let handle: StreamHandle
+  let table: String?
+  /// After this much silence, an empty line is sent as a keepalive.
+  let silenceMax: Nanoseconds
+  var wroteAt = Instant.zero
+  /// `Node.routesGeneration` at the last check, and the hash of the last line sent.
+  var generation: UInt64 = 0
+  var lineHash: UInt64 = 0
+  /// Whether the stream's buffer is full.
+  var isFull = false
+
+  init(_ connection: Connection, _ handle: StreamHandle, table: String?, timeout: Nanoseconds) {
+    self.connection = connection
+    self.handle = handle
+    self.table = table
+    silenceMax = Nanoseconds(timeout.rawValue / 2)
+  }
+}
+
+/// Serves `GET /v1/shards?watch=true`.
+///
+/// Each line is the complete shard list as this node knows it, so nothing is queued for a slow client: it gets the latest list once it
+/// has read the previous one. No other node is involved, so a watch continues while the catalog has no leader.
+final class ShardWatchHandler {
+  private let node: Node
+  private let clock: TurnClock
+  private let limits: EdgeLimits
+  private let availability: Availability
+  private let connections: ConnectionTable
+  private let authorizer: RequestAuthorizer
+  private let replies: ReplyWriter
+  private let submitter: RequestSubmitter
+  private var watches: [ShardWatch] = []
+  private(set) var nextCheck = Instant.never
+
+  init(
+    node: Node, clock: TurnClock, limits: EdgeLimits, availability: Availability, connections: ConnectionTable,
+    authorizer: RequestAuthorizer, replies: ReplyWriter, submitter: RequestSubmitter
+  ) {
+    self.node = node
+    self.clock = clock
+    self.limits = limits
+    self.availability = availability
+    self.connections = connections
+    self.authorizer = authorizer
+    self.replies = replies
+    self.submitter = submitter
+  }
+
+  private var now: Instant { clock.now }
+
+  /// Changes within this interval are coalesced into one line. When a node fails, thousands of leaders may change.
+  private static let interval = Nanoseconds.milliseconds(100)
+
+  var count: Int { watches.count }
+
+  /// Rendered lines by table, shared by all watches of that table.
+  private typealias Lines = [Name?: (bytes: [UInt8], hash: UInt64)]
+
+  func open(
+    of table: String?, _ head: RequestHead, _ handle: StreamHandle, _ connection: Connection,
+    _ session: ServerSession
+  ) {
+    if let problem = availability.endOfService { return replies.respond(problem, to: handle, session) }
+    guard watches.count < limits.watchesMax else {
+      return replies.respond(.overloaded("too many watches are open"), to: handle, session)
+    }
+    let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
+    replies.count(status: 200)
+    replies.http.beginLines(handle, snapshot: nil, of: session)
+    watches.append(ShardWatch(connection, handle, table: table, timeout: timeout))
+    if nextCheck == .never { nextCheck = now }
+  }
+
+  /// Called when the client has read most of the buffered lines.
+  func drained(_ handle: StreamHandle, _ connection: Connection) {
+    watches.first { $0.connection === connection && $0.handle == handle }?.isFull = false
+  }
+
+  /// Sends the lines that are due, and ends the watches that must end. Call at `nextCheck`.
+  func serveAll() {
+    var lines = Lines()
+    watches = watches.filter { serve($0, &lines) }
+    nextCheck = watches.isEmpty ? .never : now + Self.interval
+  }
+
+  /// Sends the watch's next line if one is due. Returns false if the watch has ended.
+  private func serve(_ watch: ShardWatch, _ lines: inout Lines) -> Bool {
+    let connection = watch.connection
+    guard !connection.isEnding, let session = connection.transport.session, let view = session.request(watch.handle)
+    else {
+      return false
+    }
+    let isDue = watch.generation != node.routesGeneration || now - watch.wroteAt >= watch.silenceMax
+    if let problem = availability.endOfService
+      ?? (isDue ? authorizer.revocation(of: .shards(of: watch.table), view, connection) : nil)
+    {
+      guard problem != .awaitsPolicy else { return true }
+      replies.abortLines(problem, cursor: nil, watch.handle, session)
+      connections.markDirty(connection)
+      return false
+    }
+    guard isDue, !watch.isFull, submitter.overload(.scan, connection) == nil, let line = nextLine(of: watch, &lines)
+    else {
+      return true
+    }
+    guard let waiting = line.withUnsafeBytes({ session.write(watch.handle, $0) }) else { return false }
+    watch.wroteAt = now
+    watch.isFull = waiting >= limits.http.streamLowBytes
+    connections.countWaiting(connection)
+    connections.markDirty(connection)
+    return true
+  }
+
+  /// Returns the next line, or nil if no change affects this watch and no keepalive is due.
+  private func nextLine(of watch: ShardWatch, _ lines: inout Lines) -> [UInt8]? {
+    let newline = [UInt8(ascii: "\n")]
+    if watch.generation != node.routesGeneration {
+      watch.generation = node.routesGeneration
+      let name = watch.table.map(Name.init)
+      if lines[name] == nil {
+        let bytes = node.knownShardsJSON(table: watch.table) + newline
+        lines[name] = (bytes, bytes.withUnsafeBytes { stableHash($0) })
+      }
+      if let line = lines[name], line.hash != watch.lineHash {
+        watch.lineHash = line.hash
+        return line.bytes
+      }
+    }
+    return now - watch.wroteAt >= watch.silenceMax ? newline : nil
+  }
+}

@@ -1,0 +1,41 @@
+import FSAPI
+import FSNode
+import FSPrimitives
+import FSSQL
+import FSTables
+import FSTransport
+
+/// Passes the node's requests for tables of SQL to the workers, after finding out on whose behalf they run.
+final class SQLTableDispatcher {
+  private let inbox: Inbox
+  private let connections: ConnectionTable
+  private let identities: CredentialChecker
+  private let workers: SQLTableWorkers
+
+  init(inbox: Inbox, connections: ConnectionTable, identities: CredentialChecker, workers: SQLTableWorkers) {
+    self.inbox = inbox
+    self.connections = connections
+    self.identities = identities
+    self.workers = workers
+  }
+
+  /// Passes a call of the row API to SQL's threads, with its user. The user is missing if the call was authorized for a table of
+  /// the row API, which has been converted or replaced since.
+  func run(_ call: SQLTableRequest, id: RequestID) {
+    guard call.scope.user == nil, let request = call.client.flatMap({ connections.pending[$0] }),
+      !request.isUnrestricted
+    else { return workers.run(call, id: id) }
+    guard let connection = connections.slots[Int(request.slot)], connection.number == request.connection,
+      let view = connection.transport.session?.request(request.stream), identities.problem(view, connection) == nil
+    else {
+      return inbox.put(
+        .sqlTableReplied(id, Reply(Problem(.conflict, "The table has changed, and nothing was executed: retry."))))
+    }
+    var checked = call
+    checked.scope.user = identities.caller(view, connection).user
+    workers.run(checked, id: id)
+  }
+
+  /// Call once a second.
+  func releaseIdleThreads() { workers.releaseIdleThreads() }
+}

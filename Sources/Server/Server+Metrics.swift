@@ -1,0 +1,42 @@
+import FSNode
+
+extension Server {
+  /// Returns this lane's metrics. Those of the whole process come from lane 0.
+  func metrics() -> Exposition {
+    let nodeMetrics = NodeMetrics(node: node, sql: sql)
+    let health = HealthMetrics(
+      host: configuration.node, node: node, links: links, diskSpace: diskSpace,
+      undecidedDivergences: notices.undecidedDivergences, now: ring.now())
+    let storage = StorageMetrics(
+      node: node, lane: lanes.own, logFiles: logFiles, pageFile: pageFile, encryption: encryption, keys: keys,
+      checkpoints: notices.checkpoints, startedAt: startedAt)
+    let network = NetworkMetrics(clients: clients, links: links, limitMonitor: limitMonitor)
+    let process = ProcessMetrics(
+      node: node, ring: ring, lanes: lanes, budget: memoryMonitor.budget, clientCount: clients.connections.clientCount,
+      turns: turns, startedAt: startedAt)
+    var page = Exposition()
+    nodeMetrics.addNode(&page)
+    nodeMetrics.addTransactions(&page)
+    nodeMetrics.addDatacenters(&page)
+    let replicas = node.ownStatus().replicas.filter { lanes.isFirst || $0.shard != Node.systemShard }
+    health.addHealth(&page, replicas: replicas)
+    nodeMetrics.addReplica(&page, replicas: replicas)
+    storage.addStorage(&page)
+    network.addEdge(&page)
+    clients.scheduler.addMetrics(to: &page, sessionDelays: sql.delays)
+    stalls.addMetrics(to: &page)
+    network.addLinks(&page)
+    process.addLoop(&page)
+    if lanes.isFirst {
+      nodeMetrics.addAudit(&page)
+      VersionMetrics(node: node).addVersions(&page)
+      process.addProcess(&page)
+      certificates.addMetrics(to: &page)
+    }
+    tracing?.addMetrics(to: &page, droppedByNode: node.droppedSpans)
+    if let faults {
+      page.counter("faults_injected_total", "Faults injected (setting faults).", faults.injected)
+    }
+    return page
+  }
+}

@@ -1,0 +1,29 @@
+import FSAPI
+import FSNode
+
+/// Whether this lane takes new work, as the probes report it.
+final class Availability {
+  private let node: Node
+  private let lanes: Lanes
+  private(set) var isDraining = false
+
+  init(node: Node, lanes: Lanes) {
+    self.node = node
+    self.lanes = lanes
+  }
+
+  /// Called when the shutdown begins.
+  func beginDraining() { isDraining = true }
+
+  /// Why nothing that lasts may begin, such as a watch or a statement. Nil while the node serves.
+  var endOfService: Problem? {
+    if let failure = node.failure { return Problem(.notReady, "The node has failed: \(failure.text).") }
+    return isDraining ? Problem(.draining, "The node is stopping.") : nil
+  }
+
+  /// Why `/readyz` fails, or nil.
+  var readiness: Problem? {
+    if let problem = endOfService ?? lanes.hangProblem { return problem }
+    return node.isReady ? nil : Problem(.notReady, "The node does not know of a leader.")
+  }
+}
