@@ -62,7 +62,6 @@ let deque = Target.Dependency.product(name: "DequeModule", package: "swift-colle
 let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collections")
 let histogram = Target.Dependency.product(name: "Histogram", package: "hdrhistogram-swift")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
-let yams = Target.Dependency.product(name: "Yams", package: "Yams")
 
 let package = Package(
   name: "FileStore",
@@ -72,7 +71,6 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-collections", exact: "1.6.0"),
     .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
     .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", exact: "0.2.0"),
-    .package(url: "https://github.com/jpsim/Yams", exact: "6.2.2"),
   ],
   targets: [
     // System libraries and primitives
@@ -88,9 +86,12 @@ let package = Package(
     systemLibrary("FSCCurl", pkgConfig: "libcurl", debian: "libcurl4-openssl-dev"),
     systemLibrary("FSCPCRE2", pkgConfig: "libpcre2-8", debian: "libpcre2-dev"),
     systemLibrary("FSCBlkid", pkgConfig: "blkid", debian: "libblkid-dev"),
+    systemLibrary("FSCYaml", pkgConfig: "yaml-0.1", debian: "libyaml-dev"),
+    systemLibrary("FSCExpat", pkgConfig: "expat", debian: "libexpat1-dev"),
     .systemLibrary(name: "FSCPgQuery", path: folder("FSCPgQuery")),
     target("FSPrimitives", ["FSCLinux"]),
     target("FSEncoding", ["FSPrimitives"]),
+    target("FSYAML", ["FSCYaml"]),
     target("FSSchema", ["FSPrimitives", "FSEncoding"]),
 
     // Pure components
@@ -133,7 +134,7 @@ let package = Package(
         "FSTransport", "FSSealing", "FileStoreClient", "FSSQL", "FSPGWire", "FSCZlib", "FSCZstd", "FSCConsole",
         "FSCCurl", deque,
         "FSCProfiler", "FSVolume", heap,
-        yams,
+        "FSYAML",
         logging,
       ], hot
     ),
@@ -146,15 +147,31 @@ let package = Package(
       ],
       hot),
 
+    // The libraries of fscluster
+    target("FSAdmin", ["FileStoreClient", "FSEncoding", "FSSchema", "FSTables", "FSYAML"]),
+    target(
+      "FSBackup",
+      [
+        "FSAdmin", "FileStoreClient", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables", "FSRing", "FSSealing",
+        "FSCZstd", "FSCCurl", "FSCExpat",
+      ]),
+    target("FSImport", ["FSAdmin", "FileStoreClient", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables"]),
+    target(
+      "FSInspect",
+      [
+        "FSAdmin", "FSNode", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSPrimitives",
+        "FSRing", "FSSealing", "FSVolume", "FSCLinux",
+      ]),
+
     // Programs
     program("filestored", ["FSServer", argumentParser]),
     program(
       "fscluster",
       [
-        "FileStoreClient", "FSNode", "FSAPI", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema", "FSEncoding",
-        "FSRing",
-        "FSTransport", "FSSealing", "FSPrimitives", "FSVolume", "FSCBlkid",
-        "FSCLinux", "FSCZlib", "FSCOpenSSL", "FSCZstd", "FSCCurl", argumentParser, yams,
+        "FSAdmin", "FSBackup", "FSImport", "FSInspect", "FileStoreClient", "FSRaft", "FSTables", "FSSchema",
+        "FSEncoding",
+        "FSRing", "FSTransport", "FSSealing", "FSPrimitives", "FSVolume", "FSYAML", "FSCBlkid", "FSCLinux", "FSCZlib",
+        "FSCOpenSSL", argumentParser,
       ]),
     program(
       "fsbench",
@@ -194,6 +211,7 @@ let package = Package(
       ],
       path: "Tests/TestNodes"),
     tests("PrimitivesTests", ["FSPrimitives"]),
+    tests("YAMLTests", ["FSYAML"]),
     .testTarget(
       name: "RaftTests", dependencies: ["FSRaft", "FSPrimitives", "TestScale"], exclude: ["Scripts"],
       swiftSettings: strict),
@@ -229,7 +247,8 @@ let package = Package(
     tests(
       "fsclusterTests",
       [
-        "fscluster", "FSServer", "FileStoreClient", "FSTransport", "FSSealing", "FSSchema", "FSEncoding",
+        "fscluster", "FSAdmin", "FSBackup", "FSImport", "FSInspect", "FSYAML", "FSServer", "FileStoreClient",
+        "FSTransport", "FSSealing", "FSSchema", "FSEncoding",
         "FSPrimitives", "TestNodes",
       ]),
     tests(
@@ -246,7 +265,7 @@ if hasThreadsOnly {
   let others = [
     "FSCheckers", "FSSimulator", "fsbench", "simulate", "ChaosTests", "BudgetMeter", "budgets", "PrimitivesTests",
     "RaftTests", "JournalTests", "StoreTests", "TablesTests", "CheckersTests", "NodeTests", "SealingTests",
-    "fsbenchTests", "SimulatorTests", "PlacementTests", "SQLTests", "TestSQL", "bank",
+    "fsbenchTests", "SimulatorTests", "PlacementTests", "SQLTests", "YAMLTests", "TestSQL", "bank",
   ]
   package.targets.removeAll { others.contains($0.name) }
 }
@@ -258,15 +277,11 @@ if isFuzzing {
   package.targets.removeAll { $0.type == .executable || $0.type == .test }
   package.targets += [
     .systemLibrary(name: "CFuzzer", path: "Tests/Fuzz/CFuzzer"),
-    // Only fscluster's parsers, without the rest of the program.
-    .target(
-      name: "fscluster", dependencies: ["FSTables", "FSSchema", "FSEncoding", "FSPrimitives"],
-      sources: ["Import/Parsing", "Import/TableShape.swift", "Shared/CommandError.swift"],
-      swiftSettings: strict),
     .executableTarget(
       name: "Fuzz",
       dependencies: [
-        "CFuzzer", "fscluster", "FSServer", "FSNode", "FSAPI", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema",
+        "CFuzzer", "FSAdmin", "FSImport", "FSServer", "FSNode", "FSAPI", "FSJournal", "FSRaft", "FSStore", "FSTables",
+        "FSSchema",
         "FSEncoding", "FSTransport", "FSPrimitives", "FSSQL", "FSPGWire", "TestSQL",
       ],
       path: "Tests/Fuzz", exclude: ["CFuzzer", "Regressions", "Seeds", "run"], swiftSettings: strict,

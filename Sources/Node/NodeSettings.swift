@@ -6,9 +6,6 @@ import FSTables
 
 /// A node's settings, which are fixed at startup.
 package struct NodeSettings: Sendable {
-  /// The version of FileStore.
-  package static let release = "1.1.0-dev"
-
   /// The cluster's human-readable name.
   package var clusterName: String
   /// The cluster's identity: 16 random bytes in hex.
@@ -126,7 +123,7 @@ package struct NodeLimits: Sendable {
   package var compareEvery: UInt64 = 256
   /// The send rate for snapshots, over all receivers. A snapshot is exempt if the log after it could not be retained
   /// for that long.
-  package var snapshotBytesPerSecond: UInt64 = 32 << 20
+  package var snapshotBytesPerSecond = defaultSnapshotBytesPerSecond
   /// Bytes of a rate-limited snapshot that are sent, or stored, in one turn. A single larger row exceeds it.
   package var snapshotPartBytes = 64 << 10
   /// The total rate at which returning followers gain on the leaders on this node while no commit waits for them. Each

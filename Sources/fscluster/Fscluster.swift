@@ -1,5 +1,6 @@
 import ArgumentParser
-import FSNode
+import FSAdmin
+import FSPrimitives
 
 /// `fscluster`: creates local clusters, starts and stops their nodes, administers clusters, and imports, exports,
 /// backs up and restores data.
@@ -24,7 +25,7 @@ struct Fscluster: ParsableCommand {
       Exit codes: 0 success, 1 failure, 2 usage or environment error (nothing was changed), 3 the cluster is degraded, \
       4 not found, 5 a condition failed.
       """,
-    version: NodeSettings.release,
+    version: releaseVersion,
     subcommands: [
       Init.self, Start.self, Stop.self, Restart.self, Status.self, Ready.self, Token.self, Certs.self,
       TablesCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, SQLCommand.self,

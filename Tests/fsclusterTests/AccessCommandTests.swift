@@ -2,6 +2,7 @@ import FSEncoding
 import FileStoreClient
 import Testing
 
+@testable import FSAdmin
 @testable import fscluster
 
 @Suite struct AccessCommandTests {

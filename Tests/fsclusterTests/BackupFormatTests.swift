@@ -4,6 +4,7 @@ import FSSealing
 import Foundation
 import Testing
 
+@testable import FSBackup
 @testable import fscluster
 
 @Suite struct BackupFormatTests {

@@ -2,6 +2,7 @@ import Foundation
 import TestNodes
 import Testing
 
+@testable import FSAdmin
 @testable import fscluster
 
 @Suite(.serialized) struct ClusterCommandTests {

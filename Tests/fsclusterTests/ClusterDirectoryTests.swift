@@ -1,7 +1,8 @@
+import FSYAML
 import Foundation
 import Testing
-import Yams
 
+@testable import FSAdmin
 @testable import fscluster
 
 @Suite struct ClusterPlanTests {
@@ -46,16 +47,13 @@ import Yams
   }
 
   @Test func aNodesSettingsAreYAML() throws {
-    struct Settings: Codable, Equatable {
-      var cluster, node, address, data, ca, certificate, key, memory: String
-      var peers: [String: String]
-    }
     let nodes = [(name: "n1", address: "127.0.0.1:7101"), (name: "n2", address: "[::1]:7102")]
     let yaml = NodeConfiguration(cluster: "demo", node: "n2", nodes: nodes, insecure: false).yaml
-    let settings = try YAMLDecoder().decode(Settings.self, from: yaml)
-    #expect(settings.node == "n2")
-    #expect(settings.address == "[::1]:7102")
-    #expect(settings.peers == ["n1": "127.0.0.1:7101", "n2": "[::1]:7102"])
+    let settings = try YAMLMapping(yaml)
+    for key in ["cluster", "data", "ca", "certificate", "key", "memory"] { #expect(try settings.string(key) != nil) }
+    #expect(try settings.string("node") == "n2")
+    #expect(try settings.string("address") == "[::1]:7102")
+    #expect(try settings.strings("peers") == ["n1": "127.0.0.1:7101", "n2": "[::1]:7102"])
     #expect(!NodeConfiguration.isInsecure(yaml))
   }
 

@@ -5,6 +5,8 @@ import FileStoreClient
 import Foundation
 import Testing
 
+@testable import FSAdmin
+@testable import FSImport
 @testable import fscluster
 
 /// A fake client with an in-memory table. Each turn it completes one request in flight, chosen by the seed.

@@ -3,6 +3,7 @@ import FSRaft
 import Foundation
 import Testing
 
+@testable import FSAdmin
 @testable import fscluster
 
 private func makePod(_ ordinal: Int, _ more: [String: String] = [:]) throws -> Pod {

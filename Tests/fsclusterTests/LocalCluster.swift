@@ -5,6 +5,7 @@ import Foundation
 import TestNodes
 import Testing
 
+@testable import FSAdmin
 @testable import fscluster
 
 /// Runs a command in this process, and returns its standard output and its error.

@@ -5,6 +5,7 @@ import Foundation
 import TestNodes
 import Testing
 
+@testable import FSAdmin
 @testable import fscluster
 
 /// Tests of membership changes. Joining nodes are separate processes, as in production.

@@ -2,6 +2,7 @@ import FSTransport
 import FileStoreClient
 import Testing
 
+@testable import FSAdmin
 @testable import fscluster
 
 @Suite struct ConnectionOptionsTests {
@@ -100,11 +101,11 @@ import Testing
   }
 
   @Test func progressShowsABarOnATerminalOnly() {
-    let bar = Progress(title: "importing t", unit: "rows", isTerminal: true, now: 0)
+    let bar = ProgressMeter(title: "importing t", unit: "rows", isTerminal: true, now: 0)
     #expect(
       bar.line(count: 500, share: 0.5, now: 10, width: 100).contains("[####################--------------------]  50 %")
     )
-    let plain = Progress(title: "importing t", unit: "rows", isTerminal: false, now: 0)
+    let plain = ProgressMeter(title: "importing t", unit: "rows", isTerminal: false, now: 0)
     #expect(
       plain.line(count: 500, share: 0.5, now: 10, width: 100) == "importing t  50 %  500 rows  50 rows/s  10 s left")
   }

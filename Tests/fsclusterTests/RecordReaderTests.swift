@@ -2,6 +2,8 @@ import FSPrimitives
 import Foundation
 import Testing
 
+@testable import FSAdmin
+@testable import FSImport
 @testable import fscluster
 
 /// Calls `body` with the path of a temporary file that holds `bytes`.

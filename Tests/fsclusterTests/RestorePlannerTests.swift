@@ -1,6 +1,7 @@
 import FSSchema
 import Testing
 
+@testable import FSBackup
 @testable import fscluster
 
 /// The time of each point is ten times its timestamp. A file is named after its backup's timestamps.

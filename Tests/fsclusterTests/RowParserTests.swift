@@ -3,6 +3,8 @@ import FSSchema
 import FSTables
 import Testing
 
+@testable import FSAdmin
+@testable import FSImport
 @testable import fscluster
 
 /// A table from `name:type` pairs, with `?` after a nullable type. The first column is the key.

@@ -2,6 +2,7 @@ import FSPrimitives
 import FSTables
 import Testing
 
+@testable import FSInspect
 @testable import fscluster
 
 @Suite struct RowSourcesTests {

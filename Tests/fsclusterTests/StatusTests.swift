@@ -3,6 +3,7 @@ import Foundation
 import TestNodes
 import Testing
 
+@testable import FSAdmin
 @testable import fscluster
 
 @Suite struct StatusReportTests {

@@ -67,7 +67,7 @@ private struct LanePlan: Sendable {
 /// and the owner of the data directory. Then the directory is locked and recovered, which only reads. Finally the boot
 /// is recorded. The other lanes then take the same steps, in parallel.
 package enum Boot {
-  package static let version = NodeSettings.release
+  package static let version = releaseVersion
 
   package static func start(
     _ configuration: ServerConfiguration, log: Logger, limits: EdgeLimits? = nil

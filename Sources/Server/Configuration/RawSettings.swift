@@ -1,5 +1,5 @@
 import FSRing
-import Yams
+import FSYAML
 
 /// The unvalidated settings from the file, the environment and the flags. For each setting, the last source wins.
 package struct RawSettings: Sendable {
@@ -23,38 +23,41 @@ package struct RawSettings: Sendable {
   }
 
   package mutating func readYAML(_ text: String, path: String) throws(ConfigurationError) {
-    let root: Yams.Node?
-    do { root = try compose(yaml: text) } catch { throw ConfigurationError(explain(error, path)) }
+    let root: YAMLNode?
+    do throws(YAMLError) { root = try YAMLNode.parse(text) } catch {
+      throw ConfigurationError("\(path):\(error.line): \(error.problem)")
+    }
     guard let root else { throw ConfigurationError("\(path): the file is empty") }
-    guard case .mapping(let mapping) = root else {
-      throw ConfigurationError("\(path):\(line(of: root)): expected `setting: value` lines")
+    guard case .mapping(let mapping) = root.content else {
+      throw ConfigurationError("\(path):\(root.line): expected `setting: value` lines")
     }
     for (key, value) in mapping { read(key, value, path) }
   }
 
-  private mutating func read(_ key: Yams.Node, _ value: Yams.Node, _ path: String) {
-    let place = "\(path):\(line(of: key))"
-    let name = key.scalar?.string ?? "?"
+  private mutating func read(_ key: YAMLNode, _ value: YAMLNode, _ path: String) {
+    let place = "\(path):\(key.line)"
+    let name = key.text ?? "?"
     guard let setting = Setting(rawValue: name) else {
       errors.append("\(place): unknown setting `\(name)`\(nearest(to: name, among: Setting.allCases.map(\.rawValue)))")
       return
     }
-    switch value {
-    case .scalar(let scalar): store(setting, .text(scalar.string), .file(path, line: line(of: key)))
+    switch value.content {
+    case .scalar(let text, _): store(setting, .text(text), .file(path, line: key.line))
     case .mapping(let mapping): storeMapping(setting, mapping, path, place)
-    default: errors.append("\(place): `\(name)` takes a value, not a list")
+    case .sequence: errors.append("\(place): `\(name)` takes a value, not a list")
     }
   }
 
-  private mutating func storeMapping(_ setting: Setting, _ mapping: Yams.Node.Mapping, _ path: String, _ place: String)
-  {
+  private mutating func storeMapping(
+    _ setting: Setting, _ mapping: [(key: YAMLNode, value: YAMLNode)], _ path: String, _ place: String
+  ) {
     var fields: [RawValue.Field] = []
     for (key, value) in mapping {
-      guard let name = key.scalar?.string, let text = value.scalar?.string else {
-        errors.append("\(path):\(line(of: key)): `\(setting.rawValue)` must contain only `name: value` lines")
+      guard let name = key.text, let text = value.text else {
+        errors.append("\(path):\(key.line): `\(setting.rawValue)` must contain only `name: value` lines")
         return
       }
-      fields.append(RawValue.Field(name: name, text: text, line: line(of: key)))
+      fields.append(RawValue.Field(name: name, text: text, line: key.line))
     }
     guard setting == .peers || setting == .log else {
       errors.append("\(place): `\(setting.rawValue)` takes a single value")
@@ -83,20 +86,6 @@ package struct RawSettings: Sendable {
 
   private mutating func store(_ setting: Setting, _ value: RawValue, _ source: SettingSource) {
     values[setting] = RawSetting(value: value, source: source)
-  }
-}
-
-private func line(of node: Yams.Node) -> Int { node.mark?.line ?? 0 }
-
-private func explain(_ error: any Error, _ path: String) -> String {
-  guard let error = error as? YamlError else { return "\(path): \(error)" }
-  switch error {
-  case .scanner(_, let problem, let mark, _), .parser(_, let problem, let mark, _),
-    .composer(_, let problem, let mark, _):
-    return "\(path):\(mark.line): \(problem)"
-  case .duplicatedKeysInMapping(let names, let context):
-    return "\(path):\(context.mark.line): set twice: \(names.joined(separator: ", "))"
-  default: return "\(path): \(error)"
   }
 }
 

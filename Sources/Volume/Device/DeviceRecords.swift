@@ -3,7 +3,7 @@ import FSPrimitives
 /// The node whose data a device holds. It only serves messages; the device's ID ties it to a data directory.
 package struct DeviceOwner: Equatable, Sendable, CustomStringConvertible {
   let cluster: [UInt8]
-  let node: NodeID
+  package let node: NodeID
 
   /// `cluster` is the 16-byte ID.
   package init(cluster: [UInt8], node: NodeID) {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 
 /// The options and the output that the commands for users, roles and privileges share.
 struct AccessOptions: ParsableArguments {

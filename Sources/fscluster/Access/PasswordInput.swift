@@ -1,3 +1,4 @@
+import FSAdmin
 import FSCOpenSSL
 import FSEncoding
 import FSSealing

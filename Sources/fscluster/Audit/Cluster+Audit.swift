@@ -1,3 +1,4 @@
+import FSAdmin
 import FSEncoding
 import FSRing
 import Foundation
@@ -37,7 +38,7 @@ extension Cluster {
   func verifyAuditLog(against checkpoint: AuditCheckpoint?) throws(CommandError) -> AuditVerification {
     var chain = AuditChain(checkpoint: checkpoint)
     var tampering: AuditTampering?
-    var progress = Progress(title: "verifying", unit: "records")
+    var progress = ProgressMeter(title: "verifying", unit: "records")
     defer { progress.clear() }
     let last = try readAuditLog { page in
       do throws(AuditTampering) {

@@ -1,3 +1,4 @@
+import FSAdmin
 import FSEncoding
 import FSRing
 import FSTransport

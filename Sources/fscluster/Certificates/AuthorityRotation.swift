@@ -1,3 +1,4 @@
+import FSAdmin
 import FSTransport
 
 /// Replaces a cluster's CAs in three steps, between which the operator updates the clients.

@@ -1,7 +1,8 @@
+import FSAdmin
 import FSRing
 import FSTransport
+import FSYAML
 import Foundation
-import Yams
 
 /// The certificate, key and CA files that a node's `config.yaml` names.
 struct NodeCertificateFiles {
@@ -11,14 +12,13 @@ struct NodeCertificateFiles {
 
   /// Returns nil unless `folder` has a `config.yaml` and the certificate that it names.
   init?(folder: String) {
-    struct Part: Decodable { var certificate, key, ca: String? }
     guard let yaml = try? String(contentsOfFile: folder + "/config.yaml", encoding: .utf8),
-      let part = try? YAMLDecoder().decode(Part.self, from: yaml)
+      let paths = try? ["certificate", "key", "ca"].map(YAMLMapping(yaml).string)
     else { return nil }
     func resolve(_ path: String) -> String { path.hasPrefix("/") ? path : folder + "/" + path }
-    certificate = resolve(part.certificate ?? "node.pem")
-    key = resolve(part.key ?? "node.key")
-    authorities = resolve(part.ca ?? "../ca")
+    certificate = resolve(paths[0] ?? "node.pem")
+    key = resolve(paths[1] ?? "node.key")
+    authorities = resolve(paths[2] ?? "../ca")
     guard FileSystem.exists(certificate) else { return nil }
   }
 

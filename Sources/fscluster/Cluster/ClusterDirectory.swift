@@ -1,3 +1,4 @@
+import FSAdmin
 import FSPrimitives
 import FSRing
 import Foundation
@@ -121,7 +122,7 @@ struct ClusterDirectory {
   /// Returns the node's configured data directory, or the one that `init` creates if none is configured.
   func data(of node: String) -> String {
     guard let text = try? String(contentsOfFile: inside(node, "config.yaml"), encoding: .utf8),
-      let data = NodeConfiguration.paths(text).data
+      let data = NodePaths(yaml: text).data
     else { return inside(node, "data") }
     return data.hasPrefix("/") ? data : inside(node, data)
   }

@@ -1,9 +1,10 @@
+import FSAdmin
 import FSEncoding
 import FSPrimitives
-import Yams
+import FSYAML
 
 /// The contents of `DIR/cluster.yaml`, which describes a local cluster.
-struct ClusterFile: Equatable, Codable {
+struct ClusterFile: Equatable {
   /// The display name. It also appears in every node's configuration.
   var name: String
   /// 128 random bits as 32 hex digits. Every certificate, token and data directory contains it.
@@ -41,15 +42,23 @@ struct ClusterFile: Equatable, Codable {
 
   /// Parses the file. Throws a usage error if it is malformed.
   static func parse(_ yaml: String) throws(CommandError) -> ClusterFile {
-    let file: ClusterFile
-    do {
-      file = try YAMLDecoder().decode(ClusterFile.self, from: yaml)
-    } catch {
-      throw .usage("cannot parse cluster.yaml: \(error)", next: "Restore it from another copy or a backup.")
+    func malformed(_ problem: String) -> CommandError {
+      .usage("cannot parse cluster.yaml: \(problem)", next: "Restore it from another copy or a backup.")
     }
+    let file: ClusterFile?
+    do throws(YAMLError) { file = try read(YAMLMapping(yaml)) } catch { throw malformed(error.description) }
+    guard let file else { throw malformed("`name`, `id` and `nodes` are required") }
     guard Hex.decode(file.id.utf8)?.count == 16 else {
       throw .usage("the cluster ID in cluster.yaml must have 32 hex digits")
     }
     return file
+  }
+
+  /// Returns nil if a field is missing.
+  private static func read(_ fields: YAMLMapping) throws(YAMLError) -> ClusterFile? {
+    guard let name = try fields.string("name"), let id = try fields.string("id"),
+      let nodes = try fields.strings("nodes")
+    else { return nil }
+    return ClusterFile(name: name, id: id, nodes: nodes)
   }
 }

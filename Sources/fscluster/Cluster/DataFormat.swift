@@ -1,23 +1,15 @@
-import FSNode
+import FSAdmin
+import FSInspect
 import FSPrimitives
 import FSRaft
 import FSRing
-import FSStore
 import FSTransport
-import FSVolume
-import Foundation
-
-import struct FSTables.VersionRange
 
 /// Formats the data directories of a new cluster, or of a joining node.
 ///
 /// Every directory gets its own random identifiers, so that a wiped or copied directory can be detected. The
 /// directories of a new cluster hold a Raft configuration with all initial voters. That of a joining node holds
 /// no configuration.
-///
-///     data/LOCK                held by the process that uses the directory
-///     data/lane-0/pages        the page file: two superblocks, and shard 1 with the initial voters, if any
-///     data/lane-0/log/         the journal's segments; initially empty
 struct DataFormat {
   let plan: ClusterPlan
 
@@ -46,21 +38,9 @@ struct DataFormat {
   static func write(
     _ member: Member, of cluster: ClusterFile, initialVoters: Configuration, to path: String
   ) throws(CommandError) {
-    let identity = StoreIdentity(
-      cluster: cluster.idBytes, node: member.node, lane: LaneID(0), incarnation: member.incarnation,
-      directory: Entropy.number())
     do throws(SystemError) {
-      try write(formatLane(identity: identity, initialVoters: initialVoters), under: path)
-      // The first leader copies the version to the catalog. A node that joins learns it from its peers.
-      if initialVoters.isKnown, VersionRange.installed.newest > .first {
-        try FileSystem.replace(path + "/peers", with: PeerMemory.initialFile(at: VersionRange.installed.newest))
-      }
+      try NewDataDirectory.write(
+        to: path, for: member, cluster: cluster.idBytes, directoryID: Entropy.number(), initialVoters: initialVoters)
     } catch { throw .failed("cannot format the data directory of \(member.node): \(error)") }
-  }
-
-  private static func write(_ pages: [UInt8], under path: String) throws(SystemError) {
-    try FileSystem.makeDirectory(path)
-    try FileSystem.replace(path + "/LOCK", with: [])
-    try DirectoryVolume(path).addLane(LaneID(0), pages: pages)
   }
 }

@@ -1,3 +1,5 @@
+import FSAdmin
+
 /// `HOST:PORT` as given by `--node`: a host name, an IPv4 address or an IPv6 address in brackets.
 struct NodeAddress: Hashable, CustomStringConvertible {
   /// The host, without brackets.

@@ -1,4 +1,4 @@
-import Yams
+import FSYAML
 
 /// A node's `config.yaml` as `init` writes it. Paths are relative to the file, so that the directory may be moved.
 struct NodeConfiguration {
@@ -57,39 +57,23 @@ struct NodeConfiguration {
     while lines[end - 1].isEmpty { end -= 1 }
     lines.replaceSubrange(first..<end, with: [peers(nodes)])
     let text = lines.joined(separator: "\n")
-    struct Part: Codable { var peers: [String: String] }
-    let read = (try? YAMLDecoder().decode(Part.self, from: text))?.peers
+    let read = try? YAMLMapping(text).strings("peers")
     return read?.count == nodes.count && nodes.allSatisfy { read?[$0.name] == $0.address } ? text : nil
-  }
-
-  /// Returns the configured paths that this program needs, exactly as they are written.
-  static func paths(_ yaml: String) -> (data: String?, encryptionKeyFile: String?, device: String?) {
-    struct Part: Codable {
-      var data: String?
-      var device: String?
-      var encryptionKeyFile: String?
-      enum CodingKeys: String, CodingKey {
-        case data, device
-        case encryptionKeyFile = "encryption-key-file"
-      }
-    }
-    let part = try? YAMLDecoder().decode(Part.self, from: yaml)
-    func unlessNone(_ path: String?) -> String? { path == "none" ? nil : path }
-    return (part?.data, unlessNone(part?.encryptionKeyFile), unlessNone(part?.device))
   }
 
   /// Returns the configured addresses. Each is nil if it is not set or not valid, which filestored will report.
   static func addresses(_ yaml: String) -> (listen: NodeAddress?, advertise: NodeAddress?) {
-    struct Part: Codable { var address, listen, advertise: String? }
-    guard let part = try? YAMLDecoder().decode(Part.self, from: yaml) else { return (nil, nil) }
-    let listen = (part.listen ?? part.address).flatMap { try? NodeAddress($0) }
-    let advertise = (part.advertise ?? part.address).flatMap { try? NodeAddress($0) }
+    guard let settings = try? YAMLMapping(yaml) else { return (nil, nil) }
+    func address(_ key: String) -> NodeAddress? {
+      (try? settings.string(key) ?? settings.string("address")).flatMap { try? NodeAddress($0) }
+    }
+    let listen = address("listen")
+    let advertise = address("advertise")
     return (listen, advertise?.isWildcard == true ? nil : advertise)
   }
 
   /// Returns whether the node is configured for plaintext. Validating the other settings is left to filestored.
   static func isInsecure(_ yaml: String) -> Bool {
-    struct Part: Codable { var insecure: Bool? }
-    return (try? YAMLDecoder().decode(Part.self, from: yaml))?.insecure ?? false
+    (try? YAMLMapping(yaml).bool("insecure")) ?? false
   }
 }

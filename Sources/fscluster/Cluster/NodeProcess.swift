@@ -1,3 +1,4 @@
+import FSAdmin
 import Foundation
 
 /// Finds a node's process through its pid file and `/proc`, starts it, and waits for it to exit.
@@ -127,14 +128,5 @@ struct NodeProcess {
   func lastLines(_ count: Int = 5) -> [String] {
     guard let text = try? String(contentsOfFile: log, encoding: .utf8) else { return [] }
     return text.split(separator: "\n").suffix(count).map(String.init)
-  }
-}
-
-/// Elapsed seconds on CLOCK_BOOTTIME, for deadlines and rates.
-enum Monotonic {
-  static func now() -> Double {
-    var time = timespec()
-    clock_gettime(CLOCK_BOOTTIME, &time)
-    return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
   }
 }

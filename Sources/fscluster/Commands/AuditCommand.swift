@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import FSRing
 import FSSchema
 import Foundation

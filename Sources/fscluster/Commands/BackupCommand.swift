@@ -1,4 +1,6 @@
 import ArgumentParser
+import FSAdmin
+import FSBackup
 import Foundation
 
 /// `fscluster backup`: creates and maintains backups.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import FSPrimitives
 import FSTransport
 import FileStoreClient

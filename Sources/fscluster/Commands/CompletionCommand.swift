@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 
 /// `fscluster completion SHELL`: prints the script that ArgumentParser generates from the commands and options.
 struct CompletionCommand: ParsableCommand {

@@ -1,4 +1,6 @@
 import ArgumentParser
+import FSAdmin
+import FSBackup
 
 /// `fscluster compliance`: checks the security settings of a running cluster (Docs/Operating/Compliance.md).
 struct Compliance: ParsableCommand {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import FileStoreClient
 
 /// `fscluster delete TABLE KEY…`: deletes one row.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 
 /// `fscluster drain NODE`: keeps all leadership off a node until the drain job is cancelled.
 struct Drain: ParsableCommand {

@@ -1,4 +1,6 @@
 import ArgumentParser
+import FSAdmin
+import FSInspect
 
 /// `fscluster dump --data DIR`: prints the rows of a stopped node. It needs no running cluster.
 struct Dump: ParsableCommand {

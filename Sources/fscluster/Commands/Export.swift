@@ -1,5 +1,7 @@
 import ArgumentParser
+import FSAdmin
 import FSEncoding
+import FSImport
 import FSSchema
 import FSTables
 import FileStoreClient
@@ -70,7 +72,7 @@ struct Export: ParsableCommand {
   private func copy(
     _ snapshot: String, from cluster: Cluster, writer: CSVWriter?, to output: ExportFile
   ) throws(CommandError) -> Summary {
-    var progress = Progress(title: "exporting \(table)", unit: "rows")
+    var progress = ProgressMeter(title: "exporting \(table)", unit: "rows")
     defer { progress.clear() }
     if let writer { try output.write(writer.header) }
     var count = 0

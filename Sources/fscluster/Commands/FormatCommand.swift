@@ -1,6 +1,7 @@
 import ArgumentParser
+import FSAdmin
 import FSCBlkid
-import FSStore
+import FSInspect
 import FSTransport
 import FSVolume
 
@@ -38,19 +39,18 @@ struct FormatCommand: ParsableCommand {
     let data = try StoppedData(stopped.data, keyFile: stopped.encryptionKeyFile)
     // It holds the directory's lock.
     defer { withExtendedLifetime(data) {} }
-    guard let identity = ((try? data.superblock(0)) ?? (try? data.superblock(1)))?.identity else {
+    guard let owner = data.owner() else {
       throw .usage("\(stopped.data) has no intact superblock", next: "Check it with `fscluster verify`.")
     }
     let device: RawDevice
     do throws(VolumeError) { device = try RawDevice(path, access: .write) } catch { throw CommandError(error) }
     try Self.checkHasNoSignature(device.path)
-    let owner = DeviceOwner(cluster: identity.cluster, node: identity.node)
     let moved: UInt64
     do throws(VolumeError) { moved = try location.move(to: device, owner: owner, freshID: Entropy.number()) } catch {
       // A rejection has a hint and changes nothing. Other errors are failed system calls.
       throw error.hint == nil ? .failed(error.message, next: "Fix the cause and retry.") : CommandError(error)
     }
-    show(Formatted(node: identity.node.description, device: path, size: device.byteCount, moved: moved))
+    show(Formatted(node: owner.node.description, device: path, size: device.byteCount, moved: moved))
   }
 
   private func show(_ result: Formatted) {
@@ -82,8 +82,4 @@ struct FormatCommand: ParsableCommand {
     else { return }
     throw .usage("\(path) holds \(found)", next: "If it is no longer needed, erase it with `wipefs --all \(path)`.")
   }
-}
-
-extension CommandError {
-  init(_ error: VolumeError) { self = .usage(error.message, next: error.hint) }
 }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 
 /// `fscluster grant`: runs GRANT (Docs/Operating/Access-control.md).
 struct Grant: ParsableCommand {

@@ -1,5 +1,7 @@
 import ArgumentParser
+import FSAdmin
 import FSEncoding
+import FSImport
 import FSSchema
 import FSTables
 import FileStoreClient
@@ -96,7 +98,7 @@ struct Import: ParsableCommand {
       rejects: rejects, acked: acked, header: source.headerBytes, statePath: statePath, state: earlier ?? state,
       isResumed: earlier != nil)
     let importer = Importer(
-      client: cluster.client,
+      client: ClusterImportClient(cluster),
       settings: ImportSettings(writers: writers, batch: batch, fileBytes: source.identity?.bytes),
       source: source, parser: parser, outputs: outputs, summary: ImportSummary(table: table, earlier: earlier),
       fetchRanges: { try? cluster.keyRanges(of: table) })

@@ -1,4 +1,6 @@
 import ArgumentParser
+import FSAdmin
+import FSInspect
 
 /// `fscluster inspect --data DIR`: describes and checks the files of a stopped node, without modifying them.
 struct Inspect: ParsableCommand {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 
 /// `fscluster jobs [explain ID | cancel ID]`: lists, explains and cancels operations on shards.
 struct Jobs: ParsableCommand {

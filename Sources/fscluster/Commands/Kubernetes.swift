@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import FSEncoding
 import FSTransport
 import Foundation

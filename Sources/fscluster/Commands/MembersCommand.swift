@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import Foundation
 
 /// `fscluster members`: shows the members and any membership change in progress. `--cancel` cancels that change.

@@ -1,4 +1,6 @@
 import ArgumentParser
+import FSAdmin
+import FSImport
 import FileStoreClient
 
 /// `fscluster put TABLE [ROW]`: writes rows that are given as JSON.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import FileStoreClient
 
 /// `fscluster ready URL`: a readiness probe for machines and containers that have no HTTP client.

@@ -1,5 +1,6 @@
 import ArgumentParser
-import FSNode
+import FSAdmin
+import FSPrimitives
 
 /// `fscluster remove NODE`: moves all replicas off a node and removes it from the node directory.
 struct Remove: ParsableCommand {
@@ -55,7 +56,7 @@ struct Remove: ParsableCommand {
     var seen = Set<UInt64>()
     let shards = try ShardLine.all(cluster).filter { $0.mayHaveReplica(on: node) && seen.insert($0.id).inserted }
     let bytes = shards.compactMap(\.bytes).reduce(0, +)
-    let seconds = Double(bytes) / Double(NodeLimits().snapshotBytesPerSecond)
+    let seconds = Double(bytes) / Double(defaultSnapshotBytesPerSecond)
     let stuck = shards.filter { shard in
       let others = view.voters.filter { voter in !shard.mayHaveReplica(on: voter.id) }
       return !others.isEmpty && others.allSatisfy { $0.state != "up" }

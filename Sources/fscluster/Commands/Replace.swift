@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 
 /// `fscluster replace NODE`: replaces a node with another in a single membership change.
 struct Replace: ParsableCommand {

@@ -1,4 +1,6 @@
 import ArgumentParser
+import FSAdmin
+import FSBackup
 import FSSchema
 
 /// `fscluster restore LOCATION`: restores tables from backups.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 
 /// `fscluster roles`: manages the roles that group privileges (Docs/Operating/Access-control.md).
 struct Roles: ParsableCommand {

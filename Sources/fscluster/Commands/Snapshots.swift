@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import FileStoreClient
 
 /// `fscluster snapshots`: manages pinned snapshots, which keep a timestamp readable regardless of its age.
@@ -49,33 +50,6 @@ struct Snapshots: ParsableCommand {
       try PinnedSnapshot.release("\(snapshot)", Cluster(connection.clientConfiguration()))
       Console.out("released \(snapshot)")
     }
-  }
-}
-
-/// One entry of `GET /v1/snapshots`, and the response to `POST /v1/snapshots`.
-struct PinnedSnapshot: Codable, Equatable {
-  var snapshot: String
-  var owner: String
-  var ageSeconds: UInt64
-  var expiresInSeconds: UInt64
-
-  enum CodingKeys: String, CodingKey {
-    case snapshot, owner
-    case ageSeconds = "age_seconds"
-    case expiresInSeconds = "expires_in_seconds"
-  }
-
-  static func pin(_ cluster: Cluster, for time: String) throws(CommandError) -> PinnedSnapshot {
-    struct Body: Encodable { var keep: String }
-    // Safe to retry: a duplicate snapshot simply expires.
-    var request = ClientRequest(
-      .post, "/v1/snapshots", body: Array(Console.json(Body(keep: time)).utf8), isSafeToRetry: true)
-    request.headers = [Header("content-type", "application/json")]
-    return try Cluster.decode(PinnedSnapshot.self, cluster.send(request).body, of: "/v1/snapshots")
-  }
-
-  static func release(_ snapshot: String, _ cluster: Cluster) throws(CommandError) {
-    _ = try cluster.send(ClientRequest(.delete, "/v1/snapshots/\(snapshot)"))
   }
 }
 

@@ -1,4 +1,6 @@
 import ArgumentParser
+import FSAdmin
+import FSInspect
 import FSPrimitives
 
 /// The options of commands that read the data directory of a stopped node.

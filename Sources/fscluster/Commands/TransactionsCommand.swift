@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 
 /// `fscluster transactions`: shows the open transactions and lock waits of all nodes.
 struct TransactionsCommand: ParsableCommand {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 
 /// `fscluster users`: manages the roles that can log in (Docs/Operating/Access-control.md).
 struct Users: ParsableCommand {

@@ -1,4 +1,6 @@
 import ArgumentParser
+import FSAdmin
+import FSInspect
 
 /// `fscluster verify --data DIR`: checks all files of a stopped node for corruption, without modifying them.
 struct Verify: ParsableCommand {

@@ -1,3 +1,5 @@
+import FSAdmin
+import FSBackup
 import FSSchema
 import FileStoreClient
 

@@ -1,3 +1,5 @@
+import FSAdmin
+
 /// A violation of a compliance rule.
 struct ComplianceFinding: Encodable, Equatable {
   var check: ComplianceCheck

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import FileStoreClient
 
 /// `fscluster dc`: manages the link between a primary and a standby datacenter.

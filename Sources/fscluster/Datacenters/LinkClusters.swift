@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import FSTransport
 import FileStoreClient
 import Foundation

@@ -1,3 +1,4 @@
+import FSAdmin
 import FileStoreClient
 import Glibc
 
@@ -98,7 +99,7 @@ struct LinkedCluster {
   /// Polls until `isDone`, and shows each new problem and the progress of a copy. Returns the last status, also after `seconds`.
   func wait(seconds: Double = .infinity, until isDone: (LinkStatus) -> Bool) throws(CommandError) -> LinkStatus {
     var (problem, start) = (String?.none, Monotonic.now())
-    var progress = Progress(title: "copying", unit: "rows")
+    var progress = ProgressMeter(title: "copying", unit: "rows")
     defer { progress.clear() }
     while true {
       let status = try status()

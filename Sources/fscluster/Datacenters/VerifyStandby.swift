@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import FSSchema
 import FileStoreClient
 
@@ -58,7 +59,7 @@ struct VerifyStandby: ParsableCommand {
     }
     let copies = try standby.cluster.tableNames()
     let current = try primary.cluster.tableNames()
-    var (report, progress) = (Report(timestamp: timestamp), Progress(title: "verifying", unit: "rows"))
+    var (report, progress) = (Report(timestamp: timestamp), ProgressMeter(title: "verifying", unit: "rows"))
     defer { progress.clear() }
     report.differences = copies.filter { !names.contains($0) && !current.contains($0) }.map {
       "\(Pretty.printable($0)): only the standby has this table"

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import FSCZlib
 import FSEncoding
 import FileStoreClient

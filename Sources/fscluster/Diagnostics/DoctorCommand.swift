@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import Foundation
 
 /// `fscluster doctor`: surveys the nodes twice, and prints the `Diagnosis`.

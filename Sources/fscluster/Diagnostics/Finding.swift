@@ -1,3 +1,5 @@
+import FSAdmin
+
 /// A problem that `fscluster doctor` has found. The kinds are stable, for scripts.
 struct Finding: Encodable, Equatable {
   enum Kind: String, Encodable {

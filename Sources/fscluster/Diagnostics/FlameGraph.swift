@@ -1,3 +1,4 @@
+import FSAdmin
 import Foundation
 
 /// The response of `POST /v1/profile`.

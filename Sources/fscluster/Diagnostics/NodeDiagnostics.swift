@@ -1,3 +1,4 @@
+import FSAdmin
 import Foundation
 
 /// `GET /v1/diagnostics` on one node. Docs/API.md describes the members.

@@ -1,3 +1,5 @@
+import FSAdmin
+
 /// Finds the problems that one node's own reports show.
 struct NodeRules {
   /// The mean disk wait at which a node transfers leadership of its shards.

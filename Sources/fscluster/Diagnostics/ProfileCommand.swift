@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import FileStoreClient
 import Foundation
 

@@ -1,3 +1,4 @@
+import FSAdmin
 import FSEncoding
 
 /// One screen of `fscluster top`.

@@ -1,3 +1,5 @@
+import FSAdmin
+
 /// Finds the problems that applications cause: lock contention, old snapshots and hot keys.
 struct WorkloadRules {
   private typealias Wait = (node: String, wait: NodeDiagnostics.LockWait, key: String?)

@@ -1,4 +1,6 @@
+import FSAdmin
 import FSEncoding
+import FSImport
 import FSSchema
 import FSTables
 

@@ -1,3 +1,4 @@
+import FSAdmin
 import Foundation
 
 /// The output of an export, which never looks complete unless it is.

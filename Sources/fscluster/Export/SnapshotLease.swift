@@ -1,3 +1,4 @@
+import FSAdmin
 import FSCLinux
 import FSRing
 import FileStoreClient

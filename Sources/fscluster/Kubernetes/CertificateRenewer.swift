@@ -1,3 +1,4 @@
+import FSAdmin
 import Foundation
 
 /// Renews the pod's certificate when the Secret changes, and after a third of its lifetime. filestored reloads the

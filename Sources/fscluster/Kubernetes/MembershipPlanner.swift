@@ -1,3 +1,5 @@
+import FSAdmin
+
 /// Chooses an agent's next step towards a membership with one voter for each pod of the StatefulSet.
 ///
 /// Only a node's own agent adds it, but every agent removes obsolete nodes, because their pods may be gone. Agents may

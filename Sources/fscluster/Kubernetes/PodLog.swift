@@ -1,3 +1,4 @@
+import FSAdmin
 import Foundation
 
 /// Writes JSON lines to standard error. The pod's commands poll, so a message is omitted if it repeats the previous

@@ -1,3 +1,4 @@
+import FSAdmin
 import Foundation
 
 /// The preStop hook: keeps the node running while the agents move its replicas away, if its pod is being scaled away.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import Foundation
 
 /// How long a command waits for a membership change or a job to finish.

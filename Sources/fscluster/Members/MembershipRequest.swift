@@ -1,3 +1,5 @@
+import FSAdmin
+
 /// A requested membership change: add a node, remove a node, or both at once.
 struct MembershipRequest: Encodable, Equatable {
   var add: String?

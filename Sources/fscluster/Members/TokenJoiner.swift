@@ -1,4 +1,4 @@
-import FSNode
+import FSAdmin
 import FSPrimitives
 import FSRing
 import FSTransport
@@ -160,7 +160,7 @@ struct TokenJoiner {
   private func enrol(_ cluster: Cluster, isFirstTry: Bool) throws(CommandError) {
     let fields = [
       "name": name, "address": address.description, "incarnation": try NodeMaker.incarnation(in: making).digits,
-      "public_key": try disk { try KeyPair(.file(making + "/node.key")).publicKey }, "version": NodeSettings.release,
+      "public_key": try disk { try KeyPair(.file(making + "/node.key")).publicKey }, "version": releaseVersion,
       "oldest_supported_version": VersionRange.installed.oldest.description,
       "newest_supported_version": VersionRange.installed.newest.description,
       "time": "\(UInt64(Date().timeIntervalSince1970))",

@@ -1,3 +1,4 @@
+import FSAdmin
 import FSSchema
 import FileStoreClient
 

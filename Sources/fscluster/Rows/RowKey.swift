@@ -1,5 +1,7 @@
 import ArgumentParser
+import FSAdmin
 import FSEncoding
+import FSImport
 import FSSchema
 
 /// A primary key or its leading values, as text. The server converts each value to its column's type, so only a key that

@@ -1,5 +1,7 @@
 import ArgumentParser
+import FSAdmin
 import FSEncoding
+import FSImport
 import FSSchema
 import Foundation
 

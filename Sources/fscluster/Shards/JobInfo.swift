@@ -1,3 +1,5 @@
+import FSAdmin
+
 /// `GET /v1/jobs`
 struct RunningJobs: Codable {
   /// A node that the balancer does not move replicas or leaders to.

@@ -1,3 +1,5 @@
+import FSAdmin
+import FSImport
 import FSSchema
 import FSTables
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import FileStoreClient
 import Foundation
 
@@ -132,60 +133,5 @@ extension ClusterDirectory {
   static func named(_ path: String?) throws(CommandError) -> ClusterDirectory {
     if let path { return try ClusterDirectory(path) }
     return try ClusterEnvironment().requireDirectory()
-  }
-}
-
-/// A client that reports failures as `CommandError`.
-struct Cluster {
-  let client: Client
-
-  init(_ configuration: ClientConfiguration) throws(CommandError) {
-    do throws(ClientError) {
-      client = try Client(configuration)
-    } catch { throw .usage("\(error)") }
-  }
-
-  /// Sends a request, and throws unless it succeeds.
-  func send(_ request: ClientRequest) throws(CommandError) -> ClientResponse {
-    let response = try self.response(to: request)
-    if let problem = response.problem { throw Cluster.error(problem) }
-    return response
-  }
-
-  /// Sends a request, and returns the response whatever its status.
-  func response(to request: ClientRequest) throws(CommandError) -> ClientResponse {
-    do throws(ClientError) {
-      return try client.send(request)
-    } catch {
-      throw .failed("\(error)", next: Cluster.advice(error))
-    }
-  }
-
-  private static func advice(_ error: ClientError) -> String {
-    switch error {
-    case .untrusted:
-      "Check that --ca (or FS_CA) is the cluster's ca/nodes.pem, and that the cluster issued --certificate. "
-        + "`fscluster certs status` shows expired certificates."
-    default: "Check that the cluster is running. See `fscluster status` and the node logs."
-    }
-  }
-
-  func decode<T: Decodable>(_ type: T.Type, _ path: String) throws(CommandError) -> T {
-    try Cluster.decode(type, send(ClientRequest(.get, path)).body, of: path)
-  }
-
-  static func decode<T: Decodable>(_ type: T.Type, _ body: [UInt8], of path: String) throws(CommandError) -> T {
-    do {
-      return try JSONDecoder().decode(type, from: Data(body))
-    } catch {
-      throw .failed(
-        "cannot parse the response from \(path): \(error)", next: "The server may be running a different version.")
-    }
-  }
-
-  static func error(_ problem: ClientProblem) -> CommandError {
-    var message = "the request failed (\(problem.status) \(problem.code))"
-    if let id = problem.requestID { message += ", request ID \(id)" }
-    return .failed(message, next: problem.detail)
   }
 }

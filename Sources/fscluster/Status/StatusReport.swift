@@ -1,3 +1,5 @@
+import FSAdmin
+
 /// The state of a cluster, and its text form for `fscluster status`.
 ///
 /// Problems come first. The summary has at most 24 lines, however many shards, nodes and problems there are.

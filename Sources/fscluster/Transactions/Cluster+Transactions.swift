@@ -1,3 +1,4 @@
+import FSAdmin
 import FileStoreClient
 
 extension Cluster {

@@ -1,3 +1,5 @@
+import FSAdmin
+
 /// `GET /v1/transactions` on one node.
 struct NodeTransactions: Decodable {
   struct Transaction: Codable, Equatable {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSAdmin
 import FileStoreClient
 
 /// `fscluster upgrade`: shows and finalizes a rolling upgrade.

@@ -1,10 +1,11 @@
 import CFuzzer
 import Glibc
 
+@testable import FSAdmin
 @testable import FSEncoding
+@testable import FSImport
 @testable import FSSchema
 @testable import FSTables
-@testable import fscluster
 
 extension FuzzTarget {
   /// Files for `fscluster import`: a line with the name of a format, then the file.

@@ -1,0 +1,181 @@
+import FSAdmin
+import FSEncoding
+import FSSealing
+import FileStoreClient
+import Foundation
+
+/// Runs `backup create`: locks the destination, cleans up after earlier runs, and decides which backups to take.
+package final class BackupWriter {
+  package struct Settings {
+    /// Whether to continue from the last backup, if there is one.
+    var isIncremental = false
+    /// The time between the backups of a continuous run; nil for a single run.
+    var followSeconds: UInt64?
+    /// The age of the last full backup at which an incremental run takes a new one.
+    var fullEverySeconds: UInt64?
+
+    package init(isIncremental: Bool = false, followSeconds: UInt64? = nil, fullEverySeconds: UInt64? = nil) {
+      self.isIncremental = isIncremental
+      self.followSeconds = followSeconds
+      self.fullEverySeconds = fullEverySeconds
+    }
+  }
+
+  /// How often a full backup starts again because a table was dropped.
+  private static let attemptsMax = 3
+
+  private let cluster: Cluster
+  private let archive: BackupArchive
+  private let settings: Settings
+  private let report: (Manifest) throws -> Void
+  /// The newest complete backup, unless it is damaged.
+  private var newest: Manifest?
+
+  /// `report` is called for each completed backup.
+  package init(
+    _ cluster: Cluster, _ archive: BackupArchive, _ settings: Settings, report: @escaping (Manifest) throws -> Void
+  ) {
+    (self.cluster, self.archive, self.settings, self.report) = (cluster, archive, settings, report)
+  }
+
+  package func run() throws {
+    let info = try cluster.decode(ClusterInfo.self, "/v1/cluster")
+    try cluster.supportedClusterVersion()
+    if archive.keys.isEmpty, try cluster.isEncrypted() { throw BackupError.clusterIsEncrypted }
+    try archive.storage.holdLock()
+    defer { archive.storage.releaseLock() }
+    let source = try inspect(info)
+    if let interrupted = try cleanUp(resuming: source) {
+      try takeFull(of: source, resuming: interrupted)
+    } else if settings.isIncremental, let newest, !isFullDue(at: Int64(Date().timeIntervalSince1970 * 1e6)),
+      try canContinue()
+    {
+      try continuing(source) { try archiver(after: newest).catchUp() }
+    } else {
+      try takeFull(of: source)
+    }
+    while let seconds = settings.followSeconds, let start = newest, !Interruption.isRequested {
+      try continuing(source) {
+        try archiver(after: start).follow(intervalSeconds: Double(seconds)) { isFullDue(at: $0.time) }
+        if !Interruption.isRequested { try takeFull(of: source) }
+      }
+    }
+  }
+
+  private func isFullDue(at time: Int64) -> Bool {
+    guard let seconds = settings.fullEverySeconds, let newest else { return false }
+    return time - newest.fullTime >= Int64(seconds) * 1_000_000
+  }
+
+  /// Returns whether the newest backup has all the files that it needs. Throws instead if full backups are not automatic.
+  private func canContinue() throws -> Bool {
+    do { _ = try archive.plan(.latest, table: nil) } catch let error as BackupError {
+      guard settings.fullEverySeconds != nil else { throw error }
+      switch error {
+      case .missing, .damaged, .gap: Console.note("warning: \(error.commandError.message); taking a full backup")
+      default: throw error
+      }
+      return false
+    }
+    return true
+  }
+
+  /// Calls `body`. If the changes are gone and full backups are automatic, takes one.
+  private func continuing(_ source: Manifest.Source, _ body: () throws -> Void) throws {
+    do { try body() } catch BackupError.changesNotRetained where settings.fullEverySeconds != nil {
+      try takeFull(of: source)
+    }
+  }
+
+  /// Reads the newest manifest, and checks that the destination belongs to this cluster.
+  private func inspect(_ info: ClusterInfo) throws(BackupError) -> Manifest.Source {
+    var isNewest = true
+    for entry in try archive.entries().reversed() where entry.needsManifest {
+      let manifest: Manifest
+      do throws(BackupError) { manifest = try archive.manifest(entry.id) } catch {
+        // A full backup is the remedy for damage, so damage must not prevent one.
+        guard error.isDamage, !settings.isIncremental else { throw error }
+        isNewest = false
+        continue
+      }
+      guard manifest.cluster.id == info.id else {
+        throw .otherCluster(name: manifest.cluster.name, id: manifest.cluster.id)
+      }
+      if isNewest { newest = manifest }
+      return manifest.cluster
+    }
+    // The name is not random, so a run that fails before its first manifest leaves nothing that the next one does not use.
+    let hash = Hex.encode(sha256(Array(archive.storage.location.utf8)).prefix(6))
+    return Manifest.Source(id: info.id, name: info.name, subscription: "backup-" + hash)
+  }
+
+  /// Removes the incomplete backups, except for a full backup that can be resumed.
+  private func cleanUp(resuming source: Manifest.Source?) throws -> FullBackup? {
+    let entries = try archive.entries()
+    for entry in entries where entry.isPending {
+      try archive.storage.holdLock()
+      if entry.isComplete {
+        try archive.storage.remove(entry.id.pendingName)
+      } else if entry.id == entries.last?.id, let copy = (try? archive.pending(entry.id))?.copy,
+        copy.manifest.cluster == source, let backup = try FullBackup.resume(copy, entry, cluster, archive)
+      {
+        Console.note("resuming backup \(entry.id) after \(Pretty.count(copy.manifest.records, "row"))")
+        return backup
+      } else {
+        try archive.remove(entry)
+      }
+    }
+    return nil
+  }
+
+  /// Takes a full backup, and then archives the changes since the previous backup, so that no period is left out.
+  private func takeFull(of source: Manifest.Source, resuming interrupted: FullBackup? = nil) throws {
+    let previous = newest
+    let full = try copyTables(of: source, resuming: interrupted)
+    try committed(full)
+    if let previous, previous.through.timestamp < full.through.timestamp {
+      do {
+        return try archiver(after: full, from: previous.through.timestamp).catchUp()
+      } catch BackupError.changesNotRetained {
+        Console.note(
+          "warning: the cluster no longer has the changes after \(previous.through), so the time from then until this backup "
+            + "cannot be restored")
+        _ = try cleanUp(resuming: nil)
+      }
+    }
+    try archiver(after: newest ?? full, from: max(newest?.through.timestamp ?? 0, full.through.timestamp)).catchUp()
+  }
+
+  private func copyTables(of source: Manifest.Source, resuming interrupted: FullBackup?) throws -> Manifest {
+    var (interrupted, attempt) = (interrupted, 1)
+    while true {
+      do { return try (interrupted.take() ?? begin(source)).run() } catch let dropped as FullBackup.TableDropped {
+        let reason = "table \(Pretty.printable(dropped.table)) was dropped during the backup"
+        guard attempt < Self.attemptsMax else {
+          _ = try cleanUp(resuming: nil)
+          throw CommandError.failed(reason, next: "Take the full backup at a time when no tables are dropped.")
+        }
+        Console.note("\(reason); starting again")
+        attempt += 1
+      }
+    }
+  }
+
+  private func begin(_ source: Manifest.Source) throws -> FullBackup {
+    _ = try cleanUp(resuming: nil)
+    let body = BackupArchive.json(["name": source.subscription])
+    try cluster.call(.post, "/v1/subscriptions", body: body, tolerated: ["subscription-exists"])
+    let id = BackupID(sequence: (try archive.entries().last?.id.sequence ?? 0) + 1)
+    return try FullBackup.begin(id, of: source, cluster, archive)
+  }
+
+  private func archiver(after previous: Manifest, from timestamp: UInt64? = nil) -> ChangeArchiver {
+    ChangeArchiver(
+      cluster, archive, previous: previous, after: timestamp ?? previous.through.timestamp, committed: committed)
+  }
+
+  private func committed(_ manifest: Manifest) throws {
+    newest = manifest
+    try report(manifest)
+  }
+}

@@ -1,0 +1,83 @@
+import FSAdmin
+import FSEncoding
+import FSSchema
+import FileStoreClient
+import Foundation
+
+/// A row of `fs_tables`.
+struct CatalogTable {
+  var name: Name
+  var id: UInt64
+  var description: String
+  /// `ready`, or a phase of being dropped.
+  var state: String
+}
+
+// The requests that backup and restore need.
+
+extension Cluster {
+  /// Returns the next page of a scan, or nil if the table does not exist.
+  func page(of table: String, snapshot: UInt64?, cursor: String?) throws(CommandError) -> [UInt8]? {
+    let query = "?limit=10000" + (cursor.map { "&cursor=" + URLText.encoded($0) } ?? "")
+    let headers = [.storageSchema] + (snapshot.map { [Header("fs-read", "snapshot=\($0)")] } ?? [])
+    return try call(.get, URLText.tablePath(table) + "/rows" + query, headers: headers, tolerated: ["table-not-found"])?
+      .body
+  }
+
+  /// Returns the users' tables, including those that are being dropped, in the order of their names.
+  func catalogTables(at snapshot: UInt64? = nil) throws(CommandError) -> [CatalogTable] {
+    var (tables, cursor) = ([CatalogTable](), String?.none)
+    repeat {
+      try (page(of: "fs_tables", snapshot: snapshot, cursor: cursor) ?? []).withBytes { (body) throws(CommandError) in
+        let page = try RowPage(body)
+        for row in page.rows { tables.append(try Self.catalogTable(row)) }
+        cursor = page.cursor
+      }
+    } while cursor != nil
+    return tables.filter { !$0.name.isReserved }
+  }
+
+  /// Returns the id of the table that has this name now.
+  func tableID(_ name: String) throws(CommandError) -> UInt64? {
+    let path = "/v1/tables/fs_tables/row?key=" + Percent.encode(BackupArchive.json(name))
+    return try call(.get, path, tolerated: ["row-not-found"])?.body.withBytes { (row) throws(CommandError) in
+      let table = try Self.catalogTable(JSONPart(row))
+      return table.state == "ready" ? table.id : nil
+    }
+  }
+
+  private static func catalogTable(_ row: JSONPart) throws(CommandError) -> CatalogTable {
+    guard let name = row["name"]?.string, let id = row["id"]?.unsigned, let description = row["description"]?.text,
+      let state = row["state"]?.string
+    else { throw .failed("cannot parse a row of fs_tables", next: "The server may be running a different version.") }
+    return CatalogTable(
+      name: Name(name), id: id, description: String(decoding: description, as: UTF8.self), state: state)
+  }
+
+  /// Returns whether any configured node that responds encrypts its data.
+  func isEncrypted() throws(CommandError) -> Bool {
+    let pages = client.configuration.endpoints.indices.compactMap { endpoint in
+      var request = ClientRequest(.get, "/metrics")
+      (request.endpoint, request.retries, request.timeoutMilliseconds) = (endpoint, false, 10_000)
+      return (try? send(request)).map { String(decoding: $0.body, as: UTF8.self) }
+    }
+    guard !pages.isEmpty else { throw .failed("cannot read /metrics, which shows whether the cluster is encrypted") }
+    return pages.contains { $0.contains("\nfilestore_encrypted 1") }
+  }
+
+  /// Returns the approximate number of rows in all tables, or nil if it is unknown.
+  func estimatedRows() -> Int? {
+    let replicas = (try? decode(NodeList.self, "/v1/nodes"))?.nodes.flatMap(\.replicas) ?? []
+    let rows = replicas.filter { $0.role == "leader" && $0.table != nil }.compactMap(\.rows).reduce(0, +)
+    return rows > 0 ? Int(rows) : nil
+  }
+}
+
+extension TableDescription {
+  /// Parses a description from the catalog or from a manifest.
+  init(backedUp json: String) throws(CommandError) {
+    do { self = try Self.parse(Array(json.utf8)) } catch {
+      throw .failed("cannot parse a table's description: \(error)", next: "Use the fscluster of the cluster's version.")
+    }
+  }
+}

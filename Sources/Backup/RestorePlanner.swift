@@ -1,0 +1,204 @@
+import FSEncoding
+import FSSchema
+
+/// The point to restore, as the operator names it.
+package enum RestoreTarget: Equatable, CustomStringConvertible {
+  case latest
+  case timestamp(UInt64)
+  /// Microseconds since 1970.
+  case time(Int64)
+
+  /// Parses a timestamp or an RFC 3339 time.
+  package init?(_ text: String) {
+    if let timestamp = UInt64(text) {
+      self = .timestamp(timestamp)
+    } else if let time = withText(text, { try? DateTime.parse($0) }) {
+      self = .time(time.microseconds)
+    } else {
+      return nil
+    }
+  }
+
+  package var description: String {
+    switch self {
+    case .latest: "the latest point"
+    case .timestamp(let timestamp): "timestamp \(timestamp)"
+    case .time(let time): BackupPoint.text(time)
+    }
+  }
+}
+
+/// The tables and files that make up the state at one timestamp.
+struct RestorePlan: Equatable {
+  struct Table: Equatable {
+    var name: Name
+    var description: String
+    /// Only later changes apply. Earlier ones are in the full backup, or belong to a dropped table of the same name.
+    var after: UInt64
+  }
+
+  var full: BackupID
+  var timestamp: UInt64
+  var tables: [Table]
+  /// The files of rows, followed by the files of changes in the order in which they must be applied.
+  var files: [Manifest.DataFile]
+  /// The highest cluster version of the backups that are needed.
+  var clusterVersion: UInt16 = 1
+}
+
+/// Decides from manifests what can be restored, and how. It does no I/O.
+package struct RestorePlanner {
+  /// A period in which every timestamp can be restored.
+  package struct Window: Equatable, CustomStringConvertible {
+    package var from: BackupPoint
+    package var to: BackupPoint
+
+    package var description: String { "\(from) to \(to)" }
+  }
+
+  /// A full backup, and the incremental backups that continue it without a gap.
+  private struct Chain {
+    var full: Manifest
+    var increments: [Manifest] = []
+
+    var end: BackupPoint { (increments.last ?? full).through }
+  }
+
+  /// Oldest first.
+  package let manifests: [Manifest]
+
+  package init(manifests: [Manifest]) {
+    self.manifests = manifests
+  }
+
+  /// Newest first.
+  private var chains: some Sequence<Chain> {
+    manifests.indices.reversed().lazy.filter { [manifests] in manifests[$0].isFull }.map { [manifests] start in
+      var chain = Chain(full: manifests[start])
+      for next in manifests[start...] {
+        guard let after = next.after, after <= chain.end.timestamp, chain.end.timestamp < next.through.timestamp else {
+          continue
+        }
+        chain.increments.append(next)
+      }
+      return chain
+    }
+  }
+
+  /// Oldest first.
+  package var windows: [Window] {
+    var windows: [Window] = []
+    for chain in Array(chains).reversed() {
+      if let last = windows.last, chain.full.through.timestamp <= last.to.timestamp {
+        if chain.end.timestamp > last.to.timestamp { windows[windows.count - 1].to = chain.end }
+      } else {
+        windows.append(Window(from: chain.full.through, to: chain.end))
+      }
+    }
+    return windows
+  }
+
+  /// The incremental backups whose preceding changes no backup has.
+  package var gaps: [BackupID] {
+    var covered: UInt64?
+    return manifests.compactMap { manifest in
+      defer { covered = max(covered ?? 0, manifest.through.timestamp) }
+      return manifest.after.flatMap { $0 > covered ?? 0 ? manifest.id : nil }
+    }
+  }
+
+  /// Plans the restore of all tables, or of one.
+  ///
+  /// A table that no longer exists at the latest point is restored as it was just before its last drop.
+  /// - Parameter firstChange: Returns the lowest timestamp among a backup's row changes that are later than a time.
+  func plan(
+    _ target: RestoreTarget, table: Name?, firstChange: (Manifest, _ after: Int64) throws -> UInt64?
+  ) throws -> RestorePlan {
+    switch target {
+    case .timestamp(let timestamp): return try plan(at: timestamp, table: table)
+    case .time(let time): return try plan(at: timestamp(at: time, firstChange), table: table)
+    case .latest:
+      guard let newest = manifests.max(by: { $0.through.timestamp < $1.through.timestamp }) else {
+        throw notCovered(target)
+      }
+      guard windows.last?.to.timestamp ?? 0 >= newest.through.timestamp else {
+        throw BackupError.gap(before: "\(gaps.last ?? newest.id)")
+      }
+      do throws(BackupError) { return try plan(at: newest.through.timestamp, table: table) } catch {
+        guard let drop = manifests.flatMap(\.schema).last(where: { Name($0.table) == table }), drop.description == nil
+        else { throw error }
+        return try plan(at: drop.at.timestamp - 1, table: table)
+      }
+    }
+  }
+
+  /// Returns the last timestamp up to which all changes have a time that is not after `time`.
+  private func timestamp(at time: Int64, _ firstChange: (Manifest, Int64) throws -> UInt64?) throws -> UInt64 {
+    guard let chain = chains.first(where: { $0.full.through.time <= time && time <= $0.end.time }) else {
+      throw notCovered(.time(time))
+    }
+    guard let spanning = chain.increments.first(where: { $0.through.time > time }) else { return chain.end.timestamp }
+    let later =
+      spanning.schema.filter { $0.at.time > time }.map(\.at.timestamp)
+      + [try firstChange(spanning, time)].compactMap { $0 }
+    return max(chain.full.through.timestamp, later.min().map { $0 - 1 } ?? spanning.through.timestamp)
+  }
+
+  private func plan(at timestamp: UInt64, table only: Name?) throws(BackupError) -> RestorePlan {
+    guard let chain = chains.first(where: { $0.full.through.timestamp <= timestamp && timestamp <= $0.end.timestamp })
+    else { throw notCovered(.timestamp(timestamp)) }
+    let snapshot = chain.full.through.timestamp
+    let later = chain.increments.flatMap(\.schema).filter { snapshot < $0.at.timestamp && $0.at.timestamp <= timestamp }
+    var tables: [Name: RestorePlan.Table] = [:]
+    for change in chain.full.schema + later where only ?? Name(change.table) == Name(change.table) {
+      tables[Name(change.table)] = change.description.map {
+        .init(name: Name(change.table), description: $0, after: change.at.timestamp)
+      }
+    }
+    if let only, tables.isEmpty { throw .tableNotFound(only.text) }
+    let rows = chain.full.files.filter { $0.table.flatMap { tables[Name($0)] }?.after == snapshot }
+    let after = tables.values.map(\.after).min() ?? timestamp
+    let changes = chain.increments.flatMap(\.files).filter { max(after + 1, $0.first) <= min(timestamp, $0.last) }
+    let needed = [chain.full] + chain.increments.filter { max($0.after ?? 0, snapshot) < timestamp }
+    return RestorePlan(
+      full: chain.full.id, timestamp: timestamp, tables: tables.values.sorted { $0.name < $1.name },
+      files: rows + changes, clusterVersion: needed.compactMap(\.clusterVersion).max() ?? 1)
+  }
+
+  private func notCovered(_ target: RestoreTarget) -> BackupError {
+    .notCovered(target: target.description, windows: windows.map(\.description))
+  }
+}
+
+extension BackupArchive {
+  /// Plans a restore, and checks that its files exist.
+  ///
+  /// Manifests are read from the newest back to the full backup that is needed, so older damage does not matter.
+  func plan(_ target: RestoreTarget, table: Name?) throws -> RestorePlan {
+    let entries = try entries()
+    var (newestFirst, damage) = ([Manifest](), BackupError?.none)
+    func attempt() throws -> RestorePlan {
+      try RestorePlanner(manifests: newestFirst.reversed()).plan(target, table: table, firstChange: firstChange)
+    }
+    for entry in entries.reversed() where entry.needsManifest {
+      do throws(BackupError) { newestFirst.append(try manifest(entry.id)) } catch {
+        // An earlier state must not pass for the latest one.
+        guard target != .latest, error.isDamage else { throw error }
+        damage = damage ?? error
+        continue
+      }
+      if newestFirst.last?.isFull == true, (try? attempt()) != nil { break }
+    }
+    guard !newestFirst.isEmpty else { throw damage ?? .noBackups(location: storage.location) }
+    let plan: RestorePlan
+    do { plan = try attempt() } catch { throw damage ?? error }
+    try Self.checkPresence(of: plan.files, in: entries)
+    return plan
+  }
+
+  private func firstChange(in manifest: Manifest, after time: Int64) throws -> UInt64? {
+    try manifest.files.compactMap { file in
+      try withRecords(of: file) { $0.compactMap { $0.change?.at }.filter { $0.time > time }.map(\.timestamp).min() }
+    }.min()
+  }
+}
