@@ -1,3 +1,4 @@
+import FSServer
 import FileStoreClient
 import Foundation
 import TestNodes
@@ -69,7 +70,7 @@ private final class MetricsServer: Sendable {
   }
 
   @Test func theKeyCountMustCoverAllKeys() throws {
-    try withSystem(Protobuf.field(4, 20)) { system, server, _ in
+    try withSystem(ProtoWriter { $0.add(4, unsigned: 20) }.bytes) { system, server, _ in
       try system.checkHolds(20)
       #expect(failure { try system.checkHolds(21) }?.contains("etcd holds 20 of 21 keys") == true)
       #expect(server.requests.map(\.path) == ["/etcdserverpb.KV/Range", "/etcdserverpb.KV/Range"])

@@ -1,3 +1,4 @@
+import FSServer
 import Foundation
 import Testing
 
@@ -55,7 +56,7 @@ enum Golden {
 
   @Test func aLongFieldHasALongLength() {
     let long = [UInt8](repeating: 120, count: 300)
-    #expect(Protobuf.field(2, long) == [0x12, 0xac, 0x02] + long)
+    #expect(ProtoWriter { $0.add(2, bytes: long) }.bytes == [0x12, 0xac, 0x02] + long)
   }
 
   @Test(
@@ -64,22 +65,23 @@ enum Golden {
       (1 << 32, "8080808010"), (UInt64(Int64.max), "ffffffffffffffff7f"), (UInt64.max, "ffffffffffffffffff01"),
     ] as [(UInt64, String)])
   func integersAreVarints(value: UInt64, hex: String) throws {
-    #expect(Protobuf.varint(value) == Golden.bytes(hex))
-    let fields = try read(Protobuf.field(3, value))
+    let message = ProtoWriter { $0.add(3, unsigned: value) }.bytes
+    #expect(message == [0x18] + Golden.bytes(hex))
+    let fields = try read(message)
     #expect(fields.map(\.number) == [3])
     #expect(fields.map(\.integer) == [value])
   }
 
   private struct Field {
-    var number: UInt64
+    var number: Int
     var integer: UInt64?
     var bytes: [UInt8]?
   }
 
   private func read(_ message: [UInt8]) throws -> [Field] {
     try message.withUnsafeBytes { bytes in
-      var (reader, fields) = (ProtobufReader(bytes), [Field]())
-      while let field = try reader.next() {
+      var fields: [Field] = []
+      try forEachField(bytes) { field in
         fields.append(Field(number: field.number, integer: field.integer, bytes: field.bytes.map { Array($0) }))
       }
       return fields
@@ -109,7 +111,7 @@ enum Golden {
     let between = [0, 30, 159, 161]
     #expect(message.count == 161)
     for end in message.indices where !between.contains(end) {
-      #expect(throws: ProtobufReader.Malformed.self, "cut at \(end)") { try read(Array(message[..<end])) }
+      #expect(throws: UnexpectedResponse.self, "cut at \(end)") { try read(Array(message[..<end])) }
     }
     for end in between { _ = try read(Array(message[..<end])) }
   }
@@ -118,7 +120,7 @@ enum Golden {
     "00", "03", "0b", "0c", "0e", "0f", "8080808080808080808001", "08ffffffffffffffffff02", "0affffffffffffffffff01",
   ])
   func anInvalidFieldIsMalformed(hex: String) {
-    #expect(throws: ProtobufReader.Malformed.self) { try read(Golden.bytes(hex)) }
+    #expect(throws: UnexpectedResponse.self) { try read(Golden.bytes(hex)) }
   }
 }
 

@@ -4,8 +4,8 @@ import FSPrimitives
 
 /// The fields of one protobuf message (protobuf.dev/programming-guides/encoding). Borrows its bytes. Nested messages
 /// are parsed on demand, so that input cannot control the recursion depth.
-struct ProtoMessage {
-  enum Payload {
+package struct ProtoMessage {
+  package enum Payload {
     case varint(UInt64)
     case fixed64(UInt64)
     case sized(UnsafeRawBufferPointer)
@@ -32,7 +32,8 @@ struct ProtoMessage {
     if let unknown = fields.first(where: { $0.number > known }) { throw .unknownField(unknown.number) }
   }
 
-  private static func field(_ reader: inout ByteReader) throws(DecodeError) -> (Int, Payload) {
+  /// Reads the next field of a message, without allocating.
+  package static func field(_ reader: inout ByteReader) throws(DecodeError) -> (number: Int, payload: Payload) {
     let tag = try reader.readVarint()
     guard tag >= 8, tag <= UInt32.max else { throw .invalid("field number out of range") }
     let number = Int(tag >> 3)

@@ -1,16 +1,16 @@
 import FSPrimitives
 
 /// Writes a protobuf message. Every added field is written, even if it has the default value.
-struct ProtoWriter {
+package struct ProtoWriter {
   private var out = ByteWriter()
 
-  var bytes: [UInt8] { out.bytes }
+  package var bytes: [UInt8] { out.bytes }
 
   init() {}
 
-  init(_ fill: (inout ProtoWriter) -> Void) { fill(&self) }
+  package init(_ fill: (inout ProtoWriter) -> Void) { fill(&self) }
 
-  mutating func add(_ number: Int, unsigned value: UInt64) {
+  package mutating func add(_ number: Int, unsigned value: UInt64) {
     out.writeVarint(UInt64(number) << 3)
     out.writeVarint(value)
   }
@@ -30,12 +30,12 @@ struct ProtoWriter {
     out.write(value)
   }
 
-  mutating func add(_ number: Int, bytes: [UInt8]) {
+  package mutating func add(_ number: Int, bytes: [UInt8]) {
     out.writeVarint(UInt64(number) << 3 | 2)
     out.writeSized(bytes)
   }
 
-  mutating func add(_ number: Int, _ text: String) {
+  package mutating func add(_ number: Int, _ text: String) {
     out.writeVarint(UInt64(number) << 3 | 2)
     out.writeSized(text)
   }

@@ -42,7 +42,7 @@ struct Target {
         throw .configuration("\(options.row) is not a valid row path")
       }
       table = String(parts[2])
-      place = try client.findLeader(of: table)
+      place = try LeaderFinder(client: client).leader(of: table)
       let response = try client.send(ClientRequest(.get, options.row))
       row = response.body
       guard response.status == 200 else { throw .unknown("\(options.row): status \(response.status)") }

@@ -36,7 +36,7 @@ final class LinkLoad {
       for node in cluster.endpoints.indices {
         var request = ClientRequest(.put, "/v1/faults", body: body)
         request.endpoint = node
-        try Client.open(configuration(cluster)).succeed(request)
+        try CheckedClient(configuration(cluster)).succeed(request)
       }
     }
   }
@@ -59,7 +59,7 @@ final class LinkLoad {
   /// Returns the 99th percentile of the lag in seconds. Alongside the load, a counter is written to the primary and read
   /// from the standby about every 10 ms.
   func lag() throws(BenchError) -> Double {
-    let (writer, reader) = (try Client.open(configuration(primary)), try Client.open(configuration(standby)))
+    let (writer, reader) = (try CheckedClient(configuration(primary)), try CheckedClient(configuration(standby)))
     let first = try Self.readProbe(writer) + 1
     var (acknowledged, lags) = ([Double](), Latencies())
     var seen = 0
@@ -82,13 +82,13 @@ final class LinkLoad {
     return lags.percentile(0.99)
   }
 
-  private static func writeProbe(_ number: Int, _ client: Client) throws(BenchError) {
+  private static func writeProbe(_ number: Int, _ client: CheckedClient) throws(BenchError) {
     try client.succeed(
       ClientRequest(.put, probePath, body: Array(#"{"value":"\#(number)"}"#.utf8), isSafeToRetry: true))
   }
 
   /// Returns zero if there is no probe yet.
-  private static func readProbe(_ client: Client) throws(BenchError) -> Int {
+  private static func readProbe(_ client: CheckedClient) throws(BenchError) -> Int {
     let response = try client.succeed(ClientRequest(.get, probePath), allowing: "row-not-found")
     let row = try? JSONDecoder().decode([String: String].self, from: Data(response.body))
     return row?["value"].flatMap { Int($0) } ?? 0
@@ -101,7 +101,7 @@ final class LinkLoad {
     var both = configuration(primary)
     both.endpoints += standby.endpoints
     (both.otherAuthority, both.followsPrimary) = (standby.authority, true)
-    let client = try Client.open(both)
+    let client = try CheckedClient(both)
     var (longest, last) = (0.0, Clock.wall.seconds)
     nonisolated(unsafe) let cluster = standby
     let switching = Background { () throws(BenchError) in
@@ -129,7 +129,7 @@ final class LinkLoad {
     let load = TablesLoad(system, tls: try address.makeTLS(), shape: plan.shape)
     let place = FileStoreTarget(endpoint: system.endpoint, token: address.token, table: Self.table)
     _ = try load.create(ManyTables(count: count, place: place))
-    let (writer, reader) = (try Client.open(configuration(primary)), try Client.open(configuration(standby)))
+    let (writer, reader) = (try CheckedClient(configuration(primary)), try CheckedClient(configuration(standby)))
     try Self.writeProbe(-1, writer)
     let deadline = Clock.wall.seconds + 900
     while try Self.readProbe(reader) != -1 {
@@ -164,16 +164,18 @@ private final class Background: @unchecked Sendable {
   }
 }
 
-extension Client {
-  fileprivate static func open(_ configuration: ClientConfiguration) throws(BenchError) -> Client {
-    do throws(ClientError) { return try Client(configuration) } catch { throw .failed(error.description) }
+/// A client that reports failures as `BenchError`.
+private struct CheckedClient {
+  private let client: Client
+
+  init(_ configuration: ClientConfiguration) throws(BenchError) {
+    do throws(ClientError) { client = try Client(configuration) } catch { throw .failed(error.description) }
   }
 
   @discardableResult
-  fileprivate func succeed(_ request: ClientRequest, allowing code: String? = nil) throws(BenchError) -> ClientResponse
-  {
+  func succeed(_ request: ClientRequest, allowing code: String? = nil) throws(BenchError) -> ClientResponse {
     let response: ClientResponse
-    do throws(ClientError) { response = try send(request) } catch { throw .failed("\(request.path): \(error)") }
+    do throws(ClientError) { response = try client.send(request) } catch { throw .failed("\(request.path): \(error)") }
     if let problem = response.problem, problem.code != code { throw .failed("\(request.path): \(problem.detail)") }
     return response
   }

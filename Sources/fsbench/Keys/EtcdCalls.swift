@@ -1,3 +1,5 @@
+import FSPrimitives
+import FSServer
 import FSTransport
 import FileStoreClient
 
@@ -14,18 +16,25 @@ struct EtcdTarget {
   }
 }
 
-/// Calls `body` for every field of a response message.
+/// A field of a response message. It borrows the message's bytes.
+struct ResponseField {
+  let number: Int
+  let payload: ProtoMessage.Payload
+
+  var integer: UInt64? { if case .varint(let value) = payload { value } else { nil } }
+  var bytes: UnsafeRawBufferPointer? { if case .sized(let bytes) = payload { bytes } else { nil } }
+}
+
+/// Calls `body` for every field of a response message. Unlike a `ProtoMessage`, it allocates nothing, which would slow the benchmark.
 func forEachField(
-  _ message: UnsafeRawBufferPointer, _ body: (ProtobufReader.Field) throws(UnexpectedResponse) -> Void
+  _ message: UnsafeRawBufferPointer, _ body: (ResponseField) throws(UnexpectedResponse) -> Void
 ) throws(UnexpectedResponse) {
-  var reader = ProtobufReader(message)
-  while true {
-    let field: ProtobufReader.Field?
-    do throws(ProtobufReader.Malformed) { field = try reader.next() } catch {
+  var reader = ByteReader(message)
+  while !reader.isAtEnd {
+    guard let field = try? ProtoMessage.field(&reader) else {
       throw UnexpectedResponse("the response is not a valid protobuf message")
     }
-    guard let field else { return }
-    try body(field)
+    try body(ResponseField(number: field.number, payload: field.payload))
   }
 }
 

@@ -19,7 +19,7 @@ final class FileStoreSystem: LoadedSystem {
       var configuration = ClientConfiguration(endpoints: [first], authority: authority, identity: .token(token))
       let any = try Client(configuration)
       try FileStoreSystem.makeTable(table, any)
-      let leader = try any.findLeader(of: table)
+      let leader = try LeaderFinder(client: any).leader(of: table)
       (endpoint, shard, followers) = (leader.endpoint, leader.shard, leader.followers.map(\.endpoint))
       configuration.endpoints = [endpoint]
       client = try Client(configuration)
@@ -59,7 +59,7 @@ final class FileStoreSystem: LoadedSystem {
 
   /// Returns the leader's endpoint for each table.
   func leaders(of tables: [String]) throws(BenchError) -> [Endpoint] {
-    do throws(ClientError) { return try client.findLeaders(of: tables) } catch {
+    do throws(ClientError) { return try LeaderFinder(client: client).leaders(of: tables) } catch {
       throw .failed("\(endpoint): \(error)")
     }
   }

@@ -30,12 +30,15 @@ struct TableLeader {
   var followers: [(node: String, endpoint: Endpoint)]
 }
 
-extension Client {
+/// Finds the leaders of tables with `GET /v1/shards`.
+struct LeaderFinder {
+  let client: Client
+
   /// Returns the table's leader, with the same scheme as the client's first endpoint. Retries briefly, because a new
   /// table may not have a leader yet.
-  func findLeader(of table: String) throws(ClientError) -> TableLeader {
+  func leader(of table: String) throws(ClientError) -> TableLeader {
     for _ in 0..<100 {
-      let response = try send(ClientRequest(.get, "/v1/shards?table=\(table)"))
+      let response = try client.send(ClientRequest(.get, "/v1/shards?table=\(table)"))
       guard response.status == 200 else { throw .configuration("/v1/shards?table=\(table): status \(response.status)") }
       let list = try? JSONDecoder().decode(Shards.self, from: Data(response.body))
       if let list, let shard = list.shards.first, let leader = shard.leader, let found = endpoint(of: leader, list) {
@@ -48,10 +51,10 @@ extension Client {
     throw .configuration("table \(table) has no leader")
   }
 
-  /// Returns the leader of each table's first shard. Retries like `findLeader`.
-  func findLeaders(of tables: [String]) throws(ClientError) -> [Endpoint] {
+  /// Returns the leader of each table's first shard. Retries like `leader`.
+  func leaders(of tables: [String]) throws(ClientError) -> [Endpoint] {
     for _ in 0..<100 {
-      let response = try send(ClientRequest(.get, "/v1/shards"))
+      let response = try client.send(ClientRequest(.get, "/v1/shards"))
       guard response.status == 200, let list = try? JSONDecoder().decode(Shards.self, from: Data(response.body)) else {
         throw .configuration("/v1/shards: status \(response.status)")
       }
@@ -67,6 +70,6 @@ extension Client {
     guard let known = list.nodes.first(where: { $0.id == node }), let found = Endpoint(known.address) else {
       return nil
     }
-    return Endpoint(isSecure: configuration.endpoints[0].isSecure, host: found.host, port: found.port)
+    return Endpoint(isSecure: client.configuration.endpoints[0].isSecure, host: found.host, port: found.port)
   }
 }

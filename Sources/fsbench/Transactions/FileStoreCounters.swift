@@ -114,7 +114,9 @@ struct FileStoreCounters {
   }
 
   private func leader(of table: String) throws(BenchError) -> TableLeader {
-    do throws(ClientError) { return try client.findLeader(of: table) } catch { throw .failed("\(error)") }
+    do throws(ClientError) { return try LeaderFinder(client: client).leader(of: table) } catch {
+      throw .failed("\(error)")
+    }
   }
 
   /// Returns the body of the response. Throws for any error whose code is not `code`.
