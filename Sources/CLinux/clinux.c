@@ -9,6 +9,7 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/ioctl.h>
+#include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -120,6 +121,8 @@ uint32_t fs_crc32c(uint32_t crc, const void *bytes, size_t count) {
 }
 
 int fs_open(const char *path, int flags, unsigned mode) { return open(path, flags, (mode_t)mode); }
+
+void fs_name_thread(const char *name) { prctl(PR_SET_NAME, name); }
 
 int fs_lock_whole(int fd) {
   struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};

@@ -1,31 +1,30 @@
-import Foundation
+import FSRing
 
 /// The thread that owns a `ChangeStream`. It reads from the network only while a task waits for lines.
 final class ChangeThread: @unchecked Sendable {
   /// Nil marks the end of the feed.
   typealias Lines = Result<[ChangeStream.Line]?, FileStoreError>
 
-  private let condition = NSCondition()
+  private let condition = Condition()
   // Protected by `condition`.
   private var waiter: Promise<Lines>?
-  private var isStopped = false
+  /// Set when the feed is stopped, or its thread could not start.
+  private var failure: FileStoreError?
 
   init(_ configuration: ClientConfiguration, _ options: ChangeStream.Options) {
-    let thread = Thread { self.run(configuration, options) }
-    thread.name = "filestore-feed"
-    thread.start()
+    do throws(SystemError) {
+      try DetachedThread.start(name: "filestore-feed") { self.run(configuration, options) }
+    } catch { failure = .configuration(error.description) }
   }
 
   /// Returns at least one line, or the end. One task may wait at a time, and cancelling it stops the feed.
   func next() async -> Lines {
     let promise = Promise<Lines>()
-    let isWaiting = condition.withLock {
-      guard !isStopped else { return false }
-      waiter = promise
-      condition.signal()
-      return true
+    let failure = condition.signal {
+      if self.failure == nil { waiter = promise }
+      return self.failure
     }
-    guard isWaiting else { return .failure(.cancelled) }
+    if let failure { return .failure(failure) }
     return await withTaskCancellationHandler {
       await promise.value()
     } onCancel: {
@@ -34,10 +33,9 @@ final class ChangeThread: @unchecked Sendable {
   }
 
   func stop() {
-    condition.withLock {
-      isStopped = true
+    condition.signal {
+      failure = .cancelled
       waiter.take()?.fulfil(.failure(.cancelled))
-      condition.signal()
     }
   }
 
@@ -52,9 +50,6 @@ final class ChangeThread: @unchecked Sendable {
 
   /// Returns false if the thread must stop.
   private func awaitWaiter() -> Bool {
-    condition.withLock {
-      while waiter == nil, !isStopped { condition.wait() }
-      return !isStopped
-    }
+    condition.wait(until: { waiter != nil || failure != nil }, then: { failure == nil })
   }
 }

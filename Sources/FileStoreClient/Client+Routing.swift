@@ -1,5 +1,5 @@
 import FSPrimitives
-import Foundation
+import FoundationEssentials
 
 // Chooses the node for each attempt, and updates the routes from its outcome. Shard map fetches and probes run in the
 // background, so no request waits for them.

@@ -1,5 +1,4 @@
 import FSRing
-import Foundation
 
 /// The thread that owns a `Client`. Tasks reach the client only through its command queue.
 ///
@@ -25,7 +24,7 @@ final class ClientThread: @unchecked Sendable {
   /// Fulfilled when all connections are closed.
   let ended = Promise<Void>()
   private let wakeUp: WakeUp
-  private let lock = NSLock()
+  private let lock = SystemLock()
   // Protected by `lock`.
   private var commands: [Command] = []
   private var isStopped = false
@@ -40,12 +39,12 @@ final class ClientThread: @unchecked Sendable {
     let made: ClientThread
     do throws(SystemError) { made = ClientThread(try WakeUp()) } catch { throw .configuration(error.description) }
     let started = Promise<Result<Void, FileStoreError>>()
-    let thread = Thread {
-      made.run(configuration, started)
-      made.ended.fulfil(())
-    }
-    thread.name = "filestore"
-    thread.start()
+    do throws(SystemError) {
+      try DetachedThread.start(name: "filestore") {
+        made.run(configuration, started)
+        made.ended.fulfil(())
+      }
+    } catch { throw .configuration(error.description) }
     try await started.value().get()
     return made
   }

@@ -1,9 +1,9 @@
-import Foundation
+import FSRing
 
 /// A value that one thread provides once and that tasks await. It uses a system lock, so that the thread sanitizer sees
 /// the synchronization.
 final class Promise<Value: Sendable>: @unchecked Sendable {
-  private let lock = NSLock()
+  private let lock = SystemLock()
   private var given: Value?
   private var waiters: [UnsafeContinuation<Void, Never>] = []
 

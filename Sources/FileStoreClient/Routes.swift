@@ -1,6 +1,6 @@
 import FSPrimitives
 import FSSchema
-import Foundation
+import FoundationEssentials
 
 /// The client's cache of nodes and shard leaders. It is pure: time is an input. A stale entry costs a round trip but
 /// never causes a wrong result.

@@ -1,6 +1,7 @@
 import FSEncoding
 import FSSchema
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// Converts Swift values to and from the JSON forms in Docs/API.md, section 2. Only timestamps differ from Foundation's
 /// defaults. With `isSQL`, bytes are in SQL's hexadecimal form instead of base64.

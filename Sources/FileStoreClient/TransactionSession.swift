@@ -1,4 +1,4 @@
-import Foundation
+import FSRing
 
 /// One run of a transaction, from its begin to its commit or rollback.
 ///
@@ -9,7 +9,7 @@ final class TransactionSession: @unchecked Sendable {
   let id: String
   let store: FileStore
 
-  private let lock = NSLock()
+  private let lock = SystemLock()
   // Protected by `lock`.
   /// The node that last served a request. It is the coordinator, unless the client failed to reach that node.
   private var endpoint: Int

@@ -10,9 +10,9 @@ package final class DetachedThread: Sendable {
 
   /// Runs `body` on a new thread. Stack pages use memory only once they are touched. A positive niceness lowers the thread's
   /// priority by that much.
-  package static func start(stackBytes: Int? = nil, niceness: Int32 = 0, _ body: @escaping @Sendable () -> Void)
-    throws(SystemError)
-  {
+  package static func start(
+    name: String? = nil, stackBytes: Int? = nil, niceness: Int32 = 0, _ body: @escaping @Sendable () -> Void
+  ) throws(SystemError) {
     var (thread, attributes) = (pthread_t(), pthread_attr_t())
     pthread_attr_init(&attributes)
     defer { pthread_attr_destroy(&attributes) }
@@ -20,6 +20,7 @@ package final class DetachedThread: Sendable {
     if let stackBytes { pthread_attr_setstacksize(&attributes, stackBytes) }
     let retained = Unmanaged.passRetained(
       DetachedThread {
+        if let name { fs_name_thread(name) }
         Processors.unbind()
         // On Linux, this applies only to the calling thread.
         if niceness != 0 { _ = nice(niceness) }
@@ -35,6 +36,24 @@ package final class DetachedThread: Sendable {
     retained.release()
     errno = code
     throw SystemError("start", "a thread")
+  }
+}
+
+/// A mutex that the thread sanitizer understands, unlike Swift's `Mutex`.
+package final class SystemLock: @unchecked Sendable {
+  private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
+
+  package init() { pthread_mutex_init(mutex, nil) }
+
+  deinit {
+    pthread_mutex_destroy(mutex)
+    mutex.deallocate()
+  }
+
+  package func withLock<Result>(_ body: () -> Result) -> Result {
+    pthread_mutex_lock(mutex)
+    defer { pthread_mutex_unlock(mutex) }
+    return body()
   }
 }
 

@@ -31,6 +31,9 @@ int fs_lock_whole(int fd);
 /// Like `fs_lock_whole`, but takes a shared lock. The descriptor must be open for reading.
 int fs_lock_shared(int fd);
 
+/// Names the calling thread for debuggers and `top -H`. The kernel keeps the first 15 bytes.
+void fs_name_thread(const char *name);
+
 /// The logical sector size of a block device (BLKSSZGET), or -1 and errno.
 int fs_sector_size(int fd);
 

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 
 // Change feeds and subscriptions (Docs/Changes.md).
 

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 
 // The client's configuration and per-call metrics.
 

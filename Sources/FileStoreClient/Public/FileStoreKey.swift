@@ -1,7 +1,7 @@
 import FSEncoding
 import FSSchema
 import FSTransport
-import Foundation
+import FoundationEssentials
 
 /// A primary key: a value of a key column's type, a composite ``FileStore/Key``, or an application type that converts
 /// to one.
@@ -32,12 +32,12 @@ extension FileStore {
   /// The value of a `decimal` column. A plain `Foundation.Decimal` would be encoded as a JSON number, which can lose
   /// precision.
   public struct Decimal: Hashable, Codable, FileStoreKey {
-    public var value: Foundation.Decimal
+    public var value: FoundationEssentials.Decimal
 
-    public init(_ value: Foundation.Decimal) { self.value = value }
+    public init(_ value: FoundationEssentials.Decimal) { self.value = value }
 
     public init(from decoder: any Decoder) throws {
-      guard let value = Foundation.Decimal(string: try String(from: decoder)) else {
+      guard let value = FoundationEssentials.Decimal(string: try String(from: decoder)) else {
         throw DecodingError.dataCorrupted(.init(codingPath: decoder.codingPath, debugDescription: "invalid decimal"))
       }
       self.value = value

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 
 // Calls about rows in several shards. The cached shard map only saves network hops: a node that receives another shard's
 // keys fetches those rows for a read, and runs a transaction for a write.

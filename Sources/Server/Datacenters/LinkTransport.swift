@@ -5,7 +5,6 @@ import FSRing
 import FSTables
 import FSTransport
 import FileStoreClient
-import Foundation
 
 /// Sends the node's requests to the linked cluster: over HTTP/2, with this node's certificate.
 ///
@@ -17,14 +16,14 @@ final class LinkTransport {
 
   /// Holds the next job. A newer one replaces it, because the node no longer waits for the older.
   private final class Slot: @unchecked Sendable {
-    let condition = NSCondition()
+    let condition = Condition()
     var job: Job?
     var isClosed = false
   }
 
   /// The time without a request after which the connections are closed. A node that runs the link sends a request about
   /// every second.
-  private static let idleSeconds: TimeInterval = 30
+  private static let idleTime = Nanoseconds.seconds(30)
 
   private let outcomes: BackgroundTasks<Outcome>
   private let identity: ClientIdentity
@@ -37,19 +36,23 @@ final class LinkTransport {
   }
 
   deinit {
-    slot.condition.withLock { slot.isClosed = true }
-    slot.condition.signal()
+    slot.condition.signal { slot.isClosed = true }
   }
 
   /// `injectedDelay` is for tests, and applies to both the request and the response.
   func send(_ send: LinkSend, injectedDelay: Nanoseconds) {
     let finish = outcomes.expect()
-    let replaced = slot.condition.withLock { exchange(&slot.job, with: (send, injectedDelay, finish)) }
-    slot.condition.signal()
+    let replaced = slot.condition.signal { exchange(&slot.job, with: (send, injectedDelay, finish)) }
     if let replaced { replaced.finish((replaced.send.id, .failure(Problem(.notReady, "The request was superseded.")))) }
     guard !isRunning else { return }
-    isRunning = true
-    Thread.detachNewThread { [slot, identity] in Self.work(slot, identity) }
+    do throws(SystemError) {
+      try DetachedThread.start { [slot, identity] in Self.work(slot, identity) }
+      isRunning = true
+    } catch {
+      // The node retries the request, and that starts the thread again.
+      slot.condition.withLock { slot.job = nil }
+      finish((send.id, .failure(Problem(.notReady, "The request was not sent: \(error)."))))
+    }
   }
 
   /// Handles a completion with the token `datacenter`.
@@ -60,7 +63,7 @@ final class LinkTransport {
   private static func work(_ slot: Slot, _ identity: ClientIdentity) {
     var connected: (peer: LinkRecord.Peer, client: Client)?
     while let (send, delay, finish) = nextJob(in: slot) {
-      func travel() { if delay > .zero { Thread.sleep(forTimeInterval: Double(delay.rawValue) / 1e9) } }
+      func travel() { if delay > .zero { slot.condition.wait(until: { false }, atMost: delay, then: {}) } }
       do throws(ClientError) {
         let client =
           if let connected, connected.peer == send.peer { connected.client } else {
@@ -86,20 +89,13 @@ final class LinkTransport {
     }
   }
 
-  /// Waits for a job. Returns true if none has arrived within `idleSeconds`.
+  /// Waits for a job. Returns true if none has arrived within `idleTime`.
   private static func staysIdle(_ slot: Slot) -> Bool {
-    let end = Date(timeIntervalSinceNow: idleSeconds)
-    return slot.condition.withLock {
-      while slot.job == nil, !slot.isClosed, slot.condition.wait(until: end) {}
-      return slot.job == nil
-    }
+    slot.condition.wait(until: { slot.job != nil || slot.isClosed }, atMost: idleTime, then: { slot.job == nil })
   }
 
   private static func nextJob(in slot: Slot) -> Job? {
-    slot.condition.withLock {
-      while slot.job == nil, !slot.isClosed { slot.condition.wait() }
-      return slot.job.take()
-    }
+    slot.condition.wait(until: { slot.job != nil || slot.isClosed }, then: { slot.job.take() })
   }
 
   private static func connect(to peer: LinkRecord.Peer, _ identity: ClientIdentity) throws(ClientError) -> Client {
