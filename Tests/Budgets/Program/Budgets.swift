@@ -8,13 +8,14 @@ import BudgetMeter
 /// callgrind, and `judge.py` compares the counts with `budgets.json`.
 ///
 /// **How it works.** A path (`HotPath`) prepares its state, warms up until all buffers are allocated, and then runs the
-/// requested number of operations. Only the work inside `Meter` is counted; clients, other nodes and disks run outside
-/// it. Time is virtual, and a turn takes 25 µs.
+/// requested number of operations. Only the work inside `Meter` is counted; clients, disks and, except for SQL, other
+/// nodes run outside it. Time is virtual, and a turn takes 25 µs.
 ///
 /// **What is measured.** For GET, all code from the client's socket to the response: the ring, connections, TLS,
 /// HTTP/2, authorization, routing, node, tables and store. For PUT and followers, the node and all layers below it,
 /// with three nodes exchanging the same payloads as real links. Each event gets its own turn, so every measurement
-/// includes the overhead of a turn.
+/// includes the overhead of a turn. For SQL, the session from a parsed protocol message to the formatted result, and
+/// the work of all three nodes until the session has its last reply.
 ///
 /// **What is not measured.** `Edge` is a reduced copy of the `Server` loop without files and peer links. The counts
 /// therefore exclude the driver's part of log writes, framing and encryption between nodes, checkpoints, page misses,

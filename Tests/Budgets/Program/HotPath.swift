@@ -65,6 +65,35 @@ struct PathEntry {
       PathEntry(name: "store-scan", unit: "row", warmUp: 10, operations: 500) { StoreScanPath() },
       PathEntry(name: "peer-encode", unit: "message", warmUp: 50, operations: 2000) { EncodePath() },
       PathEntry(name: "peer-decode", unit: "message", warmUp: 50, operations: 2000) { DecodePath() },
+      PathEntry(name: "sql-point", unit: "statement", warmUp: 50, operations: 200) {
+        PreparedSQLPath("select owner, balance from accounts where id = $1", tag: "SELECT 1") { ["\(Accounts.id($0))"] }
+      },
+      PathEntry(name: "sql-index", unit: "statement", warmUp: 50, operations: 200) {
+        PreparedSQLPath("select id, balance from accounts where owner = $1", tag: "SELECT 1") {
+          ["owner \(Accounts.id($0))"]
+        }
+      },
+      PathEntry(name: "sql-insert", unit: "statement", warmUp: 20, operations: 100) {
+        PreparedSQLPath("insert into accounts values ($1, 1, $2, 0)", tag: "INSERT 0 1") {
+          ["\(Accounts.count + $0)", "owner \(Accounts.count + $0)"]
+        }
+      },
+      PathEntry(name: "sql-update", unit: "transaction", warmUp: 20, operations: 100) {
+        PreparedSQLPath("update accounts set balance = balance + 1 where id = $1", tag: "UPDATE 1", isInBlock: true) {
+          ["\(Accounts.id($0))"]
+        }
+      },
+      PathEntry(name: "sql-unprepared", unit: "statement", warmUp: 50, operations: 200) { UnpreparedSQLPath() },
+      PathEntry(name: "sql-aggregate", unit: "row", warmUp: 3, operations: 10) {
+        PreparedSQLPath(
+          "select branch, count(*), sum(balance) from accounts where balance >= 0 group by branch",
+          tag: "SELECT \(Accounts.branches)", units: Accounts.count)
+      },
+      PathEntry(name: "sql-join", unit: "row", warmUp: 3, operations: 10) {
+        PreparedSQLPath(
+          "select b.name, max(upper(a.owner)), sum(a.balance + b.id) from accounts a join branches b on b.id = a.branch "
+            + "group by b.name order by b.name", tag: "SELECT \(Accounts.branches)", units: Accounts.count)
+      },
     ]
   }
 }

@@ -68,6 +68,16 @@ final class Trio {
     }
   }
 
+  /// Completes the pending effects once or, if there are none, runs the turn of the node whose timer is due first.
+  func advance() {
+    if machines.contains(where: { $0.hasEffects }) {
+      for machine in machines { deliver(machine) }
+    } else if let first = machines.min(by: { $0.sleepsUntil < $1.sleepsUntil }) {
+      now = max(now, first.sleepsUntil)
+      first.turn([], nextTime())
+    }
+  }
+
   private func deliver(_ machine: Machine) {
     machine.complete(at: nextTime())
     for (to, payload) in machine.takeSends() {
