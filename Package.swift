@@ -47,6 +47,11 @@ func target(
 /// in release builds, and stay on in debug builds, tests and sanitizer runs (Docs/Decisions/0006).
 let hot: [SwiftSetting] = [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
 
+/// Returns a module of SQL. It may import the node's interface, and the given modules with everything below them.
+func sql(_ name: String, _ dependencies: [Target.Dependency], _ more: [SwiftSetting] = []) -> Target {
+  target(name, ["FSAPI", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables"] + dependencies, hot + more)
+}
+
 func program(
   _ name: String, _ dependencies: [Target.Dependency], path: String? = nil, exclude: [String] = []
 ) -> Target {
@@ -112,10 +117,17 @@ let package = Package(
         heap,
       ], hot),
 
-    // SQL, which is a client of the node
-    target(
-      "FSSQL", ["FSAPI", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables", "FSCPgQuery", "FSCPCRE2", "FSCOpenSSL"],
-      hot),
+    // SQL, which is a client of the node. Sources/SQL/SQL.swift has a map.
+    sql("FSSQLTypes", ["FSCPgQuery"]),
+    sql("FSSQLSyntax", ["FSSQLTypes", "FSCPgQuery"]),
+    sql("FSSQLFunctions", ["FSSQLTypes", "FSCPCRE2", "FSCOpenSSL"]),
+    sql("FSSQLCatalog", ["FSSQLTypes", "FSSQLSyntax", "FSCOpenSSL"]),
+    sql("FSSQLPlanner", ["FSSQLFunctions", "FSSQLCatalog"]),
+    sql("FSSQLExecutor", ["FSSQLPlanner", "FSCOpenSSL"]),
+    sql("FSSQLSession", ["FSSQLExecutor", "FSCPgQuery"]),
+    sql("FSSQLDefinitions", ["FSSQLSession"]),
+    sql("FSSQLSystemCatalog", ["FSSQLSession"]),
+    sql("FSSQL", ["FSSQLDefinitions", "FSSQLSystemCatalog"]),
     target("FSPGWire", ["FSSQL", "FSEncoding", "FSPrimitives"], hot),
 
     // I/O and cryptography

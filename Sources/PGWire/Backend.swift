@@ -1,6 +1,10 @@
 import FSEncoding
 import FSPrimitives
 import FSSQL
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLTypes
 
 /// An authenticated connection, as the session's thread sees it.
 package protocol WireStream: AnyObject {

@@ -1,5 +1,6 @@
 import FSEncoding
-import FSSQL
+import FSSQLCatalog
+import FSSQLTypes
 
 /// What a client has asked for when it connected.
 package struct StartupRequest: Sendable {

@@ -1,5 +1,5 @@
 import FSEncoding
-import FSSQL
+import FSSQLTypes
 
 /// Reads the fields of one message from a client. All methods throw 08P01 if the message is malformed.
 struct MessageReader {

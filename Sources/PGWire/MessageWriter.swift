@@ -1,5 +1,7 @@
 import FSEncoding
 import FSSQL
+import FSSQLPlanner
+import FSSQLTypes
 
 /// Encodes messages to a client.
 package struct MessageWriter {

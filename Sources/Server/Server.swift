@@ -62,7 +62,7 @@ import FSJournal
 import FSNode
 import FSPrimitives
 import FSRing
-import FSSQL
+import FSSQLCatalog
 import FSSchema
 import FSStore
 import FSTransport

@@ -1,7 +1,9 @@
 import FSEncoding
 import Testing
 
-@testable import FSSQL
+@testable import FSSQLCatalog
+@testable import FSSQLSession
+@testable import FSSQLTypes
 @testable import TestSQL
 
 @Suite struct AccessTests {

@@ -1,7 +1,7 @@
 // The behaviours of the executor that scripts cannot express: COPY, portals, and limits that PostgreSQL does not have.
 
 import FSPGWire
-import FSSQL
+import FSSQLTypes
 import Testing
 
 @testable import TestSQL

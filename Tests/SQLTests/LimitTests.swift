@@ -1,6 +1,6 @@
 import Testing
 
-@testable import FSSQL
+@testable import FSSQLTypes
 @testable import TestSQL
 
 @Suite struct LimitTests {

@@ -1,7 +1,7 @@
 import FSPrimitives
 import Testing
 
-@testable import FSSQL
+@testable import FSSQLSession
 @testable import TestSQL
 
 @Suite struct NormalizerTests {

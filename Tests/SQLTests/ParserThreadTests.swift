@@ -1,7 +1,7 @@
 import Glibc
 import Testing
 
-@testable import FSSQL
+@testable import FSSQLSyntax
 
 @Suite struct ParserThreadTests {
   @Test func threadsThatParseDoNotUseUpThreadSpecificKeys() throws {

@@ -1,4 +1,4 @@
-import FSSQL
+import FSSQLTypes
 import FSSchema
 import Foundation
 import Testing

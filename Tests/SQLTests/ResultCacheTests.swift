@@ -1,4 +1,4 @@
-import FSSQL
+import FSSQLTypes
 import Testing
 
 @testable import TestSQL

@@ -1,5 +1,5 @@
 import FSPrimitives
-import FSSQL
+import FSSQLSession
 import Foundation
 import Testing
 

@@ -1,7 +1,10 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
-import FSSQL
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSystemCatalog
+import FSSQLTypes
 import FSSchema
 import FSTables
 
@@ -24,7 +27,8 @@ final class MemoryNode {
     directory = TableDirectory(
       generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? .second : .first)
     engine = SQLEngine(
-      version: "test", budget: StatementBudget(bytes: memoryBytes), resultCacheBytes: 1 << 20, nonce: 1,
+      version: "test", builtIns: SystemCatalog(), budget: StatementBudget(bytes: memoryBytes),
+      resultCacheBytes: 1 << 20, nonce: 1,
       spillDirectory: spillDirectory)
   }
 

@@ -1,6 +1,6 @@
 import FSPGWire
 import FSPrimitives
-import FSSQL
+import FSSQLTypes
 import Foundation
 
 /// A message of PostgreSQL's protocol, in either direction.

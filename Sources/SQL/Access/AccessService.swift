@@ -1,6 +1,9 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
 import FSSchema
 
 /// A call of the HTTP API about the caller, tokens or the audit log.

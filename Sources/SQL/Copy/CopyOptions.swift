@@ -1,3 +1,6 @@
+import FSSQLSyntax
+import FSSQLTypes
+
 /// The options of COPY.
 struct CopyOptions {
   enum Format: String { case text, csv, binary }
@@ -52,7 +55,7 @@ struct CopyOptions {
     // FREEZE only tunes PostgreSQL's storage.
     case ("format", _), ("freeze", _): break
     case ("encoding", _):
-      guard Settings.isUTF8(String(utf8: value)) else {
+      guard EncodingName.isUTF8(String(utf8: value)) else {
         throw SQLError.unsupported("an encoding other than UTF8", at: option.location)
       }
     case ("delimiter", .text), ("delimiter", .csv): delimiter = try character()

@@ -1,4 +1,8 @@
 import FSEncoding
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLSession
+import FSSQLTypes
 
 /// Parses the data of COPY FROM into batches. The chunks from the client need not end with rows.
 final class CopyReader {

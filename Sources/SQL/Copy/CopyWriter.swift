@@ -1,4 +1,7 @@
 import FSEncoding
+import FSSQLExecutor
+import FSSQLSession
+import FSSQLTypes
 
 /// Sends the rows of COPY TO.
 struct CopyWriter {

@@ -1,4 +1,6 @@
 import FSEncoding
+import FSSQLSyntax
+import FSSQLTypes
 import FSSchema
 
 /// Translates the bodies of `POST /v1/tables` and `PATCH /v1/tables/{table}` into SQL (Docs/API.md, section 2).
@@ -113,7 +115,7 @@ struct DefinitionStatements {
     case "add_check":
       return alter + "ADD CONSTRAINT \(try change.identifier()) CHECK \(try expression(change.text("condition") ?? ""))"
     case "add_foreign_key":
-      let actions = [ForeignKeyDescriptor.Action.noAction, .restrict, .cascade, .setNull, .setDefault].map(\.sql)
+      let actions = [ForeignKeyAction.noAction, .restrict, .cascade, .setNull, .setDefault].map(\.sql)
       let action = try change.text("on_delete")?.uppercased() ?? actions[0]
       guard actions.contains(action) else {
         throw invalid("on_delete must be one of: \(actions.joined(separator: ", ").lowercased()).")

@@ -1,5 +1,7 @@
 import FSAPI
 import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
 import FSSchema
 import FSTables
 

@@ -1,5 +1,7 @@
 import FSAPI
 import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
 import FSSchema
 import FSTables
 
@@ -104,7 +106,8 @@ struct FeedOpener {
 
   /// Returns the first table with this name that was dropped, truncated or rewritten after a cursor. Throws `cursor-too-old`
   /// if a table has got or lost the name by a renaming since then.
-  private func firstRetired(_ name: String, after cursor: Timestamp, _ transaction: Transaction) throws -> RetiredTable?
+  private func firstRetired(_ name: String, after cursor: Timestamp, _ transaction: SQLTransaction) throws
+    -> RetiredTable?
   {
     guard let catalog = CatalogTable(call.database, in: session.engine.directory) else { return nil }
     let renamings = [name, ""].map { catalog.key(.renamed(schema: call.schemaName, table: $0)) }
@@ -127,7 +130,7 @@ struct FeedOpener {
   }
 
   /// Returns the timestamp at which a table got its storage, unless that is native or retired.
-  private func claimTime(of table: TableDescriptor, _ transaction: Transaction) throws -> Timestamp? {
+  private func claimTime(of table: TableDescriptor, _ transaction: SQLTransaction) throws -> Timestamp? {
     guard table.native == nil, let id = StorageName.parse(table.storage)?.id else { return nil }
     return try transaction.storage.inspect([transaction.catalogTable().key(.claim(id))], .snapshot)[0].version
   }
@@ -141,7 +144,7 @@ struct FeedOpener {
     guard let subscription = retention.subscriptions.first(where: { Name($0.name) == Name(name) && !$0.isTemporary })
     else { throw Problem.subscriptionNotFound(name) }
     guard let id = subscription.table else { return try access.authorize(nil) }
-    let stored = try session.storedTable(id)
+    let stored = try FeedOpener.storedTable(id, session)
     guard forSnapshot, let successor = try successor(of: stored, retention) else { return try access.authorize(stored) }
     try access.authorize(successor)
     try session.access.require("must be owner of subscription \(name) to start it again") {
@@ -180,7 +183,7 @@ struct FeedOpener {
   }
 }
 
-extension Catalog {
+extension CatalogSnapshot {
   fileprivate func table(_ name: String, in schemaName: String) -> TableDescriptor? {
     guard let schema = schema(named: schemaName), case .table(let table)? = relation(named: name, in: schema.oid) else {
       return nil
@@ -189,15 +192,15 @@ extension Catalog {
   }
 }
 
-extension SessionState {
+extension FeedOpener {
   /// Returns the stored table of a feed, which may have been dropped. Throws `cursor-too-old` once it has been removed.
-  func storedTable(_ id: TableID) throws -> Table {
+  static func storedTable(_ id: TableID, _ session: SessionState) throws -> Table {
     func find() -> Table? {
-      let directory = engine.directory
+      let directory = session.engine.directory
       return directory.tables.first { $0.id == id } ?? directory.retained.first { $0.id == id }
     }
     if let table = find() { return table }
-    try perform(.refreshDirectory)
+    try session.perform(.refreshDirectory)
     guard let table = find() else { throw Problem.droppedChangesAreGone }
     return table
   }

@@ -1,5 +1,8 @@
 import FSAPI
 import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
 import FSSchema
 import FSTables
 
@@ -67,7 +70,7 @@ final class FeedSources {
   init(_ call: RowCall) { self.call = call }
 
   /// Runs `body` in a transaction with the current catalog of a database.
-  func reading<Result>(_ database: DatabaseDescriptor, _ body: (Transaction) throws -> Result) throws -> Result {
+  func reading<Result>(_ database: DatabaseDescriptor, _ body: (SQLTransaction) throws -> Result) throws -> Result {
     try session.inOwnTransaction(on: database, evenIfDropped: true) { try body(session.transaction) }
   }
 
@@ -116,7 +119,7 @@ final class FeedSources {
     return source
   }
 
-  private func retiredSource(_ storage: String, id: OID, _ transaction: Transaction) throws -> FeedSource? {
+  private func retiredSource(_ storage: String, id: OID, _ transaction: SQLTransaction) throws -> FeedSource? {
     let state = try transaction.storage.inspect([transaction.catalogTable().key(.retired(id))], .snapshot)[0]
     guard let row = state.row, let retiredAt = state.version else { return nil }
     let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row)))

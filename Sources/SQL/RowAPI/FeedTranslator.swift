@@ -1,5 +1,8 @@
 import FSAPI
 import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSystemCatalog
 import FSSchema
 import FSTables
 
@@ -28,7 +31,9 @@ final class FeedTranslator {
       case .next: try call.passToNode(.feed(feed))
       case .resubscribe, .listSubscriptions: preconditionFailure("the node serves these calls itself")
       }
-    if case .open = feed, let table = reply.page?.cursor.table { try checkNotReplaced(session.storedTable(table)) }
+    if case .open = feed, let table = reply.page?.cursor.table {
+      try checkNotReplaced(FeedOpener.storedTable(table, session))
+    }
     if let page = reply.page { reply.page = try translate(page) }
     return reply
   }
@@ -41,7 +46,7 @@ final class FeedTranslator {
   }
 
   private func translate(_ page: FeedPage) throws -> FeedPage {
-    let followed = try page.cursor.table.map(session.storedTable)
+    let followed = try page.cursor.table.map { try FeedOpener.storedTable($0, session) }
     var seen: Set<TableID> = []
     let tables = page.events.compactMap(\.tableWithRow).filter { seen.insert($0.id).inserted }
     // The page may have changes that are later than a revocation, so it is checked once it has been read.

@@ -1,4 +1,6 @@
 import FSAPI
+import FSSQLExecutor
+import FSSQLTypes
 import FSSchema
 
 /// The error of one operation of a batch.

@@ -1,6 +1,10 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLSession
+import FSSQLTypes
 import FSSchema
 import FSTables
 
@@ -23,7 +27,7 @@ struct RowReads {
   }
 
   private let call: RowCall
-  private var transaction: Transaction { call.session.transaction }
+  private var transaction: SQLTransaction { call.session.transaction }
   private var bytesMax: Int { call.request.responseBytesMax }
 
   init(_ call: RowCall) { self.call = call }
@@ -174,7 +178,7 @@ struct RowReads {
     let index = try scan.index.flatMap { try secondaryIndex($0, of: table.descriptor) }
     let layout = try transaction.layout(of: table.descriptor, index: index)
     let types = try index.map {
-      try SystemView(session: call.session, names: call.session.cachedNames).keys(
+      try call.session.statement.definitionPrinter.keys(
         of: $0, in: table.descriptor, isPretty: false
       ).map(\.type)
     }

@@ -1,5 +1,8 @@
 import FSAPI
 import FSEncoding
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
 import FSSchema
 import FSTables
 
@@ -12,7 +15,7 @@ final class RowTables {
 
   init(_ session: SessionState) { self.session = session }
 
-  func table(for descriptor: TableDescriptor, in current: Catalog) throws -> RowTable {
+  func table(for descriptor: TableDescriptor, in current: CatalogSnapshot) throws -> RowTable {
     if catalog !== current.stored || tables.count >= 1_000 { (catalog, tables) = (current.stored, [:]) }
     guard descriptor.native == nil else { return try RowTable(descriptor, session) }
     let table = try tables[descriptor.oid] ?? RowTable(descriptor, session)

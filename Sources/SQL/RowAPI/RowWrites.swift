@@ -1,6 +1,11 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
+import FSSQLDefinitions
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLTypes
 import FSSchema
 import FSTables
 
@@ -93,7 +98,7 @@ struct RowWrites {
     return writer.bytes.withBytes { stableHash($0) }
   }
 
-  private func finish(_ result: CommandResult, _ write: IdempotentWrite?, _ transaction: Transaction) throws
+  private func finish(_ result: CommandResult, _ write: IdempotentWrite?, _ transaction: SQLTransaction) throws
     -> CommandResult
   {
     var recorded = result
@@ -111,7 +116,7 @@ struct RowWrites {
   // MARK: - Parsing
 
   /// Locks the definitions of the tables, and parses the operations with them. `anchor` gets the key of the first row.
-  private func lockTables(_ transaction: Transaction, anchor: ([UInt8]) -> Void) throws -> [Step] {
+  private func lockTables(_ transaction: SQLTransaction, anchor: ([UInt8]) -> Void) throws -> [Step] {
     let names = Set(items.map(\.table)).sorted()
     let authorized = call.catalog.stored
     try call.authorizeRows()
@@ -189,8 +194,8 @@ struct RowWrites {
   /// Returns the outcomes up to the first failure, in which case nothing is written.
   /// Calls `progress` with the step that it is about to process, or with nil for work that concerns them all.
   private func apply(_ steps: [Step], progress: (Step?) -> Void) throws -> [RowOutcome] {
-    let (table, context) = (steps[0].table.descriptor, ExecutionContext(session, parameters: []))
-    let (binder, evaluator) = (Binder(session, names: session.cachedNames), Evaluator(context))
+    let (table, context) = (steps[0].table.descriptor, ExecutionContext(session.statement, parameters: []))
+    let (binder, evaluator) = (Binder(session.statement, names: session.cachedNames), Evaluator(context))
     let rules = try binder.rules(for: table)
     let (writer, checker) = (try TableWriter(rules, context), ConstraintChecker(rules, evaluator))
     let needsVersions = steps.contains { $0.item.condition != .none || $0.item.kind == .check }

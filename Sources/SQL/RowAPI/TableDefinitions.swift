@@ -1,5 +1,11 @@
 import FSAPI
 import FSEncoding
+import FSSQLCatalog
+import FSSQLDefinitions
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLSystemCatalog
+import FSSQLTypes
 import FSSchema
 import FSTables
 
@@ -43,7 +49,7 @@ struct TableDefinitions {
     let schema = try session.cachedNames.creationSchema(for: Syntax.Name(schema: call.schemaName, name: name))
     try session.access.require(anyOf: .create, on: session.securable(schema))
     try session.access.require("must be superuser to create a table whose name FileStore uses") {
-      $0.isSuperuser || !StorageName.isStored(name) && name != StorageSweeper.restoreMarker
+      $0.isSuperuser || !StorageName.isStored(name) && name != StorageName.restoreMarker
     }
     guard call.find(name) == nil else { return }
     try recording("CREATE TABLE", name) { try ObjectAccess(session).dropped(Securable(nativeTable: name)) }
@@ -65,7 +71,7 @@ struct TableDefinitions {
       // The node can drop a table of the row API by itself, unless there are privileges to check and to remove.
       let isUnrestricted = try session.access.isAdministrator && session.access.currentPolicy().version == nil
       let table = try isUnrestricted ? table(name) : call.find(name) ?? table(name)
-      try session.freeingSpace {
+      try session.statement.freeingSpace {
         try recording("DROP TABLE", name) { try execute(["DROP TABLE \(qualified(table.name))"]) }
       }
       return Reply(outcome: .done)
@@ -154,11 +160,13 @@ struct TableDefinitions {
       return object([
         "name": .string(column.name), "type": .string(type.name), "nullable": column.isNotNull ? nil : .bool(true),
         "sql_type": .string(column.type.displayName(modifier: column.modifier)),
-        "sql_default": column.defaultValue.map { .string((try? view?.display($0, in: nil, isPretty: true)) ?? "") },
+        "sql_default": column.defaultValue.map {
+          .string((try? view?.printer.display($0, in: nil, isPretty: true)) ?? "")
+        },
       ])
     }
     let indexes = table.indexes.compactMap { index in
-      (try? view?.keys(of: index, in: table, isPretty: true)).map { keys in
+      (try? view?.printer.keys(of: index, in: table, isPretty: true)).map { keys in
         let columns = zip(index.columns, keys).map { JSONValue.string($0.id == 0 ? $1.text : table.column($0.id).name) }
         return object([
           "name": .string(index.name), "columns": .array(columns), "unique": .bool(index.isUnique),

@@ -1,5 +1,8 @@
 import FSAPI
 import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLSession
 import FSSchema
 import FSTables
 
@@ -28,7 +31,7 @@ package final class TableService {
     session.sequences.forgetLatest()
     session.startStatementTimer(timeout: request.timeout)
     defer {
-      session.stopStatementTimer()
+      session.timer.stop()
       session.notices = []
     }
     do {
@@ -91,7 +94,7 @@ struct RowCall {
   var schemaName: String { request.scope.schema ?? SchemaDescriptor.standard.name }
   /// Whether the scope has the tables that were created through the row API.
   var hasNativeTables: Bool { database == .standard && schemaName == SchemaDescriptor.standard.name }
-  var catalog: Catalog { session.transaction.catalog }
+  var catalog: CatalogSnapshot { session.transaction.catalog }
 
   func passToNode(_ operation: Operation) throws -> Reply {
     guard case .reply(let reply) = try session.perform(.perform(operation)) else {
@@ -103,14 +106,14 @@ struct RowCall {
   /// Runs `body` in a transaction with a current catalog, which `body` commits if it writes. Unless the transaction is part of the
   /// client's, it is repeated after a conflict.
   func transaction<Result>(
-    _ isolation: Isolation = .readCommitted, at snapshot: Timestamp? = nil, _ body: (Transaction) throws -> Result
+    _ isolation: Isolation = .readCommitted, at snapshot: Timestamp? = nil, _ body: (SQLTransaction) throws -> Result
   )
     throws -> Result
   {
     let (start, outer) = (session.host.now, request.transaction)
     var isDirectoryCurrent = false
     while true {
-      let transaction = Transaction(
+      let transaction = SQLTransaction(
         session, database: database, isolation: outer?.isolation ?? isolation, within: outer?.id)
       session.currentTransaction = transaction
       defer { session.currentTransaction = nil }
@@ -145,7 +148,7 @@ struct RowCall {
   /// Throws `table-not-found`.
   func table(_ name: String) throws -> RowTable {
     guard let table = find(name) else {
-      if request.transaction != nil { try session.transaction.checkForMissedConversion(session) }
+      if request.transaction != nil { try session.transaction.checkForMissedConversion() }
       throw Rejection(
         .tableNotFound, "There is no table \(name) in schema \(schemaName). GET /v1/tables lists the tables.",
         table: name)

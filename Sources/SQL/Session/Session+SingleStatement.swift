@@ -1,3 +1,6 @@
+import FSSQLPlanner
+import FSSQLTypes
+
 /// A parameter from a client that does not know its type, which is inferred from the statement.
 package enum UntypedParameter: Equatable, Sendable {
   case null

@@ -1,22 +1,20 @@
 import FSAPI
 import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLTypes
 
 /// One client's session. Its methods correspond to the messages of PostgreSQL's protocol, and must be called on one thread with
 /// a stack of `SQLLimits.stackBytes`.
 ///
 /// After a method has thrown, the caller reports the error that `abort` returns.
 package final class Session {
-  package enum Status: Sendable {
-    case idle
-    case inBlock
-    /// A statement in the transaction block has failed.
-    case failed
-  }
-
   private let state: SessionState
   private unowned let client: any SessionClient
   private let blocks: TransactionBlocks
-  private let runner: StatementRunner
+  private let dispatcher: StatementDispatcher
   private let tracker: StatementTracker
   /// The empty name is the unnamed portal. Iterated only in sorted order.
   private var portals: [String: Portal] = [:]
@@ -36,7 +34,7 @@ package final class Session {
     let state = SessionState(engine: engine, host: host, user: user, processID: processID)
     (self.state, self.client, blocks) = (state, client, TransactionBlocks(state))
     state.credential = credential
-    runner = StatementRunner(state, blocks: blocks, client: client)
+    dispatcher = StatementDispatcher(state, blocks: blocks, client: client)
     tracker = StatementTracker(state, blocks: blocks)
     defer { tracker.noteIdle() }
     for (name, value) in parameters { try state.initialSettings.set(name, to: value) }
@@ -66,7 +64,7 @@ package final class Session {
     }
   }
 
-  package var status: Status { blocks.status }
+  package var status: BlockStatus { blocks.status }
 
   /// The time by which a client that is idle from now on must send its next message, or nil if there is no limit.
   package var idleDeadline: Instant? {
@@ -104,7 +102,7 @@ package final class Session {
 
   /// Handles an error: fails the transaction block, or rolls back an implicit transaction.
   package func abort(because error: any Error) -> SQLError {
-    state.stopStatementTimer()
+    state.timer.stop()
     state.host.clearCancellation()
     portals = [:]
     state.cursors.closeUnfinished()
@@ -120,7 +118,7 @@ package final class Session {
   package func close() {
     (portals, recentQueries) = ([:], [])
     blocks.rollBack()
-    (runner.statements, state.internalStatements) = ([:], [:])
+    (dispatcher.statements, state.internalStatements) = ([:], [:])
     try? state.cursors.close(nil)
     state.advisoryLocks.releaseAll()
   }
@@ -136,7 +134,7 @@ package final class Session {
   /// Runs the statements in a text as one transaction, unless they say otherwise.
   package func query(_ text: [UInt8]) throws {
     state.host.clearCancellation()
-    (runner.statements[""], portals[""]) = (nil, nil)
+    (dispatcher.statements[""], portals[""]) = (nil, nil)
     let statements =
       try recentQueries.first { $0.text == text }.map { [$0.statement] } ?? PreparedStatement.parse(text, state)
     if statements.count == 1, text.count <= 512, !recentQueries.contains(where: { $0.statement === statements[0] }) {
@@ -147,7 +145,7 @@ package final class Session {
       blocks.isInMultipleStatements = statements.count > 1
       defer { blocks.isInMultipleStatements = false }
       let portal = try Portal(statement, parameters: [], formats: [], state)
-      _ = try tracker.track(portal) { try run(portal, rowsMax: .max, announcesColumns: true, commits: isLast) }
+      _ = try execute(portal, rowsMax: .max, announcesColumns: true, commits: isLast)
     }
   }
 
@@ -155,26 +153,29 @@ package final class Session {
 
   /// A parameter type of 0 is inferred.
   package func parse(name: String, text: [UInt8], parameterTypes: [OID]) throws {
-    if name.isEmpty { runner.statements[name] = nil }
+    if name.isEmpty { dispatcher.statements[name] = nil }
     let statements = try PreparedStatement.parse(text, state)
     guard statements.count == 1 else {
       throw SQLError(.syntaxError, "cannot insert multiple commands into a prepared statement")
     }
     try blocks.checkUsable(for: statements[0].syntax)
     let types = try parameterTypes.map { oid in
-      guard let type = try oid == 0 ? .unknown : SQLType(oid: oid) ?? runner.userType(oid), !type.isPolymorphic else {
+      guard let type = try oid == 0 ? .unknown : SQLType(oid: oid) ?? dispatcher.userType(oid), !type.isPolymorphic
+      else {
         throw SQLError.unsupported("a parameter of the type with OID \(oid)")
       }
       return type
     }
-    try working(on: statements[0]) { try runner.prepare(statements[0], as: name, parameterTypes: types) }
+    try state.statements.run {
+      try working(on: statements[0]) { try dispatcher.prepare(statements[0], as: name, parameterTypes: types) }
+    }
   }
 
   /// The formats say which values are binary.
   package func bind(
     portal name: String, statement statementName: String, formats: [Bool], values: [[UInt8]?], resultFormats: [Bool]
   ) throws {
-    let statement = try runner.statement(named: statementName)
+    let statement = try dispatcher.statement(named: statementName)
     let (types, columnCount) = (statement.parameterTypes ?? [], statement.description??.count ?? 0)
     guard values.count == types.count, formats.count <= 1 || formats.count == values.count else {
       throw SQLError(
@@ -192,7 +193,7 @@ package final class Session {
       throw SQLError(.duplicateCursor, "cursor \"\(name)\" already exists")
     }
     state.startStatementTimer()
-    defer { state.stopStatementTimer() }
+    defer { state.timer.stop() }
     let parameters = try values.enumerated().map { position, bytes -> Datum in
       guard let bytes else { return .null }
       try SQLLimits.checkLength(bytes.count)
@@ -205,7 +206,7 @@ package final class Session {
 
   /// The columns are nil if the statement returns no rows.
   package func describe(statement name: String) throws -> (parameters: [SQLType], columns: [ResultColumn]?) {
-    let statement = try runner.statement(named: name)
+    let statement = try dispatcher.statement(named: name)
     return (statement.parameterTypes ?? [], statement.description ?? nil)
   }
 
@@ -218,11 +219,10 @@ package final class Session {
   /// Runs a portal until it has sent `rowsMax` rows. Returns false if it is suspended. `commits` says that `sync` follows, so that
   /// a statement outside a transaction block can commit at once, and be retried if that fails.
   package func execute(portal name: String, rowsMax: Int, commits: Bool) throws -> Bool {
-    let portal = try portal(named: name)
-    return try tracker.track(portal) { try run(portal, rowsMax: rowsMax, announcesColumns: false, commits: commits) }
+    try execute(portal(named: name), rowsMax: rowsMax, announcesColumns: false, commits: commits)
   }
 
-  package func close(statement name: String) { runner.statements[name] = nil }
+  package func close(statement name: String) { dispatcher.statements[name] = nil }
   package func close(portal name: String) {
     if portals.removeValue(forKey: name) == nil { try? state.cursors.close(name) }
   }
@@ -241,13 +241,22 @@ package final class Session {
 
   // MARK: - Execution
 
+  /// Runs a portal in a context of its own, and records the execution. Returns false if the portal is suspended.
+  private func execute(_ portal: Portal, rowsMax: Int, announcesColumns: Bool, commits: Bool) throws -> Bool {
+    try state.statements.run {
+      try tracker.track(portal) {
+        try run(portal, rowsMax: rowsMax, announcesColumns: announcesColumns, commits: commits)
+      }
+    }
+  }
+
   /// Runs the work of one statement under its timeout. Suspended portals are completed first, because the statement may take a new
   /// snapshot or write rows that they must not see.
   private func working<Result>(on statement: PreparedStatement, resuming: Portal? = nil, _ body: () throws -> Result)
     throws -> Result
   {
     state.startStatementTimer()
-    defer { state.stopStatementTimer() }
+    defer { state.timer.stop() }
     defer { StackGuard.releaseUnusedPages() }
     do {
       for (_, portal) in portals.count > 1 ? portals.sorted(by: { $0.key < $1.key }) : Array(portals)
@@ -272,7 +281,7 @@ package final class Session {
     return try working(on: portal.statement, resuming: portal) {
       var result: StatementResult
       switch portal.state {
-      case .ready: result = try runner.start(portal, rowsWanted: min(rowsMax, Batch.sizeMax), commits: commits)
+      case .ready: result = try dispatcher.start(portal, rowsWanted: min(rowsMax, Batch.sizeMax), commits: commits)
       case .running(let suspended): result = suspended
       case .finished(let tag):
         guard let tag else { throw SQLError(.objectNotInPrerequisiteState, "the portal cannot be run again") }
@@ -297,7 +306,7 @@ package final class Session {
           sent += batch.count
         }
       }
-      state.counters.rows += sent
+      state.statement.counters.rows += sent
       guard sent < rowsMax else {
         try result.chargeRetention(state)
         portal.state = .running(result)

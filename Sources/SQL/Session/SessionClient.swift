@@ -1,3 +1,7 @@
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLTypes
+
 /// Receives the results of statements, and provides the data of COPY. Methods may block, and throw if the client is gone.
 package protocol SessionClient: AnyObject {
   /// Announces a result of a simple query.

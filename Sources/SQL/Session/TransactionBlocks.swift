@@ -1,9 +1,13 @@
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
 /// Tracks whether a session is in a transaction block, and runs BEGIN, COMMIT, ROLLBACK and the statements about savepoints.
 ///
 /// Outside a block, statements run in an implicit transaction that ends with the query or with Sync.
 final class TransactionBlocks {
   private let session: SessionState
-  private(set) var status = Session.Status.idle
+  private(set) var status = BlockStatus.idle
   /// Whether the current statement is one of several in a simple query.
   var isInMultipleStatements = false
   /// The number of transactions that have ended.
@@ -64,7 +68,8 @@ final class TransactionBlocks {
       if status != .idle {
         session.notify("there is already a transaction in progress", .activeTransaction, severity: .warning)
       }
-      (status, _) = (.inBlock, session.transaction)
+      status = .inBlock
+      session.openTransaction()
       for (name, value) in settings { try session.set(name, to: value, isLocal: true) }
       return tag
     case .configure(let settings, let isForSession):

@@ -8,7 +8,8 @@
 import FSAPI
 import FSNode
 import FSPrimitives
-import FSSQL
+import FSSQLCatalog
+import FSSQLSession
 import FSSchema
 import FSTables
 import FSTransport

@@ -1,5 +1,5 @@
 import FSAPI
-import FSSQL
+import FSSQLCatalog
 import FSTables
 
 /// What a request requires of its user. The switches have no default, so a new route or operation does not compile without

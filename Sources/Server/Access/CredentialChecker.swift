@@ -1,7 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
-import FSSQL
+import FSSQLTypes
 import FSTransport
 
 /// Checks the credentials of a request or a session against the CA and the access policy, and tells who its user is.

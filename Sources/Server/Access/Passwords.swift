@@ -1,6 +1,6 @@
 import FSPrimitives
 import FSRing
-import FSSQL
+import FSSQLCatalog
 import FSTransport
 
 /// Checks passwords against the policy, and throttles failures. Hashing runs on other threads.

@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQL
+import FSSQLSession
 import FSSchema
 
 /// The access policy of the node's thread. It is read again on another thread when a request needs that, so an idle node does

@@ -1,7 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
-import FSSQL
+import FSSQLTypes
 import FSTables
 import FSTransport
 

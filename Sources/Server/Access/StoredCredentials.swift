@@ -1,7 +1,7 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
-import FSSQL
+import FSSQLCatalog
 import FSTransport
 
 /// Checks the credentials that the access policy holds: passwords, and the tokens that the cluster has issued.

@@ -1,4 +1,4 @@
-import FSSQL
+import FSSQLSession
 import Glibc
 import Synchronization
 

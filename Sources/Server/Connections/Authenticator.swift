@@ -1,7 +1,8 @@
 import FSAPI
 import FSNode
 import FSPrimitives
-import FSSQL
+import FSSQLCatalog
+import FSSQLSession
 import FSTransport
 import Glibc
 

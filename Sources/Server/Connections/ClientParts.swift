@@ -1,6 +1,6 @@
 import FSNode
 import FSRing
-import FSSQL
+import FSSQLSession
 import FSTransport
 import Logging
 

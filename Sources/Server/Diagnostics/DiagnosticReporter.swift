@@ -1,7 +1,7 @@
 import FSAPI
 import FSEncoding
 import FSNode
-import FSSQL
+import FSSQLTypes
 import Logging
 
 /// Produces the reports that other nodes and SQL's monitoring views request from this node, and logs slow statements.

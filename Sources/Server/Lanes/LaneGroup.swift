@@ -9,7 +9,7 @@
 import FSPrimitives
 import FSRaft
 import FSRing
-import FSSQL
+import FSSQLTypes
 import Synchronization
 
 /// What the lanes of one node share: their mailboxes, and the state that belongs to the whole process.

@@ -1,7 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
-import FSSQL
+import FSSQLTypes
 import FSTables
 
 /// The metrics of a lane's requests, transactions and replicas, and of the link to another datacenter.

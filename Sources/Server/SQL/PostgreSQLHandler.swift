@@ -2,7 +2,8 @@ import FSAPI
 import FSPGWire
 import FSPrimitives
 import FSRing
-import FSSQL
+import FSSQLCatalog
+import FSSQLTypes
 import FSTransport
 
 /// The state of a connection that speaks PostgreSQL's protocol.

@@ -1,5 +1,9 @@
 import FSEncoding
 import FSSQL
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLTypes
 import FSSchema
 
 /// Runs an `SQLRequest` on a session's thread, and encodes its result.

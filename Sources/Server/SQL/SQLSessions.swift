@@ -5,6 +5,8 @@ import FSPGWire
 import FSPrimitives
 import FSRing
 import FSSQL
+import FSSQLSession
+import FSSQLSystemCatalog
 
 /// The threads of this lane's SQL sessions. It passes their requests to the node and the replies back, and runs the sweeper.
 ///
@@ -72,7 +74,7 @@ final class SQLSessions {
     firstProcessID =
       Int32(node.host.rawValue % 2_000) * Self.processIDsPerNode + Int32(node.lane.index) * processIDCount
     engine = SQLEngine(
-      version: Boot.version, budget: shared.statementBudget,
+      version: Boot.version, builtIns: SystemCatalog(), budget: shared.statementBudget,
       resultCacheBytes: shared.resultCacheBytes / limits.laneCount,
       nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory, audit: audit, monitor: shared.monitor,
       autoAnalyze: shared.autoAnalyze)

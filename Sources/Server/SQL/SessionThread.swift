@@ -3,7 +3,8 @@ import FSNode
 import FSPGWire
 import FSPrimitives
 import FSRing
-import FSSQL
+import FSSQLSession
+import FSSQLTypes
 import Synchronization
 
 /// The meeting point of one SQL session's thread and the node's thread.

@@ -1,4 +1,5 @@
-import FSSQL
+import FSSQLSession
+import FSSQLTypes
 
 /// What the sessions of all lanes share. The threads of the sessions use it too.
 package final class SharedSessionState: Sendable {

@@ -1,6 +1,6 @@
 import FSAPI
 import FSPrimitives
-import FSSQL
+import FSSQLTypes
 import FSTransport
 
 /// The state of one statement's response.

@@ -1,7 +1,8 @@
 import FSAPI
 import FSPrimitives
 import FSRing
-import FSSQL
+import FSSQLSession
+import FSSQLTypes
 
 /// Records the spans of one SQL session. Only the session's thread uses it.
 final class SessionTracer: StatementTracer {

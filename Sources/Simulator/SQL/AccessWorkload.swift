@@ -2,6 +2,8 @@ import FSAPI
 import FSEncoding
 import FSPrimitives
 import FSSQL
+import FSSQLSession
+import FSSQLTypes
 
 /// What the clients of one cluster, or of two linked ones, know about their changes of roles.
 final class AccessLog {

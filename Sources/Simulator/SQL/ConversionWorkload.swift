@@ -1,7 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
-import FSSQL
+import FSSQLTypes
 
 /// What the clients know about the tables that they convert. Only the last table is still written through the row API.
 final class ConversionLog {

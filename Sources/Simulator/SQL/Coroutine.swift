@@ -1,5 +1,5 @@
 import FSRing
-import FSSQL
+import FSSQLTypes
 
 /// Runs blocking code within the simulation. The code has a thread, but only one thread runs at any time, so a run remains
 /// deterministic.

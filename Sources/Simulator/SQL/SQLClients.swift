@@ -3,6 +3,10 @@ import FSEncoding
 import FSNode
 import FSPrimitives
 import FSSQL
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSystemCatalog
+import FSSQLTypes
 import FSTables
 
 /// The clients that run SQL, and the storage sweeper. This file schedules them; `SQLWorkload` has the statements and the checks.
@@ -181,7 +185,7 @@ final class SQLClients: ScriptedClient {
     let machine = world.machines[anyNode()]
     if engines[machine.index]?.generation != machine.generation {
       let engine = SQLEngine(
-        version: "0", budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 1 << 20,
+        version: "0", builtIns: SystemCatalog(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 1 << 20,
         nonce: UInt32(truncatingIfNeeded: random.next())
       )
       engines[machine.index] = (machine.generation, engine)

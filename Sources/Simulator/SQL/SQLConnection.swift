@@ -2,6 +2,10 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSQL
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLTypes
 
 /// A real SQL session on one process of a simulated machine. Its methods are called by a coroutine.
 ///

@@ -1,6 +1,6 @@
 import FSNode
 import FSPrimitives
-import FSSQL
+import FSSQLTypes
 
 /// What the SQL clients of one cluster, or of two linked ones, know together.
 final class TransferLog {

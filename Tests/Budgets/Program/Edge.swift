@@ -1,7 +1,7 @@
 import FSNode
 import FSPrimitives
 import FSRing
-import FSSQL
+import FSSQLSession
 import FSServer
 import FSTransport
 import Logging

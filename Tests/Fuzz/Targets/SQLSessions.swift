@@ -1,6 +1,6 @@
 import FSPGWire
 import FSPrimitives
-import FSSQL
+import FSSQLTypes
 import FSSchema
 
 @testable import FSTables

@@ -1,0 +1,41 @@
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLDefinitions
+import FSSQLSession
+
+/// A node's background work for SQL: it removes unused storage, and refreshes stale statistics.
+package final class Maintenance {
+  private let sweeper: StorageSweeper
+  private let session: SessionState
+  /// When each table may be analyzed again. Iterated only where the order does not matter.
+  private var restingUntil: [StaleStatistics.Table: Instant] = [:]
+
+  /// A table rests for this long, or for ten times as long as it took to analyze.
+  private static let restTime = Nanoseconds.seconds(30)
+
+  package init(engine: SQLEngine, host: any SessionHost) {
+    (sweeper, session) = (
+      StorageSweeper(engine: engine, host: host),
+      SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    )
+  }
+
+  /// Returns true if there is more to do later.
+  package func run() -> Bool {
+    restingUntil = restingUntil.filter { $0.value > session.host.now }
+    for table in session.engine.staleStatistics.tables where restingUntil[table] == nil {
+      session.engine.staleStatistics.remove(table)
+      let start = session.host.now
+      try? analyze(table)
+      restingUntil[table] = session.host.now + max(Self.restTime, Nanoseconds(10 * (session.host.now - start).rawValue))
+    }
+    let isChained = (try? AuditLog(session).append()) != nil || session.isStandby
+    return sweeper.sweep() || !isChained || !session.engine.staleStatistics.tables.isEmpty
+  }
+
+  /// A table of the row API is analyzed only in a cluster that has a catalog anyway.
+  private func analyze(_ table: StaleStatistics.Table) throws {
+    guard CatalogTable(table.database, in: session.engine.directory) != nil else { return }
+    try session.inOwnTransaction(on: table.database) { try TableAnalyzer(session).analyze(table.oid) }
+  }
+}

@@ -1,0 +1,396 @@
+import FSAPI
+import FSSQLDefinitions
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLSystemCatalog
+import FSSQLTypes
+import FSTables
+
+/// Starts statements of every kind, and holds a session's prepared statements.
+final class StatementDispatcher {
+  private let session: SessionState
+  private let blocks: TransactionBlocks
+  private unowned let client: any SessionClient
+  /// The empty name is the unnamed statement. Never iterated.
+  var statements: [String: PreparedStatement] = [:]
+
+  init(_ session: SessionState, blocks: TransactionBlocks, client: any SessionClient) {
+    (self.session, self.blocks, self.client) = (session, blocks, client)
+  }
+
+  func statement(named name: String) throws -> PreparedStatement {
+    guard let statement = statements[name] else {
+      throw SQLError(
+        .invalidStatementName,
+        name.isEmpty ? "unnamed prepared statement does not exist" : "prepared statement \"\(name)\" does not exist")
+    }
+    return statement
+  }
+
+  /// Returns nil if the catalog has no type with this OID.
+  func userType(_ oid: OID) throws -> SQLType? {
+    try withCatalog(isCounted: false) { try session.names().catalog.type(oid) }
+  }
+
+  /// Determines the types of a statement's parameters and result, and registers it.
+  func prepare(_ statement: PreparedStatement, as name: String, parameterTypes: [SQLType]) throws {
+    guard name.isEmpty || statements[name] == nil else {
+      throw SQLError(.duplicatePreparedStatement, "prepared statement \"\(name)\" already exists")
+    }
+    statement.parameterTypes = parameterTypes
+    func described(_ syntax: Syntax.Statement) throws -> [ResultColumn]? {
+      try withCatalog(isCounted: false) { try statement.plan(syntax, session, isOptimized: false).result }
+    }
+    let columns: [ResultColumn]?
+    switch statement.syntax {
+    case .query, .modification: columns = try statement.syntax.flatMap(described)
+    case .explain(let inner, _):
+      _ = try described(inner)
+      columns = [ResultColumn(name: "QUERY PLAN", type: .text)]
+    case .cursor(.declare(_, let query, _, _, _)):
+      _ = try described(.query(query))
+      columns = nil
+    case .cursor(.fetch(let name, _, returnsRows: true)): columns = session.cursors[name]?.columns
+    case .show(let name): columns = try show(name).columns
+    case .execute(let name, _): columns = statements[name]?.description ?? nil
+    case .unsupported(let error): throw error
+    default: columns = nil
+    }
+    if !name.isEmpty { try statement.chargeRegistration(as: name, columns: columns, session) }
+    (statement.description, statements[name]) = (.some(columns), statement)
+  }
+
+  /// Runs a statement up to its first rows. With `commits`, a statement outside a transaction block is retried after a conflict.
+  func start(_ portal: Portal, rowsWanted: Int, commits: Bool) throws -> StatementResult {
+    let isRetried =
+      commits && blocks.isAlone && session.transaction.isUnused && portal.statement.syntax?.isRetryable == true
+    let start = session.host.now
+    while true {
+      do {
+        let result = try run(portal.statement, portal.parameters, rowsWanted: rowsWanted)
+        if isRetried, result.execution?.isFinished ?? true { try blocks.commit() }
+        return result
+      } catch let error as SQLError where isRetried && error.isTransient {
+        blocks.rollBack()
+        session.notices = []
+        guard try session.pauseBeforeRetry(since: start) else { throw error }
+        session.statement.counters.retries += 1
+        try session.perform(.refreshDirectory)
+      }
+    }
+  }
+
+  /// Begins a statement, and repeats `body` while it finds that it has used an old catalog. Only executed statements are counted.
+  private func withCatalog<Result>(isCounted: Bool = true, _ body: () throws -> Result) throws -> Result {
+    try session.transaction.beginStatement(isCounted: isCounted)
+    for _ in 1..<SQLTransaction.plansMax {
+      do { return try body() } catch is StaleCatalog { try session.transaction.reloadCatalog() }
+    }
+    return try body()
+  }
+
+  private func run(_ statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int) throws -> StatementResult {
+    guard let syntax = statement.syntax else { preconditionFailure("an empty statement is not run") }
+    switch syntax {
+    case .query, .modification:
+      return try withCatalog { try execute(syntax, of: statement, parameters, rowsWanted: rowsWanted) }
+    case .explain(let inner, let options):
+      return try withCatalog { try explain(inner, options, of: statement, parameters) }
+    case .copy(let copy):
+      let count = try self.copy(copy, of: statement)
+      session.statement.counters.rows = count
+      return StatementResult(tag: "COPY \(count)")
+    case .definition(.createDatabase), .definition(.dropDatabase): return try changeDatabases(syntax, of: statement)
+    case .definition(let definition) where definition.isConcurrent:
+      try blocks.requireNoBlock(definition.tag + " CONCURRENTLY")
+      try blocks.commit()
+      try ConcurrentIndexBuild(session, database: session.database).run(
+        definition, text: statement.auditedText(hidesConstants: false))
+      return StatementResult(tag: definition.tag)
+    case .definition(let definition):
+      if case .drop(_, _, _, _, isConcurrent: true) = definition {
+        try blocks.requireNoBlock("DROP INDEX CONCURRENTLY")
+      }
+      return StatementResult(tag: try define(definition, of: statement))
+    case .access(let change):
+      try withCatalog {
+        try AuditLog(session).recording(
+          .privilegeChange, change.tag, statement: statement.auditedText(hidesConstants: false)
+        ) { try change.run(session) }
+      }
+      return StatementResult(tag: change.tag)
+    case .transaction(let control): return StatementResult(tag: try blocks.run(control))
+    case .set(let name, let values, let isLocal, let tag):
+      try set(name, values, isLocal: isLocal)
+      return StatementResult(tag: tag)
+    case .show(let name): return try show(name)
+    case .discard(let target): return try discard(target)
+    case .prepare(let name, let types, let inner):
+      let resolved = try withCatalog(isCounted: false) {
+        try types.map { try Binder(session.statement, names: session.names()).resolve($0).type }
+      }
+      try prepare(statement.inner(inner), as: name, parameterTypes: resolved)
+      return StatementResult(tag: "PREPARE")
+    case .execute(let name, let arguments):
+      let prepared = try self.statement(named: name)
+      guard prepared.syntax?.isRetryable == true, prepared.syntax?.isExecute == false else {
+        throw SQLError.unsupported("EXECUTE of this kind of statement")
+      }
+      let result = try run(prepared, values(of: arguments, for: prepared, named: name), rowsWanted: rowsWanted)
+      try statement.check(result.columns)
+      return result
+    case .deallocate(let name):
+      if let name {
+        (_, statements[name]) = (try self.statement(named: name), nil)
+      } else {
+        statements = statements.filter(\.key.isEmpty)
+      }
+      return StatementResult(tag: name == nil ? "DEALLOCATE ALL" : "DEALLOCATE")
+    case .maintenance(let tag, let tables, let analyzes):
+      // Old versions are removed automatically, so VACUUM has nothing to do.
+      if tag == "VACUUM" { try blocks.requireNoBlock(tag) }
+      try session.perform(.refreshDirectory)
+      try withCatalog {
+        try analyzes
+          ? TableAnalyzer(session).analyze(tables) : tables.forEach { _ = try session.names().relation($0.table) }
+      }
+      return StatementResult(tag: tag)
+    case .cursor(let command): return try run(command, of: statement, parameters)
+    case .setConstraints(let names, let isDeferred):
+      blocks.warnIfNoBlock("SET CONSTRAINTS")
+      try withCatalog { try session.transaction.foreignKeys.setTiming(of: names, isDeferred: isDeferred) }
+      return StatementResult(tag: "SET CONSTRAINTS")
+    case .lock(let tables, let mode, let waits):
+      try blocks.requireTransaction("LOCK TABLE")
+      try withCatalog { try TableLocker(session, mode: mode).lock(tables, waits: waits) }
+      return StatementResult(tag: "LOCK TABLE")
+    case .withoutEffect(let tag): return StatementResult(tag: tag)
+    case .unsupported(let error): throw error
+    }
+  }
+
+  /// Returns the command tag.
+  private func define(_ definition: Syntax.Definition, of statement: PreparedStatement) throws -> String {
+    try session.statement.freeingSpace(if: definition.freesSpace) {
+      try withCatalog {
+        try AuditLog(session).recording(
+          .schemaChange, definition.tag, statement: statement.auditedText(hidesConstants: false)
+        ) { try SchemaEditor(session).run(definition) }
+      }
+    }
+  }
+
+  private func run(_ command: Syntax.CursorCommand, of statement: PreparedStatement, _ parameters: [Datum]) throws
+    -> StatementResult
+  {
+    switch command {
+    case .declare(let name, let query, let scrolling, let isHeld, let isBinary):
+      if !isHeld { try blocks.requireTransaction("DECLARE CURSOR") }
+      try session.cursors.checkIsFree(name)
+      let inner = statement.inner(.query(query))
+      inner.parameterTypes = statement.parameterTypes
+      let result = try withCatalog { try execute(.query(query), of: inner, parameters, rowsWanted: nil) }
+      session.cursors.add(try Cursor(result, scrolling, isHeld: isHeld, isBinary: isBinary, session), as: name)
+      return StatementResult(tag: "DECLARE CURSOR")
+    case .fetch(let name, let movement, let returnsRows):
+      let cursor = try session.cursors.cursor(named: name)
+      if returnsRows { try statement.check(cursor.columns) }
+      var (result, rows, count) = (StatementResult(tag: "FETCH"), try cursor.move(movement), 0)
+      (result.columns, result.fetch, result.countsRows) = (cursor.columns, rows, true)
+      guard !returnsRows else { return result }
+      while let batch = try rows(Batch.sizeMax) { count += batch.count }
+      return StatementResult(tag: "MOVE \(count)")
+    case .close(let name):
+      try session.cursors.close(name)
+      return StatementResult(tag: name == nil ? "CLOSE CURSOR ALL" : "CLOSE CURSOR")
+    }
+  }
+
+  // MARK: - Queries and modifications
+
+  /// `rowsWanted` is nil for a cursor, which takes its snapshot but computes no row yet. Its rows end with the keys that it locks.
+  private func execute(
+    _ syntax: Syntax.Statement, of statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int?
+  ) throws -> StatementResult {
+    var plan = try statement.plan(syntax, session)
+    if rowsWanted == nil {
+      plan.needsSnapshot = true
+      plan.outputs += plan.plan.lockedKeyColumns
+    }
+    try session.access.authorize(plan, of: statement)
+    if plan.readsSystemTables { try session.perform(.refreshDirectory) }
+    try session.transaction.prepare(for: plan)
+    var result: StatementResult
+    do {
+      try statement.check(plan.result)
+      let query = CachedQuery(statement, plan, parameters: parameters, session)
+      if let rows = try query?.find() {
+        session.statement.counters.cacheHits = 1
+        result = StatementResult(tag: plan.verb)
+        (result.columns, result.fetch, result.countsRows) = (plan.result, rows.next, true)
+        return result
+      }
+      let execution = try Execution(plan, parameters: parameters, session.statement)
+      execution.collector = query
+      if plan.result == nil { session.statement.counters.rows = execution.count }
+      result = StatementResult(
+        tag: plan.verb + (plan.verb == "INSERT" ? " 0" : "") + (plan.result == nil ? " \(execution.count)" : ""))
+      (result.columns, result.execution, result.countsRows) = (plan.result, execution, plan.result != nil)
+      if plan.result != nil, let rowsWanted { result.pending = try execution.next(rowsWanted) }
+    } catch let error as SQLError where error.mayStemFromOldCatalog {
+      // A default or a constraint is evaluated before the first request has checked the catalog.
+      try session.transaction.confirmPlan()
+      throw error
+    }
+    try session.transaction.checkPreconditions()
+    if rowsWanted == nil, plan.usesCatalog { try session.transaction.storage.takeSnapshot() }
+    return result
+  }
+
+  private func explain(
+    _ syntax: Syntax.Statement, _ options: [Syntax.Option], of statement: PreparedStatement, _ parameters: [Datum]
+  ) throws
+    -> StatementResult
+  {
+    let options = try ExplainOptions(options)
+    try session.transaction.confirmCatalog()
+    var (plan, profile) = (try statement.plan(syntax, session), Profile?.none)
+    try session.access.authorize(plan, of: statement)
+    if options.analyzes {
+      plan.needsSnapshot = true
+      try session.transaction.prepare(for: plan)
+      profile = try Profile(running: plan, parameters: parameters, session.statement)
+      try session.transaction.checkPreconditions()
+    }
+    let lines = try PlanExplainer.explain(plan, options, profile, session)
+    return StatementResult(tag: "EXPLAIN", columns: ["QUERY PLAN"], rows: lines.map { [$0] })
+  }
+
+  private func values(of arguments: [Syntax.Expression], for statement: PreparedStatement, named name: String) throws
+    -> [Datum]
+  {
+    let (types, binder) = (statement.parameterTypes ?? [], Binder(session.statement, names: session.cachedNames))
+    guard arguments.count == types.count else {
+      throw SQLError(.syntaxError, "wrong number of parameters for prepared statement \"\(name)\"")
+    }
+    return try zip(arguments, types).map { argument, type in
+      let value = try binder.require(binder.bind(argument, in: Scope(), clause: .parameter), toBe: type, in: "EXECUTE")
+      return try Evaluator(ExecutionContext(session.statement, parameters: [])).value(of: value)
+    }
+  }
+
+  /// Returns the number of rows.
+  private func copy(_ copy: Syntax.Copy, of statement: PreparedStatement) throws -> Int {
+    let options = try CopyOptions(copy.options, direction: copy.direction)
+    switch copy.direction {
+    case .to(let inner):
+      let query = statement.inner(inner)
+      return try CopyWriter(options, client, session).write(
+        withCatalog {
+          if let name = copy.source, let kind = try session.names().find(name)?.kind, kind != .table {
+            throw SQLError(
+              .wrongObjectType, "cannot copy from \(kind.rawValue) \"\(name.name)\"", hint: "Use COPY (SELECT …) TO.")
+          }
+          return try execute(inner, of: query, [], rowsWanted: Batch.sizeMax)
+        })
+    case .from(let name, let columns):
+      try session.perform(.refreshDirectory)
+      let (plan, targets) = try withCatalog {
+        let binder = Binder(session.statement, names: try session.names())
+        let table = try binder.names.table(name)
+        let positions = try binder.positions(of: columns, in: table)
+        let plan = try binder.bindCopy(into: table, positions: positions)
+        try session.access.authorize(plan, of: statement)
+        try session.transaction.prepare(for: plan)
+        try session.transaction.checkPreconditions()
+        return (plan, positions.map { table.columns[$0] })
+      }
+      let reader = try CopyReader(
+        options, table: name.name, columns: targets, ids: plan.plan.inputs[0].outputColumns, client, session)
+      return try Execution(
+        plan, parameters: [], input: Operator(session.statement, produce: reader.read), session.statement
+      ).count
+    }
+  }
+
+  /// The list of databases is in the default database's catalog.
+  private func changeDatabases(_ syntax: Syntax.Statement, of statement: PreparedStatement) throws -> StatementResult {
+    guard case .definition(let definition) = syntax else { preconditionFailure("the statement is a definition") }
+    try blocks.requireNoBlock("CREATE DATABASE or DROP DATABASE")
+    try blocks.commit()
+    session.currentTransaction = SQLTransaction(session, database: .standard)
+    let tag = try define(definition, of: statement)
+    try blocks.commit()
+    return StatementResult(tag: tag)
+  }
+
+  // MARK: - Settings
+
+  private func set(_ name: String?, _ values: [String]?, isLocal: Bool) throws {
+    if isLocal { blocks.warnIfNoBlock("SET LOCAL") }
+    guard let name else {
+      var settings = (current: session.initialSettings, committed: session.initialSettings)
+      try settings.current.set("role", to: session.settings.current.role ?? "none")
+      try settings.committed.set("role", to: session.settings.committed.role ?? "none")
+      session.openTransaction()
+      session.settings = settings
+      session.settingsVersion += 1
+      return
+    }
+    let isList = Settings.lists.contains(name.asciiLowercased)
+    // A parameter that FileStore lacks has its own error, whatever the values are.
+    let isMissing = !name.contains(".") && !Settings.isDefined(name.asciiLowercased)
+    guard isList || isMissing || values?.count ?? 1 == 1 else {
+      throw SQLError.invalidParameter("SET \(name) takes only one argument")
+    }
+    let items = name.asciiLowercased == "search_path" ? values?.map(Quoting.identifier) : values
+    try session.set(name, to: items?.joined(separator: ", "), isLocal: isLocal)
+  }
+
+  private func show(_ name: String) throws -> StatementResult {
+    guard name != "all" else {
+      return StatementResult(
+        tag: "SHOW", columns: ["name", "setting", "description"],
+        rows: try ParameterListing.names.map { [$0, try session.show($0).value, ParameterListing.summary(of: $0)] })
+    }
+    let (canonical, value) = try session.show(name)
+    return StatementResult(tag: "SHOW", columns: [canonical], rows: [[value]])
+  }
+
+  /// Plans are always checked before their use, and there are no temporary tables, so neither needs discarding.
+  private func discard(_ target: String) throws -> StatementResult {
+    if target == "ALL" {
+      try blocks.requireNoBlock("DISCARD ALL")
+      try set("role", nil, isLocal: false)
+      try set(nil, nil, isLocal: false)
+      statements = statements.filter(\.key.isEmpty)
+      try session.cursors.close(nil)
+      session.advisoryLocks.releaseAll()
+    }
+    if target == "ALL" || target == "SEQUENCES" { session.sequences = Sequences() }
+    return StatementResult(tag: "DISCARD " + target)
+  }
+}
+
+extension Syntax.Statement {
+  /// Whether running the statement again after a rollback has the same effect as running it once.
+  fileprivate var isRetryable: Bool {
+    switch self {
+    case .query, .modification, .execute, .maintenance, .access: true
+    case .definition(let definition): !definition.isConcurrent
+    default: false
+    }
+  }
+
+  /// Whether the statement may take a new snapshot or write rows, which an open cursor must not see.
+  var disturbsCursors: Bool {
+    switch self {
+    case .cursor(.fetch), .cursor(.close): false
+    default: !endsTransaction
+    }
+  }
+
+  fileprivate var isExecute: Bool { if case .execute = self { true } else { false } }
+}

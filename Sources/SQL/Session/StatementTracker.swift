@@ -1,0 +1,78 @@
+import FSPrimitives
+import FSSQLExecutor
+import FSSQLSession
+import FSSQLTypes
+import Synchronization
+
+/// Reports one session and its statements to the node's `StatementMonitor`. The session is listed for as long as this exists.
+final class StatementTracker {
+  private let session: SessionState
+  private let blocks: TransactionBlocks
+  private let monitor: StatementMonitor
+  private let activity: SessionActivity
+  private let registration: UInt64
+  /// The settings version and the status that `activity` shows.
+  private var published: (settings: Int, status: BlockStatus)?
+
+  init(_ session: SessionState, blocks: TransactionBlocks) {
+    (self.session, self.blocks, monitor) = (session, blocks, session.engine.monitor)
+    activity = SessionActivity(processID: session.processID, startedAt: session.host.wallTime)
+    activity.state.withLock { $0.user = session.loginUser }
+    registration = monitor.register(activity)
+  }
+
+  deinit { monitor.unregister(registration) }
+
+  /// Shows the portal's statement as active while `body` runs it, and then records the execution.
+  func track(_ portal: Portal, _ body: () throws -> Bool) throws -> Bool {
+    guard portal.statement.syntax != nil else { return try body() }
+    let (summary, user) = (portal.statement.summary(monitor.normalizer), session.user)
+    let (start, startedAt) = (session.host.now, session.host.wallTime)
+    let isResumed = if case .ready = portal.state { false } else { true }
+    let transactionStart = transactionStart ?? startedAt
+    activity.state.withLock { state in
+      (state.status, state.statement, state.statementStart) = (nil, summary, startedAt)
+      (state.transactionStart, state.changedAt) = (transactionStart, startedAt)
+    }
+    var sqlState: String?
+    defer {
+      let duration = session.host.now - start
+      let record = StatementRecord(
+        summary: summary, database: session.database.name, user: user, processID: session.processID,
+        startedAt: startedAt, duration: duration, counters: session.statement.counters, sqlState: sqlState,
+        isResumed: isResumed)
+      monitor.add(record, slowThreshold: session.settings.current.slowStatementThreshold)
+      publish(at: startedAt + Int64(duration.rawValue / 1_000))
+    }
+    do { return try body() } catch {
+      sqlState = (error is StaleCatalog ? .serializationFailure : SQLError(error).state).code
+      session.statement.counters.rows = 0
+      throw error
+    }
+  }
+
+  /// Shows the database to which the session has connected.
+  func noteDatabase() { publish(at: session.host.wallTime) }
+
+  /// Shows a change of state that happened outside a statement.
+  func noteIdle() {
+    guard published.map({ $0 != (session.settingsVersion, blocks.status) }) ?? true else { return }
+    publish(at: session.host.wallTime)
+  }
+
+  private var transactionStart: Int64? { session.currentTransaction.map { $0.startTime + Microseconds.unixEpoch } }
+
+  private func publish(at time: Int64) {
+    let (status, database, user) = (blocks.status, session.database.name, session.loginUser)
+    let transactionStart = status == .idle ? nil : transactionStart
+    let application =
+      published?.settings == session.settingsVersion
+      ? nil : try? session.settings.current.get("application_name").value
+    published = (session.settingsVersion, status)
+    activity.state.withLock { state in
+      (state.status, state.transactionStart, state.changedAt) = (status, transactionStart, time)
+      (state.database, state.user) = (database, user)
+      if let application { state.application = application }
+    }
+  }
+}

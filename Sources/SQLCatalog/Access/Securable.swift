@@ -1,0 +1,185 @@
+import FSAPI
+import FSSQLSyntax
+import FSSQLTypes
+import FSSchema
+
+/// An object on which privileges can be granted.
+package struct Securable: Sendable {
+  package let kind: SecurableKind
+  /// The key of its access list in the policy.
+  package let key: String
+  package let database: OID
+  package let name: String
+  /// Nil for a database and for a table of the row API, whose owners are in their access lists.
+  package var owner: String?
+  /// The privileges that everyone has until the first GRANT or REVOKE.
+  package private(set) var publicPrivileges: Privileges = []
+
+  package init(database oid: OID, name: String) {
+    (kind, key, database, self.name) = (.database, Self.key(oid, in: oid), oid, name)
+    publicPrivileges = [.temporary, .connect]
+  }
+
+  package init(_ database: DatabaseDescriptor) { self.init(database: database.oid, name: database.name) }
+
+  package init(_ schema: SchemaDescriptor, in database: DatabaseDescriptor) {
+    (kind, key, self.database, name) = (
+      .schema, Self.key(schema.oid, in: database.oid) + "/schema", database.oid, schema.name
+    )
+    owner = schema.owner
+    if schema.isBuiltIn || schema.oid == SchemaDescriptor.standard.oid { publicPrivileges = .usage }
+  }
+
+  /// A table of the row API is identified by its name, because its id differs on a standby and after a restore.
+  package init(nativeTable name: String) {
+    (kind, key, database, self.name) = (.table, "acl/native/" + name, DatabaseDescriptor.standard.oid, name)
+  }
+
+  /// An index stands for its table.
+  package init(_ relation: Relation, in database: DatabaseDescriptor) {
+    switch relation {
+    case .table(let table) where table.native != nil: self.init(nativeTable: table.name)
+    case .index(_, let table): self.init(.table(table), in: database)
+    case .table(let table): self.init(.table, table.oid, table.name, owner: table.owner, in: database)
+    case .view(let view): self.init(.view, view.oid, view.name, owner: view.owner, in: database)
+    case .sequence(let it): self.init(.sequence, it.oid, it.name, owner: it.owner, in: database)
+    case .system(let table):
+      self.init(.table, table.oid, table.name, owner: Role.administratorName, in: database)
+      if !table.isRestricted { publicPrivileges = .select }
+    }
+  }
+
+  private init(_ kind: SecurableKind, _ oid: OID, _ name: String, owner: String, in database: DatabaseDescriptor) {
+    (self.kind, key, self.database) = (kind, Self.key(oid, in: database.oid) + "/relation", database.oid)
+    (self.name, self.owner) = (name, owner)
+  }
+
+  /// Stands for the future objects of a role, in one schema or in all, as in ALTER DEFAULT PRIVILEGES.
+  package init(defaultsOf owner: String, _ kind: SecurableKind, schema: OID?, in database: DatabaseDescriptor) {
+    self.kind = kind == .view ? .table : kind
+    key = "acl/default/\(database.oid)/\(schema ?? 0)/\(self.kind.rawValue)/\(owner)"
+    (self.database, name, self.owner) = (database.oid, "default privileges of \(owner)", owner)
+    defaultsSchema = schema ?? 0
+  }
+
+  /// Set only for default privileges. Zero means all schemas.
+  package private(set) var defaultsSchema: OID?
+
+  private static func key(_ oid: OID, in database: OID) -> String { "acl/\(database)/\(oid)" }
+
+  package var description: String { "\(kind.rawValue) \(name)" }
+}
+
+/// The privileges that have been granted on one object.
+package struct AccessList: Codable, Equatable, Sendable {
+  package struct Item: Codable, Equatable, Sendable {
+    /// The grantee that stands for all roles. No role can have this name.
+    package static let everyone = Syntax.RoleName.everyone
+
+    package var grantee: String
+    package var grantor: String
+    package var privileges: Privileges
+    /// Those that the grantee may grant to others.
+    package var grantable: Privileges = []
+
+    package init(grantee: String, grantor: String, privileges: Privileges, grantable: Privileges = []) {
+      self.grantee = grantee
+      self.grantor = grantor
+      self.privileges = privileges
+      self.grantable = grantable
+    }
+
+    /// The form of PostgreSQL's type `aclitem`, such as `alice=r*w/admin`.
+    package var text: String {
+      func quoted(_ name: String) -> String {
+        name.utf8.allSatisfy { $0.isLetter || $0.isDigit || $0.is("_") }
+          ? name : "\"" + name.map { $0 == "\"" ? "\"\"" : String($0) }.joined() + "\""
+      }
+      let letters = Privileges.all.filter { privileges.contains($0.privilege) }.map {
+        String($0.letter) + (grantable.contains($0.privilege) ? "*" : "")
+      }
+      return "\(grantee == Self.everyone ? "" : quoted(grantee))=\(letters.joined())/\(quoted(grantor))"
+    }
+  }
+
+  package var kind: SecurableKind
+  package var database: OID
+  package var owner: String
+  package var items: [Item]
+  /// See `Securable.defaultsSchema`.
+  package var defaultsSchema: OID?
+
+  /// Returns the privileges of an object on which none have been granted or revoked.
+  package init(initialFor object: Securable, owner: String) {
+    (kind, database, self.owner, defaultsSchema) = (object.kind, object.database, owner, object.defaultsSchema)
+    // The default privileges of one schema are only additions to those of all schemas.
+    let own = Item(grantee: owner, grantor: owner, privileges: defaultsSchema ?? 0 == 0 ? kind.privileges : [])
+    let everyone = Item(grantee: Item.everyone, grantor: owner, privileges: object.publicPrivileges)
+    items = (kind == .database ? [everyone, own] : [own, everyone]).filter { !$0.privileges.isEmpty }
+  }
+
+  package mutating func add(_ item: Item) {
+    guard let position = items.firstIndex(where: { $0.grantee == item.grantee && $0.grantor == item.grantor }) else {
+      return items.append(item)
+    }
+    items[position].privileges.formUnion(item.privileges)
+    items[position].grantable.formUnion(item.grantable)
+  }
+
+  /// With `onlyOption`, the grantee keeps the privileges, but can no longer grant them.
+  package mutating func remove(_ privileges: Privileges, from grantee: String, by grantor: String, onlyOption: Bool) {
+    for position in items.indices where items[position].grantee == grantee && items[position].grantor == grantor {
+      items[position].grantable.subtract(privileges)
+      if !onlyOption { items[position].privileges.subtract(privileges) }
+    }
+    items.removeAll(where: \.privileges.isEmpty)
+  }
+
+  /// Removes the grants that no chain of grant options connects with the owner. Returns whether there were any.
+  @discardableResult package mutating func removeAbandoned() -> Bool {
+    var (options, hasGrown) = ([owner: kind.privileges], true)
+    while exchange(&hasGrown, with: false) {
+      for item in items {
+        let passed = item.grantable.intersection(options[item.grantor] ?? [])
+        guard !options[item.grantee, default: []].isSuperset(of: passed) else { continue }
+        options[item.grantee, default: []].formUnion(passed)
+        hasGrown = true
+      }
+    }
+    let before = items
+    for item in before {
+      remove(
+        item.privileges.subtracting(options[item.grantor] ?? []), from: item.grantee, by: item.grantor,
+        onlyOption: false)
+    }
+    return items != before
+  }
+
+  /// Gives the owner's privileges, and the grants that it has made, to a new owner.
+  package mutating func transfer(to newOwner: String) {
+    let old = exchange(&owner, with: newOwner)
+    for var item in exchange(&items, with: []) {
+      if item.grantee == old { item.grantee = newOwner }
+      if item.grantor == old { item.grantor = newOwner }
+      add(item)
+    }
+  }
+
+  package func mentions(_ role: String) -> Bool {
+    owner == role || items.contains { $0.grantee == role || $0.grantor == role }
+  }
+}
+
+/// A privilege that a statement needs.
+package struct Requirement: Sendable {
+  package var object: Securable
+  package var privileges: Privileges
+  /// The owner of the view through which the object is used. Nil stands for the current role.
+  package var role: String?
+
+  package init(object: Securable, privileges: Privileges, role: String? = nil) {
+    self.object = object
+    self.privileges = privileges
+    self.role = role
+  }
+}

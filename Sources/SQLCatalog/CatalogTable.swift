@@ -1,0 +1,96 @@
+import FSAPI
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// The key of a row in a database's catalog table. Each is stored as text.
+package enum CatalogKey: Hashable {
+  /// Rewritten by every transaction that changes an object, so one read shows whether a cached catalog is current.
+  case version
+  case allocator
+  /// A `CatalogEntry`. Writers of a table hold a shared lock on its entry, and schema changes an exclusive one.
+  case object(OID)
+  /// The `CatalogEntry` with a table's statistics.
+  case statistics(OID)
+  /// The `RetiredTable` whose rows were in the stored table with this id.
+  case retired(OID)
+  /// The `IndexBuildProgress` of the index with this OID.
+  case build(OID)
+  /// Only ever locked, as an advisory lock.
+  case advisory(String)
+  /// Only ever locked, by a transaction that creates an object with this name.
+  case name(schema: OID, String)
+  /// Exists while the stored table or the counter with this id is in use. A value is the time at which that ends, in
+  /// microseconds since 1970.
+  case claim(OID)
+  /// The last value of a sequence.
+  case counter(OID)
+  /// The `DatabaseDescriptor` of the dropped database with this token. Release 1.0 left the value empty.
+  case droppedDatabase(String)
+  /// Written whenever a table gets or loses this name by being renamed or moved. The name is empty if the schema was renamed.
+  case renamed(schema: String, table: String)
+
+  fileprivate var text: String {
+    switch self {
+    case .version: "version"
+    case .allocator: "allocator"
+    case .object(let oid): "object/\(oid)"
+    case .statistics(let oid): "object/\(oid)/statistics"
+    case .retired(let id): "retired/\(id)"
+    case .build(let oid): "build/\(oid)"
+    case .advisory(let key): "advisory/\(key)"
+    case .name(let schema, let name): "name/\(schema)/\(name)"
+    case .claim(let id): "claim/\(id)"
+    case .counter(let id): "counter/\(id)"
+    case .droppedDatabase(let token): "dropped/\(token)"
+    case .renamed(let schema, let table): "renamed/\(schema)/\(table)"
+    }
+  }
+
+  /// Decodes a key without the prefix of its table.
+  package init?(encoded: ArraySlice<UInt8>) {
+    let text = String(utf8: encoded.dropLast(KeyValueTable.keyTerminator.count))
+    let parts = text.split(separator: "/", maxSplits: 2).map(String.init)
+    switch (parts.first, parts.dropFirst().first.flatMap { OID($0) }) {
+    case ("version", _): self = .version
+    case ("allocator", _): self = .allocator
+    case ("object", let oid?): self = parts.count == 2 ? .object(oid) : .statistics(oid)
+    case ("retired", let id?): self = .retired(id)
+    case ("build", let oid?): self = .build(oid)
+    case ("claim", let id?): self = .claim(id)
+    case ("counter", let id?): self = .counter(id)
+    case ("dropped", _): self = .droppedDatabase(parts[parts.count - 1])
+    default: return nil
+    }
+  }
+}
+
+/// The stored table that holds a database's catalog.
+package struct CatalogTable {
+  private let prefix: [UInt8]
+
+  /// Returns nil if the directory has no such table.
+  package init?(_ database: DatabaseDescriptor, in directory: TableDirectory) {
+    guard let table = directory.table(named: database.catalogName), KeyValueTable.matches(table.description) else {
+      return nil
+    }
+    prefix = StateKey.rowPrefix(table.id)
+  }
+
+  package var wholeRange: KeyRange { KeyRange(lower: prefix, upper: prefixEnd(prefix)) }
+  package var objects: KeyRange { range("object/") }
+  package var retired: KeyRange { range("retired/") }
+  package var droppedDatabases: KeyRange { range("dropped/") }
+  package var builds: KeyRange { range("build/") }
+
+  private func range(_ start: String) -> KeyRange {
+    KeyRange(lower: prefix + start.utf8, upper: prefixEnd(prefix + start.utf8))
+  }
+
+  /// Returns the state key. Names contain no zero that would need escaping.
+  package func key(_ key: CatalogKey) -> [UInt8] { prefix + key.text.utf8 + KeyValueTable.keyTerminator }
+
+  package func decode(_ row: KeyedRow) -> (key: CatalogKey, value: [UInt8])? {
+    CatalogKey(encoded: row.key.dropFirst(prefix.count)).map { ($0, Array(KeyValueTable.value(in: row.row))) }
+  }
+}

@@ -1,0 +1,656 @@
+import FSSQLSyntax
+import FSSQLTypes
+import FSSchema
+
+// The definitions of objects. They are stored as JSON, so renaming a property changes the format (Docs/Formats-sql.md).
+
+package struct DatabaseDescriptor: Codable, Hashable, Sendable {
+  package var oid: OID
+  package var name: String
+  /// Part of the names of the database's stored tables. Nil for the default database, whose catalog records it.
+  package var token: String?
+  /// Nil for the default locale. Needs cluster version 2.
+  package var customLocale: DatabaseLocale?
+
+  package init(oid: OID, name: String, token: String? = nil, customLocale: DatabaseLocale? = nil) {
+    self.oid = oid
+    self.name = name
+    self.token = token
+    self.customLocale = customLocale
+  }
+
+  /// The default database, which always exists. Its catalog also lists the other databases.
+  package static let standard = DatabaseDescriptor(oid: 5, name: "filestore")
+
+  package var locale: DatabaseLocale { customLocale ?? DatabaseLocale() }
+  package var catalogName: String { StorageName.prefix + (token.map { $0 + "." } ?? "") + "catalog" }
+  package var colocationGroup: String { StorageName.prefix + (token ?? name) }
+}
+
+package struct SchemaDescriptor: Codable, Sendable {
+  package var oid: OID
+  package var name: String
+  /// `public` exists without being stored, so its removal is stored instead.
+  package var isDropped = false
+  package var comment: String?
+  package var owner = Role.administratorName
+
+  package init(
+    oid: OID, name: String, isDropped: Bool = false, comment: String? = nil, owner: String = Role.administratorName
+  ) {
+    self.oid = oid
+    self.name = name
+    self.isDropped = isDropped
+    self.comment = comment
+    self.owner = owner
+  }
+
+  package static let system = SchemaDescriptor(oid: 11, name: "pg_catalog")
+  package static let information = SchemaDescriptor(oid: 13_000, name: "information_schema")
+  package static let standard = SchemaDescriptor(
+    oid: .publicSchema, name: "public", comment: "standard public schema", owner: PredefinedRole.databaseOwner.rawValue)
+
+  package var isBuiltIn: Bool { oid == Self.system.oid || oid == Self.information.oid }
+}
+
+/// An expression in the catalog. Its text refers to columns and objects by number, so renaming them does not change it.
+package struct StoredExpression: Codable, Sendable {
+  package var text: String
+  /// The ids of the columns that it uses, and the OIDs of the relations and types.
+  package var columns: [UInt16] = []
+  package var objects: [OID] = []
+
+  package init(text: String, columns: [UInt16] = [], objects: [OID] = []) {
+    self.text = text
+    self.columns = columns
+    self.objects = objects
+  }
+}
+
+package struct ColumnDescriptor: Codable, Sendable {
+  package enum Identity: String, Codable, Sendable { case always, byDefault }
+
+  /// Never reused within the table. Ids ascend with the columns' positions.
+  package var id: UInt16
+  package var name: String
+  package var type: SQLType
+  package var modifier: Int32 = -1
+  package var isNotNull = false
+  package var defaultValue: StoredExpression?
+  package var identity: Identity?
+  /// The encoded value in rows that were written before the column was added. Nil stands for null.
+  package var missingValue: [UInt8]?
+  /// Nil for the default collation. Needs cluster version 2.
+  package var collation: Collation?
+  package var comment: String?
+
+  package init(
+    id: UInt16, name: String, type: SQLType, modifier: Int32 = -1, isNotNull: Bool = false,
+    defaultValue: StoredExpression? = nil, identity: Identity? = nil, missingValue: [UInt8]? = nil,
+    collation: Collation? = nil, comment: String? = nil
+  ) {
+    self.id = id
+    self.name = name
+    self.type = type
+    self.modifier = modifier
+    self.isNotNull = isNotNull
+    self.defaultValue = defaultValue
+    self.identity = identity
+    self.missingValue = missingValue
+    self.collation = collation
+    self.comment = comment
+  }
+}
+
+package struct IndexDescriptor: Codable, Sendable {
+  package struct Column: Codable, Sendable {
+    /// 0 for an expression.
+    package var id: UInt16
+    package var isDescending = false
+    package var nullsFirst = false
+    package var expression: StoredExpression?
+    /// The name of an operator class other than the default one. It does not change the entries.
+    package var operatorClass: String?
+    /// The collation that was named for the key. It does not change the entries either. Needs cluster version 2.
+    package var collation: Collation?
+
+    package init(
+      id: UInt16, isDescending: Bool = false, nullsFirst: Bool = false, expression: StoredExpression? = nil,
+      operatorClass: String? = nil, collation: Collation? = nil
+    ) {
+      self.id = id
+      self.isDescending = isDescending
+      self.nullsFirst = nullsFirst
+      self.expression = expression
+      self.operatorClass = operatorClass
+      self.collation = collation
+    }
+  }
+
+  package var oid: OID
+  package var name: String
+  package var columns: [Column]
+  package var isUnique: Bool
+  package var nullsAreDistinct = true
+  package var method = IndexMethod.btree
+  /// The ids of the columns of INCLUDE.
+  package var included: [UInt16] = []
+  /// The condition of a partial index.
+  package var predicate: StoredExpression?
+  /// The OID of the PRIMARY KEY or UNIQUE constraint that the index implements.
+  package var constraint: OID?
+  /// The name of the stored table with the entries. Nil for a primary key, whose entries are the rows.
+  package var storage: String?
+  /// False during a concurrent build. Writers maintain the index, but readers do not use it.
+  package var isValid = true
+  package var comment: String?
+  package var constraintComment: String?
+
+  package init(
+    oid: OID, name: String, columns: [Column], isUnique: Bool, nullsAreDistinct: Bool = true,
+    method: IndexMethod = .btree, included: [UInt16] = [], predicate: StoredExpression? = nil, constraint: OID? = nil,
+    storage: String? = nil, isValid: Bool = true, comment: String? = nil, constraintComment: String? = nil
+  ) {
+    self.oid = oid
+    self.name = name
+    self.columns = columns
+    self.isUnique = isUnique
+    self.nullsAreDistinct = nullsAreDistinct
+    self.method = method
+    self.included = included
+    self.predicate = predicate
+    self.constraint = constraint
+    self.storage = storage
+    self.isValid = isValid
+    self.comment = comment
+    self.constraintComment = constraintComment
+  }
+
+  package var expressions: [StoredExpression] { columns.compactMap(\.expression) + (predicate.map { [$0] } ?? []) }
+  package var usedColumns: [UInt16] { columns.map(\.id).filter { $0 != 0 } + included + expressions.flatMap(\.columns) }
+}
+
+package struct CheckDescriptor: Codable, Sendable {
+  package var oid: OID
+  package var name: String
+  package var expression: StoredExpression
+  /// False after NOT VALID: older rows may violate the constraint.
+  package var isValidated = true
+  /// True after NO INHERIT, and otherwise nil.
+  package var isNoInherit: Bool?
+  package var comment: String?
+
+  package init(
+    oid: OID, name: String, expression: StoredExpression, isValidated: Bool = true, isNoInherit: Bool? = nil,
+    comment: String? = nil
+  ) {
+    self.oid = oid
+    self.name = name
+    self.expression = expression
+    self.isValidated = isValidated
+    self.isNoInherit = isNoInherit
+    self.comment = comment
+  }
+}
+
+package struct ForeignKeyDescriptor: Codable, Sendable {
+  package var oid: OID
+  package var name: String
+  package var columns: [UInt16]
+  /// The referenced table, its columns in the order of `columns`, and its unique index on them.
+  package var parent: OID
+  package var parentColumns: [UInt16]
+  package var parentIndex: OID
+  package var options: ForeignKeyOptions
+  package var isValidated = true
+  package var comment: String?
+
+  package init(
+    oid: OID, name: String, columns: [UInt16], parent: OID, parentColumns: [UInt16], parentIndex: OID,
+    options: ForeignKeyOptions, isValidated: Bool = true, comment: String? = nil
+  ) {
+    self.oid = oid
+    self.name = name
+    self.columns = columns
+    self.parent = parent
+    self.parentColumns = parentColumns
+    self.parentIndex = parentIndex
+    self.options = options
+    self.isValidated = isValidated
+    self.comment = comment
+  }
+}
+
+package struct TableDescriptor: Codable, Sendable {
+  package var oid: OID
+  package var schema: OID
+  package var name: String
+  package var owner: String
+  package var columns: [ColumnDescriptor]
+  /// The highest id that a column has ever had.
+  package var lastColumn: UInt16
+  /// The name of the stored table with the rows.
+  package var storage: String
+  package var primaryKey: IndexDescriptor?
+  /// The secondary indexes.
+  package var indexes: [IndexDescriptor] = []
+  /// Sorted by name, which is the order in which they are checked.
+  package var checks: [CheckDescriptor] = []
+  package var foreignKeys: [ForeignKeyDescriptor] = []
+  /// The tables that have a foreign key to this one.
+  package var referencedBy: [OID] = []
+  package var comment: String?
+  /// Increases when writers must notice a change elsewhere: a new foreign key to the table, or a change of a column's enum type.
+  package var revision: UInt32 = 0
+  /// Set for a table that was created through the row API, and has been converted.
+  package var conversion: ConversionDescriptor?
+  /// Set for a table that was created through the row API. It has no entry in the catalog.
+  package var native: Table?
+
+  package init(
+    oid: OID, schema: OID, name: String, owner: String, columns: [ColumnDescriptor], lastColumn: UInt16,
+    storage: String, primaryKey: IndexDescriptor? = nil, indexes: [IndexDescriptor] = [],
+    checks: [CheckDescriptor] = [], foreignKeys: [ForeignKeyDescriptor] = [], referencedBy: [OID] = [],
+    comment: String? = nil, revision: UInt32 = 0, conversion: ConversionDescriptor? = nil, native: Table? = nil
+  ) {
+    self.oid = oid
+    self.schema = schema
+    self.name = name
+    self.owner = owner
+    self.columns = columns
+    self.lastColumn = lastColumn
+    self.storage = storage
+    self.primaryKey = primaryKey
+    self.indexes = indexes
+    self.checks = checks
+    self.foreignKeys = foreignKeys
+    self.referencedBy = referencedBy
+    self.comment = comment
+    self.revision = revision
+    self.conversion = conversion
+    self.native = native
+  }
+
+  private enum CodingKeys: CodingKey {
+    case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys, referencedBy,
+      comment, revision, conversion
+  }
+
+  package var allIndexes: [IndexDescriptor] { (primaryKey.map { [$0] } ?? []) + indexes }
+  package var constraintNames: [String] {
+    allIndexes.filter { $0.constraint != nil }.map(\.name) + checks.map(\.name) + foreignKeys.map(\.name)
+  }
+
+  package func position(ofColumn id: UInt16) -> Int {
+    guard let position = columns.firstIndex(where: { $0.id == id }) else {
+      preconditionFailure("an index or a constraint has columns of its table")
+    }
+    return position
+  }
+
+  package func column(_ id: UInt16) -> ColumnDescriptor { columns[position(ofColumn: id)] }
+
+  /// Throws 42703 if there is no such column.
+  package func position(of name: Syntax.Name) throws -> Int {
+    guard let position = columns.firstIndex(where: { $0.name == name.name }) else {
+      throw SQLError(
+        .undefinedColumn, "column \"\(name.name)\" of relation \"\(self.name)\" does not exist", at: name.location)
+    }
+    return position
+  }
+
+  /// Changes the secondary index or the primary key with this OID.
+  package mutating func updateIndex(_ oid: OID, _ change: (inout IndexDescriptor) throws -> Void) rethrows {
+    if let position = indexes.firstIndex(where: { $0.oid == oid }) {
+      try change(&indexes[position])
+    } else if var key = primaryKey, key.oid == oid {
+      try change(&key)
+      primaryKey = key
+    }
+  }
+
+  /// Whether a decoded descriptor has the properties on which the executor relies.
+  var isConsistent: Bool {
+    let ids = columns.map(\.id)
+    return zip([0] + ids, ids).allSatisfy(<) && ids.last ?? 0 <= lastColumn && columns.allSatisfy(\.type.isStorable)
+      && allIndexes.allSatisfy { index in
+        !index.columns.isEmpty && index.usedColumns.allSatisfy(ids.contains)
+          && index.columns.allSatisfy { ($0.id == 0) == ($0.expression != nil) }
+      }
+      && primaryKey?.isUnique != false && primaryKey?.expressions.isEmpty != false
+      && indexes.allSatisfy { $0.storage != nil }
+      && foreignKeys.allSatisfy { $0.columns.count == $0.parentColumns.count && $0.columns.allSatisfy(ids.contains) }
+  }
+
+  /// Returns the descriptor with the current definitions of its enum types.
+  package func resolvingTypes(_ find: (OID) -> EnumType?) -> TableDescriptor {
+    var table = self
+    table.columns = columns.map { $0.resolvingType(find) }
+    return table
+  }
+}
+
+extension ColumnDescriptor {
+  func resolvingType(_ find: (OID) -> EnumType?) -> ColumnDescriptor {
+    guard let enumeration = type.enumeration.flatMap({ find($0.descriptor.oid) }) else { return self }
+    var column = self
+    column.type = SQLType(enumeration, isArray: !type.isEnum)
+    return column
+  }
+}
+
+/// A view keeps the text of its query, and what each name in it referred to when the view was created.
+package struct ViewDescriptor: Codable, Sendable {
+  package struct Reference: Codable, Sendable {
+    package struct Column: Codable, Sendable {
+      package var id: UInt16
+      package var name: String
+
+      package init(id: UInt16, name: String) {
+        self.id = id
+        self.name = name
+      }
+    }
+
+    /// The offset of the name in the text, in bytes.
+    package var location: Int
+    package var oid: OID
+    /// A relation's columns as they were. Nil for a type, and for a literal of type `regclass`.
+    package var columns: [Column]?
+    package var hasAlias = false
+    /// The ids of the columns that the query uses.
+    package var usedColumns: [UInt16] = []
+
+    package init(location: Int, oid: OID, columns: [Column]? = nil, hasAlias: Bool = false, usedColumns: [UInt16] = [])
+    {
+      self.location = location
+      self.oid = oid
+      self.columns = columns
+      self.hasAlias = hasAlias
+      self.usedColumns = usedColumns
+    }
+  }
+
+  package var oid: OID
+  package var schema: OID
+  package var name: String
+  package var owner: String
+  package var columns: [ColumnDescriptor]
+  package var text: String
+  package var references: [Reference]
+  /// The OIDs of the primary key constraints on which a GROUP BY clause relies.
+  package var primaryKeys: [OID] = []
+  package var comment: String?
+
+  package init(
+    oid: OID, schema: OID, name: String, owner: String, columns: [ColumnDescriptor], text: String,
+    references: [Reference], primaryKeys: [OID] = [], comment: String? = nil
+  ) {
+    self.oid = oid
+    self.schema = schema
+    self.name = name
+    self.owner = owner
+    self.columns = columns
+    self.text = text
+    self.references = references
+    self.primaryKeys = primaryKeys
+    self.comment = comment
+  }
+}
+
+/// What a change feed needs in order to decode the rows of a stored table that is no longer in use.
+package struct RetiredTable: Codable {
+  package var table: TableDescriptor
+  package var schemaName: String
+  package var enums: [EnumDescriptor]
+  /// Whether the table got other storage, instead of being dropped. Release 1.0 did not record it.
+  package var isReplaced: Bool?
+  /// The timestamp at which the table got this storage, if it is known.
+  package var claimedAt: UInt64?
+
+  package init(
+    table: TableDescriptor, schemaName: String, enums: [EnumDescriptor], isReplaced: Bool? = nil,
+    claimedAt: UInt64? = nil
+  ) {
+    self.table = table
+    self.schemaName = schemaName
+    self.enums = enums
+    self.isReplaced = isReplaced
+    self.claimedAt = claimedAt
+  }
+}
+
+extension SQLType {
+  /// Whether a column can have this type.
+  package var isStorable: Bool {
+    let base = element ?? self
+    return base.category != .pseudo && base != .unknown && (base == .oid || !base.isOID) && !base.isTextSearch
+      && (element == nil || base.array == self)
+  }
+}
+
+extension TableDescriptor {
+  /// Native tables get three OIDs each, from this one on: for the table, its primary key's index, and the constraint.
+  package static let firstNativeOID: OID = 0x7000_0000
+
+  init(native table: Table, _ context: any TypeContext) {
+    let (description, oid) = (table.description, Self.firstNativeOID &+ 3 &* table.id.rawValue)
+    let columns = description.columns.map { column in
+      let (type, value) = (SQLType(column.type), Datum(column.defaultValue))
+      let text = value.isNull ? nil : try? TextFormat.format(value, as: type, StandardStyleContext(context))
+      return ColumnDescriptor(
+        id: column.id, name: column.name, type: type, isNotNull: !column.nullable,
+        defaultValue: text.map {
+          StoredExpression(text: "\(Quoting.standardLiteral(String(utf8: $0)))::\(type.displayName)")
+        })
+    }
+    let key = IndexDescriptor(
+      oid: oid + 1, name: table.name.truncated(toBytes: 58) + "_pkey",
+      columns: description.primaryKey.map { .init(id: $0) }, isUnique: true,
+      constraint: oid + 2)
+    self.init(
+      oid: oid, schema: SchemaDescriptor.standard.oid, name: table.name, owner: Role.administratorName,
+      columns: columns, lastColumn: columns.last?.id ?? 0,
+      storage: table.name, primaryKey: key, native: table)
+  }
+}
+
+package struct SequenceDescriptor: Codable, Sendable {
+  package struct Owner: Codable, Equatable, Sendable {
+    package var table: OID
+    package var column: UInt16
+
+    package init(table: OID, column: UInt16) {
+      self.table = table
+      self.column = column
+    }
+  }
+
+  package var oid: OID
+  package var schema: OID
+  package var name: String
+  package var owner: String
+  package var type = SQLType.int8
+  package var increment: Int64 = 1
+  package var minimum: Int64 = 1
+  package var maximum = Int64.max
+  package var start: Int64 = 1
+  package var cache: Int64 = 1
+  package var cycles = false
+  /// The id of the row with the last value. A restart takes a new one, which makes it transactional.
+  package var counter: OID
+  /// The first value of that counter.
+  package var first: Int64 = 1
+  /// The column with which the sequence is dropped.
+  package var column: Owner?
+  package var comment: String?
+
+  package init(
+    oid: OID, schema: OID, name: String, owner: String, type: SQLType = .int8, increment: Int64 = 1, minimum: Int64 = 1,
+    maximum: Int64 = .max, start: Int64 = 1, cache: Int64 = 1, cycles: Bool = false, counter: OID, first: Int64 = 1,
+    column: Owner? = nil, comment: String? = nil
+  ) {
+    self.oid = oid
+    self.schema = schema
+    self.name = name
+    self.owner = owner
+    self.type = type
+    self.increment = increment
+    self.minimum = minimum
+    self.maximum = maximum
+    self.start = start
+    self.cache = cache
+    self.cycles = cycles
+    self.counter = counter
+    self.first = first
+    self.column = column
+    self.comment = comment
+  }
+}
+
+/// One row of a database's catalog. It is stored as a JSON object whose only member names the kind.
+package enum CatalogEntry: Sendable {
+  case database(DatabaseDescriptor)
+  case schema(SchemaDescriptor)
+  case table(TableDescriptor)
+  case sequence(SequenceDescriptor)
+  case view(ViewDescriptor)
+  case enumeration(EnumDescriptor)
+  case statistics(TableStatistics)
+
+  var oid: OID {
+    switch self {
+    case .database(let database): database.oid
+    case .schema(let schema): schema.oid
+    case .table(let table): table.oid
+    case .sequence(let sequence): sequence.oid
+    case .view(let view): view.oid
+    case .enumeration(let type): type.oid
+    case .statistics(let statistics): statistics.table
+    }
+  }
+
+  package var key: CatalogKey { if case .statistics = self { .statistics(oid) } else { .object(oid) } }
+}
+
+extension CatalogEntry: Codable {
+  private enum Kind: CodingKey { case database, schema, table, sequence, view, enumeration, statistics }
+
+  /// Throws XX001 unless the entry has the properties on which the executor relies.
+  package init(from decoder: any Decoder) throws {
+    let container = try decoder.container(keyedBy: Kind.self)
+    guard container.allKeys.count == 1, let kind = container.allKeys.first else { throw SQLError.invalidCatalog }
+    func decoded<Descriptor: Decodable>() throws -> Descriptor { try container.decode(Descriptor.self, forKey: kind) }
+    self =
+      switch kind {
+      case .database: .database(try decoded())
+      case .schema: .schema(try decoded())
+      case .table: .table(try decoded())
+      case .sequence: .sequence(try decoded())
+      case .view: .view(try decoded())
+      case .enumeration: .enumeration(try decoded())
+      case .statistics: .statistics(try decoded())
+      }
+    if case .table(let table) = self, !table.isConsistent { throw SQLError.invalidCatalog }
+    if case .sequence(let sequence) = self, sequence.increment == 0 { throw SQLError.invalidCatalog }
+  }
+
+  package func encode(to encoder: any Encoder) throws {
+    var container = encoder.container(keyedBy: Kind.self)
+    switch self {
+    case .database(let database): try container.encode(database, forKey: .database)
+    case .schema(let schema): try container.encode(schema, forKey: .schema)
+    case .table(let table): try container.encode(table, forKey: .table)
+    case .sequence(let sequence): try container.encode(sequence, forKey: .sequence)
+    case .view(let view): try container.encode(view, forKey: .view)
+    case .enumeration(let type): try container.encode(type, forKey: .enumeration)
+    case .statistics(let statistics): try container.encode(statistics, forKey: .statistics)
+    }
+  }
+}
+
+/// The source of a database's OIDs.
+package struct Allocator: Codable {
+  /// Random, so that the tables of a lost catalog are never mistaken for unused ones of its successor.
+  package var token: String
+  package var next: OID = 16_384
+
+  package init(token: String, next: OID = 16_384) {
+    self.token = token
+    self.next = next
+  }
+}
+
+/// The names of the tables in which SQL stores its data: `sql.TOKEN.ID.NONCE.NAME`. The last part is only for people.
+///
+/// A promoted standby allocates the same ids as its former primary did in the writes that were lost. The nonce keeps the two
+/// clusters' tables apart when that primary follows it again.
+package enum StorageName {
+  package static let prefix = KeyValueTable.namePrefix
+  /// The catalog of the default database, which exists once anything has been created through SQL.
+  package static let catalog = DatabaseDescriptor.standard.catalogName
+
+  package static func make(token: String, id: OID, nonce: String, name: String) -> String {
+    "\(prefix)\(token).\(id).\(nonce).\(name)".truncated(toBytes: 63)
+  }
+
+  package static func isStored(_ name: String) -> Bool { name.utf8.starts(with: prefix.utf8) }
+
+  /// The id is nil for a catalog.
+  package static func parse(_ name: String) -> (token: String, id: OID?)? {
+    let parts = name.utf8.split(separator: UInt8(ascii: "."), maxSplits: 3).map { String(utf8: $0) }
+    return isStored(name) && parts.count >= 3 ? (parts[1], OID(parts[2])) : nil
+  }
+
+  /// While this table exists, a restore may have created tables without having loaded their claims.
+  package static let restoreMarker = "restore_incomplete"
+}
+
+/// What a table of SQL keeps of the native table that it has replaced.
+package struct ConversionDescriptor: Codable, Sendable {
+  /// The name of the stored table with the native table's idempotency records. Nil if there were none.
+  package var records: String?
+  /// When the last of them expires, in microseconds since 1970.
+  package var expiry: Int64 = 0
+  /// Identifies the native table, whose name can be reused. See `InitialPlacement.lineage`. Release 1.0 did not record it.
+  package var lineage: UInt64?
+
+  package init() {}
+}
+
+/// The row `CatalogKey.build`, which exists while an index is built concurrently.
+package struct IndexBuildProgress: Codable {
+  package var table: OID
+  package var processID: Int32
+  package var isRebuild: Bool
+  package var rows = 0
+  /// Changes with each step, which shows the sweeper that the build is alive.
+  package var steps = 0
+
+  package init(table: OID, processID: Int32, isRebuild: Bool, rows: Int = 0, steps: Int = 0) {
+    self.table = table
+    self.processID = processID
+    self.isRebuild = isRebuild
+    self.rows = rows
+    self.steps = steps
+  }
+}
+
+extension ViewDescriptor {
+  /// The OIDs of the relations and types that the view uses.
+  package var dependencies: [OID] { references.map(\.oid) + columns.compactMap { $0.type.enumeration?.descriptor.oid } }
+}
+
+extension IndexDescriptor {
+  /// An ordered index contains the values of its own columns and of the primary key.
+  package func coveredPositions(in table: TableDescriptor) -> [Int] {
+    guard method == .btree else { return [] }
+    let ids = (columns + (table.primaryKey?.columns ?? [])).map(\.id) + included
+    return table.columns.indices.filter { ids.contains(table.columns[$0].id) }
+  }
+}
+
+extension SequenceDescriptor {
+  /// The columns of a sequence when it is read like a table.
+  static let fields = [Field("last_value", .int8), Field("log_cnt", .int8), Field("is_called", .bool)]
+}

@@ -1,0 +1,44 @@
+import FSSQLSyntax
+import FSSQLTypes
+
+/// An operator class that can be named in an index. All classes of a method have the same entries, because text sorts by code point.
+package struct OperatorClass {
+  package let oid: OID
+  package let name: String
+  package let method: IndexMethod
+  package let isDefault: Bool
+  /// Nil for any array.
+  package let type: SQLType?
+
+  package init(oid: OID, name: String, method: IndexMethod, isDefault: Bool, type: SQLType?) {
+    self.oid = oid
+    self.name = name
+    self.method = method
+    self.isDefault = isDefault
+    self.type = type
+  }
+
+  package static let all: [OperatorClass] = [
+    (4217, "text_pattern_ops", .btree, false, .text), (4218, "varchar_pattern_ops", .btree, false, .text),
+    (4219, "bpchar_pattern_ops", .btree, false, .bpchar), (3126, "text_ops", .btree, true, .text),
+    (10_064, "array_ops", .gin, true, nil), (10_073, "tsvector_ops", .gin, true, .tsvector),
+    (10_090, "jsonb_ops", .gin, true, .jsonb), (10_091, "jsonb_path_ops", .gin, false, .jsonb),
+  ].map(OperatorClass.init)
+
+  package static func named(_ name: String, _ method: IndexMethod) throws -> OperatorClass {
+    guard let found = all.first(where: { $0.name == name && $0.method == method }) else {
+      throw SQLError.unsupported("the operator class \(name) for access method \"\(method.rawValue)\"")
+    }
+    return found
+  }
+
+  package var storedName: String? { isDefault ? nil : name }
+  package func accepts(_ other: SQLType) -> Bool {
+    type.map { Cast.preservesValues(from: other, to: $0) } ?? (other.element != nil)
+  }
+}
+
+extension IndexMethod {
+  /// The operators whose left operand can be a value in an inverted index.
+  package static let invertedOperators = ["@>", "&&", "?", "?|", "?&", "@@"]
+}

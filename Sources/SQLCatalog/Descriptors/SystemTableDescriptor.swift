@@ -1,0 +1,53 @@
+import FSSQLTypes
+
+/// The name and the columns of a table of `pg_catalog` or `information_schema`.
+///
+/// Stored views refer to a system table by its OID, so an OID must never change.
+package final class SystemTableDescriptor: Sendable {
+  package let oid: OID
+  package let schema: OID
+  package let name: String
+  package let columns: [Field]
+
+  package init(oid: OID, schema: OID, name: String, columns: [Field]) {
+    self.oid = oid
+    self.schema = schema
+    self.name = name
+    self.columns = columns
+  }
+
+  /// Whether PostgreSQL implements it as a view.
+  package var isView: Bool { oid >= 10_000 }
+  /// Whether it shows password verifiers, which only superusers may read.
+  package var isRestricted: Bool { name == "pg_authid" || name == "pg_shadow" }
+}
+
+/// The system tables that exist. Their names are unique across both schemas.
+package final class SystemTableSet: Sendable {
+  package let all: [SystemTableDescriptor]
+  // These are never iterated.
+  private let byName: [String: SystemTableDescriptor]
+  private let byOID: [OID: SystemTableDescriptor]
+
+  package init(_ tables: [SystemTableDescriptor]) {
+    all = tables
+    byName = Dictionary(uniqueKeysWithValues: tables.map { ($0.name, $0) })
+    byOID = Dictionary(uniqueKeysWithValues: tables.map { ($0.oid, $0) })
+  }
+
+  package func named(_ name: String) -> SystemTableDescriptor? { byName[name] }
+  package func withOID(_ oid: OID) -> SystemTableDescriptor? { byOID[oid] }
+}
+
+extension ViewDescriptor.Reference {
+  /// Returns the reference with the current ids of a system table's columns. Those ids are positions, which differ
+  /// between releases, so the columns are identified by their names.
+  package func renumbered(for relation: Relation) -> Self {
+    guard case .system(let table) = relation else { return self }
+    var reference = self
+    reference.columns = columns?.map { column in
+      Column(id: table.columns.firstIndex { $0.name == column.name }.map { UInt16($0 + 1) } ?? 0, name: column.name)
+    }
+    return reference
+  }
+}

@@ -1,0 +1,146 @@
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Resolves names with a session's search path.
+package struct NameResolver {
+  package let catalog: CatalogSnapshot
+  package let database: String
+  /// The schemas of the search path that exist.
+  package let existingSchemas: [SchemaDescriptor]
+
+  package init(_ catalog: CatalogSnapshot, database: String, searchPath: [String]) {
+    (self.catalog, self.database, existingSchemas) = (catalog, database, searchPath.compactMap(catalog.schema(named:)))
+  }
+
+  /// `pg_catalog` comes first unless the search path names it.
+  package var searchedSchemas: [SchemaDescriptor] {
+    existingSchemas.contains { $0.oid == SchemaDescriptor.system.oid } ? existingSchemas : [.system] + existingSchemas
+  }
+
+  private func checkDatabase(of name: Syntax.Name) throws {
+    guard name.catalog ?? database == database else {
+      throw SQLError.unsupported("a cross-database reference", at: name.location)
+    }
+  }
+
+  package func find(_ name: Syntax.Name) throws -> Relation? {
+    try checkDatabase(of: name)
+    return schemas(for: name).lazy.compactMap { catalog.relation(named: name.name, in: $0.oid) }.first
+  }
+
+  /// Returns the schemas in which a name is looked up, in order.
+  package func schemas(for name: Syntax.Name) -> [SchemaDescriptor] {
+    name.schema.map { catalog.schema(named: $0).map { [$0] } ?? [] } ?? searchedSchemas
+  }
+
+  package func findEnum(_ name: Syntax.Name) throws -> EnumType? {
+    try checkDatabase(of: name)
+    let schemas = name.schema.map { catalog.schema(named: $0).map { [$0] } ?? [] } ?? existingSchemas
+    return schemas.lazy.compactMap { catalog.enumeration(named: name.name, in: $0.oid) }.first
+  }
+
+  /// Returns the name of a type, with the schema if that is necessary.
+  package func displayName(_ type: SQLType, modifier: Int32) -> String {
+    guard let enumeration = type.enumeration else { return type.displayName(modifier: modifier) }
+    let name = isVisible(enumeration) ? Quoting.identifier(enumeration.descriptor.name) : enumeration.qualifiedName
+    return name + (type.isEnum ? "" : "[]")
+  }
+
+  package func isVisible(_ type: EnumType) -> Bool {
+    SQLType(name: type.descriptor.name) == nil
+      && (try? findEnum(Syntax.Name(name: type.descriptor.name)))?.descriptor.oid == type.descriptor.oid
+  }
+
+  /// Throws 42P01 if there is no such relation, or 0A000 for a system table that only PostgreSQL has.
+  package func relation(_ name: Syntax.Name) throws -> Relation {
+    if let relation = try find(name) { return relation }
+    if schemas(for: name).contains(where: { PostgresTables.hasRelation(named: name.name, in: $0.oid) }) {
+      throw SQLError.unsupported("the system table \"\(name.description)\"", at: name.location)
+    }
+    throw SQLError(.undefinedTable, "relation \"\(name.description)\" does not exist", at: name.location)
+  }
+
+  /// Returns a table that can be changed. Throws 42P01, 42501 or 42809.
+  package func table(_ name: Syntax.Name) throws -> TableDescriptor {
+    switch try relation(name) {
+    case .table(let table): return table
+    case .view: throw SQLError.unsupported("changing the view \"\(name.name)\" as a table", at: name.location)
+    case .system:
+      throw SQLError(
+        .insufficientPrivilege, "permission denied: \"\(name.name)\" is a system catalog", at: name.location)
+    default: throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a table", at: name.location)
+    }
+  }
+
+  /// Returns the schema in which an object with this name is created.
+  package func creationSchema(for name: Syntax.Name) throws -> SchemaDescriptor {
+    try checkDatabase(of: name)
+    guard let schema = name.schema.map(catalog.schema(named:)) ?? existingSchemas.first else {
+      throw SQLError(
+        .invalidSchemaName,
+        name.schema.map { "schema \"\($0)\" does not exist" } ?? "no schema has been selected to create in",
+        at: name.location)
+    }
+    guard !schema.isBuiltIn else {
+      throw SQLError(.insufficientPrivilege, "permission denied to create \"\(schema.name).\(name.name)\"")
+    }
+    return schema
+  }
+
+  /// Whether the relation's name finds it without a schema.
+  package func isVisible(_ relation: Relation) -> Bool {
+    (try? find(Syntax.Name(name: relation.identity.name)))?.identity.oid == relation.identity.oid
+  }
+
+  /// Returns the quoted name, with the schema if that is necessary or required.
+  package func displayName(_ relation: Relation, isQualified: Bool = false) -> String {
+    let schema = isQualified || !isVisible(relation) ? catalog.schema(relation.identity.schema)?.name : nil
+    return ((schema.map { [$0] } ?? []) + [relation.identity.name]).map(Quoting.identifier).joined(separator: ".")
+  }
+
+  /// Returns the error for a name in a schema change that refers to no relation.
+  package func missingRelation(_ name: Syntax.Name) -> SQLError {
+    missingSchema(of: name) ?? SQLError(.undefinedTable, "relation \"\(name.description)\" does not exist")
+  }
+
+  /// Returns an error if the name is qualified with a schema that does not exist.
+  package func missingSchema(of name: Syntax.Name) -> SQLError? {
+    name.schema.flatMap { catalog.schema(named: $0) == nil ? .noSchema($0) : nil }
+  }
+
+  /// The type is `regclass` or `regnamespace`.
+  package func oid(named text: String, as type: SQLType) throws -> OID {
+    let name = try Syntax.Name(text: text)
+    guard type == .regnamespace else { return try relation(name).identity.oid }
+    guard name.schema == nil, let schema = catalog.schema(named: name.name) else {
+      throw SQLError(.invalidSchemaName, "schema \"\(text)\" does not exist")
+    }
+    return schema.oid
+  }
+
+  package func name(of oid: OID, as type: SQLType) -> String? {
+    switch type {
+    case .regnamespace: catalog.schema(oid).map { Quoting.identifier($0.name) }
+    case .regtype: catalog.type(oid).map { displayName($0, modifier: -1) }
+    default: catalog.relation(oid).map { displayName($0) }
+    }
+  }
+
+  /// Returns what a statement needs in order to name a relation of this database.
+  package func usage(ofSchemaOf relation: Relation, in database: DatabaseDescriptor) -> [Requirement] {
+    guard let schema = catalog.schema(relation.identity.schema), !schema.isBuiltIn else { return [] }
+    return [Requirement(object: Securable(schema, in: database), privileges: .usage)]
+  }
+}
+
+extension SQLError {
+  /// Every database of PostgreSQL has the schema `pg_toast`.
+  package static func noSchema(_ name: String) -> SQLError {
+    name == "pg_toast"
+      ? .unsupported("the schema pg_toast") : SQLError(.invalidSchemaName, "schema \"\(name)\" does not exist")
+  }
+
+  package static func wrongKind(_ name: Syntax.Name, _ kind: Syntax.ObjectKind) -> SQLError {
+    SQLError(.wrongObjectType, "\"\(name.name)\" is not \(kind == .index ? "an" : "a") \(kind.rawValue)")
+  }
+}

@@ -1,0 +1,215 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// GRANT and REVOKE on objects, ALTER DEFAULT PRIVILEGES, REASSIGN OWNED and DROP OWNED, by the rules of PostgreSQL 15.
+struct GrantEditor {
+  private let session: SessionState
+  private var names: NameResolver { session.cachedNames }
+
+  init(_ session: SessionState) { self.session = session }
+
+  func run(_ grant: Syntax.Grant) throws {
+    let objects = try lockObjects(of: grant)
+    let editor = try PolicyEditor(session)
+    let grantees = grant.grantees.map { $0.name(in: session) }
+    for name in grantees where name != AccessList.Item.everyone { _ = try editor.role(named: name) }
+    guard !grant.isGrant || !grant.concernsOption || !grantees.contains(AccessList.Item.everyone) else {
+      throw SQLError(.invalidGrantOperation, "grant options can only be granted to roles")
+    }
+    for object in objects { try apply(grant, to: object, grantees, editor) }
+  }
+
+  private func apply(_ grant: Syntax.Grant, to object: Securable, _ grantees: [String], _ editor: PolicyEditor) throws {
+    let wanted = grant.privileges ?? object.kind.privileges
+    if let invalid = wanted.subtracting(object.kind.privileges).names.first {
+      throw SQLError(.invalidGrantOperation, "invalid privilege type \(invalid) for \(object.kind.rawValue)")
+    }
+    let (grantor, privileges) = editor.principal.grantor(of: wanted, on: object)
+    if privileges.isEmpty || privileges != wanted && grant.privileges != nil {
+      session.notify(
+        "\(privileges.isEmpty ? "no" : "not all") privileges \(grant.isGrant ? "were granted" : "could be revoked") "
+          + "for \"\(object.name)\"", grant.isGrant ? .privilegeNotGranted : .privilegeNotRevoked, severity: .warning)
+    }
+    guard !privileges.isEmpty else { return }
+    let startsAuditing = grantees.contains(PredefinedRole.audited.rawValue)
+    try editor.update(object, isRestrictive: object.defaultsSchema == nil && (!grant.isGrant || startsAuditing)) {
+      list in
+      for grantee in grantees where grant.isGrant {
+        list.add(
+          .init(
+            grantee: grantee, grantor: grantor, privileges: privileges,
+            grantable: grant.concernsOption ? privileges : []))
+      }
+      guard !grant.isGrant else { return }
+      for grantee in grantees { list.remove(privileges, from: grantee, by: grantor, onlyOption: grant.concernsOption) }
+      if list.removeAbandoned(), !grant.cascades {
+        throw SQLError(
+          .dependentObjectsStillExist, "dependent privileges exist", hint: "Use CASCADE to revoke them too.")
+      }
+    }
+  }
+
+  /// Returns the objects, and keeps those whose privileges will change from being dropped or given away until the transaction
+  /// ends. A role that can change nothing gets no lock, with which it could block the owner's schema changes.
+  private func lockObjects(of grant: Syntax.Grant) throws -> [Securable] {
+    let found = try resolve(grant.target)
+    let changed = try grantableObjects(among: found, grant)
+    try SchemaEditor(session).lock(changed.map { .object($0) }, SessionLock(.share))
+    let current = try resolve(grant.target)
+    guard current.map(\.oid) == found.map(\.oid), try grantableObjects(among: current, grant) == changed else {
+      throw SQLError.droppedConcurrently
+    }
+    return current.map(\.object)
+  }
+
+  /// Returns the OIDs of the objects on which the current role can grant some of the privileges. Throws 42501 if it has no
+  /// privilege at all on one of them.
+  private func grantableObjects(among objects: [(oid: OID?, object: Securable)], _ grant: Syntax.Grant) throws -> [OID]
+  {
+    let principal = session.access.principal(in: try session.access.currentPolicy())
+    return try objects.compactMap { oid, object in
+      try session.access.require("permission denied for \(object.description)") {
+        $0.owns(object) || !$0.privileges(on: object).isEmpty
+      }
+      return principal.grantor(of: grant.privileges ?? object.kind.privileges, on: object).privileges.isEmpty
+        ? nil : oid
+    }
+  }
+
+  private func schema(_ name: String) throws -> SchemaDescriptor {
+    guard let schema = names.catalog.schema(named: name) else {
+      throw SQLError.noSchema(name)
+    }
+    guard !schema.isBuiltIn else { throw SQLError.unsupported("changing the privileges of a system schema") }
+    return schema
+  }
+
+  private func resolve(_ target: Syntax.Grant.Target) throws -> [(oid: OID?, object: Securable)] {
+    switch target {
+    case .relations(let list, let areSequences):
+      return try list.map { name in
+        let relation = try names.relation(name)
+        try session.access.authorize(names.usage(ofSchemaOf: relation, in: session.transaction.database))
+        if case .system = relation { throw SQLError.unsupported("changing the privileges of a system table") }
+        guard areSequences ? relation.kind == .sequence : relation.kind != .index else {
+          throw SQLError.wrongKind(name, areSequences ? .sequence : .table)
+        }
+        return (relation.identity.oid, session.securable(relation))
+      }
+    case .contents(let schemas, let areSequences):
+      let (oids, kinds) = (
+        try schemas.map { try schema($0).oid }, areSequences ? [Syntax.ObjectKind.sequence] : [.table, .view]
+      )
+      return names.catalog.relations.filter { oids.contains($0.identity.schema) && kinds.contains($0.kind) }.map {
+        ($0.identity.oid, session.securable($0))
+      }
+    case .schemas(let list): return try list.map(schema).map { ($0.oid, session.securable($0)) }
+    case .databases(let list): return try list.map { (nil, Securable(try session.database(named: $0))) }
+    case .defaults(let kind, let owners, let schemas):
+      guard kind != .schema || schemas.isEmpty else {
+        throw SQLError(.invalidGrantOperation, "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS")
+      }
+      let places: [OID?] = try schemas.isEmpty ? [nil] : schemas.map { try schema($0).oid }
+      return try (owners.isEmpty ? [.current] : owners).map { $0.name(in: session) }.flatMap { owner in
+        try session.access.requireMembership(in: owner)
+        return places.map { ($0, Securable(defaultsOf: owner, kind, schema: $0, in: session.transaction.database)) }
+      }
+    }
+  }
+
+  // MARK: - Everything that a role owns
+
+  func setOwner(ofDatabase name: String, to owner: String) throws {
+    let database = Securable(try session.database(named: name))
+    try session.access.requireOwnership(of: database)
+    try session.access.requireMembership(in: owner)
+    try session.access.require("permission denied to change owner of database") {
+      $0.isSuperuser || $0.role?.createsDatabases == true
+    }
+    try ObjectAccess(session).transfer(database, to: owner)
+  }
+
+  /// Returns the objects of the current database that some roles own. A column's sequence follows its table.
+  private func objects(of roles: [String]) throws -> [(oid: OID, object: Syntax.Object)] {
+    for role in roles {
+      try session.access.requireMembership(in: role)
+      guard role != Role.administratorName, PredefinedRole(rawValue: role) == nil else {
+        throw SQLError(.dependentObjectsStillExist, "the objects of role \(role) are required by the database system")
+      }
+    }
+    let (catalog, policy) = (names.catalog, try session.access.currentPolicy())
+    let relations = catalog.relations.filter { relation in
+      if case .sequence(let sequence) = relation, sequence.column != nil { return false }
+      return relation.kind != .index && roles.contains(policy.owner(of: session.securable(relation)))
+    }
+    return relations.map { ($0.identity.oid, .init(kind: $0.kind, name: SchemaEditor(session).qualifiedName($0))) }
+      + catalog.stored.enums.filter { roles.contains($0.descriptor.owner) }.map {
+        (
+          $0.descriptor.oid,
+          .init(kind: .type, name: .init(schema: catalog.schema($0.descriptor.schema)?.name, name: $0.descriptor.name))
+        )
+      }
+      + catalog.stored.schemas.filter { roles.contains($0.owner) }.map {
+        ($0.oid, .init(kind: .schema, name: .init(name: $0.name)))
+      }
+  }
+
+  func reassignOwned(by roles: [String], to owner: String) throws {
+    try session.access.requireMembership(in: owner)
+    for (_, object) in try objects(of: roles) {
+      try ObjectEditor(SchemaEditor(session)).setOwner(of: object, to: owner)
+    }
+    for database in try session.databases().map(Securable.init)
+    where try roles.contains(session.access.currentPolicy().owner(of: database)) {
+      try ObjectAccess(session).transfer(database, to: owner)
+    }
+    try SchemaEditor(session).refresh()
+  }
+
+  func dropOwned(by roles: [String], cascades: Bool) throws {
+    let (dropper, owned) = (ObjectDropper(SchemaEditor(session), cascades: cascades), try objects(of: roles))
+    try dropper.remove(owned.filter { $0.object.kind != .schema }.map(\.oid))
+    try dropper.drop(.schema, owned.filter { $0.object.kind == .schema }.map(\.object.name), ifExists: true)
+    let editor = try PolicyEditor(session)
+    for (key, old) in editor.policy.lists
+    where old.database == session.transaction.database.oid || old.kind == .database {
+      var list = old
+      list.items.removeAll { roles.contains($0.grantee) && $0.grantee != list.owner }
+      list.removeAbandoned()
+      let isRemoved = list.defaultsSchema != nil && (roles.contains(list.owner) || list.items.isEmpty)
+      try editor.write(key, isRemoved ? nil : .init(list: list), isRestrictive: true)
+    }
+  }
+}
+
+extension Syntax.AccessChange {
+  /// Runs the statement within the session's transaction.
+  package func run(_ session: SessionState) throws {
+    try SchemaEditor(session).begin(tag)
+    func names(_ roles: [Syntax.RoleName]) -> [String] { roles.map { $0.name(in: session) } }
+    switch self {
+    case .createRole(let name, let canLogIn, let options):
+      try RoleEditor(PolicyEditor(session)).create(name, canLogIn: canLogIn, options)
+    case .alterRole(let role, let options): try RoleEditor(PolicyEditor(session)).alter(role.name(in: session), options)
+    case .dropRoles(let roles, let ifExists):
+      for name in names(roles) { try RoleEditor(PolicyEditor(session)).drop(name, ifExists: ifExists) }
+    case .membership(let roles, let members, let isGrant, let concernsOption):
+      let editor = try RoleEditor(PolicyEditor(session))
+      try isGrant
+        ? editor.grant(roles, to: names(members), asAdministrator: concernsOption)
+        : editor.revoke(roles, from: names(members), onlyOption: concernsOption)
+    case .grant(let grant): try GrantEditor(session).run(grant)
+    case .setDatabaseOwner(let database, let owner):
+      try GrantEditor(session).setOwner(ofDatabase: database, to: owner.name(in: session))
+    case .reassignOwned(let roles, let owner):
+      try GrantEditor(session).reassignOwned(by: names(roles), to: owner.name(in: session))
+    case .dropOwned(let roles, let cascades): try GrantEditor(session).dropOwned(by: names(roles), cascades: cascades)
+    case .setAuditing(let isOn):
+      try session.access.require("permission denied to set parameter \"audit_log\"") { $0.isSuperuser }
+      try PolicyEditor(session).setAuditing(isOn)
+    }
+  }
+}

@@ -1,0 +1,223 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+import FSSchema
+
+/// CREATE ROLE, ALTER ROLE, DROP ROLE, and the granting of roles, by the rules of PostgreSQL 15.
+struct RoleEditor {
+  private let editor: PolicyEditor
+  private var session: SessionState { editor.session }
+
+  private static let rolesMax = 10_000
+
+  init(_ editor: PolicyEditor) { self.editor = editor }
+
+  private func require(_ message: String, _ test: (Principal) -> Bool) throws {
+    try session.access.require(message, test)
+  }
+
+  func create(_ name: String, canLogIn: Bool, _ options: [Syntax.RoleOption]) throws {
+    try require("permission denied to create role") { $0.isSuperuser || $0.role?.createsRoles == true }
+    guard !name.hasPrefix("pg_"), !name.hasPrefix("fs_") else {
+      throw SQLError(
+        .reservedName, "role name \"\(name)\" is reserved",
+        detail: "Role names starting with \"pg_\" or \"fs_\" are reserved.")
+    }
+    let roles = editor.policy.roles
+    guard !roles.contains(where: { $0.name == name }) else {
+      throw SQLError(.duplicateObject, "role \"\(name)\" already exists")
+    }
+    guard roles.count < Self.rolesMax else {
+      throw SQLError(.programLimitExceeded, "a cluster can have at most \(Self.rolesMax) roles")
+    }
+    var role = Role(name: name, incarnation: session.host.random(), canLogIn: canLogIn)
+    try apply(options, to: &role)
+    try require("must be superuser to create superusers") { $0.isSuperuser || !role.isSuperuser }
+    try editor.save(role, isRestrictive: false)
+    for option in options {
+      switch option {
+      case .inRoles(let roles): try grant(roles.map { $0.name(in: session) }, to: [name], asAdministrator: false)
+      case .members(let members, let areAdministrators):
+        try grant([name], to: members.map { $0.name(in: session) }, asAdministrator: areAdministrators)
+      default: break
+      }
+    }
+  }
+
+  func alter(_ name: String, _ options: [Syntax.RoleOption]) throws {
+    var role = try editor.role(named: name)
+    guard !role.isPredefined else { throw SQLError(.reservedName, "role name \"\(name)\" is reserved") }
+    let setsOnlyPassword = options.allSatisfy { if case .password = $0 { true } else { false } }
+    let setsSuperuser = options.contains { if case .attribute(.superuser, _) = $0 { true } else { false } }
+    try require("must be superuser to alter superuser roles or change superuser attribute") {
+      $0.isSuperuser || !role.isSuperuser && !setsSuperuser
+    }
+    try require("permission denied") {
+      $0.isSuperuser || $0.manages(name) || setsOnlyPassword && $0.name == name
+    }
+    for case .password in options { try checkPasswordChange(of: role) }
+    try apply(options, to: &role)
+    guard name != Role.administratorName || role.isSuperuser && role.canLogIn else {
+      throw SQLError(
+        .insufficientPrivilege, "permission denied: role \"\(name)\" must remain a superuser that can log in")
+    }
+    try editor.save(role, isRestrictive: true)
+  }
+
+  /// A token must not replace or remove its own user's password: a thief could then issue tokens that outlast the stolen one.
+  /// A superuser can issue those anyway.
+  private func checkPasswordChange(of role: Role) throws {
+    guard session.credential == .token, role.password != nil, [session.loginUser, session.user].contains(role.name)
+    else {
+      return
+    }
+    try session.access.require(
+      "a session that has logged in with a token cannot change the password of role \"\(role.name)\"",
+      hint: "Log in with the current password, or ask an administrator to reset it."
+    ) { $0.isSuperuser }
+  }
+
+  private func apply(_ options: [Syntax.RoleOption], to role: inout Role) throws {
+    for option in options {
+      switch option {
+      case .attribute(.superuser, let isOn): role.isSuperuser = isOn
+      case .attribute(.inherit, let isOn): role.inherits = isOn
+      case .attribute(.createRole, let isOn): role.createsRoles = isOn
+      case .attribute(.createDatabase, let isOn): role.createsDatabases = isOn
+      case .attribute(.login, let isOn): role.canLogIn = isOn
+      case .password(let text): role.password = try text.flatMap(verifier)
+      case .validUntil(let text):
+        role.validUntil = try TextFormat.parse(Array(text.utf8), as: .timestamptz, session).int
+      case .inRoles, .members: break
+      }
+    }
+  }
+
+  /// Clients normalize other passwords with SASLprep before they hash them, which leaves ASCII unchanged.
+  private func verifier(for text: String) throws -> ScramVerifier? {
+    guard !text.isEmpty else {
+      session.notify("empty string is not a valid password, clearing password")
+      return nil
+    }
+    if let verifier = ScramVerifier(text: text) { return verifier }
+    guard !text.hasPrefix(ScramExchange.mechanism + "$") else {
+      throw SQLError.invalidParameter(
+        "the SCRAM verifier is invalid, or has more than \(ScramVerifier.iterationsMax) iterations")
+    }
+    guard text.utf8.allSatisfy({ $0 < 0x80 }), text.utf8.count != 35 || !text.hasPrefix("md5") else {
+      throw SQLError.unsupported(
+        "an MD5 hash, or a password in clear text that is not ASCII",
+        hint: "Set the password with psql's \\password, which sends a SCRAM verifier.")
+    }
+    return ScramVerifier(password: Array(text.utf8), salt: Digest.secret(16))
+  }
+
+  // MARK: - Membership
+
+  /// Returns a role whose members the current role may change. Unlike in PostgreSQL 15, CREATEROLE does not suffice for
+  /// the predefined roles.
+  private func administered(_ name: String) throws -> Role {
+    let role = try editor.role(named: name)
+    try require("must be superuser to alter superusers") { $0.isSuperuser || !role.isSuperuser }
+    try require("must have admin option on role \"\(name)\"") {
+      $0.hasAdminOption(on: name) || $0.manages(name) && !role.isPredefined
+    }
+    return role
+  }
+
+  private func member(_ name: String) throws -> Role {
+    let role = try editor.role(named: name)
+    guard !role.isPredefined else { throw SQLError.unsupported("changing the memberships of a predefined role") }
+    return role
+  }
+
+  func grant(_ roles: [String], to members: [String], asAdministrator: Bool) throws {
+    for role in try roles.map(administered) {
+      guard ![.databaseOwner, .audited].contains(PredefinedRole(rawValue: role.name)) else {
+        throw SQLError(.invalidGrantOperation, "role \"\(role.name)\" cannot have explicit members")
+      }
+      for name in members {
+        var member = try member(name)
+        guard !editor.policy.roles(of: role.name, onlyInherited: false).contains(name) else {
+          throw SQLError(.invalidGrantOperation, "role \"\(role.name)\" is a member of role \"\(name)\"")
+        }
+        if member.memberships.contains(where: { $0.role == role.name && ($0.isAdministrator || !asAdministrator) }) {
+          session.notify("role \"\(name)\" is already a member of role \"\(role.name)\"")
+          continue
+        }
+        member.memberships.removeAll { $0.role == role.name }
+        member.memberships.append(.init(role: role.name, grantor: session.user, isAdministrator: asAdministrator))
+        try editor.save(member, isRestrictive: false)
+      }
+    }
+  }
+
+  func revoke(_ roles: [String], from members: [String], onlyOption: Bool) throws {
+    editor.restrict()
+    for role in try roles.map(administered) {
+      for name in members {
+        var member = try member(name)
+        guard let position = member.memberships.firstIndex(where: { $0.role == role.name }) else {
+          session.notify("role \"\(name)\" is not a member of role \"\(role.name)\"", .warning, severity: .warning)
+          continue
+        }
+        if onlyOption {
+          member.memberships[position].isAdministrator = false
+        } else {
+          member.memberships.remove(at: position)
+        }
+        try editor.save(member, isRestrictive: true)
+      }
+    }
+  }
+
+  // MARK: - Removal
+
+  func drop(_ name: String, ifExists: Bool) throws {
+    try require("permission denied to drop role") { $0.isSuperuser || $0.role?.createsRoles == true }
+    editor.restrict()
+    guard let role = editor.policy.role(named: name) else {
+      return try SchemaEditor(session).skip(.noRole(name), if: ifExists)
+    }
+    guard name != session.user, name != session.loginUser else {
+      throw SQLError(.objectInUse, "\(name == session.user ? "current" : "session") user cannot be dropped")
+    }
+    try require("must be superuser to drop superusers") { $0.isSuperuser || !role.isSuperuser }
+    guard !role.isPredefined, name != Role.administratorName else {
+      throw SQLError(
+        .dependentObjectsStillExist, "cannot drop role \(name) because it is required by the database system")
+    }
+    if let database = try databaseThatDepends(on: name) {
+      throw SQLError(
+        .dependentObjectsStillExist, "role \"\(name)\" cannot be dropped because some objects depend on it",
+        detail: "It owns objects, or has privileges, in database \(database).",
+        hint: "Run REASSIGN OWNED and DROP OWNED in that database.")
+    }
+    for var member in editor.policy.roles where member.memberships.contains(where: { $0.role == name }) {
+      member.memberships.removeAll { $0.role == name }
+      try editor.save(member, isRestrictive: true)
+    }
+    for (key, token) in editor.policy.tokens where token.user == name {
+      try editor.write(key, nil, isRestrictive: true)
+    }
+    try editor.write(AccessPolicy.key(ofRole: name), nil, isRestrictive: true)
+  }
+
+  private func databaseThatDepends(on role: String) throws -> String? {
+    try session.perform(.refreshDirectory)
+    let listed = Set(editor.policy.lists.filter { $0.value.mentions(role) }.map(\.value.database))
+    return try session.databases().first { database in
+      guard !listed.contains(database.oid) else { return true }
+      guard let table = CatalogTable(database, in: session.engine.directory) else { return false }
+      let catalog =
+        try database == session.transaction.database
+        ? session.names().catalog.stored
+        : session.autonomously {
+          try $0.loadCatalog(table, reusing: session.engine.catalog(of: database))
+        }
+      return catalog.relations.contains { $0.owner == role } || catalog.schemas.contains { $0.owner == role }
+        || catalog.enums.contains { $0.descriptor.owner == role }
+    }?.name
+  }
+}

@@ -1,0 +1,112 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLSession
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// The idempotency records of a converted table, which make a retry across the conversion return its first result.
+///
+/// They are rows of a stored table, so the conversion's commit covers them and a standby has them too.
+///
+///     key     `IdempotencyKey.name` | for a single-use key, a hash of the first row's key in SQL
+///     value   sequence 8 | expiry 8, in microseconds since 1970 | result
+package struct InheritedRecords {
+  private let session: SessionState
+  private var storage: StorageTransaction { session.transaction.storage }
+
+  /// A record outlives its expiry by a minute, and their table by an hour, so that differences between clocks do not matter.
+  private static let clockMarginMicroseconds: Int64 = 60_000_000
+  private static let marginMicroseconds: Int64 = 3_600_000_000
+
+  package init(_ session: SessionState) { self.session = session }
+
+  /// Copies the records of a native table that the transaction has locked.
+  func copy(from native: Table, to table: TableDescriptor, _ editor: SchemaEditor) throws -> ConversionDescriptor {
+    let layout = try session.transaction.layout(of: table)
+    var (conversion, next) = (
+      ConversionDescriptor(), RecordPosition?(RecordPosition(shardKey: StateKey.rowPrefix(native.id)))
+    )
+    while let position = next {
+      try session.checkInterrupt()
+      guard case .records(let page) = try storage.execute([.readRecords(position)])[0] else {
+        preconditionFailure("the call returns records")
+      }
+      next = page.next
+      guard let lifetime = page.records.map(\.ttlMilliseconds).max() else { continue }
+      let name = try conversion.records ?? editor.createStorage(for: table.name)
+      conversion.records = name
+      conversion.expiry = max(
+        conversion.expiry, session.host.wallTime + 1_000 * Int64(lifetime) + Self.marginMicroseconds)
+      let target = try stored(name)
+      try write(
+        page.records.compactMap { record in
+          guard let row = record.firstRow else { return (key(record.name, row: nil, in: target), record) }
+          // The retry of a write whose key SQL cannot store fails anyway.
+          return (try? layout.key(row.withBytes(native.values(key:)).map(Datum.init))).map {
+            (key(record.name, row: $0, in: target), record)
+          }
+        })
+    }
+    if let id = conversion.records.flatMap(StorageName.parse)?.id {
+      try editor.write(.claim(id), Array(String(conversion.expiry + Self.marginMicroseconds).utf8))
+    }
+    return conversion
+  }
+
+  /// Several shards can have a record of one slot, and the latest write counts.
+  private func write(_ records: [(key: [UInt8], record: RecordedResult)]) throws {
+    let existing = try storage.lock(records.map(\.key), SessionLock(.update))
+    try storage.write(
+      zip(records, existing).compactMap { new, old in
+        guard try old.map({ try decode($0).sequence < new.record.sequence }) ?? true else { return nil }
+        var writer = ByteWriter()
+        writer.write(new.record.sequence)
+        writer.write(session.host.wallTime + 1_000 * Int64(new.record.ttlMilliseconds) + Self.clockMarginMicroseconds)
+        writer.writeBytes(Self.asBatch(new.record.reply).encoded())
+        return (new.key, KeyValueTable.row(writer.bytes))
+      })
+  }
+
+  /// Returns the result of a write that must not be executed, because its key was used before the conversion. `row` is the
+  /// state key of its first row.
+  package func result(for key: IdempotencyKey, row: [UInt8], of table: TableDescriptor) throws -> CommandResult? {
+    guard let conversion = table.conversion, let name = conversion.records, session.host.wallTime < conversion.expiry,
+      let found = try storage.get([self.key(key.name, row: key.sequence == 0 ? row : nil, in: try stored(name))])[0],
+      case let (sequence, expiry, result) = try decode(found), session.host.wallTime < expiry, key.sequence <= sequence
+    else { return nil }
+    return key.sequence == sequence ? .replayed(result) : .superseded
+  }
+
+  /// SQL treats a single write as a batch of one.
+  private static func asBatch(_ result: CommandResult) -> CommandResult {
+    guard case .row(let outcome) = result else { return result }
+    return outcome.isSuccess ? .batch([outcome]) : .batchFailed(operation: 0, outcome)
+  }
+
+  private func stored(_ name: String) throws -> TableID {
+    if session.engine.directory.table(named: name) == nil { try session.perform(.refreshDirectory) }
+    guard let table = session.engine.directory.table(named: name) else {
+      throw SQLError(.dataCorrupted, "idempotency records are missing", detail: "There is no key-value table \(name).")
+    }
+    return table.id
+  }
+
+  private func key(_ name: [UInt8], row: [UInt8]?, in table: TableID) -> [UInt8] {
+    var key = StateKey.rowPrefix(table)
+    KeyValueTable.appendKeyPart(
+      name + (row.map { KeyCodec.hash(Array($0.dropFirst(StateKey.rowPrefixBytes))) } ?? []), to: &key)
+    return key + KeyValueTable.keyTerminator
+  }
+
+  private func decode(_ row: [UInt8]) throws -> (sequence: UInt64, expiry: Int64, result: CommandResult) {
+    let value = Array(KeyValueTable.value(in: row))
+    do {
+      return try FSPrimitives.decode(value) { (reader) throws(DecodeError) in
+        (try reader.read(UInt64.self), try reader.read(Int64.self), try CommandResult(from: &reader))
+      }
+    } catch { throw SQLError(.dataCorrupted, "an idempotency record is invalid") }
+  }
+}

@@ -1,0 +1,131 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Turns a native table into a table of SQL, within the session's transaction (Docs/Decisions/0067).
+///
+/// The table lock stops the native table's writers while its rows are copied. The commit makes the shards drop the native
+/// table, and a rollback leaves it as it was.
+struct TableConverter {
+  private let editor: SchemaEditor
+  private var session: SessionState { editor.session }
+  private var transaction: SQLTransaction { editor.transaction }
+
+  init(_ editor: SchemaEditor) { self.editor = editor }
+
+  /// Returns the new table, or `old` itself if it is not native. The caller has locked its descriptor.
+  ///
+  /// Throws 22021, 23505 or 54000 with the key of a row that SQL cannot store.
+  func convert(_ old: TableDescriptor) throws -> TableDescriptor {
+    guard let native = old.native else { return old }
+    try session.access.requireOwnership(of: session.securable(.table(old)))
+    transaction.convertedNative.append(native)
+    var table = try descriptor(replacing: old)
+    try redirectDependents(of: old, to: table)
+    // The catalog's shard must decide the commit, because the native table's records are soon gone.
+    try editor.write(.statistics(old.oid), nil)
+    try transaction.storage.execute([
+      .setAnchor(transaction.catalogTable().key(.statistics(old.oid))), .storeWrites, .lockTable(native.id),
+    ])
+    // A feed whose cursor is older than this storage may lack changes of the native table, and fails.
+    table.storage = try editor.createStorage(for: table.name)
+    try editor.refresh()
+    try copyRows(of: old, to: table)
+    table.conversion = try InheritedRecords(session).copy(from: native, to: table, editor)
+    table.conversion?.lineage = try session.readRetention().lineage(of: native.id)?.rawValue
+    try editor.save(.table(table))
+    try editor.refresh()
+    session.notify("table \"\(table.name)\" of the row API was converted to a table of SQL")
+    try warnOfLosses(native.description, in: table)
+    return table
+  }
+
+  /// Returns the descriptor that takes the place of a native one, without storage. Its name is reserved.
+  private func descriptor(replacing old: TableDescriptor) throws -> TableDescriptor {
+    for column in old.columns where column.defaultValue?.text.utf8.contains(0) == true {
+      throw SQLError(
+        .characterNotInRepertoire, "cannot convert table \"\(old.name)\" to a table of SQL",
+        detail: "The default of column \"\(column.name)\" contains the character U+0000.")
+    }
+    _ = try editor.claim(editor.qualifiedName(.table(old)))
+    let name = old.primaryKey.map(\.name).flatMap {
+      editor.names.catalog.relation(named: $0, in: old.schema) == nil ? $0 : nil
+    }
+    var table = old
+    (table.oid, table.native) = (try editor.allocateOID(count: 3), nil)
+    let (index, constraint) = (table.oid + 1, table.oid + 2)
+    table.primaryKey?.name = try editor.claimName(name, of: old, [], "pkey")
+    table.primaryKey?.oid = index
+    table.primaryKey?.constraint = constraint
+    table.owner = try ObjectAccess(session).move(
+      from: session.securable(.table(old)), to: session.securable(.table(table)))
+    return table
+  }
+
+  /// Points views at the new OIDs. The columns keep their ids.
+  private func redirectDependents(of old: TableDescriptor, to table: TableDescriptor) throws {
+    let oids = old.oid..<old.oid + 3
+    func redirected(_ oid: OID) -> OID { oids.contains(oid) ? table.oid + (oid - old.oid) : oid }
+    for other in editor.names.catalog.tables
+    where other.storedExpressions.contains(where: { $0.objects.contains(where: oids.contains) }) {
+      throw SQLError(
+        .dependentObjectsStillExist, "cannot convert table \"\(old.name)\" to a table of SQL",
+        detail: "An expression of table \"\(other.name)\" refers to it as a regclass.",
+        hint: "Drop that default, check or index, and add it again afterwards.")
+    }
+    let views = editor.names.catalog.views.filter { $0.dependencies.contains(where: oids.contains) }.map(\.oid)
+    guard !views.isEmpty else { return }
+    try editor.lock(views.map { .object($0) })
+    for case .view(var view)? in views.map(editor.names.catalog.relation) {
+      for position in view.references.indices {
+        view.references[position].oid = redirected(view.references[position].oid)
+      }
+      view.primaryKeys = view.primaryKeys.map(redirected)
+      try editor.save(.view(view))
+    }
+  }
+
+  private func copyRows(of old: TableDescriptor, to table: TableDescriptor) throws {
+    let (source, target) = (try transaction.layout(of: old), try transaction.layout(of: table))
+    let (storage, texts) = (transaction.storage, table.columns.indices.filter { table.columns[$0].type == .text })
+    func naming<Result>(_ row: [Datum], _ body: () throws -> Result) throws -> Result {
+      do { return try body() } catch let error as SQLError {
+        let key = try table.describeKey(target.keyValues(of: row), in: table.primaryKey, session.statement)
+        let printable = key.unicodeScalars.map { $0 == "\0" ? "\\u0000" : String($0) }.joined()
+        throw SQLError(
+          error.state, "cannot convert table \"\(table.name)\" to a table of SQL: \(error.message)",
+          detail: "\(printable) has a row that SQL cannot store.", hint: "Change or delete that row, and try again.")
+      }
+    }
+    // Above read committed, the snapshot is older than the lock, and the commit must fail if the table has changed since.
+    try storage.scan(source.wholeRange, storage.isolation == .readCommitted ? .never : .always) { page in
+      let rows = try page.map { try source.decode(key: $0.key, row: $0.row) }
+      let changes = try rows.map { row in
+        try naming(row) { () -> (key: [UInt8], row: [UInt8]?) in
+          for position in texts where !row[position].isNull { _ = try row[position].bytes.validatedText() }
+          return (try target.key(target.keyValues(of: row)), try target.encode(row))
+        }
+      }
+      var keys: Set<[UInt8]> = []
+      for (position, existing) in try storage.lock(changes.map(\.key), SessionLock(.update)).enumerated()
+      where existing != nil || !keys.insert(changes[position].key).inserted {
+        try naming(rows[position]) { throw SQLError(.uniqueViolation, "two keys are equal in SQL") }
+      }
+      try storage.write(changes)
+      transaction.changedRows[table.oid, default: 0] += rows.count
+    }
+  }
+
+  private func warnOfLosses(_ old: TableDescription, in table: TableDescriptor) throws {
+    let replicas = try transaction.layout(of: table).stored.description.replicas
+    if old.replicas != replicas {
+      session.notify(
+        "table \"\(table.name)\" now has \(replicas) replicas instead of \(old.replicas)", severity: .warning)
+    }
+    if old.isHashed { session.notify("table \"\(table.name)\" is now partitioned by range", severity: .warning) }
+  }
+}

@@ -1,0 +1,374 @@
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Adds and changes the columns of tables.
+struct ColumnEditor {
+  /// One ADD COLUMN.
+  struct Addition {
+    let column: Syntax.Column
+    let constraints: [Syntax.Constraint]
+    let ifNotExists: Bool
+  }
+
+  private let editor: SchemaEditor
+  private var session: SessionState { editor.session }
+
+  private static let serialTypes: [String: SQLType] = [
+    "smallserial": .int2, "serial2": .int2, "serial": .int4, "serial4": .int4, "bigserial": .int8, "serial8": .int8,
+  ]
+
+  init(_ editor: SchemaEditor) { self.editor = editor }
+
+  /// PostgreSQL's tables have these columns, so it could not restore a table that has one of its own.
+  fileprivate static let systemColumns = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"]
+
+  /// Throws 42701 if a table's column cannot have this name.
+  static func checkName(_ name: String) throws {
+    guard systemColumns.contains(name) else { return }
+    throw SQLError(.duplicateColumn, "column name \"\(name)\" conflicts with a system column name")
+  }
+
+  private static func serialType(_ type: Syntax.TypeName) -> SQLType? {
+    type.name.schema == nil ? serialTypes[type.name.name] : nil
+  }
+
+  /// Returns a column without its default.
+  func descriptor(_ column: Syntax.Column, id: UInt16) throws -> ColumnDescriptor {
+    var syntax = column.type
+    if let integer = Self.serialType(syntax) {
+      guard !syntax.isArray else { throw SQLError.unsupported("an array of serial", at: syntax.name.location) }
+      syntax.name.name = integer.name
+    }
+    let (type, modifier) = try Binder(session.statement, names: editor.names).resolve(syntax)
+    return ColumnDescriptor(
+      id: id, name: column.name.name, type: type, modifier: modifier, isNotNull: column.isNotNull == true,
+      collation: try collation(column.type.collation, for: type))
+  }
+
+  /// Returns what is stored for a column's COLLATE clause. Throws 42804 if the type is not text.
+  private func collation(_ named: Collation?, for type: SQLType) throws -> Collation? {
+    if named != nil { try Collation.check(appliesTo: type) }
+    return named == .default ? nil : named
+  }
+
+  /// Checks the columns of a relation, and keeps their types from being dropped.
+  func check(_ columns: [ColumnDescriptor], areStored: Bool = true) throws {
+    guard columns.count <= SQLLimits.columnsMax, columns.last?.id ?? 0 <= SQLLimits.columnsMax else {
+      throw SQLError(.tooManyColumns, "tables can have at most \(SQLLimits.columnsMax) columns")
+    }
+    var seen: Set<String> = []
+    for column in columns {
+      guard seen.insert(column.name).inserted else {
+        throw SQLError(.duplicateColumn, "column \"\(column.name)\" specified more than once")
+      }
+      if column.collation != nil { try session.require(.second, for: "a column with a collation") }
+      guard areStored ? column.type.isStorable : column.type.category != .pseudo else {
+        throw SQLError.unsupported("a column of type \(column.type.displayName)")
+      }
+    }
+    try editor.depend(on: columns.compactMap { $0.type.enumeration?.descriptor.oid })
+  }
+
+  /// Gives the last columns of a table their defaults. The sequences come first, because any default may refer to them.
+  func addDefaults(of columns: [Syntax.Column], to table: inout TableDescriptor) throws {
+    let added = Array(zip(table.columns.indices.suffix(columns.count), columns))
+    for (position, column) in added {
+      let isSerial = Self.serialType(column.type) != nil
+      guard isSerial || column.identity != nil else { continue }
+      guard column.defaultValue == nil, column.isNotNull != false, !isSerial || column.identity == nil else {
+        throw SQLError(
+          .syntaxError, "conflicting declarations for column \"\(column.name.name)\" of table \"\(table.name)\"")
+      }
+      try addSequence(to: position, of: &table, identity: column.identity)
+    }
+    guard columns.contains(where: { $0.defaultValue != nil }) else { return }
+    try editor.refresh()
+    for (position, column) in added where column.defaultValue != nil {
+      try setDefault(column.defaultValue, of: &table.columns[position])
+    }
+  }
+
+  /// Adds the columns of one statement together, so that their defaults are computed row by row. Rows are rewritten only for a
+  /// default that differs between them. Returns the constraints of the columns that did not exist.
+  func add(_ requests: [Addition], to oid: OID) throws -> [Syntax.Constraint] {
+    let old = try editor.lockTable(oid)
+    var table = old
+    var added: [Addition] = []
+    for request in requests {
+      let name = request.column.name.name
+      guard !table.columns.contains(where: { $0.name == name }) else {
+        try editor.skip(
+          SQLError(.duplicateColumn, "column \"\(name)\" of relation \"\(old.name)\" already exists"),
+          if: request.ifNotExists)
+        continue
+      }
+      try Self.checkName(name)
+      table.lastColumn += 1
+      table.columns.append(try descriptor(request.column, id: table.lastColumn))
+      try check(table.columns)
+      added.append(request)
+    }
+    guard !added.isEmpty else { return [] }
+    try addDefaults(of: added.map(\.column), to: &table)
+    try editor.refresh()
+    try fillNewColumns(of: &table, from: old)
+    try editor.save(.table(table))
+    return added.flatMap(\.constraints)
+  }
+
+  /// Gives the existing rows the defaults of the columns that `old` lacks.
+  private func fillNewColumns(of table: inout TableDescriptor, from old: TableDescriptor) throws {
+    let binder = Binder(session.statement, names: editor.names)
+    let ids = binder.scope(for: old).columns
+    let positions = old.columns.count..<table.columns.count
+    let values = try table.columns[positions].map(binder.defaultValue)
+    guard !values.contains(where: \.isVolatile) else {
+      return try TableEditor(editor).rewrite(old, as: &table, values: (ids, ids.map(binder.reference) + values))
+    }
+    for (position, value) in zip(positions, values) {
+      let missing = try Evaluator(ExecutionContext(session.statement, parameters: [])).value(of: value)
+      guard !missing.isNull else { continue }
+      var cell: [UInt8] = []
+      try RowCodec.append(missing, as: value.type, to: &cell)
+      table.columns[position].missingValue = cell
+    }
+    if table.columns[positions].contains(where: { $0.isNotNull && $0.missingValue == nil }) {
+      try TableRebuilder(session).validate(table, checks: [])
+    }
+  }
+
+  func alter(_ name: String, of oid: OID, _ change: Syntax.ColumnChange) throws {
+    var table = try editor.lockTable(oid)
+    try table.checkIsNoSystemColumn(name)
+    let position = try table.position(of: Syntax.Name(name: name))
+    let (column, place) = (table.columns[position], "column \"\(name)\" of relation \"\(table.name)\"")
+    switch change {
+    case .setType(let change): return try setTypes([(name, change)], of: oid)
+    case .setDefault(let value):
+      guard column.identity == nil else { throw SQLError(.syntaxError, "\(place) is an identity column") }
+      try setDefault(value, of: &table.columns[position])
+    case .setNotNull(let isNotNull):
+      let isKey = table.primaryKey?.columns.contains { $0.id == column.id } ?? false
+      guard isNotNull || !isKey && column.identity == nil else {
+        throw SQLError(
+          isKey ? .invalidTableDefinition : .syntaxError,
+          "column \"\(name)\" is \(isKey ? "in a primary key" : "an identity column")")
+      }
+      table.columns[position].isNotNull = isNotNull
+      if isNotNull, !column.isNotNull { try TableRebuilder(session).validate(table, checks: []) }
+    case .addIdentity(let identity):
+      // `addSequence` reports a wrong type, which takes precedence.
+      guard !column.type.isInteger || column.isNotNull && column.defaultValue == nil else {
+        throw SQLError(
+          .objectNotInPrerequisiteState, "\(place) must be NOT NULL and have no default before identity can be added")
+      }
+      try addSequence(to: position, of: &table, identity: identity)
+    case .setIdentity(let options):
+      guard let sequence = identitySequence(of: column) else { throw notIdentity(place) }
+      guard options.count(where: { $0.name == "generated" }) <= 1 else {
+        throw SQLError(.syntaxError, "conflicting or redundant options")
+      }
+      for option in options where option.name == "generated" {
+        table.columns[position].identity = option.values == ["97"] ? .always : .byDefault
+      }
+      try editor.alterSequence(
+        editor.qualifiedName(sequence), options.filter { $0.name != "generated" }, ifExists: false)
+    case .dropIdentity(let ifExists):
+      guard let sequence = identitySequence(of: column) else {
+        return try editor.skip(notIdentity(place), if: ifExists)
+      }
+      (table.columns[position].identity, table.columns[position].defaultValue) = (nil, nil)
+      try editor.save(.table(table))
+      return try ObjectDropper(editor, cascades: false).remove([sequence.identity.oid])
+    }
+    try editor.save(.table(table))
+  }
+
+  private func identitySequence(of column: ColumnDescriptor) -> Relation? {
+    column.identity == nil ? nil : column.defaultValue?.objects.first.flatMap(editor.names.catalog.relation)
+  }
+
+  private func notIdentity(_ place: String) -> SQLError {
+    SQLError(.objectNotInPrerequisiteState, "\(place) is not an identity column")
+  }
+
+  // MARK: - Types
+
+  /// Returns the names of the columns that the USING clauses of some type changes read.
+  func columnsRead(by changes: [Syntax.TypeChange], in table: TableDescriptor) throws -> [String] {
+    let binder = Binder(session.statement, names: editor.names)
+    let (scope, ids) = binder.scope(for: table)
+    let read = try changes.compactMap(\.using).map { try binder.bind($0, in: scope, clause: .transform).freeColumns }
+    return zip(table.columns, ids).filter { _, id in read.contains { $0.contains(id) } }.map(\.0.name)
+  }
+
+  /// Applies the type changes of one statement together, so each USING clause sees the original row.
+  func setTypes(_ changes: [(column: String, change: Syntax.TypeChange)], of oid: OID) throws {
+    let old = try editor.lockTable(oid)
+    // The pending checks hold values of the old types.
+    try editor.transaction.foreignKeys.checkPending()
+    var (table, binder) = (old, Binder(session.statement, names: editor.names))
+    let (scope, ids) = binder.scope(for: old)
+    var (values, changed) = (ids.map(binder.reference), [Int]())
+    for (name, change) in changes {
+      let position = try old.position(of: Syntax.Name(name: name))
+      guard !changed.contains(position) else {
+        throw SQLError(.featureNotSupported, "cannot alter type of column \"\(name)\" twice")
+      }
+      (table.columns[position].type, table.columns[position].modifier) = try binder.resolve(change.type)
+      table.columns[position].collation = try collation(change.type.collation, for: table.columns[position].type)
+      let source = try change.using.map { try binder.bind($0, in: scope, clause: .transform) } ?? values[position]
+      values[position] = try conversion(of: source, to: table.columns[position], of: oid, binder)
+      changed.append(position)
+    }
+    try rebindExpressions(of: &table, changed: changed.map { table.columns[$0] })
+    let keepsRows = changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
+    if keepsRows {
+      try validateChecks(of: table, afterChangingCollationsOf: old)
+    } else {
+      try TableEditor(editor).rewrite(old, as: &table, values: (ids, values))
+    }
+    try editor.save(.table(table))
+    for column in changed.map({ table.columns[$0] }) {
+      if let sequence = identitySequence(of: column) {
+        try editor.alterSequence(
+          editor.qualifiedName(sequence), [Syntax.Option(name: "as", values: [column.type.name], location: -1)],
+          ifExists: false)
+      }
+      // A computed key can change although the column's values do not.
+      for index in table.indexes
+      where keepsRows && index.expressions.contains(where: { $0.columns.contains(column.id) }) {
+        try IndexEditor(editor).rebuild(index.oid, of: oid)
+      }
+      try ConstraintEditor(editor).recheckForeignKeys(on: column.id, of: oid, validates: !keepsRows)
+    }
+  }
+
+  /// With another collation, a check can reject a value that it has accepted. Throws 23514.
+  private func validateChecks(of table: TableDescriptor, afterChangingCollationsOf old: TableDescriptor) throws {
+    let changed = zip(old.columns, table.columns).filter { $0.collation != $1.collation }.map(\.1.id)
+    let affected = table.checks.filter { $0.isValidated && $0.expression.columns.contains(where: changed.contains) }
+    if !affected.isEmpty { try TableRebuilder(session).validate(table, checks: affected.map(\.name)) }
+  }
+
+  /// Returns the expression for a column's new values. Throws if the column cannot get its new type.
+  private func conversion(of source: Expression, to column: ColumnDescriptor, of table: OID, _ binder: Binder) throws
+    -> Expression
+  {
+    try check([column])
+    if let view = editor.names.catalog.views.first(where: { $0.uses(column: column.id, of: table) }) {
+      throw SQLError(
+        .featureNotSupported, "cannot alter type of a column used by a view or rule",
+        detail: "View \(view.name) depends on column \"\(column.name)\".")
+    }
+    guard let value = try binder.coerce(source, to: column.type, modifier: column.modifier, in: .assignment) else {
+      throw SQLError(
+        .datatypeMismatch, "column \"\(column.name)\" cannot be cast automatically to type \(column.type.displayName)",
+        hint: "You might need to specify \"USING \(Quoting.identifier(column.name))::\(column.type.displayName)\".")
+    }
+    return value
+  }
+
+  /// Whether an expression returns a column's values unchanged, in the same stored form.
+  private static func keepsValues(_ value: Expression, of column: ColumnID) -> Bool {
+    guard case .cast = value.operation else { return value.column == column }
+    let source = value.arguments[0]
+    guard Cast.preservesValues(from: source.type, to: value.type), !source.type.isFloat || source.type == value.type,
+      keepsValues(source, of: column)
+    else { return false }
+    guard value.modifier >= 0 else { return true }
+    guard source.modifier >= 0, source.type == value.type else { return false }
+    guard value.type == .numeric else {
+      return value.type == .varchar ? source.modifier <= value.modifier : source.modifier == value.modifier
+    }
+    let (old, new) = (TypeModifier.numeric(source.modifier), TypeModifier.numeric(value.modifier))
+    return old.scale == new.scale && old.precision <= new.precision
+  }
+
+  /// Checks that the table's expressions and indexes are valid for the columns' new types, and stores them with their new casts.
+  private func rebindExpressions(of table: inout TableDescriptor, changed: [ColumnDescriptor]) throws {
+    let binder = Binder(session.statement, names: editor.names)
+    for column in changed {
+      do { _ = try binder.defaultValue(of: column) } catch let error as SQLError where error.state == .datatypeMismatch
+      {
+        throw SQLError(
+          .datatypeMismatch,
+          "default for column \"\(column.name)\" cannot be cast automatically to type \(column.type.displayName)")
+      }
+    }
+    let rules = try binder.rules(for: table)
+    for position in table.checks.indices {
+      table.checks[position].expression = try binder.stored(rules.checks[position])
+    }
+    for index in table.allIndexes {
+      let rule = try binder.rule(for: index, of: table, columns: rules.columns)
+      try IndexEditor.check(rule)
+      try table.updateIndex(index.oid) { index in
+        for position in index.columns.indices where index.columns[position].id == 0 {
+          index.columns[position].expression = try binder.stored(rule.keys[position])
+        }
+        if index.predicate != nil { index.predicate = try binder.stored(.all(rule.predicate)) }
+      }
+    }
+  }
+
+  // MARK: - Defaults
+
+  private func setDefault(_ syntax: Syntax.Expression?, of column: inout ColumnDescriptor) throws {
+    column.defaultValue = nil
+    guard let syntax else { return }
+    let binder = Binder(session.statement, names: editor.names)
+    var value = try binder.bind(syntax, in: Scope(), clause: .defaultValue)
+    _ = try binder.assign(value, to: column)
+    if value.type == .unknown {
+      value =
+        try binder.coerce(value, to: column.type, modifier: column.type == .interval ? column.modifier : -1) ?? value
+    }
+    // PostgreSQL stores a null default only if it still has to be converted to the column's type or length.
+    let isConverted = value.type != column.type || column.modifier >= 0 && value.modifier != column.modifier
+    guard value.constant?.isNull != true || isConverted else { return }
+    column.defaultValue = try binder.stored(value)
+    try editor.depend(on: column.defaultValue?.objects ?? [])
+  }
+
+  private func addSequence(to position: Int, of table: inout TableDescriptor, identity: Syntax.Identity?) throws {
+    let (column, options) = (table.columns[position], identity?.options ?? [])
+    guard column.type.isInteger else {
+      throw SQLError.invalidParameter("identity column type must be smallint, integer, or bigint")
+    }
+    let given = try options.filter { $0.name == "sequence_name" }.map { try Parser.name($0.values) }
+    guard given.count <= 1 else { throw SQLError(.syntaxError, "conflicting or redundant options") }
+    guard given.allSatisfy({ $0.schema == nil || $0.schema == editor.names.catalog.schema(table.schema)?.name }) else {
+      throw SQLError.unsupported("an identity sequence in another schema than its table")
+    }
+    let name = try editor.claimName(given.first?.name, of: table, [column.name], "seq")
+    var sequence = try editor.makeSequence(
+      name, in: table.schema,
+      [Syntax.Option(name: "as", values: [column.type.name], location: -1)]
+        + options.filter { $0.name != "sequence_name" })
+    (sequence.column, sequence.owner) = (SequenceDescriptor.Owner(table: table.oid, column: column.id), table.owner)
+    try editor.add(.sequence(sequence), as: .sequence(sequence))
+    table.columns[position].defaultValue = StoredExpression(
+      text: "nextval('\(sequence.oid)'::regclass)", objects: [sequence.oid])
+    table.columns[position].isNotNull = true
+    table.columns[position].identity = identity.map { $0.isAlways ? .always : .byDefault }
+  }
+}
+
+extension TableDescriptor {
+  /// Throws 0A000 if a schema change names one of PostgreSQL's system columns.
+  func checkIsNoSystemColumn(_ name: String) throws {
+    guard ColumnEditor.systemColumns.contains(name), !columns.contains(where: { $0.name == name }) else { return }
+    throw SQLError.unsupported("the system column \"\(name)\" in a schema change")
+  }
+}
+
+extension ViewDescriptor {
+  func uses(column: UInt16, of table: OID) -> Bool {
+    references.contains { $0.oid == table && $0.usedColumns.contains(column) }
+  }
+}

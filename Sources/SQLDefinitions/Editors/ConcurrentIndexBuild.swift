@@ -1,0 +1,156 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// CREATE INDEX CONCURRENTLY and REINDEX CONCURRENTLY, in short transactions that let writers continue.
+///
+/// 1. The index is added as invalid. That commit waits for the table's writers, and all later ones maintain the index.
+/// 2. Each step locks some rows for share, and writes the entries of their latest versions.
+/// 3. The index becomes valid. A rebuilt one takes the place of the original.
+///
+/// A build that fails removes its index. If it cannot, `StorageSweeper` does.
+package struct ConcurrentIndexBuild {
+  private let session: SessionState
+  private let database: DatabaseDescriptor
+
+  private static let rowsPerStep = 250
+  private static let removed = SQLError(.objectNotInPrerequisiteState, "the index was dropped while it was being built")
+
+  package init(_ session: SessionState, database: DatabaseDescriptor) {
+    (self.session, self.database) = (session, database)
+  }
+
+  /// The session must have no transaction. The first one records the statement's `text` in the audit log.
+  package func run(_ definition: Syntax.Definition, text: String) throws {
+    func start<Result>(_ body: (SchemaEditor) throws -> Result) throws -> Result {
+      try change { editor in
+        try editor.begin(definition.tag)
+        return try AuditLog(session).recording(.schemaChange, definition.tag, statement: text) { try body(editor) }
+      }
+    }
+    switch definition {
+    case .createIndex(let syntax, let name, _, let ifNotExists):
+      let created = try start { editor in
+        let created = try IndexEditor(editor).create(syntax, on: name, ifNotExists: ifNotExists, fills: false)
+        if let created {
+          try report(
+            IndexBuildProgress(table: created.table, processID: session.processID, isRebuild: false), created.index)
+        }
+        return created
+      }
+      if let created { try complete(created.index, of: created.table, replacing: nil) }
+    case .reindex(let object, _):
+      let (table, indexes) = try start { try IndexEditor($0).lockIndexes(of: object) }
+      for index in indexes { try complete(addCopy(of: index.oid, in: table), of: table, replacing: index.oid) }
+    default: preconditionFailure("only indexes are built concurrently")
+    }
+  }
+
+  private func change<Result>(_ body: (SchemaEditor) throws -> Result) throws -> Result {
+    try session.inOwnTransaction(on: database) { try body(SchemaEditor(session)) }
+  }
+
+  private func addCopy(of oid: OID, in table: OID) throws -> OID {
+    try change { editor in
+      var table = try editor.lockTable(table)
+      guard var copy = table.indexes.first(where: { $0.oid == oid }) else { throw Self.removed }
+      copy.name = try editor.claimName(nil, of: table, [copy.name], "ccnew")
+      (copy.oid, copy.constraint, copy.isValid) = (try editor.allocateOID(), nil, false)
+      try IndexEditor(editor).add(copy, to: &table, fills: false)
+      try editor.save(.table(table))
+      try report(IndexBuildProgress(table: table.oid, processID: session.processID, isRebuild: true), copy.oid)
+      return copy.oid
+    }
+  }
+
+  /// Progress is not part of the catalog's version.
+  private func report(_ progress: IndexBuildProgress?, _ index: OID) throws {
+    let (storage, key) = (session.transaction.storage, try session.transaction.catalogTable().key(.build(index)))
+    _ = try storage.lock([key], SessionLock(.update))
+    try storage.write([(key, progress.map { KeyValueTable.row($0.json) })])
+  }
+
+  private func complete(_ oid: OID, of table: OID, replacing original: OID?) throws {
+    do {
+      var progress = IndexBuildProgress(table: table, processID: session.processID, isRebuild: original != nil)
+      var position: (storage: String, rest: KeyRange?)?
+      var count = Self.rowsPerStep
+      while position.map({ $0.rest != nil }) ?? true {
+        do {
+          (position, progress) = try change { _ in try step(oid, from: position, count: count, progress) }
+          count = min(2 * count, Self.rowsPerStep)
+        } catch let error as SQLError where error.state == .lockNotAvailable && count > 1 { count = max(1, count / 4) }
+      }
+      try change { editor in
+        try editor.updateTable(table) { try publish(oid, in: &$0, replacing: original, editor) }
+        try report(nil, oid)
+      }
+    } catch {
+      session.timer.stop()
+      session.host.clearCancellation()
+      try? remove(oid, waits: true)
+      throw error
+    }
+  }
+
+  private func publish(_ oid: OID, in table: inout TableDescriptor, replacing original: OID?, _ editor: SchemaEditor)
+    throws
+  {
+    guard let position = table.indexes.firstIndex(where: { $0.oid == oid }) else { throw Self.removed }
+    guard let original else { return table.indexes[position].isValid = true }
+    let copy = table.indexes.remove(at: position)
+    guard let place = table.indexes.firstIndex(where: { $0.oid == original }) else { throw Self.removed }
+    try editor.releaseStorage(exchange(&table.indexes[place].storage, with: copy.storage))
+  }
+
+  /// Writes the entries of the next rows. If the table was rewritten in the meantime, the build starts again.
+  private func step(
+    _ oid: OID, from position: (storage: String, rest: KeyRange?)?, count: Int, _ earlier: IndexBuildProgress
+  ) throws
+    -> ((storage: String, rest: KeyRange?), IndexBuildProgress)
+  {
+    let transaction = session.transaction
+    try transaction.lockDescriptors([earlier.table])
+    guard case .index(let index, let table)? = transaction.catalog.relation(oid) else { throw Self.removed }
+    let layout = try transaction.layout(of: table)
+    let range = position.flatMap { $0.storage == table.storage ? $0.rest : nil } ?? layout.wholeRange
+    let page = try transaction.storage.execute([.scan(range, limit: count, .never)])[0].page
+    let rows = try lock(page.rows)
+    try TableRebuilder(session).addEntries(to: index, of: table, for: rows)
+    var progress = earlier
+    (progress.rows, progress.steps) = (progress.rows + rows.count, progress.steps + 1)
+    try report(progress, oid)
+    return ((table.storage, page.rest), progress)
+  }
+
+  /// Returns the latest versions of those rows that still exist. It waits only for a single row, so that the build holds no lock
+  /// that would make a writer deadlock.
+  private func lock(_ rows: [KeyedRow]) throws -> [KeyedRow] {
+    #if PLANTED_BUGS
+      if PlantedBug.backfillWithoutLocks.isPlanted { return rows }
+    #endif
+    let keys = rows.map(\.key)
+    return zip(keys, try session.transaction.storage.lock(keys, SessionLock(.share, waits: keys.count == 1))).compactMap
+    { key, row in
+      row.map { KeyedRow(key: key, row: $0) }
+    }
+  }
+
+  /// Removes an index that is not valid, and the record of its build. Without `waits`, throws 55P03 if a step is running.
+  package func remove(_ oid: OID, waits: Bool) throws {
+    try change { editor in
+      try editor.lock([.build(oid)], SessionLock(.update, waits: waits))
+      try report(nil, oid)
+      guard case .index(_, let table)? = editor.names.catalog.relation(oid) else { return }
+      try editor.updateTable(table.oid) { table in
+        guard let position = table.indexes.firstIndex(where: { $0.oid == oid && !$0.isValid }) else { return }
+        try editor.releaseStorage(table.indexes.remove(at: position).storage)
+      }
+    }
+  }
+}

@@ -1,0 +1,201 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Adds and validates constraints.
+struct ConstraintEditor {
+  private let editor: SchemaEditor
+  private var session: SessionState { editor.session }
+
+  init(_ editor: SchemaEditor) { self.editor = editor }
+
+  /// A table that has just been created has no rows to check or to move.
+  func add(_ constraint: Syntax.Constraint, to oid: OID, isEmpty: Bool) throws {
+    var table = try editor.lockTable(oid)
+    if let name = constraint.name, (table.checks.map(\.name) + table.foreignKeys.map(\.name)).contains(name) {
+      throw Self.exists(name, in: table)
+    }
+    let isValidated = isEmpty || constraint.checksExistingRows
+    switch constraint.kind {
+    case .check(let syntax, let isNoInherit):
+      let name = try addCheck(constraint.name, syntax, to: &table, isValidated: isValidated, isNoInherit: isNoInherit)
+      if isValidated, !isEmpty { try TableRebuilder(session).validate(table, checks: [name]) }
+    case .unique(let syntax):
+      var index = try IndexEditor(editor).define(syntax, on: table, label: "key")
+      let isRedundant = table.allIndexes.contains {
+        $0.columns.map(\.id) == index.columns.map(\.id) && $0.nullsAreDistinct == index.nullsAreDistinct
+          && $0.included == index.included
+      }
+      guard !isEmpty || constraint.name != nil || !isRedundant else { return }
+      index.constraint = try editor.allocateOID()
+      try IndexEditor(editor).add(index, to: &table, fills: !isEmpty)
+    case .primaryKey(let syntax): try addPrimaryKey(syntax, to: &table, isEmpty: isEmpty, at: constraint.location)
+    case .foreignKey(let syntax):
+      let key = try addForeignKey(constraint.name, syntax, to: oid, isValidated: isValidated)
+      if isValidated, !isEmpty { try TableRebuilder(session).validate(key, of: editor.lockTable(oid)) }
+      return
+    }
+    try editor.save(.table(table))
+  }
+
+  static func exists(_ name: String, in table: TableDescriptor) -> SQLError {
+    SQLError(.duplicateObject, "constraint \"\(name)\" for relation \"\(table.name)\" already exists")
+  }
+
+  static func missing(_ name: String, in table: TableDescriptor) -> SQLError {
+    SQLError(.undefinedObject, "constraint \"\(name)\" of relation \"\(table.name)\" does not exist")
+  }
+
+  private func name(_ given: String?, in table: TableDescriptor, _ columns: [String], _ label: String) throws -> String
+  {
+    guard let given else {
+      return editor.chooseName(table.name, columns, label, isTaken: table.constraintNames.contains)
+    }
+    guard !table.constraintNames.contains(given) else { throw Self.exists(given, in: table) }
+    return given
+  }
+
+  /// Returns the constraint's name.
+  private func addCheck(
+    _ given: String?, _ syntax: Syntax.Expression, to table: inout TableDescriptor, isValidated: Bool, isNoInherit: Bool
+  ) throws -> String {
+    let binder = Binder(session.statement, names: editor.names)
+    let condition = try binder.require(
+      binder.bind(syntax, in: binder.scope(for: table).scope, clause: .check), toBe: .bool, in: "CHECK")
+    let (used, stored) = (condition.freeColumns.map { binder.columns[$0].name }, try binder.stored(condition))
+    let name = try name(given, in: table, used.count == 1 ? used : [], "check")
+    table.checks.append(
+      CheckDescriptor(
+        oid: try editor.allocateOID(), name: name, expression: stored, isValidated: isValidated,
+        isNoInherit: isNoInherit ? true : nil))
+    table.sortChecks()
+    try editor.depend(on: stored.objects)
+    // A stored expression must be readable again.
+    _ = try Binder(session.statement, names: editor.names).rules(for: table)
+    return name
+  }
+
+  /// The rows are stored by their primary key, so adding one rewrites the table.
+  private func addPrimaryKey(_ syntax: Syntax.Index, to table: inout TableDescriptor, isEmpty: Bool, at location: Int)
+    throws
+  {
+    guard table.primaryKey == nil else {
+      throw SQLError(
+        .invalidTableDefinition, "multiple primary keys for table \"\(table.name)\" are not allowed", at: location)
+    }
+    var (old, index) = (table, try IndexEditor(editor).define(syntax, on: table, label: "pkey"))
+    index.constraint = try editor.allocateOID()
+    table.primaryKey = index
+    for column in index.columns { table.columns[table.position(ofColumn: column.id)].isNotNull = true }
+    if !isEmpty { try TableEditor(editor).rewrite(old, as: &table) }
+  }
+
+  // MARK: - Foreign keys
+
+  private func addForeignKey(_ given: String?, _ syntax: Syntax.ForeignKey, to oid: OID, isValidated: Bool) throws
+    -> ForeignKeyDescriptor
+  {
+    guard let parent = try editor.lockTable(syntax.parent, for: .privilege(.references)) else {
+      preconditionFailure("a missing table is an error")
+    }
+    let child = try editor.lockTable(oid)
+    for column in syntax.columns { try child.checkIsNoSystemColumn(column.name) }
+    for column in syntax.parentColumns { try parent.checkIsNoSystemColumn(column.name) }
+    let columns = try syntax.columns.map { child.columns[try child.position(of: $0)].id }
+    guard !syntax.parentColumns.isEmpty || parent.primaryKey != nil else {
+      throw SQLError(.undefinedObject, "there is no primary key for referenced table \"\(parent.name)\"")
+    }
+    let named = try syntax.parentColumns.map { parent.columns[try parent.position(of: $0)].id }
+    let parentColumns = named.isEmpty ? parent.primaryKey?.columns.map(\.id) ?? [] : named
+    let index = parent.allIndexes.first {
+      $0.isUnique && $0.isValid && $0.expressions.isEmpty && $0.columns.map(\.id).sorted() == parentColumns.sorted()
+    }
+    guard let index, Set(parentColumns).count == parentColumns.count else {
+      throw SQLError(
+        .invalidForeignKey, "there is no unique constraint matching given keys for referenced table \"\(parent.name)\"")
+    }
+    guard columns.count == parentColumns.count else {
+      throw SQLError(.invalidForeignKey, "number of referencing and referenced columns for foreign key disagree")
+    }
+    let key = ForeignKeyDescriptor(
+      oid: try editor.allocateOID(), name: try name(given, in: child, syntax.columns.map(\.name), "fkey"),
+      columns: columns,
+      parent: parent.oid, parentColumns: parentColumns, parentIndex: index.oid, options: syntax.options,
+      isValidated: isValidated)
+    try checkTypes(of: key, child, parent)
+    try editor.updateTable(oid) { $0.foreignKeys.append(key) }
+    try editor.updateTable(parent.oid) { parent in
+      if !parent.referencedBy.contains(oid) { parent.referencedBy.append(oid) }
+      parent.revision &+= 1
+    }
+    return key
+  }
+
+  /// Both sides must have the same representation, so that a value of one can be looked up in the other's index.
+  private func checkTypes(of key: ForeignKeyDescriptor, _ child: TableDescriptor, _ parent: TableDescriptor) throws {
+    for (own, other) in zip(key.columns.map(child.column), key.parentColumns.map(parent.column)) {
+      let (from, to) = (own.type, other.type)
+      guard
+        from.element != nil || !Cast.preservesValues(from: from, to: to) && !Cast.preservesValues(from: to, to: from)
+      else { continue }
+      throw SQLError(
+        Cast.isAllowed(from: from, to: to, in: .implicit) ? .featureNotSupported : .datatypeMismatch,
+        "foreign key constraint \"\(key.name)\" cannot be implemented",
+        detail:
+          "Key columns \"\(own.name)\" and \"\(other.name)\" are of incompatible types: \(from.displayName) and \(to.displayName)."
+      )
+    }
+  }
+
+  /// Checks the foreign keys that use a column on either side, after its type has changed.
+  func recheckForeignKeys(on column: UInt16, of oid: OID, validates: Bool) throws {
+    let table = try editor.lockTable(oid)
+    let own = table.foreignKeys.filter { $0.columns.contains(column) }.map { (child: table, key: $0) }
+    for (child, key) in own
+      + editor.names.catalog.references(to: table).filter({ $0.key.parentColumns.contains(column) })
+    {
+      let child = try editor.lockTable(child.oid)
+      try checkTypes(of: key, child, editor.lockTable(key.parent))
+      if validates, key.isValidated { try TableRebuilder(session).validate(key, of: child) }
+    }
+  }
+
+  func validate(_ name: String, of oid: OID) throws {
+    if let key = try editor.lockTable(oid).foreignKeys.first(where: { $0.name == name }) {
+      _ = try editor.lockTable(key.parent)
+    }
+    try editor.updateTable(oid) { table in
+      if let position = table.checks.firstIndex(where: { $0.name == name }) {
+        if !exchange(&table.checks[position].isValidated, with: true) {
+          try TableRebuilder(session).validate(table, checks: [name])
+        }
+      } else if let position = table.foreignKeys.firstIndex(where: { $0.name == name }) {
+        guard !exchange(&table.foreignKeys[position].isValidated, with: true) else { return }
+        try TableRebuilder(session).validate(table.foreignKeys[position], of: table)
+      } else {
+        throw Self.wrongKind(name, in: table, "a foreign key or check")
+      }
+    }
+  }
+
+  func setTiming(of name: String, in oid: OID, isDeferrable: Bool, isInitiallyDeferred: Bool) throws {
+    try editor.updateTable(oid) { table in
+      guard let position = table.foreignKeys.firstIndex(where: { $0.name == name }) else {
+        throw Self.wrongKind(name, in: table, "a foreign key")
+      }
+      table.foreignKeys[position].options.isDeferrable = isDeferrable
+      table.foreignKeys[position].options.isInitiallyDeferred = isInitiallyDeferred
+    }
+  }
+
+  private static func wrongKind(_ name: String, in table: TableDescriptor, _ kind: String) -> SQLError {
+    guard table.constraintNames.contains(name) else { return missing(name, in: table) }
+    return SQLError(.wrongObjectType, "constraint \"\(name)\" of relation \"\(table.name)\" is not \(kind) constraint")
+  }
+}
+
+extension TableDescriptor {
+  mutating func sortChecks() { checks.sort { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) } }
+}

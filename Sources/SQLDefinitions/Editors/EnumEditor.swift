@@ -1,0 +1,107 @@
+import FSSQLCatalog
+import FSSQLSyntax
+import FSSQLTypes
+
+/// CREATE TYPE … AS ENUM, and ALTER TYPE for its labels.
+struct EnumEditor {
+  private let editor: SchemaEditor
+
+  init(_ editor: SchemaEditor) { self.editor = editor }
+
+  func create(_ name: Syntax.Name, labels: [String]) throws {
+    let schema = try claim(name)
+    // The second OID belongs to the array type.
+    var type = EnumDescriptor(
+      oid: try editor.allocateOID(count: 2), schema: schema.oid, name: name.name, owner: editor.session.user)
+    for label in labels { try insert(label, at: type.labels.count, into: &type) }
+    try editor.save(.enumeration(type))
+  }
+
+  /// Types and relations share their names, as in PostgreSQL.
+  func claim(_ name: Syntax.Name) throws -> SchemaDescriptor {
+    do { if let schema = try editor.claim(name) { return schema } } catch let error as SQLError
+      where error.state == .duplicateTable
+    {}
+    throw SQLError(.duplicateObject, "type \"\(name.name)\" already exists")
+  }
+
+  /// Returns nil if there is no such type and `ifExists` is set.
+  func lock(_ name: Syntax.Name, ifExists: Bool = false) throws -> EnumDescriptor? {
+    var locked: OID?
+    while let type = try editor.names.findEnum(name)?.descriptor {
+      try editor.session.access.require("must be owner of type \(type.name)") { $0.inherits(type.owner) }
+      guard type.oid != locked else { return type }
+      try editor.lock([.object(type.oid)])
+      locked = type.oid
+    }
+    let error = SQLError(.undefinedObject, "type \"\(name.description)\" does not exist")
+    try editor.skip(editor.names.missingSchema(of: name) ?? error, if: ifExists)
+    return nil
+  }
+
+  func alter(_ name: Syntax.Name, _ change: Syntax.EnumChange) throws {
+    guard var type = try lock(name) else { return }
+    func position(of label: String) throws -> Int {
+      guard let position = type.labels.firstIndex(where: { $0.name.utf8.elementsEqual(label.utf8) }) else {
+        throw SQLError.invalidParameter("\"\(label)\" is not an existing enum label")
+      }
+      return position
+    }
+    switch change {
+    case .add(let label, let neighbor, let isAfter, let ifNotExists):
+      guard (try? position(of: label)) == nil else { return try editor.skip(Self.exists(label), if: ifNotExists) }
+      try insert(label, at: neighbor.map { try position(of: $0) + (isAfter ? 1 : 0) } ?? type.labels.count, into: &type)
+    case .rename(let old, let new):
+      let position = try position(of: old)
+      try check(new, in: type)
+      if let view = editor.names.catalog.views.first(where: { $0.text.contains(old) && uses(type.oid, $0) }) {
+        throw SQLError.unsupported(
+          "renaming an enum label that view \"\(view.name)\" may use",
+          hint: "Drop the view and create it again afterwards.")
+      }
+      type.labels[position].name = new
+    }
+    try editor.save(.enumeration(type))
+    // A new descriptor makes the writers of these tables notice the change.
+    for table in editor.names.catalog.tables
+    where table.columns.contains(where: { $0.type.enumeration?.descriptor.oid == type.oid }) {
+      try editor.updateTable(table.oid) { $0.revision &+= 1 }
+    }
+  }
+
+  private static func exists(_ label: String) -> SQLError {
+    SQLError(.duplicateObject, "enum label \"\(label)\" already exists")
+  }
+
+  private func check(_ label: String, in type: EnumDescriptor) throws {
+    guard label.utf8.count <= 63 else {
+      throw SQLError(.invalidName, "invalid enum label \"\(label)\"", detail: "Labels must be 63 bytes or less.")
+    }
+    guard !type.labels.contains(where: { $0.name.utf8.elementsEqual(label.utf8) }) else { throw Self.exists(label) }
+  }
+
+  private func uses(_ type: OID, _ view: ViewDescriptor) -> Bool {
+    view.dependencies.contains { oid in
+      oid == type
+        || editor.names.catalog.relation(oid)?.columns.contains { $0.type.enumeration?.descriptor.oid == type } == true
+    }
+  }
+
+  private func insert(_ label: String, at position: Int, into type: inout EnumDescriptor) throws {
+    try check(label, in: type)
+    let (before, after) = (
+      type.labels[..<position].last.map { Int128($0.rank) }, type.labels[position...].first.map { Int128($0.rank) }
+    )
+    let distance = Int128(EnumDescriptor.rankDistance)
+    let lower: Int128 = before ?? (after ?? distance) - 2 * distance
+    let upper: Int128 = after ?? lower + 2 * distance
+    guard type.labels.count < EnumDescriptor.labelsMax, upper - lower > 1,
+      let rank = Int64(exactly: lower + (upper - lower) / 2)
+    else {
+      throw SQLError(
+        .programLimitExceeded, "enum \(type.name) has no space for another label at this position",
+        hint: "Add the label at the end, or create a new type.")
+    }
+    type.labels.insert(EnumDescriptor.Label(name: label, rank: rank), at: position)
+  }
+}

@@ -1,0 +1,235 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Drops objects, columns and constraints. Whatever depends on them is dropped too with CASCADE, and is an error without.
+///
+/// An object is locked before its dependents are looked up, so no new one can appear.
+struct ObjectDropper {
+  private let editor: SchemaEditor
+  private let cascades: Bool
+  private var catalog: CatalogSnapshot { editor.names.catalog }
+
+  init(_ editor: SchemaEditor, cascades: Bool) { (self.editor, self.cascades) = (editor, cascades) }
+
+  func drop(_ kind: Syntax.ObjectKind, _ list: [Syntax.Name], ifExists: Bool) throws {
+    var oids: [OID] = []
+    for name in list {
+      if kind == .schema {
+        try editor.lockSchema(name.name, ifExists: ifExists).map(dropSchema)
+      } else if kind == .type {
+        if let type = try EnumEditor(editor).lock(name, ifExists: ifExists) { oids.append(type.oid) }
+      } else if let relation = try editor.lockRelation(name, for: .drop) {
+        guard relation.kind == kind else { throw SQLError.wrongKind(name, kind) }
+        if case .index(let index, let table) = relation {
+          try dropIndex(index, of: table)
+        } else {
+          oids.append(relation.identity.oid)
+        }
+      } else {
+        let error = SQLError(
+          kind == .index ? .undefinedObject : .undefinedTable, "\(kind.rawValue) \"\(name.description)\" does not exist"
+        )
+        try editor.skip(editor.names.missingSchema(of: name) ?? error, if: ifExists)
+      }
+    }
+    try remove(oids)
+  }
+
+  /// Throws 2BP01 unless the drop cascades.
+  private func cascade(to dependent: String, from object: String) throws {
+    guard cascades else {
+      throw SQLError(
+        .dependentObjectsStillExist, "cannot drop \(object) because other objects depend on it",
+        detail: "\(dependent) depends on \(object)",
+        hint: "Use DROP ... CASCADE to drop the dependent objects too.")
+    }
+    editor.session.notify("drop cascades to \(dependent)")
+  }
+
+  private func describe(_ oid: OID) -> String {
+    catalog.relation(oid).map { "\($0.kind.rawValue) \(editor.names.displayName($0))" }
+      ?? "type \(catalog.type(oid)?.displayName ?? "")"
+  }
+
+  /// Removes tables, views, sequences and types.
+  func remove(_ roots: [OID]) throws {
+    var (oids, position) = (roots, 0)
+    while position < oids.count {
+      let oid = oids[position]
+      try editor.lock([.object(oid)])
+      oids += catalog.sequences.filter { $0.column?.table == oid && !oids.contains($0.oid) }.map(\.oid)
+      for view in catalog.views where !oids.contains(view.oid) && view.dependencies.contains(oid) {
+        try cascade(to: describe(view.oid), from: describe(oid))
+        oids.append(view.oid)
+      }
+      position += 1
+    }
+    for oid in oids { try removeUses(of: oid, outside: oids) }
+    for oid in oids {
+      try catalog.relation(oid).map { try ObjectAccess(editor.session).dropped(editor.session.securable($0)) }
+      switch catalog.relation(oid) {
+      case .table(let table)? where table.native != nil:
+        editor.transaction.droppedNative.append(table.name)
+      case .table(let table)?:
+        for key in table.foreignKeys where !oids.contains(key.parent) {
+          try editor.updateTable(key.parent) { $0.referencedBy.removeAll { $0 == oid } }
+        }
+        try editor.retireStorage(of: table)
+      case .sequence(let sequence)?: try editor.write(.claim(sequence.counter), nil)
+      default: break
+      }
+    }
+    for oid in oids {
+      if catalog.stored.statistics(of: oid) != nil { try editor.write(.statistics(oid), nil) }
+      if oid < TableDescriptor.firstNativeOID { try editor.write(.object(oid), nil) }
+    }
+    try editor.refresh()
+  }
+
+  /// Removes the parts of other tables that use an object.
+  private func removeUses(of oid: OID, outside dropped: [OID]) throws {
+    let object = describe(oid)
+    for table in catalog.tables where !dropped.contains(table.oid) {
+      for key in table.foreignKeys where key.parent == oid {
+        try cascade(to: "constraint \(key.name) on table \(table.name)", from: object)
+        try dropForeignKey(key.oid, of: table.oid)
+      }
+      for column in table.columns where column.type.enumeration?.descriptor.oid == oid {
+        try cascade(to: "column \(column.name) of table \(table.name)", from: object)
+        try dropColumn(column.name, of: table.oid, ifExists: true)
+      }
+      guard let current = catalog.table(table.oid),
+        current.storedExpressions.contains(where: { $0.objects.contains(oid) })
+      else { continue }
+      try editor.updateTable(table.oid) { try removeExpressions(using: oid, object, from: &$0) }
+      try editor.refresh()
+    }
+  }
+
+  private func removeExpressions(using oid: OID, _ object: String, from table: inout TableDescriptor) throws {
+    for (position, column) in table.columns.enumerated() where column.defaultValue?.objects.contains(oid) == true {
+      guard column.identity == nil else {
+        throw SQLError(
+          .dependentObjectsStillExist,
+          "cannot drop \(object) because column \(column.name) of table \(table.name) requires it")
+      }
+      try cascade(to: "default value for column \(column.name) of table \(table.name)", from: object)
+      table.columns[position].defaultValue = nil
+    }
+    for check in table.checks where check.expression.objects.contains(oid) {
+      try cascade(to: "constraint \(check.name) on table \(table.name)", from: object)
+      table.checks.removeAll { $0.oid == check.oid }
+    }
+    for index in table.indexes where index.expressions.contains(where: { $0.objects.contains(oid) }) {
+      try cascade(to: "index \(index.name)", from: object)
+      try editor.releaseStorage(index.storage)
+      table.indexes.removeAll { $0.oid == index.oid }
+    }
+  }
+
+  private func dropSchema(_ dropped: SchemaDescriptor) throws {
+    let relations = catalog.relations.filter { $0.identity.schema == dropped.oid && $0.kind != .index }.map(
+      \.identity.oid)
+    let contents = relations + catalog.stored.enums.map(\.descriptor).filter { $0.schema == dropped.oid }.map(\.oid)
+    if !contents.isEmpty {
+      try cascade(
+        to: contents.count == 1 ? describe(contents[0]) : "\(contents.count) other objects",
+        from: "schema \(dropped.name)")
+    }
+    try remove(contents)
+    try ObjectAccess(editor.session).dropped(editor.session.securable(dropped), schema: dropped.oid)
+    var schema = dropped
+    schema.isDropped = true
+    try editor.write(
+      .object(schema.oid), schema.oid == SchemaDescriptor.standard.oid ? CatalogEntry.schema(schema).json : nil)
+    try editor.refresh()
+  }
+
+  // MARK: - Parts of tables
+
+  func dropColumn(_ name: String, of oid: OID, ifExists: Bool) throws {
+    let table = try editor.lockTable(oid)
+    try table.checkIsNoSystemColumn(name)
+    guard let id = table.columns.first(where: { $0.name == name })?.id else {
+      return try editor.skip(
+        SQLError(.undefinedColumn, "column \"\(name)\" of relation \"\(table.name)\" does not exist"), if: ifExists)
+    }
+    try dropDependents(ofColumn: name, of: oid)
+    try editor.updateTable(oid) { $0.columns.removeAll { $0.id == id } }
+    try editor.refresh()
+    try remove(catalog.sequences.filter { $0.column == SequenceDescriptor.Owner(table: oid, column: id) }.map(\.oid))
+  }
+
+  /// Drops the views, constraints and indexes that use a column.
+  func dropDependents(ofColumn name: String, of oid: OID) throws {
+    let table = try editor.lockTable(oid)
+    let id = table.columns[try table.position(of: Syntax.Name(name: name))].id
+    let views = catalog.views.filter { $0.uses(column: id, of: oid) }.map(\.oid)
+    for view in views { try cascade(to: describe(view), from: "column \(name) of table \(table.name)") }
+    try remove(views)
+    for key in table.foreignKeys where key.columns.contains(id) { try dropForeignKey(key.oid, of: oid) }
+    for index in table.indexes + (table.primaryKey.map { [$0] } ?? []) where index.usedColumns.contains(id) {
+      try removeIndex(index, of: oid, as: "column \(name) of table \(table.name)")
+    }
+    try editor.updateTable(oid) { $0.checks.removeAll { $0.expression.columns.contains(id) } }
+  }
+
+  func dropConstraint(_ name: String, of oid: OID, ifExists: Bool) throws {
+    let table = try editor.lockTable(oid)
+    if let key = table.foreignKeys.first(where: { $0.name == name }) {
+      try dropForeignKey(key.oid, of: oid)
+    } else if let index = table.allIndexes.first(where: { $0.name == name && $0.constraint != nil }) {
+      try removeIndex(index, of: oid, as: "constraint \(name) on table \(table.name)")
+    } else if table.checks.contains(where: { $0.name == name }) {
+      try editor.updateTable(oid) { $0.checks.removeAll { $0.name == name } }
+    } else {
+      try editor.skip(ConstraintEditor.missing(name, in: table), if: ifExists)
+    }
+  }
+
+  private func dropIndex(_ index: IndexDescriptor, of table: TableDescriptor) throws {
+    guard index.constraint == nil else {
+      throw SQLError(
+        .dependentObjectsStillExist,
+        "cannot drop index \(index.name) because constraint \(index.name) on table \(table.name) requires it")
+    }
+    try removeIndex(index, of: table.oid, as: "index \(index.name)")
+  }
+
+  /// The rows are stored by their primary key, so removing it rewrites the table.
+  private func removeIndex(_ index: IndexDescriptor, of oid: OID, as object: String) throws {
+    for (child, key) in catalog.references(to: try editor.lockTable(oid)) where key.parentIndex == index.oid {
+      try cascade(to: "constraint \(key.name) on table \(child.name)", from: object)
+      try dropForeignKey(key.oid, of: child.oid)
+    }
+    let views = catalog.views.filter { $0.primaryKeys.contains(index.constraint ?? 0) }.map(\.oid)
+    for view in views { try cascade(to: describe(view), from: object) }
+    try remove(views)
+    try editor.updateTable(oid) { table in
+      let old = table
+      guard let position = table.indexes.firstIndex(where: { $0.oid == index.oid }) else {
+        table.primaryKey = nil
+        return try TableEditor(editor).rewrite(old, as: &table)
+      }
+      try editor.releaseStorage(table.indexes.remove(at: position).storage)
+    }
+    try editor.refresh()
+  }
+
+  private func dropForeignKey(_ key: OID, of oid: OID) throws {
+    var table = try editor.lockTable(oid)
+    guard let position = table.foreignKeys.firstIndex(where: { $0.oid == key }) else { return }
+    let parent = table.foreignKeys.remove(at: position).parent
+    try editor.save(.table(table))
+    guard !table.foreignKeys.contains(where: { $0.parent == parent }) else { return }
+    try editor.updateTable(parent) { $0.referencedBy.removeAll { $0 == oid } }
+  }
+}
+
+extension TableDescriptor {
+  var storedExpressions: [StoredExpression] {
+    columns.compactMap(\.defaultValue) + checks.map(\.expression) + indexes.flatMap(\.expressions)
+  }
+}

@@ -1,0 +1,232 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// The changes that apply to several kinds of objects: RENAME, SET SCHEMA, OWNER TO and COMMENT.
+struct ObjectEditor {
+  /// The properties that these statements change.
+  private struct Label {
+    var name: String
+    var schema: OID
+    var owner: String
+    var comment: String?
+  }
+
+  private let editor: SchemaEditor
+
+  init(_ editor: SchemaEditor) { self.editor = editor }
+
+  func rename(_ given: Syntax.Object, to name: String) throws {
+    var object = given
+    // As in PostgreSQL, ALTER INDEX renames any relation, like ALTER TABLE.
+    if object.kind == .index { object.kind = .table }
+    try update(object) { label, kind in
+      switch kind {
+      case .schema: _ = try editor.claimSchema(name)
+      case nil:
+        if case .column = object.part, try editor.names.find(object.name)?.kind == .table {
+          try ColumnEditor.checkName(name)
+        }
+        guard name != label.name else {
+          let state: SQLState = if case .column = object.part { .duplicateColumn } else { .duplicateObject }
+          throw SQLError(state, "\"\(name)\" of relation \"\(object.name.name)\" already exists")
+        }
+      default: try claim(name, in: label.schema, kind: kind)
+      }
+      label.name = name
+    }
+  }
+
+  func comment(on object: Syntax.Object, _ text: String?) throws {
+    try update(object) { label, kind in
+      // Unlike ALTER TABLE, COMMENT ON TABLE applies to no other kind of relation.
+      if case .whole = object.part, kind != object.kind { throw SQLError.wrongKind(object.name, object.kind) }
+      label.comment = text
+    }
+  }
+
+  /// An index has the owner of its table, and a table takes its sequences along.
+  func setOwner(of object: Syntax.Object, to owner: String) throws {
+    let (session, access) = (editor.session, ObjectAccess(editor.session))
+    try session.access.requireMembership(in: owner)
+    if object.kind == .schema, let schema = try editor.lockSchema(object.name.name, ifExists: false) {
+      try access.transfer(session.securable(schema), to: owner)
+    } else if object.kind != .type, let relation = try editor.lockRelation(object.name), relation.kind != .index {
+      if relation.owner != owner { try checkIsIndependent(relation, "change the owner of") }
+      try requireCreation(in: relation.identity.schema, by: owner)
+      try access.transfer(session.securable(relation), to: owner)
+      if case .table(let table) = relation, table.native != nil { return }
+      for var sequence in editor.names.catalog.sequences where sequence.column?.table == relation.identity.oid {
+        try access.transfer(session.securable(.sequence(sequence)), to: owner)
+        sequence.owner = owner
+        try editor.save(.sequence(sequence))
+      }
+    }
+    try update(object) { label, _ in label.owner = owner }
+  }
+
+  /// Throws 0A000 for a sequence that belongs to a column, and so follows that column's table.
+  private func checkIsIndependent(_ relation: Relation, _ action: String) throws {
+    guard case .sequence(let sequence) = relation, sequence.column != nil else { return }
+    throw SQLError(
+      .featureNotSupported, "cannot \(action) sequence \"\(sequence.name)\", which belongs to a table",
+      hint: "Change the table, and its sequences follow.")
+  }
+
+  /// Only a superuser can give an object to a role that could not have created it.
+  private func requireCreation(in oid: OID, by owner: String) throws {
+    guard let schema = editor.names.catalog.schema(oid).map(editor.session.securable) else { return }
+    try editor.session.access.require("permission denied for \(schema.description)") {
+      $0.isSuperuser || Principal(owner, in: $0.policy).privileges(on: schema).contains(.create)
+    }
+  }
+
+  /// A table takes its indexes and its sequences along.
+  func move(_ object: Syntax.Object, to name: String) throws {
+    if object.kind != .type {
+      guard let relation = try editor.lockRelation(object.name) else {
+        return try editor.skip(editor.names.missingRelation(object.name), if: object.ifExists)
+      }
+      try checkIsIndependent(relation, "move")
+    }
+    guard editor.names.catalog.schema(named: name)?.isBuiltIn != true else {
+      throw SQLError.unsupported("moving an object into a system schema")
+    }
+    try moveWithSequences(object, to: name)
+  }
+
+  private func moveWithSequences(_ object: Syntax.Object, to name: String) throws {
+    let schema = try editor.creationSchema(for: Syntax.Name(schema: name, name: object.name.name)).oid
+    let table =
+      object.kind == .table
+      ? try editor.lockRelation(object.name).flatMap { editor.names.catalog.table($0.identity.oid) } : nil
+    try update(object) { label, kind in
+      guard kind != .index else { throw SQLError(.wrongObjectType, "cannot change schema of index \"\(label.name)\"") }
+      guard label.schema != schema else { return }
+      for name in [label.name] + (table?.allIndexes.map(\.name) ?? []) { try claim(name, in: schema, kind: kind) }
+      label.schema = schema
+    }
+    for sequence in editor.names.catalog.sequences where table != nil && sequence.column?.table == table?.oid {
+      try moveWithSequences(Syntax.Object(kind: .sequence, name: editor.qualifiedName(.sequence(sequence))), to: name)
+    }
+  }
+
+  private func claim(_ name: String, in schema: OID, kind: Syntax.ObjectKind?) throws {
+    let qualified = Syntax.Name(schema: editor.names.catalog.schema(schema)?.name, name: name)
+    _ = kind == .type ? try EnumEditor(editor).claim(qualified) : try editor.claim(qualified)
+  }
+
+  /// `change` also gets the kind of the namespace that the name is in, or nil if that is its table.
+  private func update(_ object: Syntax.Object, _ change: (inout Label, Syntax.ObjectKind?) throws -> Void) throws {
+    func changed(_ name: String, _ schema: OID, _ owner: String, _ comment: String?, _ kind: Syntax.ObjectKind?) throws
+      -> (String, OID, String, String?)
+    {
+      var label = Label(name: name, schema: schema, owner: owner, comment: comment)
+      try change(&label, kind)
+      if kind == .schema, label.name != name {
+        for name in [name, label.name] { try editor.recordRenaming(schema: name) }
+      } else if kind == .table, label.name != name || label.schema != schema {
+        for (schema, name) in [(schema, name), (label.schema, label.name)] {
+          try editor.recordRenaming(schema: editor.names.catalog.schema(schema)?.name ?? "", table: name)
+        }
+      }
+      return (label.name, label.schema, label.owner, label.comment)
+    }
+    if object.kind == .schema {
+      guard var schema = try editor.lockSchema(object.name.name, ifExists: false) else { return }
+      (schema.name, _, schema.owner, schema.comment) = try changed(
+        schema.name, 0, schema.owner, schema.comment, .schema)
+      guard schema.oid != SchemaDescriptor.standard.oid || schema.name == SchemaDescriptor.standard.name else {
+        throw SQLError.unsupported("renaming the schema public")
+      }
+      return try editor.save(.schema(schema))
+    }
+    if object.kind == .type {
+      guard var type = try EnumEditor(editor).lock(object.name) else { return }
+      (type.name, type.schema, type.owner, type.comment) = try changed(
+        type.name, type.schema, type.owner, type.comment, .type)
+      return try editor.save(.enumeration(type))
+    }
+    guard let relation = try editor.lockRelation(object.name) else {
+      return try editor.skip(editor.names.missingRelation(object.name), if: object.ifExists)
+    }
+    // As in PostgreSQL, ALTER TABLE applies to any relation.
+    guard object.kind == .table || object.kind == relation.kind else {
+      throw SQLError.wrongKind(object.name, object.kind)
+    }
+    switch (relation, object.part) {
+    case (.table(let table), _) where table.native != nil, (.index(_, let table), _) where table.native != nil:
+      _ = try TableConverter(editor).convert(table)
+      try update(object, change)
+    case (.table(var table), .whole):
+      (table.name, table.schema, table.owner, table.comment) = try changed(
+        table.name, table.schema, table.owner, table.comment, .table)
+      try editor.save(.table(table))
+    case (.view(var view), .whole):
+      (view.name, view.schema, view.owner, view.comment) = try changed(
+        view.name, view.schema, view.owner, view.comment, .view)
+      try editor.save(.view(view))
+    case (.sequence(var it), .whole):
+      (it.name, it.schema, it.owner, it.comment) = try changed(it.name, it.schema, it.owner, it.comment, .sequence)
+      try editor.save(.sequence(it))
+    case (.index(let index, var table), .whole):
+      let (name, _, _, comment) = try changed(index.name, table.schema, "", index.comment, .index)
+      table.updateIndex(index.oid) { ($0.name, $0.comment) = (name, comment) }
+      try editor.save(.table(table))
+    case (.table(var table), .column(let name)):
+      try updateColumn(name, in: &table.columns, of: relation, change)
+      try editor.save(.table(table))
+    case (.view(var view), .column(let name)):
+      try updateColumn(name, in: &view.columns, of: relation, change)
+      try editor.save(.view(view))
+    case (.table(var table), .constraint(let name)):
+      try updateConstraint(name, of: &table, change)
+      try editor.save(.table(table))
+    default: throw SQLError.wrongKind(object.name, .table)
+    }
+  }
+
+  private func updateColumn(
+    _ name: String, in columns: inout [ColumnDescriptor], of relation: Relation,
+    _ change: (inout Label, Syntax.ObjectKind?) throws -> Void
+  ) throws {
+    guard let position = columns.firstIndex(where: { $0.name == name }) else {
+      throw SQLError(.undefinedColumn, "column \"\(name)\" of relation \"\(relation.identity.name)\" does not exist")
+    }
+    var label = Label(name: name, schema: 0, owner: "", comment: columns[position].comment)
+    try change(&label, nil)
+    guard label.name == name || !columns.contains(where: { $0.name == label.name }) else {
+      throw SQLError(
+        .duplicateColumn, "column \"\(label.name)\" of relation \"\(relation.identity.name)\" already exists")
+    }
+    (columns[position].name, columns[position].comment) = (label.name, label.comment)
+  }
+
+  private func updateConstraint(
+    _ name: String, of table: inout TableDescriptor, _ change: (inout Label, Syntax.ObjectKind?) throws -> Void
+  ) throws {
+    let original = table
+    func changed(_ comment: String?, _ kind: Syntax.ObjectKind?) throws -> (String, String?) {
+      var label = Label(name: name, schema: original.schema, owner: "", comment: comment)
+      try change(&label, kind)
+      guard label.name == name || !original.constraintNames.contains(label.name) else {
+        throw ConstraintEditor.exists(label.name, in: original)
+      }
+      return (label.name, label.comment)
+    }
+    if let position = table.checks.firstIndex(where: { $0.name == name }) {
+      (table.checks[position].name, table.checks[position].comment) = try changed(table.checks[position].comment, nil)
+      table.sortChecks()
+    } else if let position = table.foreignKeys.firstIndex(where: { $0.name == name }) {
+      (table.foreignKeys[position].name, table.foreignKeys[position].comment) = try changed(
+        table.foreignKeys[position].comment, nil)
+    } else if let index = table.allIndexes.first(where: { $0.name == name && $0.constraint != nil }) {
+      try table.updateIndex(index.oid) {
+        ($0.name, $0.constraintComment) = try changed(index.constraintComment, .index)
+      }
+    } else {
+      throw ConstraintEditor.missing(name, in: table)
+    }
+  }
+}

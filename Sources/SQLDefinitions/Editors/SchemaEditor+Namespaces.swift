@@ -1,0 +1,91 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
+import FSSchema
+
+// Schemas and databases.
+
+extension SchemaEditor {
+  /// Reserves a name for a new schema. Returns false if it exists and `ifNotExists` is set.
+  func claimSchema(_ name: String, ifNotExists: Bool = false) throws -> Bool {
+    guard !name.hasPrefix("pg_"), name != KeyValueTable.storageSchema else {
+      throw SQLError(
+        .reservedName, "unacceptable schema name \"\(name)\"",
+        detail: "The prefix \"pg_\" and the name \(KeyValueTable.storageSchema) are reserved.")
+    }
+    try session.access.require(anyOf: .create, on: Securable(transaction.database))
+    try lock([.name(schema: 0, name)])
+    guard names.catalog.schema(named: name) != nil else { return true }
+    try skip(SQLError(.duplicateSchema, "schema \"\(name)\" already exists"), if: ifNotExists)
+    return false
+  }
+
+  func createSchema(_ name: String, owner: String, ifNotExists: Bool) throws {
+    try session.access.requireMembership(in: owner)
+    guard try claimSchema(name, ifNotExists: ifNotExists) else { return }
+    let isStandard = name == SchemaDescriptor.standard.name
+    let schema = SchemaDescriptor(
+      oid: try isStandard ? SchemaDescriptor.standard.oid : allocateOID(), name: name, owner: owner)
+    try save(.schema(schema))
+    try ObjectAccess(session).created(session.securable(schema), owner: owner)
+  }
+
+  /// Returns nil if there is no such schema and `ifExists` is set.
+  func lockSchema(_ name: String, ifExists: Bool) throws -> SchemaDescriptor? {
+    if let schema = names.catalog.schema(named: name) {
+      try session.access.requireOwnership(of: session.securable(schema))
+      try lock([.name(schema: 0, name), .object(schema.oid)])
+    }
+    guard let schema = names.catalog.schema(named: name) else {
+      try skip(SQLError(.invalidSchemaName, "schema \"\(name)\" does not exist"), if: ifExists)
+      return nil
+    }
+    try session.access.requireOwnership(of: session.securable(schema))
+    guard !schema.isBuiltIn else {
+      throw SQLError(
+        .dependentObjectsStillExist, "cannot change schema \(name) because it is required by the database system")
+    }
+    return schema
+  }
+
+  private func lockDatabase(_ name: String) throws -> DatabaseDescriptor? {
+    try lock([.databaseName(name)])
+    return names.catalog.stored.databases.first { $0.name == name }
+  }
+
+  func createDatabase(_ name: String, owner: String, locale: DatabaseLocale) throws {
+    try session.access.require("permission denied to create database") {
+      $0.isSuperuser || $0.role?.createsDatabases == true
+    }
+    try session.access.requireMembership(in: owner)
+    guard try lockDatabase(name) == nil else {
+      throw SQLError(.duplicateDatabase, "database \"\(name)\" already exists")
+    }
+    let customLocale = locale == DatabaseLocale() ? nil : locale
+    if customLocale != nil { try session.require(.second, for: "a database with another locale") }
+    let database = DatabaseDescriptor(
+      oid: try allocateOID(), name: name, token: randomToken(), customLocale: customLocale)
+    try session.createCatalog(of: database)
+    try save(.database(database))
+    try ObjectAccess(session).created(Securable(database), owner: owner)
+  }
+
+  func dropDatabase(_ name: String, ifExists: Bool, forces: Bool) throws {
+    if let known = names.catalog.stored.databases.first(where: { $0.name == name }) {
+      try session.access.requireOwnership(of: Securable(known))
+    }
+    guard let database = try lockDatabase(name) else {
+      return try skip(SQLError(.invalidCatalogName, "database \"\(name)\" does not exist"), if: ifExists)
+    }
+    try session.access.requireOwnership(of: Securable(database))
+    guard let token = database.token, database != session.database else {
+      throw SQLError(.objectInUse, "cannot drop the default or the currently open database")
+    }
+    let occupancy = DatabaseOccupancy(session)
+    try occupancy.requireNoSessions(of: database, terminates: forces)
+    try occupancy.seal(database)
+    try ObjectAccess(session).dropped(Securable(database))
+    try write(.object(database.oid), nil)
+    try write(.droppedDatabase(token), database.json)
+  }
+}

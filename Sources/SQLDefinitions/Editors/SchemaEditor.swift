@@ -1,0 +1,304 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+import FSSchema
+
+/// Runs one schema change within the session's transaction.
+///
+/// A change first locks what it depends on, then takes a new snapshot and checks again, and finally writes descriptors. Other
+/// transactions see nothing before the commit.
+package struct SchemaEditor {
+  let session: SessionState
+
+  /// The OIDs that one autonomous transaction reserves.
+  private static let oidsPerReservation: OID = 16
+  private static let temporarySchema = "pg_temp"
+
+  var transaction: SQLTransaction { session.transaction }
+  var names: NameResolver { session.cachedNames }
+
+  package init(_ session: SessionState) { self.session = session }
+
+  /// Must precede the first change of a statement.
+  package func begin(_ command: String) throws {
+    try session.checkWritable(command)
+    try session.requireCatalog(of: transaction.database)
+    try transaction.confirmCatalog()
+  }
+
+  /// Returns the command tag.
+  package func run(_ definition: Syntax.Definition) throws -> String {
+    try begin(definition.tag)
+    let (tables, indexes) = (TableEditor(self), IndexEditor(self))
+    switch definition {
+    case .createTable(let name, let columns, let constraints, let ifNotExists):
+      try tables.create(name, columns, constraints, ifNotExists: ifNotExists)
+    case .createTableAs(let name, let columns, let query, let hasData, let ifNotExists):
+      if let count = try tables.create(name, columns: columns, as: query, hasData: hasData, ifNotExists: ifNotExists) {
+        return "SELECT \(count)"
+      }
+    case .alterTable(let name, let changes, let ifExists): try tables.alter(name, changes, ifExists: ifExists)
+    case .truncate(let names, let restartsIdentity, let cascades):
+      try tables.truncate(names, restartsIdentity: restartsIdentity, cascades: cascades)
+    case .createIndex(let index, let table, _, let ifNotExists):
+      _ = try indexes.create(index, on: table, ifNotExists: ifNotExists, fills: true)
+    case .reindex(let object, _): try indexes.rebuild(object)
+    case .createSequence(let name, let options, let ifNotExists):
+      try createSequence(name, options, ifNotExists: ifNotExists)
+    case .alterSequence(let name, let options, let ifExists): try alterSequence(name, options, ifExists: ifExists)
+    case .createView(let name, let columns, let text, let replaces):
+      try ViewEditor(self).create(name, columns: columns, text: text, replaces: replaces)
+    case .createEnum(let name, let labels): try EnumEditor(self).create(name, labels: labels)
+    case .alterEnum(let name, let change): try EnumEditor(self).alter(name, change)
+    case .createSchema(let name, let owner, let ifNotExists):
+      try createSchema(name ?? owner.name(in: session), owner: owner.name(in: session), ifNotExists: ifNotExists)
+    case .rename(let object, let name): try ObjectEditor(self).rename(object, to: name)
+    case .setSchema(let object, let schema): try ObjectEditor(self).move(object, to: schema)
+    case .setOwner(let object, let owner): try ObjectEditor(self).setOwner(of: object, to: owner.name(in: session))
+    case .comment(let object, let text): try ObjectEditor(self).comment(on: object, text)
+    case .drop(let kind, let names, let ifExists, let cascades, _):
+      try ObjectDropper(self, cascades: cascades).drop(kind, names, ifExists: ifExists)
+    case .createDatabase(let name, let owner, let locale):
+      try createDatabase(name, owner: owner.name(in: session), locale: locale)
+    case .dropDatabase(let name, let ifExists, let forces): try dropDatabase(name, ifExists: ifExists, forces: forces)
+    }
+    return definition.tag
+  }
+
+  // MARK: - Locks and writes
+
+  /// Locks rows of the catalog, and updates `names` with everything that has happened until then.
+  func lock(_ keys: [CatalogKey], _ mode: SessionLock = SessionLock(.update)) throws {
+    _ = try transaction.storage.lock(keys.map(transaction.catalogTable().key), mode)
+    try refresh()
+  }
+
+  /// Updates `names` with the transaction's own changes, and at read committed with those of others.
+  package func refresh() throws {
+    try transaction.renewSnapshot()
+    try transaction.confirmCatalog()
+  }
+
+  /// The right to a relation that a schema change requires.
+  package enum Right {
+    case ownership
+    /// Ownership of the relation or of its schema.
+    case drop
+    case privilege(Privileges)
+  }
+
+  func require(_ right: Right, to relation: Relation) throws {
+    try session.access.authorize(names.usage(ofSchemaOf: relation, in: session.transaction.database))
+    let (object, schema) = (
+      session.securable(relation), names.catalog.schema(relation.identity.schema).map(session.securable)
+    )
+    switch right {
+    case .privilege(let privileges): try session.access.authorize([Requirement(object: object, privileges: privileges)])
+    case .drop where try session.access.allows({ schema.map($0.owns) ?? false }): break
+    case .ownership, .drop: try session.access.requireOwnership(of: object)
+    }
+  }
+
+  /// Locks the relation that a name refers to, or for an index its table. Returns nil if there is none.
+  func lockRelation(_ name: Syntax.Name, for right: Right = .ownership) throws -> Relation? {
+    var locked: OID?
+    while let relation = try names.find(name) {
+      let oid = if case .index(_, let table) = relation { table.oid } else { relation.identity.oid }
+      if case .system = relation {
+        throw SQLError(.insufficientPrivilege, "permission denied: \"\(name.name)\" is a system catalog")
+      }
+      try require(right, to: relation)
+      guard oid != locked else { return relation }
+      try lock([.object(oid)])
+      locked = oid
+    }
+    return nil
+  }
+
+  /// Locks a table, and converts it if it is native. Returns nil if there is none and `ifExists` is set.
+  package func lockTable(_ name: Syntax.Name, ifExists: Bool = false, for right: Right = .ownership) throws
+    -> TableDescriptor?
+  {
+    guard let relation = try lockRelation(name, for: right) else {
+      try transaction.checkForMissedConversion()
+      try skip(names.missingRelation(name), if: ifExists)
+      return nil
+    }
+    guard case .table(let table) = relation else { throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a table") }
+    return try TableConverter(self).convert(table)
+  }
+
+  /// Locks a table and returns its current descriptor. Throws 40001 if it has been dropped in the meantime.
+  func lockTable(_ oid: OID) throws -> TableDescriptor {
+    try lock([.object(oid)])
+    guard let table = names.catalog.table(oid) else { throw SQLError.droppedConcurrently }
+    return table
+  }
+
+  /// Changes the current descriptor of a table.
+  func updateTable(_ oid: OID, _ change: (inout TableDescriptor) throws -> Void) throws {
+    var table = try lockTable(oid)
+    try change(&table)
+    try save(.table(table))
+  }
+
+  /// Keeps objects from being dropped or changed before a new object that depends on them is visible.
+  func depend(on objects: [OID]) throws {
+    guard !objects.isEmpty else { return }
+    try lock(objects.map { .object($0) }, SessionLock(.share))
+    guard objects.allSatisfy({ names.catalog.relation($0) != nil || names.catalog.type($0) != nil }) else {
+      throw SQLError.droppedConcurrently
+    }
+  }
+
+  package func qualifiedName(_ relation: Relation) -> Syntax.Name {
+    Syntax.Name(schema: names.catalog.schema(relation.identity.schema)?.name, name: relation.identity.name)
+  }
+
+  func write(_ key: CatalogKey, _ value: [UInt8]?) throws {
+    _ = try transaction.storage.lock([transaction.catalogTable().key(key)], SessionLock(.update))
+    try transaction.writeCatalog(key, value)
+  }
+
+  func save(_ entry: CatalogEntry) throws { try write(entry.key, entry.json) }
+
+  /// Saves a new table, view or sequence, and applies its owner's default privileges.
+  func add(_ entry: CatalogEntry, as relation: Relation) throws {
+    try save(entry)
+    try ObjectAccess(session).created(
+      session.securable(relation), schema: relation.identity.schema, owner: relation.owner)
+  }
+
+  /// Returns the schema of a new object. Throws 42501 unless the current role may create one there, so a statement calls this
+  /// before it locks anything that the object depends on.
+  func creationSchema(for name: Syntax.Name) throws -> SchemaDescriptor {
+    let searchPath = session.settings.current.searchPath.map { $0 == "$user" ? session.user : $0 }
+    let first = searchPath.first { $0 == Self.temporarySchema || names.catalog.schema(named: $0) != nil }
+    guard name.schema ?? first != Self.temporarySchema else {
+      throw SQLError.unsupported("an object in the temporary schema", at: name.location)
+    }
+    let schema = try names.creationSchema(for: name)
+    try session.access.require(anyOf: .create, on: session.securable(schema))
+    return schema
+  }
+
+  /// Reserves a name for a new relation. Returns nil if it exists and `ifNotExists` is set.
+  package func claim(_ name: Syntax.Name, ifNotExists: Bool = false) throws -> SchemaDescriptor? {
+    let schema = try creationSchema(for: name)
+    _ = try transaction.storage.lock([transaction.catalogTable().key(.object(schema.oid))], SessionLock(.share))
+    try lock([.name(schema: schema.oid, name.name)])
+    guard names.catalog.schema(schema.oid) != nil else {
+      throw SQLError(.invalidSchemaName, "schema \"\(schema.name)\" does not exist")
+    }
+    guard names.catalog.enumeration(named: name.name, in: schema.oid) == nil else {
+      throw SQLError(.duplicateObject, "type \"\(name.name)\" already exists")
+    }
+    guard names.catalog.relation(named: name.name, in: schema.oid) != nil else { return schema }
+    try skip(SQLError(.duplicateTable, "relation \"\(name.name)\" already exists"), if: ifNotExists)
+    return nil
+  }
+
+  /// Throws the error, or reports it as a notice for IF EXISTS and IF NOT EXISTS.
+  func skip(_ error: SQLError, if isAllowed: Bool) throws {
+    guard isAllowed else { throw error }
+    session.notify(
+      error.message + ", skipping", error.message.hasSuffix("already exists") ? error.state : .successfulCompletion)
+  }
+
+  /// Returns a name such as `orders_id_key` that is not taken, as PostgreSQL forms it.
+  func chooseName(_ table: String, _ columns: [String], _ label: String, isTaken: (String) -> Bool) -> String {
+    var attempt = 0
+    while true {
+      var (first, second) = (table, columns.joined(separator: "_"))
+      let suffix = "_" + label + (attempt > 0 ? String(attempt) : "")
+      while first.utf8.count + second.utf8.count + (second.isEmpty ? 0 : 1) + suffix.utf8.count > 63 {
+        if first.utf8.count > second.utf8.count {
+          first.unicodeScalars.removeLast()
+        } else {
+          second.unicodeScalars.removeLast()
+        }
+      }
+      let name = first + (second.isEmpty ? "" : "_" + second) + suffix
+      guard isTaken(name) else { return name }
+      attempt += 1
+    }
+  }
+
+  /// Reserves the given name, or else a generated one, for an index or a sequence of a table.
+  func claimName(_ given: String?, of table: TableDescriptor, _ columns: [String], _ label: String) throws -> String {
+    try refresh()
+    let name =
+      given ?? chooseName(table.name, columns, label) { names.catalog.relation(named: $0, in: table.schema) != nil }
+    _ = try claim(Syntax.Name(schema: names.catalog.schema(table.schema)?.name, name: name))
+    return name
+  }
+
+  // MARK: - OIDs and storage
+
+  func randomToken() -> String { String(session.host.random() % 0x7FFF_FFFF | 0x4000_0000, radix: 36) }
+
+  /// Returns the first of `count` consecutive OIDs.
+  func allocateOID(count: Int = 1) throws -> OID {
+    if transaction.reserved.oids.count < count {
+      let key = try transaction.catalogTable().key(.allocator)
+      transaction.reserved = try session.autonomously { storage in
+        let row = try storage.lock([key], SessionLock(.update))[0]
+        var allocator =
+          try row.map { try Allocator(json: Array(KeyValueTable.value(in: $0))) }
+          ?? Allocator(token: transaction.database.token ?? randomToken())
+        guard allocator.next < 0x6000_0000 else {
+          throw SQLError(.programLimitExceeded, "the database has no OIDs left")
+        }
+        allocator.next += Self.oidsPerReservation
+        try storage.write([(key, KeyValueTable.row(allocator.json))])
+        return (allocator.next - Self.oidsPerReservation..<allocator.next, allocator.token)
+      }
+    }
+    defer { transaction.reserved.oids.removeFirst(count) }
+    return transaction.reserved.oids.lowerBound
+  }
+
+  /// Returns a new id for a stored table or a counter, and claims it (see `StorageSweeper`).
+  func allocateStorageID() throws -> OID {
+    let id = try allocateOID()
+    try write(.claim(id), [])
+    return id
+  }
+
+  /// Creates an empty stored table, and returns its name.
+  func createStorage(for name: String) throws -> String {
+    let id = try allocateStorageID()
+    let storage = StorageName.make(token: transaction.reserved.token, id: id, nonce: randomToken(), name: name)
+    try session.perform(
+      .createTable(KeyValueTable.description(name: storage, group: transaction.database.colocationGroup)))
+    return storage
+  }
+
+  /// Releases the stored tables of a table and its indexes. Change feeds can still decode its rows.
+  func retireStorage(of table: TableDescriptor, isReplaced: Bool = false) throws {
+    guard let id = StorageName.parse(table.storage)?.id else { return }
+    let claim = try transaction.storage.inspect([transaction.catalogTable().key(.claim(id))], .latest)[0]
+    for name in [table.storage] + table.indexes.map(\.storage) { try releaseStorage(name) }
+    let retired = RetiredTable(
+      table: table, schemaName: names.catalog.schema(table.schema)?.name ?? "",
+      enums: table.columns.compactMap { $0.type.enumeration?.descriptor }, isReplaced: isReplaced,
+      claimedAt: claim.version?.rawValue)
+    try write(.retired(id), retired.json)
+  }
+
+  /// Records that a table's name now means something else, so that no change feed resumes by that name from an earlier
+  /// cursor. An empty table name stands for all tables of the schema.
+  func recordRenaming(schema: String, table: String = "") throws {
+    try write(.renamed(schema: schema, table: table), [])
+  }
+
+  func releaseStorage(_ name: String?) throws {
+    if let id = name.flatMap(StorageName.parse)?.id { try write(.claim(id), nil) }
+  }
+}
+
+extension SQLError {
+  static let droppedConcurrently = SQLError(.serializationFailure, "an object was dropped concurrently")
+}

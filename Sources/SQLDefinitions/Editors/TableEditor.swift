@@ -1,0 +1,222 @@
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLSyntax
+import FSSQLTypes
+
+/// CREATE TABLE, ALTER TABLE and TRUNCATE.
+///
+/// Each step reads the table's current descriptor and saves it again, because a step can change the table through a foreign key.
+struct TableEditor {
+  private let editor: SchemaEditor
+
+  init(_ editor: SchemaEditor) { self.editor = editor }
+
+  func create(_ name: Syntax.Name, _ columns: [Syntax.Column], _ constraints: [Syntax.Constraint], ifNotExists: Bool)
+    throws
+  {
+    guard try isNeeded(name, ifNotExists: ifNotExists) else { return }
+    let columnEditor = ColumnEditor(editor)
+    let descriptors = try columns.enumerated().map { try columnEditor.descriptor($1, id: UInt16(clamping: $0 + 1)) }
+    guard let oid = try start(name, descriptors, ifNotExists: ifNotExists) else { return }
+    try editor.updateTable(oid) { try columnEditor.addDefaults(of: columns, to: &$0) }
+    for constraint in constraints.sorted(by: { $0.rank < $1.rank }) {
+      try ConstraintEditor(editor).add(constraint, to: oid, isEmpty: true)
+    }
+  }
+
+  /// Checks the right to create a table. Returns false if the name is taken and `ifNotExists` is set; the definition is then
+  /// not examined.
+  private func isNeeded(_ name: Syntax.Name, ifNotExists: Bool) throws -> Bool {
+    _ = try editor.creationSchema(for: name)
+    return try !ifNotExists || editor.claim(name, ifNotExists: true) != nil
+  }
+
+  /// Returns nil if the table exists and `ifNotExists` is set.
+  private func start(_ name: Syntax.Name, _ columns: [ColumnDescriptor], ifNotExists: Bool) throws -> OID? {
+    for column in columns { try ColumnEditor.checkName(column.name) }
+    try ColumnEditor(editor).check(columns)
+    guard let schema = try editor.claim(name, ifNotExists: ifNotExists) else { return nil }
+    let table = TableDescriptor(
+      oid: try editor.allocateOID(), schema: schema.oid, name: name.name, owner: editor.session.user, columns: columns,
+      lastColumn: columns.last?.id ?? 0, storage: try editor.createStorage(for: name.name))
+    try editor.add(.table(table), as: .table(table))
+    return table.oid
+  }
+
+  /// Returns the number of rows, or nil if none were to be inserted.
+  func create(_ name: Syntax.Name, columns: [String], as query: Syntax.Query, hasData: Bool, ifNotExists: Bool) throws
+    -> Int?
+  {
+    let result = try Binder(editor.session.statement, names: editor.names).bind(.query(query)).result ?? []
+    guard try isNeeded(name, ifNotExists: ifNotExists),
+      let oid = try start(name, result.descriptors(named: columns), ifNotExists: ifNotExists), hasData
+    else {
+      return nil
+    }
+    let target = editor.qualifiedName(.table(try editor.lockTable(oid)))
+    return try run(Syntax.Modification(table: target, action: .insert(columns: [], query, nil, nil), returning: []))
+  }
+
+  private func run(_ modification: Syntax.Modification) throws -> Int {
+    let binder = Binder(editor.session.statement, names: editor.names)
+    let plan = try Optimizer.optimize(binder.bind(.modification(modification)), editor.session.statement)
+    guard binder.referencedTables.count(where: { $0 == plan.lockedTables.last?.table.oid }) == 1 else {
+      throw SQLError.unsupported(
+        "a new table that hides one in its own query", hint: "Qualify the name in the query with its schema.")
+    }
+    // The caller has checked the right to the table that is changed, whose requirement is the last.
+    try editor.session.access.authorize(plan.requirements.dropLast())
+    try editor.transaction.prepare(for: plan)
+    return try Execution(plan, parameters: [], editor.session.statement).count
+  }
+
+  func alter(_ name: Syntax.Name, _ changes: [Syntax.TableChange], ifExists: Bool) throws {
+    if case .view? = try editor.names.find(name), changes.allSatisfy(\.changesDefault) {
+      throw SQLError.unsupported("a default for a column of a view")
+    }
+    guard let table = try editor.lockTable(name, ifExists: ifExists) else { return }
+    let oid = table.oid
+    let (columns, constraints) = (ColumnEditor(editor), ConstraintEditor(editor))
+    var types = changes.compactMap { change -> (column: String, change: Syntax.TypeChange)? in
+      if case .alterColumn(let name, .setType(let type)) = change { (name, type) } else { nil }
+    }
+    var additions = changes.compactMap { change -> ColumnEditor.Addition? in
+      guard case .addColumn(let column, let own, let ifNotExists) = change else { return nil }
+      return ColumnEditor.Addition(column: column, constraints: own, ifNotExists: ifNotExists)
+    }
+    // A USING clause sees the original row, so a dropped column that it reads remains until the types have changed.
+    let stillRead = try columns.columnsRead(by: types.map(\.change), in: table).filter { name in
+      !types.contains { $0.column == name }
+    }
+    var postponedDrops: [(column: String, ifExists: Bool, cascades: Bool)] = []
+    for change in changes.sorted(by: { $0.pass < $1.pass }) {
+      switch change {
+      case .dropColumn(let name, let ifExists, let cascades) where stillRead.contains(name):
+        try ObjectDropper(editor, cascades: cascades).dropDependents(ofColumn: name, of: oid)
+        postponedDrops.append((name, ifExists, cascades))
+      case .alterColumn(_, .setType):
+        if !types.isEmpty { try columns.setTypes(exchange(&types, with: []), of: oid) }
+        for drop in exchange(&postponedDrops, with: []) {
+          try ObjectDropper(editor, cascades: drop.cascades).dropColumn(drop.column, of: oid, ifExists: drop.ifExists)
+        }
+      case .addColumn:
+        guard !additions.isEmpty else { continue }
+        for constraint in try columns.add(exchange(&additions, with: []), to: oid).sorted(by: { $0.rank < $1.rank }) {
+          try constraints.add(constraint, to: oid, isEmpty: false)
+        }
+      case .dropColumn(let name, let ifExists, let cascades):
+        try ObjectDropper(editor, cascades: cascades).dropColumn(name, of: oid, ifExists: ifExists)
+      case .alterColumn(let name, let change): try columns.alter(name, of: oid, change)
+      case .addConstraint(let constraint): try constraints.add(constraint, to: oid, isEmpty: false)
+      case .dropConstraint(let name, let ifExists, let cascades):
+        try ObjectDropper(editor, cascades: cascades).dropConstraint(name, of: oid, ifExists: ifExists)
+      case .validateConstraint(let name): try constraints.validate(name, of: oid)
+      case .alterConstraint(let name, let isDeferrable, let isDeferred):
+        try constraints.setTiming(of: name, in: oid, isDeferrable: isDeferrable, isInitiallyDeferred: isDeferred)
+      }
+    }
+  }
+
+  func truncate(_ names: [Syntax.Name], restartsIdentity: Bool, cascades: Bool) throws {
+    var oids: [OID] = []
+    for name in names {
+      if let relation = try editor.lockRelation(name, for: .privilege(.truncate)), relation.kind != .table {
+        throw SQLError.wrongKind(name, .table)
+      }
+      if let error = editor.names.missingSchema(of: name) { throw error }
+      let table = try editor.names.table(name)
+      if table.native == nil {
+        oids.append(table.oid)
+      } else {
+        _ = try run(Syntax.Modification(table: name, action: .delete, returning: []))
+      }
+    }
+    var position = 0
+    while position < oids.count {
+      let table = try editor.lockTable(oids[position])
+      for child in table.referencedBy.compactMap(editor.names.catalog.table) where !oids.contains(child.oid) {
+        guard cascades else {
+          throw SQLError(
+            .featureNotSupported, "cannot truncate a table referenced in a foreign key constraint",
+            detail: "Table \"\(child.name)\" references \"\(table.name)\".",
+            hint: "Truncate table \"\(child.name)\" at the same time, or use TRUNCATE ... CASCADE.")
+        }
+        try editor.require(.privilege(.truncate), to: .table(child))
+        editor.session.notify("truncate cascades to table \"\(child.name)\"")
+        oids.append(child.oid)
+      }
+      position += 1
+    }
+    for oid in oids { try empty(oid, restartsIdentity: restartsIdentity) }
+    try editor.refresh()
+  }
+
+  private func empty(_ oid: OID, restartsIdentity: Bool) throws {
+    try editor.updateTable(oid) { try replaceStorage(of: &$0, retiring: $0) }
+    for sequence in editor.names.catalog.sequences where restartsIdentity && sequence.column?.table == oid {
+      try editor.alterSequence(
+        editor.qualifiedName(.sequence(sequence)), [Syntax.Option(name: "restart", values: [], location: -1)],
+        ifExists: false)
+    }
+  }
+
+  /// Gives a table and its indexes new, empty stored tables.
+  private func replaceStorage(of table: inout TableDescriptor, retiring old: TableDescriptor) throws {
+    try editor.retireStorage(of: old, isReplaced: true)
+    table.storage = try editor.createStorage(for: table.name)
+    for position in table.columns.indices { table.columns[position].missingValue = nil }
+    for position in table.indexes.indices {
+      table.indexes[position].storage = try editor.createStorage(for: table.indexes[position].name)
+    }
+  }
+
+  /// Copies the rows of `old` to new storage in the form that `table` describes. `values` computes the new rows from the columns
+  /// `ids`; without it, they stay the same.
+  func rewrite(
+    _ old: TableDescriptor, as table: inout TableDescriptor, values: (ids: [ColumnID], list: [Expression])? = nil
+  ) throws {
+    try replaceStorage(of: &table, retiring: old)
+    try TableRebuilder(editor.session).copy(old, to: table, values: values)
+  }
+}
+
+extension Syntax.Constraint {
+  /// A primary key comes first, because it determines how rows are stored. A foreign key may need a unique index of its own table.
+  fileprivate var rank: Int {
+    switch kind {
+    case .primaryKey: 0
+    case .unique, .check: 1
+    case .foreignKey: 2
+    }
+  }
+}
+
+extension Syntax.TableChange {
+  fileprivate var changesDefault: Bool { if case .alterColumn(_, .setDefault) = self { true } else { false } }
+
+  /// As in PostgreSQL, one statement first drops, then changes types, then adds columns, and finally does the rest.
+  fileprivate var pass: Int {
+    switch self {
+    case .dropColumn, .dropConstraint, .alterColumn(_, .setDefault(nil)), .alterColumn(_, .setNotNull(false)),
+      .alterColumn(_, .dropIdentity):
+      0
+    case .alterColumn(_, .setType): 1
+    case .addColumn: 2
+    default: 3
+    }
+  }
+}
+
+extension Array where Element == ResultColumn {
+  /// Returns the columns of a table or a view with this result. The names replace those of the first columns.
+  func descriptors(named names: [String]) throws -> [ColumnDescriptor] {
+    guard names.count <= count else { throw SQLError(.syntaxError, "too many column names were specified") }
+    return enumerated().map {
+      ColumnDescriptor(
+        id: UInt16(clamping: $0 + 1), name: $0 < names.count ? names[$0] : $1.name, type: $1.type,
+        modifier: $1.modifier, collation: $1.collation
+      )
+    }
+  }
+}

@@ -1,0 +1,81 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+import FSTables
+
+extension TableLockMode {
+  /// The lock on the table's descriptor. Nil if the mode only excludes schema changes, which never disturb a reader.
+  fileprivate var descriptorLock: LockMode? {
+    switch self {
+    case .accessShare: nil
+    case .rowShare, .rowExclusive: .share
+    default: .update
+    }
+  }
+
+  /// Any one of these privileges allows the mode.
+  fileprivate var privileges: Privileges {
+    switch self {
+    case .accessShare: .select
+    case .rowExclusive: [.insert, .update, .delete, .truncate]
+    default: [.update, .delete, .truncate]
+    }
+  }
+}
+
+/// LOCK TABLE. Locking a view also locks the tables and views that it reads, with the rights of the view's owner.
+package struct TableLocker {
+  private let session: SessionState
+  private let mode: TableLockMode
+
+  package init(_ session: SessionState, mode: TableLockMode) {
+    self.session = session
+    self.mode = mode
+  }
+
+  /// Checks all privileges before it takes any lock. Throws 42501, 42809, or 55P03 unless it `waits`.
+  package func lock(_ names: [Syntax.Name], waits: Bool) throws {
+    try session.perform(.refreshDirectory)
+    let named = try names.map(session.names().relation)
+    for relation in named {
+      guard relation.kind == .table || relation.kind == .view else {
+        throw SQLError(
+          .wrongObjectType, "cannot lock relation \"\(relation.identity.name)\": it is not a table or a view")
+      }
+      try session.access.authorize(session.cachedNames.usage(ofSchemaOf: relation, in: session.transaction.database))
+      try session.access.require(anyOf: mode.privileges, on: session.securable(relation))
+    }
+    let relations = try withUnderlyingRelations(named)
+    guard let lock = mode.descriptorLock else { return }
+    try session.checkWritable("LOCK TABLE")
+    for case .table(let table) in relations where table.native != nil {
+      throw SQLError.unsupported("locking a table that was created through the row API")
+    }
+    try SchemaEditor(session).lock(relations.map { .object($0.identity.oid) }, SessionLock(lock, waits: waits))
+  }
+
+  /// Returns the relations, followed by those that their views read, also indirectly.
+  private func withUnderlyingRelations(_ named: [Relation]) throws -> [Relation] {
+    var relations = named
+    var seen = Set(named.map(\.identity.oid))
+    var position = 0
+    while position < relations.count {
+      defer { position += 1 }
+      guard case .view(let view) = relations[position] else { continue }
+      for reference in view.references where reference.columns != nil {
+        guard let relation = session.transaction.catalog.relation(reference.oid), relation.kind != .sequence else {
+          continue
+        }
+        let object = session.securable(relation)
+        let owner = Principal(view.owner, in: try session.access.currentPolicy())
+        guard !owner.privileges(on: object).isDisjoint(with: mode.privileges) else {
+          throw SQLError(.insufficientPrivilege, "permission denied for \(object.description)")
+        }
+        if seen.insert(reference.oid).inserted { relations.append(relation) }
+      }
+    }
+    return relations
+  }
+}

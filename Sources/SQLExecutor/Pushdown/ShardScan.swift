@@ -1,0 +1,114 @@
+import FSAPI
+import FSPrimitives
+import FSSQLPlanner
+import FSSQLTypes
+import FSTables
+
+/// Runs a `ScanProgram` on a range, on several shards at a time. Results are returned in scan order.
+final class ShardScan {
+  /// A part of the range, usually within one shard.
+  private struct Part {
+    var results: ArraySlice<ScanResult> = []
+    /// Nil if the part has been read completely.
+    var rest: KeyRange?
+  }
+
+  let columns: [ColumnID]
+  let types: [SQLType]
+  private let program: ScanProgram
+  private let layout: TableLayout
+  private let environment: any ExecutionEnvironment
+  private var parts: ArraySlice<Part>
+  /// The number of parts that the next request reads. It starts small, in case the consumer stops early.
+  private var width = 1
+  private let memory: MemoryReservation
+
+  private static let widthMax = 8
+  private static let waitingBytesMax = 12 << 20
+
+  init(
+    _ program: ScanProgram, on range: KeyRange, of scan: Scan, _ layout: TableLayout,
+    _ environment: any ExecutionEnvironment
+  ) {
+    (self.program, self.layout, self.environment, parts) = (program, layout, environment, [Part(rest: range)])
+    (columns, types) = (scan.outputColumns, scan.positions.map { scan.table.columns[$0].type })
+    memory = MemoryReservation(environment.memory)
+  }
+
+  /// Returns a result with up to about `limit` rows, or nil at the end.
+  func next(limit: Int) throws -> ScanResult? {
+    while let first = parts.first {
+      if let result = parts[parts.startIndex].results.popFirst() {
+        guard !result.hasInvalidRow else { throw layout.corruption }
+        return result
+      }
+      if first.rest == nil { parts.removeFirst() } else { try fetch(limit: limit) }
+    }
+    memory.releaseAll()
+    return nil
+  }
+
+  /// Continues the first part, and later ones as long as their waiting results need little memory.
+  private func fetch(limit: Int) throws {
+    try environment.checkInterrupt()
+    let waiting = parts.reduce(0) { $1.results.reduce($0) { $0 + 64 + $1.byteCount } }
+    memory.releaseAll()
+    try memory.add(waiting)
+    let free = environment.freeMemoryBytes
+    let partsMax = (min(free / 8, Self.waitingBytesMax) - waiting) / TransactionLimits.responseBytes
+    let active = parts.indices.compactMap { index in parts[index].rest.map { (index: index, range: $0) } }
+      .prefix(max(1, min(width, partsMax)))
+    width = min(2 * width, Self.widthMax)
+    let call = SessionCall.evaluate(active.map(\.range), program, limit: limit)
+    guard case .evaluated(let ranges) = try environment.storage.execute([call])[0] else {
+      preconditionFailure("the call returns its ranges")
+    }
+    for (part, range) in zip(active, ranges).reversed() {
+      if !range.result.isEmpty { parts[part.index].results.append(range.result) }
+      parts[part.index].rest = range.rest.first
+      parts.insert(contentsOf: range.rest.dropFirst().map { Part(rest: $0) }, at: part.index + 1)
+    }
+  }
+
+  func rows(in result: ScanResult) throws -> Batch {
+    var vectors = types.map { _ in [Datum](repeating: .null, count: result.rowCount) }
+    try decoding {
+      try result.rows.withUnsafeBytes { bytes in
+        var reader = ByteReader(bytes)
+        for row in 0..<result.rowCount {
+          for column in types.indices {
+            if let cell = try reader.readCell() { vectors[column][row] = try RowCodec.value(cell, types[column]) }
+          }
+        }
+      }
+    }
+    return Batch(columns: columns, vectors: vectors, count: result.rowCount)
+  }
+
+  /// Reports any error as corruption of the table.
+  func decoding<Value>(_ body: () throws -> Value) throws -> Value {
+    do { return try body() } catch { throw layout.corruption }
+  }
+}
+
+extension Evaluator {
+  /// Returns the program without its grouping. Returns nil if a constant is too large, or raises an error that the query might not.
+  func program(for pushdown: Pushdown) throws -> ScanProgram? {
+    var program = pushdown.template
+    for (position, constant) in pushdown.constants.enumerated() {
+      var cell: [UInt8] = []
+      do {
+        let value = try self.value(of: constant)
+        guard !value.isNull else { continue }
+        try RowCodec.append(value, as: constant.type, to: &cell)
+      } catch let error as SQLError
+        where error.cause == nil && error.state != .queryCanceled && error.severity == .error
+      {
+        return nil
+      }
+      guard cell.count <= ScanProgram.cellBytesMax else { return nil }
+      program.constants[position].cell = cell
+    }
+    return program
+  }
+}

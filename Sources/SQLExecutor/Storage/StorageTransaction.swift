@@ -1,0 +1,297 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Thrown when a statement was planned with a catalog that has changed. The session plans it again.
+package struct StaleCatalog: Error {
+  package init() {}
+}
+
+/// The connection to the node through which a `StorageTransaction` works.
+package protocol StorageSession: AnyObject {
+  /// The user to whom the node attributes the transaction.
+  var loginUser: String { get }
+
+  /// Sends a request with the current statement's time limits, and waits for the reply.
+  func send(_ request: SessionRequest) -> SessionReply
+  /// Returns the `SQLError` or `StaleCatalog` that a failed request causes.
+  func error(for failure: SessionFailure) -> any Error
+  /// Rolls back a transaction without waiting.
+  func rollBack(_ slot: SessionRequest.Slot)
+  /// Announces writes to the session's cursors. Throws 53200.
+  func noteWrites(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws
+  /// Throws 57014 or 57P01 if the statement has to stop.
+  func checkInterrupt() throws
+}
+
+/// A session's handle on one transaction of the node.
+///
+/// Every request wakes another thread, so calls whose results are not needed wait for the next request.
+///
+/// Invariant: if a deferred call fails, the transaction can only be rolled back.
+package final class StorageTransaction {
+  private unowned let session: any StorageSession
+  private let slot: SessionRequest.Slot
+  package let isolation: Isolation
+  package private(set) var beginTimestamp: Timestamp?
+  /// Writes and savepoints of statements that have already succeeded.
+  private var deferred: [SessionCall] = []
+  private var deferredBytes = 0
+  /// Calls that must precede the current statement's next read.
+  private var preconditions: [SessionCall] = []
+  private var needsSnapshot = false
+  private var mustCommit = false
+  /// The transaction of the row API of which this one is a part, enclosed in a savepoint.
+  private let outer: TransactionID?
+  /// The timestamp of all reads, if the client has chosen one.
+  package var fixedSnapshot: Timestamp?
+  /// Whether each statement takes a new snapshot, although the transaction's level keeps the first.
+  private var readsNewSnapshots = false
+  package private(set) var commitTimestamp: Timestamp?
+  private var failure: SQLError?
+  /// The timestamp of the last read, as of the last reply.
+  private var snapshot: Timestamp?
+  /// Includes writes that were rolled back to a savepoint. Never iterated.
+  private var writtenTables: Set<TableID> = []
+  /// Notes the reads of the current statement.
+  package var footprint: ReadFootprint?
+
+  private static let ended = SQLError(.inFailedTransaction, "the transaction has been rolled back")
+  /// No client can use this name.
+  private static let outerSavepoint = String(repeating: "s", count: TableLimits.nameBytesMax + 1)
+  private static let deferredBytesMax = 256 << 10
+
+  package init(
+    _ slot: SessionRequest.Slot, isolation: Isolation, within outer: TransactionID? = nil, _ session: any StorageSession
+  ) {
+    (self.slot, self.isolation, self.outer, self.session) = (slot, isolation, outer, session)
+  }
+
+  package var hasPreconditions: Bool { !preconditions.isEmpty }
+
+  /// Whether the transaction may have writes, to any table or to this one.
+  package var hasWritten: Bool { outer != nil || !writtenTables.isEmpty }
+  func hasWritten(to table: TableID) -> Bool { outer != nil || writtenTables.contains(table) }
+
+  /// At read committed, makes the next read take a new snapshot. Drops the preconditions of the previous statement.
+  package func beginStatement() {
+    (needsSnapshot, preconditions) = (isolation == .readCommitted && fixedSnapshot == nil || readsNewSnapshots, [])
+    footprint = nil
+  }
+
+  /// Takes the statement's snapshot now, unless a read already has.
+  package func takeSnapshot() throws {
+    guard exchange(&needsSnapshot, with: false) else { return }
+    deferred.append(.takeSnapshot)
+    try execute([])
+  }
+
+  /// Makes the statements in `body` see everything that has committed, at any isolation level.
+  package func withNewSnapshots<Result>(_ body: () throws -> Result) rethrows -> Result {
+    guard isolation != .readCommitted, let beginTimestamp else { return try body() }
+    readsNewSnapshots = true
+    defer {
+      (readsNewSnapshots, needsSnapshot) = (false, false)
+      deferred.append(.useSnapshot(beginTimestamp))
+    }
+    return try body()
+  }
+
+  /// Makes the next request throw `StaleCatalog` unless a row of the catalog is unchanged.
+  package func expect(_ key: [UInt8], row: [UInt8]?, _ read: SessionRead) {
+    preconditions.append(.expect(key, row: row, read))
+    if case .locked = read { mustCommit = true }
+  }
+
+  package func addDeferred(_ call: SessionCall, bytes: Int = 256) throws {
+    deferred.append(call)
+    deferredBytes += bytes
+    if deferredBytes > Self.deferredBytesMax { try execute([]) }
+  }
+
+  /// Executes calls after the deferred ones, and returns their results.
+  @discardableResult
+  package func execute(_ calls: [SessionCall]) throws -> [SessionResult] {
+    if let failure { throw failure }
+    let essential = beginTimestamp == nil ? opening + deferred : deferred
+    // A transaction's first snapshot comes with its begin.
+    let isFresh = beginTimestamp == nil && outer == nil
+    let refreshes =
+      needsSnapshot && (calls.contains(where: \.usesSnapshot) || preconditions.contains(where: \.usesSnapshot))
+    let prefix = essential + (refreshes && !isFresh ? [.takeSnapshot] : []) + preconditions
+    let reply = session.send(SessionRequest(slot, prefix + calls))
+    for (call, result) in zip(prefix, reply.results) {
+      switch (call, result) {
+      case (_, .began(let timestamp)): (beginTimestamp, snapshot) = (timestamp, timestamp)
+      case (_, .snapshot(let timestamp)), (.useSnapshot(let timestamp), _): snapshot = timestamp
+      default: break
+      }
+    }
+    footprint?.add(calls, at: snapshot)
+    (deferred, deferredBytes) = ([], 0)
+    if reply.results.count >= prefix.count { (needsSnapshot, preconditions) = (needsSnapshot && !refreshes, []) }
+    guard let cause = reply.failure else { return Array(reply.results.dropFirst(prefix.count)) }
+    let error = session.error(for: cause)
+    if reply.results.count < essential.count { failure = SQLError(error) }
+    throw error
+  }
+
+  private var opening: [SessionCall] {
+    outer.map { [.join($0), .savepoint(Self.outerSavepoint)] }
+      ?? [.begin(isolation, user: session.loginUser)] + (fixedSnapshot.map { [.useSnapshot($0)] } ?? [])
+  }
+
+  package func inspect(_ keys: [[UInt8]], _ read: SessionRead) throws -> [RowState] {
+    if case .locked = read { mustCommit = true }
+    return try divided(keys, { .inspect($0, read) }) { result in
+      if case .states(let states) = result { states } else { preconditionFailure("the call returns states") }
+    }
+  }
+
+  package func get(_ keys: [[UInt8]]) throws -> [[UInt8]?] { try rows(keys) { .get($0) } }
+
+  /// Reads the latest version of each row separately.
+  package func getLatest(_ keys: [[UInt8]]) throws -> [[UInt8]?] { try rows(keys) { .inspect($0, .latest) } }
+
+  /// Locks rows and returns their latest versions.
+  package func lock(_ keys: [[UInt8]], _ lock: SessionLock) throws -> [[UInt8]?] {
+    mustCommit = true
+    return try rows(keys) { .lock($0, lock) }
+  }
+
+  private func rows(_ keys: [[UInt8]], _ call: ([[UInt8]]) -> SessionCall) throws -> [[UInt8]?] {
+    try divided(keys, call) { $0.rows }
+  }
+
+  /// Divides a call whose rows are too large for one reply.
+  private func divided<Row>(_ keys: [[UInt8]], _ call: ([[UInt8]]) -> SessionCall, _ rows: (SessionResult) -> [Row])
+    throws -> [Row]
+  {
+    guard !keys.isEmpty else { return [] }
+    do { return rows(try execute([call(keys)])[0]) } catch let error as SQLError
+      where error.state == .programLimitExceeded && keys.count > 8
+    {
+      return try divided(Array(keys[..<(keys.count / 2)]), call, rows)
+        + divided(Array(keys[(keys.count / 2)...]), call, rows)
+    }
+  }
+
+  /// Calls `visit` with each page of a range.
+  package func scan(_ range: KeyRange, _ validation: ReadValidation, visit: ([KeyedRow]) throws -> Void) throws {
+    var rest: KeyRange? = range
+    while let range = rest {
+      try session.checkInterrupt()
+      let page = try execute([.scan(range, limit: Batch.sizeMax, validation)])[0].page
+      rest = page.rest
+      try visit(page.rows)
+    }
+  }
+
+  /// Reads a catalog at the transaction's snapshot. Entries that `previous` has already decoded are reused.
+  package func loadCatalog(_ table: CatalogTable, reusing previous: StoredCatalog) throws -> StoredCatalog {
+    let version = try execute([.scan(KeyRange(only: table.key(.version)), limit: 1, .never)])[0].page.rows.first?.row
+    var rows: [KeyedRow] = []
+    try scan(table.objects, .never) { rows += $0 }
+    return try StoredCatalog(version: version, rows: rows, of: table, reusing: previous)
+  }
+
+  /// Writes rows that are locked for update.
+  package func write(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws {
+    guard !changes.isEmpty else { return }
+    for change in changes { writtenTables.insert(StateKey.table(of: change.key)) }
+    try session.noteWrites(changes)
+    try addDeferred(.write(changes), bytes: changes.reduce(0) { $0 + $1.key.count + ($1.row?.count ?? 0) + 64 })
+  }
+
+  package func rollBack(toSavepoint name: String) throws {
+    preconditions = []
+    try execute([.rollBackTo(savepoint: name)])
+  }
+
+  /// Makes `commit` merely release the locks, which needs no Raft command. The transaction must not have written.
+  package func abandonLocks() {
+    precondition(!hasWritten, "a transaction that abandons its locks has no writes")
+    mustCommit = false
+  }
+
+  /// Throws 40003 if the outcome is unknown. After any other error, the transaction was rolled back.
+  package func commit() throws {
+    if let failure { throw failure }
+    preconditions = []
+    // Without locks or writes, there is nothing to validate.
+    guard mustCommit else { return rollBack() }
+    if case .committed(let timestamp) = try execute([outer == nil ? .commit : .release(savepoint: Self.outerSavepoint)]
+    )[0] {
+      commitTimestamp = timestamp
+    }
+    beginTimestamp = nil
+  }
+
+  /// Ends the transaction as `SessionCall.commitOnce` does. `setAnchor` must have been called.
+  package func commit(once write: IdempotentWrite, _ result: CommandResult) throws -> CommandResult {
+    preconditions = []
+    guard case .recorded(let recorded) = try execute([.commitOnce(write, result)])[0] else {
+      preconditionFailure("the call returns the recorded result")
+    }
+    if case .batch = result { beginTimestamp = nil } else { rollBack() }
+    return recorded
+  }
+
+  package func rollBack() {
+    if beginTimestamp.take() != nil {
+      if outer != nil {
+        let name = Self.outerSavepoint
+        _ = session.send(SessionRequest(slot, [.rollBackTo(savepoint: name), .release(savepoint: name)]))
+      }
+      session.rollBack(slot)
+    }
+    failure = failure ?? Self.ended
+  }
+}
+
+extension SessionResult {
+  package var rows: [[UInt8]?] {
+    switch self {
+    case .rows(let rows): rows
+    case .states(let states): states.map(\.row)
+    default: preconditionFailure("the call returns rows")
+    }
+  }
+
+  package var page: (rows: [KeyedRow], rest: KeyRange?) {
+    if case .page(let rows, let rest) = self { (rows, rest) } else { preconditionFailure("the call returns a page") }
+  }
+}
+
+extension SQLError {
+  /// Translates an error of the node. Only a commit can have an unknown outcome.
+  package init(_ problem: Problem) {
+    let (state, message): (SQLState, String) =
+      switch problem.code {
+      case .outcomeUnknown: (.statementCompletionUnknown, "the outcome of the commit is unknown")
+      case .serializationFailure, .conflict:
+        (.serializationFailure, "could not serialize access due to concurrent update")
+      case .tableNotFound: (.serializationFailure, "a table was dropped or rewritten concurrently")
+      case .deadlock: (.deadlockDetected, "deadlock detected")
+      case .transactionExpired, .transactionNotFound, .transactionFinished:
+        (.serializationFailure, "the transaction was aborted")
+      case .noQuorum, .notReady, .deadlineExceeded, .wrongNode: (.serializationFailure, "a shard is unavailable")
+      case .snapshotTooOld: (.snapshotTooOld, "snapshot too old")
+      case .standby: (.readOnlyTransaction, "cannot write to a standby cluster")
+      case .diskFull: (.diskFull, "the disk is full")
+      case .overloaded: (.insufficientResources, "the node is overloaded")
+      case .tooLarge: (.programLimitExceeded, "a limit was exceeded")
+      case .draining: (.adminShutdown, "terminating connection because the node is shutting down")
+      default: (.internalError, problem.code.title)
+      }
+    self.init(state, message, detail: problem.detail)
+    cause = problem
+    if state == .statementCompletionUnknown {
+      hint = "Check whether the changes are present before running the transaction again."
+    }
+    if state == .adminShutdown { severity = .fatal }
+  }
+}

@@ -1,0 +1,298 @@
+import FSSQLTypes
+
+/// The state of one aggregate for one group.
+package protocol Accumulator: AnyObject {
+  func add(_ call: Call) throws
+  /// Returns the result so far. The call has the types but no values. More rows may follow.
+  func result(_ call: Call) throws -> Datum
+}
+
+/// An accumulator that is defined by a state and two functions.
+private final class Fold<State>: Accumulator {
+  private var state: State
+  private let step: (inout State, Call) throws -> Void
+  private let finish: (State, Call) throws -> Datum
+
+  init(
+    _ state: State, step: @escaping (inout State, Call) throws -> Void, finish: @escaping (State, Call) throws -> Datum
+  ) {
+    (self.state, self.step, self.finish) = (state, step, finish)
+  }
+
+  func add(_ call: Call) throws { try step(&state, call) }
+  func result(_ call: Call) throws -> Datum { try finish(state, call) }
+}
+
+/// The count, the sum and the sum of squares of exact numbers.
+private struct ExactSums: Sendable {
+  var count: Int64 = 0
+  private var integers: Int128 = 0
+  private var decimals = Numeric.zero
+  private(set) var squares = Numeric.zero
+
+  var sum: Numeric { decimals + Numeric(integers) }
+
+  /// The sums may exceed the range of `numeric`. Only a result has to fit.
+  mutating func add(_ value: Datum) {
+    count += 1
+    if case .int(let integer) = value { integers += Int128(integer) } else { decimals = decimals + value.numeric }
+  }
+
+  mutating func addWithSquare(_ call: Call) throws {
+    add(call[0])
+    let number = if case .int(let integer) = call[0] { Numeric(integer) } else { call[0].numeric }
+    squares = try squares + number.multiplied(by: number, call.context.checkInterrupt)
+  }
+
+  /// Adds the sum of several numbers.
+  mutating func add(sum: Datum, count: Int64) {
+    add(sum)
+    self.count += count - 1
+  }
+
+  func total(_ call: Call) throws -> Datum {
+    count == 0 ? .null : try Cast.convert(.numeric(sum.checked()), from: .numeric, to: call.resultType, call.context)
+  }
+
+  func average() throws -> Datum { count == 0 ? .null : .numeric(try sum.divided(by: Numeric(count))) }
+
+  func variance(isSample: Bool, root: Bool, _ checkInterrupt: InterruptCheck) throws -> Datum {
+    guard count > (isSample ? 1 : 0) else { return .null }
+    guard sum.isFinite else { return .numeric(.nan) }
+    let numerator = try Numeric(count) * squares - sum.multiplied(by: sum, checkInterrupt)
+    let denominator = Numeric(count) * Numeric(count - (isSample ? 1 : 0))
+    guard numerator.sign > 0 else { return .numeric(.zero) }
+    let variance = try numerator.divided(by: denominator)
+    return .numeric(try (root ? variance.squareRoot(places: variance.scale, checkInterrupt) : variance).checked())
+  }
+}
+
+/// The count, the sum and the sum of squared deviations of floating-point numbers (Youngs and Cramer, 1971).
+private struct FloatSums: Sendable {
+  var count = 0.0
+  var sum = 0.0
+  var deviations = 0.0
+
+  mutating func add(_ value: Double) throws {
+    let wasFinite = sum.isFinite && value.isFinite
+    (count, sum) = (count + 1, sum + value)
+    let difference = value * count - sum
+    if count > 1 { deviations += difference * difference / (count * (count - 1)) }
+    _ = try Datum.checked(max(abs(sum), deviations), as: .float8, mayBeInfinite: !wasFinite)
+    if !wasFinite { deviations = .nan }
+  }
+}
+
+extension FunctionTable {
+  private mutating func addAggregate<State: Sendable>(
+    _ names: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Function.Traits = [], initial: State,
+    step: @escaping @Sendable (inout State, Call) throws -> Void,
+    finish: @escaping @Sendable (State, Call) throws -> Datum
+  ) {
+    add(names, parameters, result, traits, body: .aggregate { Fold(initial, step: step, finish: finish) })
+  }
+
+  /// Adds an aggregate that starts with the first value and combines it with each further one.
+  private mutating func addReduction(
+    _ names: String, _ type: SQLType, _ combine: @escaping @Sendable (Datum, Datum) throws -> Datum
+  ) {
+    addAggregate(
+      names, [type], type, initial: Datum.null, step: { $0 = $0.isNull ? $1[0] : try combine($0, $1[0]) },
+      finish: { state, _ in state })
+  }
+
+  /// Adds an aggregate that needs all its input. The rows are charged to the statement's memory.
+  private mutating func addCollection(
+    _ names: String, _ parameters: [SQLType], _ result: SQLType,
+    _ finish: @escaping @Sendable ([[Datum]], Call) throws -> Datum
+  ) {
+    addAggregate(names, parameters, result, .acceptsNull, initial: [[Datum]]()) { rows, call in
+      try call.memory?.add(call.values.reduce(48) { $0 + $1.byteCount })
+      rows.append(call.values)
+    } finish: {
+      $0.isEmpty ? .null : try finish($0, $1)
+    }
+  }
+
+  mutating func addAggregates() {
+    for parameters in [[], [SQLType.any]] {
+      addAggregate(
+        "count", parameters, .int8, initial: Int64(0), step: { count, _ in count += 1 },
+        finish: { count, _ in .int(count) })
+    }
+    let ordered: [SQLType] = [
+      .int2, .int4, .int8, .oid, .float4, .float8, .numeric, .text, .bpchar, .date, .time, .timestamp, .timestamptz,
+      .interval, .anyArray, .anyEnum,
+    ]
+    for type in ordered {
+      // Of equal values, PostgreSQL returns the later one, except for these types.
+      let keepsFirst = type == .bpchar
+      addReduction("min", type) { $0 < $1 || keepsFirst && $0 == $1 ? $0 : $1 }
+      addReduction("max", type) { $0 > $1 || keepsFirst && $0 == $1 ? $0 : $1 }
+    }
+    addReduction("bool_and every", .bool) { .bool($0.isTrue && $1.isTrue) }
+    addReduction("bool_or", .bool) { .bool($0.isTrue || $1.isTrue) }
+    for type in [SQLType.int2, .int4, .int8] {
+      addReduction("bit_and", type) { .int($0.int & $1.int) }
+      addReduction("bit_or", type) { .int($0.int | $1.int) }
+      addReduction("bit_xor", type) { .int($0.int ^ $1.int) }
+    }
+    addSums()
+    addStatistics()
+    addCollections()
+    addOrderedSets()
+  }
+
+  private mutating func addSums() {
+    for type in [SQLType.int2, .int4, .int8, .numeric] {
+      let result: SQLType = type == .int2 || type == .int4 ? .int8 : .numeric
+      addAggregate("sum", [type], result, initial: ExactSums(), step: { $0.add($1[0]) }) { try $0.total($1) }
+      addAggregate("avg", [type], .numeric, initial: ExactSums(), step: { $0.add($1[0]) }) { sums, _ in
+        try sums.average()
+      }
+    }
+    for type in [SQLType.float4, .float8] {
+      addReduction("sum", type) {
+        try .checked($0.float + $1.float, as: type, mayBeInfinite: $0.float.isInfinite || $1.float.isInfinite)
+      }
+      addAggregate("avg", [type], .float8, initial: FloatSums(), step: { try $0.add($1[0].float) }) { sums, _ in
+        sums.count == 0 ? .null : .float(sums.sum / sums.count)
+      }
+    }
+    addReduction("sum", .interval) { .interval(try $0.interval.adding($1.interval)) }
+    addAggregate("avg", [.interval], .interval, initial: (sum: Interval.zero, count: Double(0))) { state, call in
+      state.sum = try state.sum.adding(call[0].interval)
+      state.count += 1
+    } finish: { state, _ in
+      state.count == 0 ? .null : .interval(try state.sum.scaled { $0 / state.count })
+    }
+  }
+
+  /// The aggregates that combine partial results. Their arguments are a count and a sum.
+  static let combining: FunctionTable = {
+    var (table, parameters) = (FunctionTable(), [SQLType.int8, .numeric])
+    table.addAggregate("count", parameters, .int8, initial: Int64(0), step: { $0 += $1[0].int }) { count, _ in
+      .int(count)
+    }
+    let step: @Sendable (inout ExactSums, Call) throws -> Void = { $0.add(sum: $1[1], count: $1[0].int) }
+    table.addAggregate("sum", parameters, .numeric, initial: ExactSums(), step: step) { try $0.total($1) }
+    table.addAggregate("avg", parameters, .numeric, initial: ExactSums(), step: step) { sums, _ in try sums.average() }
+    return table
+  }()
+
+  private mutating func addStatistics() {
+    let kinds = [
+      ("variance var_samp", true, false), ("var_pop", false, false), ("stddev stddev_samp", true, true),
+      ("stddev_pop", false, true),
+    ]
+    for (names, isSample, root) in kinds {
+      for type in [SQLType.int2, .int4, .int8, .numeric] {
+        addAggregate(names, [type], .numeric, initial: ExactSums(), step: { try $0.addWithSquare($1) }) {
+          sums, call in
+          try sums.variance(isSample: isSample, root: root, call.context.checkInterrupt)
+        }
+      }
+      for type in [SQLType.float4, .float8] {
+        addAggregate(names, [type], .float8, initial: FloatSums(), step: { try $0.add($1[0].float) }) { sums, _ in
+          let divisor = sums.count - (isSample ? 1 : 0)
+          return divisor <= 0
+            ? .null : .float(root ? (sums.deviations / divisor).squareRoot() : sums.deviations / divisor)
+        }
+      }
+    }
+  }
+
+  private mutating func addCollections() {
+    addCollection("array_agg", [.anyElement], .anyArray) { try SQLArray([], of: $1.types[0]).with($0.map { $0[0] }) }
+    for type in [SQLType.text, .bytea] {
+      addCollection("string_agg", [type, type], type) { rows, _ in
+        let parts = rows.filter { !$0[0].isNull }.flatMap { [$0[1].isNull ? [] : $0[1].bytes, $0[0].bytes] }
+        return parts.isEmpty ? .null : try .joining(Array(parts.dropFirst()), separator: [])
+      }
+    }
+    for type in [SQLType.json, .jsonb] {
+      addCollection(type.name + "_agg", [.anyElement], type) { rows, call in
+        var writer = JSONWriter(call.context, isBinary: type == .jsonb)
+        let isStructured = call.types[0] == .record || call.types[0].element != nil
+        try writer.list("[", "", "]", rows.indices) { writer, position in
+          let separator = position == 0 ? "" : isStructured && !rows[position][0].isNull ? ", \n " : ", "
+          try writer.list(separator, "", "", rows[position]) { try $0.append($1, of: call.types[0]) }
+        }
+        return try writer.finish()
+      }
+      addCollection(type.name + "_object_agg", [.any, .any], type) { rows, call in
+        var writer = JSONWriter(call.context, isBinary: type == .jsonb)
+        try writer.list("{ ", ", ", " }", rows) { writer, row in
+          try writer.append(key: row[0], of: call.types[0])
+          try writer.append(row[1], of: call.types[1])
+        }
+        return try writer.finish()
+      }
+    }
+  }
+
+  /// The aggregates that are written with WITHIN GROUP. Their last argument is the sorted value.
+  package static let orderedSetNames = ["percentile_cont", "percentile_disc", "mode"]
+
+  private mutating func addOrderedSets() {
+    @Sendable func percentile(_ rows: [[Datum]], _ pick: (Double, [Datum]) throws -> Datum) throws -> Datum {
+      guard !rows[0][0].isNull else { return .null }
+      guard (0...1).contains(rows[0][0].float) else {
+        throw SQLError(.numericValueOutOfRange, "percentile value is not between 0 and 1")
+      }
+      let values = rows.map { $0[1] }.filter { !$0.isNull }
+      return values.isEmpty ? .null : try pick(rows[0][0].float, values)
+    }
+    addCollection("percentile_disc", [.float8, .anyElement], .anyElement) { rows, _ in
+      try percentile(rows) { $1[max(Int(($0 * Double($1.count)).rounded(.up)) - 1, 0)] }
+    }
+    addCollection("percentile_cont", [.float8, .float8], .float8) { rows, _ in
+      try percentile(rows) { fraction, values in
+        let position = fraction * Double(values.count - 1)
+        let (low, high) = (values[Int(position)], values[Int(position.rounded(.up))])
+        return position == position.rounded(.down)
+          ? low : .float(low.float + (position - position.rounded(.down)) * (high.float - low.float))
+      }
+    }
+    addCollection("mode", [.anyElement], .anyElement) { rows, call in
+      var (best, run) = ((value: Datum.null, count: 0), (value: Datum.null, count: 0))
+      for row in rows where !row[0].isNull {
+        try call.context.checkInterruptOccasionally()
+        run = row[0] == run.value ? (run.value, run.count + 1) : (row[0], 1)
+        if run.count > best.count { best = run }
+      }
+      return best.value
+    }
+  }
+}
+
+/// The functions that can be used only with OVER. `WindowOperator` computes them.
+package enum WindowFunction: String, CaseIterable, Sendable {
+  case rowNumber = "row_number"
+  case rank
+  case denseRank = "dense_rank"
+  case percentRank = "percent_rank"
+  case cumulativeDistribution = "cume_dist"
+  case ntile, lag, lead
+  case firstValue = "first_value"
+  case lastValue = "last_value"
+  case nthValue = "nth_value"
+}
+
+extension FunctionTable {
+  mutating func addWindowFunctions() {
+    for function in WindowFunction.allCases {
+      let (name, body) = (function.rawValue, Function.Body.window(function))
+      switch function {
+      case .rowNumber, .rank, .denseRank: add(name, [], .int8, body: body)
+      case .percentRank, .cumulativeDistribution: add(name, [], .float8, body: body)
+      case .ntile: add(name, [.int4], .int4, body: body)
+      case .lag, .lead:
+        add(name, [.anyElement, .int4], .anyElement, optional: 1, body: body)
+        add(name, [.anyCompatible, .int4, .anyCompatible], .anyCompatible, body: body)
+      case .firstValue, .lastValue: add(name, [.anyElement], .anyElement, body: body)
+      case .nthValue: add(name, [.anyElement, .int4], .anyElement, body: body)
+      }
+    }
+  }
+}

@@ -1,0 +1,218 @@
+import FSSQLTypes
+
+/// One signature of a built-in function, operator, aggregate or window function. Operators are named by their symbols.
+package final class Function: Sendable, Equatable {
+  package typealias Scalar = @Sendable (Call) throws -> Datum
+  /// Returns the next row of a set-returning function, or nil after the last.
+  package typealias RowIterator = () throws -> [Datum]?
+
+  package enum Body: Sendable {
+    case scalar(Scalar)
+    /// A set-returning function. It has named columns if `fields` is not empty.
+    case rows(fields: [Field], @Sendable (Call) throws -> RowIterator)
+    case aggregate(@Sendable () -> any Accumulator)
+    case window(WindowFunction)
+  }
+
+  package struct Traits: OptionSet, Sendable {
+    package let rawValue: UInt8
+
+    package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+    /// The result depends on the session or the transaction, but not on the row.
+    package static let stable = Traits(rawValue: 1)
+    /// The result can differ between calls, or the call has an effect.
+    package static let volatile = Traits(rawValue: 2)
+    /// The body sees null arguments. Otherwise the result is null, or an aggregate skips the row.
+    package static let acceptsNull = Traits(rawValue: 4)
+    /// The last parameter can be repeated.
+    package static let variadic = Traits(rawValue: 8)
+  }
+
+  package let name: String
+  package let parameters: [SQLType]
+  package let result: SQLType
+  package let traits: Traits
+  package let body: Body
+  /// Set for the six comparison operators.
+  package let comparison: Comparison?
+  /// See `FunctionVersions`.
+  package let requiresSecondVersion: Bool
+
+  package init(_ name: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Traits, _ body: Body) {
+    (self.name, self.parameters, self.result, self.traits, self.body) = (name, parameters, result, traits, body)
+    comparison = Comparison(rawValue: name)
+    requiresSecondVersion = FunctionVersions.requiresSecondVersion(name, parameters)
+  }
+
+  package static func == (a: Function, b: Function) -> Bool { a === b }
+
+  package var isOperator: Bool { name.utf8.first.map { !$0.isLetter && !$0.is("_") } ?? false }
+  package var returnsSet: Bool { if case .rows = body { true } else { false } }
+  package var fields: [Field] { if case .rows(let fields, _) = body { fields } else { [] } }
+
+  package func makeAccumulator() -> any Accumulator {
+    guard case .aggregate(let make) = body else { preconditionFailure("the function is an aggregate") }
+    return make()
+  }
+
+  /// Whether PostgreSQL would choose a signature that FileStore lacks, and so give an untyped argument another type.
+  package func isShadowedInPostgres(for arguments: [SQLType]) -> Bool {
+    // A literal that is concatenated with a value of text search has that type, and is not text.
+    if parameters.contains(.anyNonArray) { return arguments.contains(where: \.isTextSearch) }
+    // A literal is a bit string unless the position is a `bigint`.
+    return arguments.first == .unknown && (name == "get_bit" || name == "set_bit") && arguments[1] != .int8
+  }
+
+  /// Returns the aggregate that combines the partial results of this one, or nil if it can do so itself.
+  package static func combining(_ aggregate: Function) -> Function? {
+    FunctionTable.combining.functions[aggregate.name]?.first
+  }
+}
+
+/// The arguments of one call.
+package struct Call {
+  package var values: [Datum]
+  package let types: [SQLType]
+  package let resultType: SQLType
+  package let context: any FunctionContext
+  /// The number of further calls that are about to follow for the same batch of rows.
+  package var remaining = 0
+  /// For an aggregate: pays for the state that it keeps.
+  package var memory: MemoryReservation?
+  /// Set if the arguments have a collation other than the database's (`CollationDerivation`).
+  package var collationLetters: Letters?
+
+  package init(
+    values: [Datum], types: [SQLType], resultType: SQLType, context: any FunctionContext, remaining: Int = 0,
+    memory: MemoryReservation? = nil, collationLetters: Letters? = nil
+  ) {
+    self.values = values
+    self.types = types
+    self.resultType = resultType
+    self.context = context
+    self.remaining = remaining
+    self.memory = memory
+    self.collationLetters = collationLetters
+  }
+
+  /// The characters that have a case, and that regular expressions treat as letters.
+  var letters: Letters { collationLetters ?? context.letters }
+
+  package subscript(position: Int) -> Datum { values[position] }
+
+  /// Returns nil if an optional argument was omitted.
+  package func optional(_ position: Int) -> Datum? { position < values.count ? values[position] : nil }
+
+  /// Returns the text form of an argument that is not null.
+  func text(_ position: Int) throws -> [UInt8] { try TextFormat.format(values[position], as: types[position], context) }
+}
+
+package enum Comparison: String, CaseIterable, Sendable {
+  case equal = "="
+  case notEqual = "<>"
+  case less = "<"
+  case lessOrEqual = "<="
+  case greater = ">"
+  case greaterOrEqual = ">="
+
+  package func holds(for order: Int) -> Bool {
+    switch self {
+    case .equal: order == 0
+    case .notEqual: order != 0
+    case .less: order < 0
+    case .lessOrEqual: order <= 0
+    case .greater: order > 0
+    case .greaterOrEqual: order >= 0
+    }
+  }
+
+  /// The operator that gives the same result with the operands exchanged.
+  package var commuted: Comparison {
+    switch self {
+    case .equal, .notEqual: self
+    case .less: .greater
+    case .lessOrEqual: .greaterOrEqual
+    case .greater: .less
+    case .greaterOrEqual: .lessOrEqual
+    }
+  }
+}
+
+/// All functions by name. Each file of this folder adds one family.
+package struct FunctionTable: Sendable {
+  /// Iterated only if followed by a sort.
+  package private(set) var functions: [String: [Function]] = [:]
+
+  /// The functions of this module, which compute their results from their arguments and a `FunctionContext`.
+  package static let standard: FunctionTable = {
+    var table = FunctionTable()
+    table.addComparisons()
+    table.addArithmetic()
+    table.addMathFunctions()
+    table.addStringFunctions()
+    table.addSendFunctions()
+    table.addPatternFunctions()
+    table.addDateTimeFunctions()
+    table.addFormattingFunctions()
+    table.addJSONFunctions()
+    table.addArrayFunctions()
+    table.addAggregates()
+    table.addWindowFunctions()
+    table.addEnumFunctions()
+    table.addTextSearchFunctions()
+    return table
+  }()
+
+  /// Returns all signatures with this name.
+  package func named(_ name: String) -> [Function] { functions[name] ?? [] }
+
+  /// Adds a function under each of the space-separated names. The last `optional` parameters can be omitted.
+  mutating func add(
+    _ names: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Function.Traits = [], optional: Int = 0,
+    body: Function.Body
+  ) {
+    for name in names.split(separator: " ").map(String.init) {
+      for omitted in 0...optional {
+        functions[name, default: []].append(Function(name, Array(parameters.dropLast(omitted)), result, traits, body))
+      }
+    }
+  }
+
+  package mutating func add(
+    _ names: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Function.Traits = [], optional: Int = 0,
+    _ scalar: @escaping Function.Scalar
+  ) {
+    add(names, parameters, result, traits, optional: optional, body: .scalar(scalar))
+  }
+
+  /// Adds a set-returning function that computes all its rows at once.
+  package mutating func addRows(
+    _ names: String, _ parameters: [SQLType], _ result: SQLType, fields: [Field] = [], optional: Int = 0,
+    _ rows: @escaping @Sendable (Call) throws -> [[Datum]]
+  ) {
+    let body = Function.Body.rows(fields: fields) { call in
+      var iterator = try rows(call).makeIterator()
+      return { iterator.next() }
+    }
+    add(names, parameters, result, optional: optional, body: body)
+  }
+
+  private mutating func addComparisons() {
+    let types: [SQLType] = [
+      .bool, .bytea, .byte, .name, .int2, .int4, .int8, .text, .oid, .float4, .float8, .bpchar, .date, .time,
+      .timestamp,
+      .timestamptz, .interval, .numeric, .uuid, .jsonb, .anyArray, .anyEnum, .record,
+    ]
+    for pair in types.map({ [$0, $0] }) + [[.float4, .float8], [.float8, .float4]] {
+      for comparison in Comparison.allCases {
+        add(comparison.rawValue, pair, .bool) { .bool(comparison.holds(for: $0[0].compare($0[1]))) }
+      }
+    }
+    add("num_nulls", [.any], .int4, [.acceptsNull, .variadic]) { .integer($0.values.count(where: \.isNull)) }
+    add("num_nonnulls", [.any], .int4, [.acceptsNull, .variadic]) { .integer($0.values.count { !$0.isNull }) }
+  }
+
+  /// The functions that belong to `information_schema` instead of `pg_catalog`.
+  package static let informationSchemaNames = ["_pg_expandarray"]
+}

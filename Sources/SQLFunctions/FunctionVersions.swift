@@ -1,0 +1,36 @@
+import FSSQLTypes
+
+/// The signatures that release 1.0 lacks.
+///
+/// A node binds a stored expression or a view again whenever it uses one. A node of release 1.0 could therefore neither write to a
+/// table whose default or check calls one of these functions, nor describe that table. The catalog may refer to them only from
+/// cluster version 2 on. `UpgradeFromPreviousRelease` in Tests/api compares this list with the release itself.
+enum FunctionVersions {
+  /// The functions of which release 1.0 has no signature. Never iterated.
+  private static let newNames = Set(
+    """
+    _pg_expandarray bit_count boolsend byteasend date_send float4send float8send get_bit int2send int4send int8send
+    interval_send json_object jsonb_concat jsonb_contained jsonb_contains jsonb_delete jsonb_delete_path
+    jsonb_exists_all jsonb_exists_any jsonb_object jsonb_set_lax numeric_send oidsend oidvectortypes overlaps
+    pg_char_to_encoding pg_conversion_is_visible pg_function_is_visible pg_get_function_arg_default
+    pg_get_function_arguments pg_get_function_identity_arguments pg_get_function_result pg_get_function_sqlbody
+    pg_get_functiondef pg_get_keywords pg_get_ruledef pg_opclass_is_visible pg_operator_is_visible
+    pg_opfamily_is_visible pg_statistics_obj_is_visible pg_tablespace_location pg_ts_config_is_visible
+    pg_ts_dict_is_visible pg_ts_parser_is_visible pg_ts_template_is_visible regexp_instr set_bit textsend time_send
+    timestamp_send timestamptz_send to_number to_regoper to_regoperator to_regproc to_regprocedure to_regrole unistr
+    uuid_send
+    """.split(whereSeparator: \.isWhitespace).map(String.init))
+
+  static func requiresSecondVersion(_ name: String, _ parameters: [SQLType]) -> Bool {
+    switch name {
+    case "gcd", "lcm": parameters.first == .numeric
+    case "like_escape": parameters.first == .bytea
+    case "regexp_count", "regexp_substr": parameters.count > 2
+    case "regexp_replace": parameters.contains(.int4)
+    case "substring": parameters == [.text, .text, .text]
+    case "timestamp", "timestamptz", "width_bucket": parameters.count == 2
+    case "to_char": parameters.first == .interval
+    default: newNames.contains(name)
+    }
+  }
+}

@@ -1,0 +1,268 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLSyntax
+import FSSQLTypes
+
+// Calls of functions, operators, aggregates and window functions.
+
+extension Binder {
+  /// Chooses a signature, and converts the arguments to it.
+  func call(_ name: String, _ arguments: [Expression]) throws -> Expression {
+    let types = arguments.map(\.type)
+    var overloads = Overloads(name: name, arguments: types, in: context.functions)
+    let candidates = overloads.resolve()
+    guard candidates.count == 1, let function = candidates.first?.function else {
+      return try unresolvedCall(name, arguments, isAmbiguous: !candidates.isEmpty)
+    }
+    if types.contains(.unknown), !isLenient, function.isShadowedInPostgres(for: types) {
+      return try unresolvedCall(name, arguments, isAmbiguous: false)
+    }
+    if function.requiresSecondVersion { newFunction = name }
+    let (parameters, result) = try candidates[0].concreteTypes(types)
+    if function.comparison != nil || name == "min" || name == "max", !parameters[0].isComparable {
+      throw SQLError.noOperator("a comparison", for: parameters[0])
+    }
+    let converted = try zip(arguments, parameters).map { $1 == .unknown ? $0 : try coerce($0, to: $1) ?? $0 }
+    var variant = function
+    if usesCollations {
+      let derivation = CollationDerivation(of: converted, columns: columns)
+      if !isLenient { try derivation.checkAgreement(for: function) }
+      variant = derivation.variant(of: function)
+    }
+    var call = Expression(.call(variant), converted, type: result)
+    if result == .record {
+      call.fields = function.fields.map {
+        $0.type == .anyElement ? Field($0.name, parameters[0].element ?? $0.type) : $0
+      }
+    }
+    return call
+  }
+
+  func bind(_ syntax: Syntax.Call, in scope: Scope) throws -> Expression {
+    let name = syntax.name.name
+    guard syntax.arguments.count <= 100 else {
+      throw SQLError(SQLState("54023"), "cannot pass more than 100 arguments to a function")
+    }
+    let isFound =
+      FunctionTable.informationSchemaNames.contains(name)
+      ? names.schemas(for: syntax.name).contains { $0.oid == SchemaDescriptor.information.oid }
+      : syntax.name.schema ?? "pg_catalog" == "pg_catalog"
+    guard isFound else { return try callInOtherSchema(syntax, in: scope) }
+    let arguments = try syntax.arguments.map { try bind($0, in: scope) }
+    if arguments.count == 1, !context.functions.named(name).contains(where: { $0.parameters.count == 1 }),
+      let value = try castOrField(named: syntax.name, of: arguments[0])
+    {
+      return value
+    }
+    guard syntax.isWithinGroup == FunctionTable.orderedSetNames.contains(name) else {
+      throw syntax.isWithinGroup
+        ? SQLError.unsupported("\(name) with WITHIN GROUP")
+        : SQLError(.wrongObjectType, "WITHIN GROUP is required for ordered-set aggregate \(name)")
+    }
+    let sortValues = try syntax.order.map { try bind($0.expression, in: scope) }
+    let result = try call(name, arguments + (syntax.isWithinGroup ? sortValues : []))
+    // With WITHIN GROUP, the signature gives the sorted values their types.
+    let typedValues = syntax.isWithinGroup ? Array(result.arguments.suffix(sortValues.count)) : sortValues
+    let order = try typedValues.map { try comparable($0, for: "an ordering") }
+    guard let function = result.function else { preconditionFailure("the result is a call") }
+    switch function.body {
+    case .aggregate, .window: return try aggregate(function, result, syntax, order: order, in: scope)
+    case .rows where scope.level.clause != .select && scope.level.clause != .from:
+      throw SQLError.setNotAllowed(in: scope.level.clause.rawValue)
+    case .scalar, .rows:
+      guard !syntax.hasStar, !syntax.isDistinct, order.isEmpty, syntax.filter == nil, syntax.window == nil else {
+        throw SQLError(.wrongObjectType, "\(name) is not an aggregate or window function")
+      }
+      // Each level of nested set-returning calls adds a node to the plan.
+      if function.returnsSet, result.arguments.contains(where: \.returnsSet) { try countRelation() }
+      volatileCalls.add(result, isInCondition: scope.level.clause == .condition || scope.level.clause == .join)
+      return result
+    }
+  }
+
+  private func aggregate(
+    _ function: Function, _ result: Expression, _ syntax: Syntax.Call, order: [Expression], in scope: Scope
+  ) throws -> Expression {
+    var call = AggregateCall(
+      column: -1, function: function, arguments: result.arguments, type: result.type, isDistinct: syntax.isDistinct,
+      orderValues: order,
+      order: syntax.order.map { SortOrder(isDescending: $0.isDescending, nullsFirst: $0.nullsFirst) })
+    if syntax.filter != nil { call.filter = .all(try bindCondition(syntax.filter, in: scope, clause: .filter)) }
+    let inputs = call.arguments + order + (call.filter.map { [$0] } ?? [])
+    guard !inputs.contains(where: \.returnsSet) else {
+      throw SQLError.setNotAllowed(in: "calls of aggregates and window functions")
+    }
+    let used = inputs.reduce(into: Set<ColumnID>()) { $0.formUnion($1.freeColumns) }
+    if scope.level.windows.contains(where: { $0.calls.contains { used.contains($0.column) } }) {
+      throw SQLError(
+        syntax.window == nil ? .groupingError : .windowingError, "window function calls cannot be nested in other calls"
+      )
+    }
+    if case .aggregate = function.body, call.arguments.isEmpty, !syntax.hasStar {
+      throw SQLError(.wrongObjectType, "\(function.name)(*) must be used to call a parameterless aggregate function")
+    }
+    if let window = syntax.window { return try windowCall(call, over: window, in: scope) }
+    guard case .aggregate = function.body else {
+      throw SQLError(.wrongObjectType, "window function \(function.name) requires an OVER clause")
+    }
+    if call.isDistinct {
+      call.arguments = try call.arguments.map { try comparable($0) }
+      guard order.allSatisfy({ value in call.arguments.contains { $0 == value || $0.arguments == [value] } }) else {
+        throw SQLError(
+          .invalidColumnReference, "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list")
+      }
+    }
+    // An aggregate belongs to the innermost query whose columns it uses.
+    let depth = used.map { columns[$0].depth }.max()
+    let level = scope.chain.first { $0.depth == depth }?.level ?? scope.level
+    guard level.clause.allowsAggregates else {
+      throw SQLError(.groupingError, "aggregate functions are not allowed in \(level.clause.rawValue)")
+    }
+    guard !level.aggregates.contains(where: { used.contains($0.column) }) else {
+      throw SQLError(.groupingError, "aggregate function calls cannot be nested")
+    }
+    return register(call, in: &level.aggregates, depth: level.depth)
+  }
+
+  private func register(_ call: AggregateCall, in calls: inout [AggregateCall], depth: Int) -> Expression {
+    func collation(of call: AggregateCall) -> Collation? {
+      CollationDerivation(of: call.arguments, columns: columns).collation
+    }
+    if let same = calls.first(where: { call.isSame(as: $0) && collation(of: $0) == collation(of: call) }) {
+      return reference(same.column)
+    }
+    calls.append(call)
+    calls[calls.count - 1].column = newColumn(call.function.name, type: call.type, depth: depth)
+    inheritCollation(of: calls[calls.count - 1].column, from: call.arguments)
+    return reference(calls[calls.count - 1].column)
+  }
+
+  // MARK: - Windows
+
+  private func windowCall(_ call: AggregateCall, over syntax: Syntax.Window, in scope: Scope) throws -> Expression {
+    let level = scope.level
+    guard level.clause == .select else {
+      throw SQLError(.windowingError, "window functions are not allowed in \(level.clause.rawValue)")
+    }
+    guard !call.isDistinct, call.order.isEmpty else {
+      throw SQLError.unsupported("DISTINCT or ORDER BY in the call of a window function")
+    }
+    if case .window = call.function.body, call.filter != nil {
+      throw SQLError.unsupported("FILTER for a window function that is not an aggregate")
+    }
+    let definition = try syntax.name.map { try namedWindow($0, in: level) } ?? extend(syntax, in: level)
+    func bound(_ syntax: Syntax.Expression) throws -> Expression {
+      try comparable(bind(syntax, in: scope, clause: .window))
+    }
+    var window = BoundWindow(
+      partition: try definition.partition.map(bound),
+      orderValues: try definition.order.map { try bound($0.expression) },
+      order: definition.order.map { SortOrder(isDescending: $0.isDescending, nullsFirst: $0.nullsFirst) })
+    window.frame = try definition.frame.map { try frame($0, order: window.orderValues, in: scope) }
+    let same = level.windows.firstIndex {
+      $0.partition == window.partition && $0.orderValues == window.orderValues && $0.order == window.order
+        && $0.frame == nil && window.frame == nil
+    }
+    if same == nil { level.windows.append(window) }
+    return register(call, in: &level.windows[same ?? level.windows.count - 1].calls, depth: level.depth)
+  }
+
+  private func namedWindow(_ name: String, in level: Scope.Level) throws -> Syntax.Window {
+    guard let window = level.namedWindows.first(where: { $0.name == name }) else {
+      throw SQLError(.undefinedObject, "window \"\(name)\" does not exist")
+    }
+    return window
+  }
+
+  /// Returns a definition with the clauses of the window that it extends.
+  func extend(_ window: Syntax.Window, in level: Scope.Level) throws -> Syntax.Window {
+    guard let name = window.base else { return window }
+    let base = try namedWindow(name, in: level)
+    guard window.partition.isEmpty, window.order.isEmpty || base.order.isEmpty, base.frame == nil else {
+      throw SQLError(.windowingError, "cannot override the clauses of window \"\(name)\"", at: window.location)
+    }
+    var result = window
+    (result.partition, result.order) = (base.partition, base.order + window.order)
+    return result
+  }
+
+  private func frame(_ syntax: WindowFrame<Syntax.Expression>, order: [Expression], in scope: Scope) throws
+    -> WindowFrame<Expression>
+  {
+    guard syntax.unit != .groups || !order.isEmpty else {
+      throw SQLError(.windowingError, "GROUPS mode requires an ORDER BY clause")
+    }
+    return try syntax.map { syntaxOffset, _ in
+      let offset = try bind(syntaxOffset, in: scope, clause: .limit)
+      guard !offset.freeColumns.contains(where: { columns[$0].depth == scope.depth }) else {
+        throw SQLError(.invalidColumnReference, "a frame's offset must not contain variables", at: offset.location)
+      }
+      guard syntax.unit == .range else {
+        return try require(offset, toBe: .int8, in: syntax.unit == .rows ? "ROWS" : "GROUPS")
+      }
+      guard order.count == 1 else {
+        throw SQLError(.windowingError, "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column")
+      }
+      let type = order[0].type
+      let wanted: SQLType = type.isInteger ? .int8 : type.isFloat ? .float8 : type == .numeric ? .numeric : .interval
+      guard type.isNumber || type.category == .dateTime || type == .interval,
+        let converted = try coerce(offset, to: wanted)
+      else {
+        throw SQLError.unsupported(
+          "RANGE with an offset of type \(offset.type.displayName) for a column of type \(type.displayName)")
+      }
+      return converted
+    }
+  }
+
+  /// Adds a window's sort and its functions to a plan. `rewrite` replaces the expressions that grouping has computed.
+  func addWindow(_ window: BoundWindow, to input: Plan, depth: Int, rewrite: (Expression) throws -> Expression) throws
+    -> Plan
+  {
+    var projector = Projector(self, depth: depth)
+    let partition = try window.partition.map { projector.column(for: try rewrite($0)) }
+    var orderValues = try window.orderValues.map(rewrite)
+    let frame = window.frame ?? WindowFrame()
+    if frame.unit == .range, frame.start.offset != nil || frame.end.offset != nil {
+      // In the wider type, the boundary neither overflows nor wraps around.
+      let type = orderValues[0].type
+      let wide: SQLType =
+        type.isInteger
+        ? .numeric : type.isFloat ? .float8 : type == .date ? .timestamp : type == .time ? .interval : type
+      orderValues[0] = try coerce(orderValues[0], to: wide) ?? orderValues[0]
+    }
+    let order = zip(orderValues, window.order).map {
+      SortColumn(column: projector.column(for: $0), isDescending: $1.isDescending, nullsFirst: $1.nullsFirst)
+    }
+    let offsetColumn = newColumn("offset", type: (frame.start.offset ?? frame.end.offset)?.type ?? .int8, depth: depth)
+    let offsets = try frame.map { size, isPreceding -> FrameOffset in
+      guard frame.unit == .range else { return FrameOffset(size: size) }
+      return FrameOffset(
+        size: size,
+        boundary: try call(
+          isPreceding == order[0].isDescending ? "+" : "-", [reference(order[0].column), reference(offsetColumn)]))
+    }
+    let keys = partition.map { SortColumn(column: $0) } + order
+    let projected = input.projecting(projector.projections)
+    let definition = WindowDefinition(partition: partition, order: order, frame: offsets, offsetColumn: offsetColumn)
+    return Plan(
+      .window(definition, try window.calls.map { try $0.updating(rewrite) }),
+      keys.isEmpty ? projected : Plan(.sort(keys), projected))
+  }
+}
+
+/// Collects the expressions that have to be computed into columns.
+struct Projector {
+  private let binder: Binder
+  private let depth: Int
+  private(set) var projections: [Projection] = []
+
+  init(_ binder: Binder, depth: Int) { (self.binder, self.depth) = (binder, depth) }
+
+  mutating func column(for value: Expression) -> ColumnID {
+    if let column = value.column, binder.columns[column].depth == depth { return column }
+    if let same = projections.first(where: { $0.value == value }), !value.isVolatile { return same.column }
+    projections.append(Projection(column: binder.newColumn("?column?", like: value, depth: depth), value: value))
+    return projections[projections.count - 1].column
+  }
+}

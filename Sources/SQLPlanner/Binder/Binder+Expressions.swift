@@ -1,0 +1,487 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLSyntax
+import FSSQLTypes
+
+extension Binder {
+  /// Binds the expression of a clause.
+  package func bind(_ syntax: Syntax.Expression, in scope: Scope, clause: Clause) throws -> Expression {
+    let outer = scope.level.clause
+    scope.level.clause = clause
+    defer { scope.level.clause = outer }
+    return try bind(syntax, in: scope)
+  }
+
+  package func bindCondition(_ syntax: Syntax.Expression?, in scope: Scope, clause: Clause, construct: String? = nil)
+    throws
+    -> [Expression]
+  {
+    try syntax.map {
+      try require(bind($0, in: scope, clause: clause), toBe: .bool, in: construct ?? clause.rawValue).conjuncts
+    } ?? []
+  }
+
+  func bind(_ syntax: Syntax.Expression, in scope: Scope) throws -> Expression {
+    try StackGuard.check()
+    do {
+      var expression = try bind(syntax.kind, at: syntax.location, in: scope)
+      // A parameter is identified by its own location, also if it is the result of a cast.
+      if syntax.location >= 0, expression.location < 0 || expression.type != .unknown {
+        expression.location = syntax.location
+      }
+      try count(expression)
+      // Each field of a row has its own collation.
+      if usesCollations, !isLenient, expression.operation != .row, expression.operation != .rowComparison {
+        try CollationDerivation(of: expression.arguments, columns: columns).checkExplicit()
+      }
+      return expression
+    } catch let error as SQLError { throw error.located(at: syntax.location) }
+  }
+
+  private func bind(_ kind: Syntax.Expression.Kind, at location: Int, in scope: Scope) throws -> Expression {
+    func bound(_ syntax: Syntax.Expression) throws -> Expression { try bind(syntax, in: scope) }
+    func truth(_ syntax: Syntax.Expression, _ construct: String) throws -> Expression {
+      try require(bound(syntax), toBe: .bool, in: construct)
+    }
+    switch kind {
+    case .null: return Expression(.null, type: .unknown)
+    case .bool(let value): return Expression(.bool(value), type: .bool)
+    case .string(let text): return Expression(.bytes(try Array(text.utf8).validatedText()), type: .unknown)
+    case .number(let text):
+      guard let integer = Int64(text) else {
+        return Expression(.numeric(try Numeric(text: Array(text.utf8))), type: .numeric)
+      }
+      return Expression(.int(integer), type: Int32(exactly: integer) == nil ? .int8 : .int4)
+    case .parameter(let number): return try parameter(number, at: location)
+    case .column(let parts): return try column(parts, at: location, in: scope)
+    case .star(let qualifiers): return wholeRow(of: try scope.requireRange(named: qualifiers, at: location))
+    case .defaultValue: throw SQLError(.syntaxError, "DEFAULT is not allowed in this context")
+    case .operation(let symbol, let operands): return try operation(symbol, operands.map(bound))
+    case .arrayComparison(let symbol, let value, let array, let isAll):
+      return try arrayComparison(symbol, bound(value), bound(array), isAll: isAll)
+    case .inList(let value, let list, let isNegated):
+      return try inList(bound(value), list.map(bound), isNegated: isNegated, in: scope)
+    case .isDistinct(let left, let right): return try isDistinct(bound(left), bound(right))
+    case .nullIf(let left, let right):
+      let equality = try call("=", [bound(left), bound(right)])
+      return Expression(
+        .nullIf, [equality.arguments[0], equality], type: equality.arguments[0].type,
+        modifier: equality.arguments[0].modifier)
+    case .and(let operands): return Expression(.and, try operands.map { try truth($0, "AND") }, type: .bool)
+    case .or(let operands): return Expression(.or, try operands.map { try truth($0, "OR") }, type: .bool)
+    case .not(let operand): return Expression(.not, [try truth(operand, "NOT")], type: .bool)
+    case .isNull(let operand, let isNegated):
+      return Expression(.isNull(isNegated: isNegated), [try bound(operand)], type: .bool)
+    case .isTruth(let operand, let value, let isNegated):
+      return Expression(.isTruth(value, isNegated: isNegated), [try truth(operand, "IS")], type: .bool)
+    case .conditional(let operand, let branches, let otherwise):
+      return try conditional(operand, branches, otherwise, in: scope)
+    case .coalesce(let operands): return try combining(.coalesce, operands.map(bound), in: "COALESCE")
+    case .extremum(let operands, let isGreatest):
+      return try comparable(
+        combining(.extremum(isGreatest: isGreatest), operands.map(bound), in: isGreatest ? "GREATEST" : "LEAST"),
+        for: "a comparison")
+    case .array(let elements): return try array(elements.map(bound))
+    case .row(let items):
+      return row(
+        try items.flatMap { try expand($0, in: scope) }.enumerated().map { Output(name: "f\($0 + 1)", value: $1.value) }
+      )
+    case .cast(let operand, let name): return try cast(operand, to: name, in: scope)
+    case .collate(let operand, let name):
+      var value = try resolvingUnknown(bound(operand))
+      try Collation.check(appliesTo: value.type)
+      value.collation = try Collation(name)
+      usesCollations = true
+      return value
+    case .call(let call): return try bind(call, in: scope)
+    case .keyword(let keyword, let definition):
+      let value = try bound(definition)
+      return Expression(.keyword(keyword), [value], type: value.type, modifier: value.modifier)
+    case .element(let container, let index): return try element(of: container, index, in: scope)
+    case .slice(let container, let lower, let upper): return try slice(of: container, lower, upper, in: scope)
+    case .field(let record, let name):
+      guard let name else { throw SQLError.unsupported("row expansion via \"*\" in this place") }
+      guard let value = try fields(of: record, in: scope).first(where: { $0.name == name })?.value else {
+        throw SQLError(.undefinedColumn, "could not identify column \"\(name)\" in record data type")
+      }
+      return value
+    case .exists, .scalarSubquery, .arraySubquery, .subqueryComparison: return try subquery(kind, in: scope)
+    }
+  }
+
+  private func parameter(_ number: Int, at location: Int) throws -> Expression {
+    guard var types = parameterTypes, (1...SQLLimits.parametersMax).contains(number) else {
+      throw SQLError(.undefinedParameter, "there is no parameter $\(number)")
+    }
+    if number > types.count {
+      parameterTypes = nil
+      types += repeatElement(.unknown, count: number - types.count)
+      parameterTypes = types
+    }
+    if types[number - 1] == .unknown { untypedParameters[location] = number - 1 }
+    return Expression(.parameter(number - 1), type: types[number - 1])
+  }
+
+  // MARK: - Columns and records
+
+  private func column(_ parts: [String], at location: Int, in scope: Scope) throws -> Expression {
+    guard scope.level.clause != .defaultValue else {
+      throw SQLError(.featureNotSupported, "cannot use column reference in DEFAULT expression")
+    }
+    let name = parts[parts.count - 1]
+    if parts.count > 1 {
+      if let value = try Scope.find(
+        name, in: scope.requireRange(named: parts.dropLast(), at: location).columns, at: location)
+      {
+        return value
+      }
+    } else {
+      for scope in scope.chain { if let value = try Scope.find(name, in: scope.visible, at: location) { return value } }
+      if let range = try scope.range(named: parts, at: location) {
+        return wholeRow(of: range)
+      }
+    }
+    if name == "tableoid" {
+      let ranges = parts.count > 1 ? [try scope.requireRange(named: parts.dropLast(), at: location)] : scope.ranges
+      if ranges.count == 1, let value = ranges[0].tableOID { return reference(value) }
+    }
+    guard !["ctid", "xmin", "xmax", "cmin", "cmax", "tableoid"].contains(name) else {
+      throw SQLError.unsupported("the system column \(name)")
+    }
+    guard parts.count == 1 || PostgresBuiltins.resolve(name, [.record]).isEmpty else {
+      throw SQLError.unsupported(
+        "calling the function \(name) like a column", hint: "Write \(name)(\(parts[parts.count - 2])).")
+    }
+    throw SQLError(
+      .undefinedColumn,
+      "column \(parts.count > 1 ? parts.suffix(2).joined(separator: ".") : "\"\(name)\"") does not exist")
+  }
+
+  private func row(_ items: [Output]) -> Expression {
+    var row = Expression(.row, items.map(\.value), type: .record)
+    row.fields = items.map { Field($0.name, $0.value.type) }
+    return row
+  }
+
+  private func wholeRow(of range: Scope.Range) -> Expression {
+    guard !range.isScalar else { return range.columns[0].value }
+    let items = range.rowFields ?? range.columns
+    // In PostgreSQL 15, a join with an alias is a row of nulls even if it is missing.
+    let presence = (range.isJoin ? nil : range.presence).map(reference) ?? Expression(.bool(true), type: .bool)
+    var row = Expression(.wholeRow, [presence] + items.map(\.value), type: .record)
+    row.fields = items.map { Field($0.name, $0.value.type) }
+    return row
+  }
+
+  private func fields(of syntax: Syntax.Expression, in scope: Scope) throws -> [Output] {
+    let record = try bind(syntax, in: scope)
+    // `(t).a` means the same as `t.a`, so it uses the aliases of the columns.
+    switch syntax.kind {
+    case .column(let name) where record.operation == .wholeRow, .star(let name):
+      return try scope.requireRange(named: name, at: syntax.location).columns
+    default: break
+    }
+    guard record.type == .record else {
+      throw SQLError(.wrongObjectType, "type \(record.type.displayName) is not composite")
+    }
+    if let values = record.fieldValues { return zip(record.fields, values).map { Output(name: $0.name, value: $1) } }
+    return record.fields.enumerated().map {
+      Output(name: $1.name, value: Expression(.field($0), [record], type: $1.type))
+    }
+  }
+
+  /// Binds an item of a list in which `*` stands for several columns.
+  func expand(_ syntax: Syntax.Expression, in scope: Scope) throws -> [Output] {
+    switch syntax.kind {
+    case .star([]):
+      guard !scope.ranges.isEmpty else {
+        throw SQLError(.syntaxError, "SELECT * with no tables specified is not valid", at: syntax.location)
+      }
+      return scope.visible
+    case .star(let qualifiers): return try scope.requireRange(named: qualifiers, at: syntax.location).columns
+    case .field(let record, nil): return try fields(of: record, in: scope)
+    default: return [Output(name: syntax.columnName?.name ?? "?column?", value: try bind(syntax, in: scope))]
+    }
+  }
+
+  /// Binds an item of VALUES or of a row in SET, in which `t.*` stands for several values. Nil stands for DEFAULT.
+  func values(of syntax: Syntax.Expression, in scope: Scope, clause: Clause) throws -> [Expression?] {
+    switch syntax.kind {
+    case .defaultValue: return [nil]
+    case .star, .field(_, nil):
+      let outer = exchange(&scope.level.clause, with: clause)
+      defer { scope.level.clause = outer }
+      return try expand(syntax, in: scope).map(\.value)
+    default: return [try bind(syntax, in: scope, clause: clause)]
+    }
+  }
+
+  // MARK: - Comparisons
+
+  /// Also compares two row constructors field by field.
+  func operation(_ symbol: String, _ operands: [Expression]) throws -> Expression {
+    try StackGuard.check()
+    guard let pairs = try fieldPairs(operands) else { return try call(symbol, operands) }
+    guard let comparison = Comparison(rawValue: symbol) else {
+      guard operands.allSatisfy({ $0.operation == .row }) else { return try call(symbol, operands) }
+      for pair in pairs { _ = try require(call(symbol, pair), toBe: .bool, in: "a row comparison") }
+      throw SQLError.unsupported("comparing rows with the operator \(symbol)")
+    }
+    guard comparison != .equal else { return .all(try pairs.map { try operation(symbol, $0) }) }
+    guard comparison != .notEqual else { return .any(try pairs.map { try operation(symbol, $0) }) }
+    // (a, b) < (x, y) becomes a <= x AND (a < x OR b < y), whose first condition can use an index.
+    let strict = String(symbol.prefix(1))
+    let last = try call(symbol, pairs[pairs.count - 1])
+    var fields = last.arguments
+    let test = try pairs.dropLast().reversed().reduce(last) { rest, pair in
+      let decisive = try call(strict, pair)
+      fields = decisive.arguments + fields
+      return .all([try call(strict + "=", pair), .any([decisive, rest])])
+    }
+    return Expression(.rowComparison, [test] + fields, type: .bool)
+  }
+
+  /// Returns nil unless the operands are compared field by field. A whole row is compared as one value, in which nulls are equal,
+  /// unless its fields have to be converted first.
+  private func fieldPairs(_ operands: [Expression]) throws -> [[Expression]]? {
+    guard operands.count == 2, let left = operands[0].fieldValues, let right = operands[1].fieldValues,
+      operands.allSatisfy({ $0.operation == .row }) || left.map(\.type) != right.map(\.type)
+    else { return nil }
+    guard left.count == right.count else {
+      throw SQLError(.syntaxError, "unequal number of entries in row expressions")
+    }
+    guard (1...SQLLimits.depthMax / 4).contains(left.count) else {
+      throw SQLError.unsupported("comparing rows of this length")
+    }
+    return zip(left, right).map { [$0, $1] }
+  }
+
+  private func isDistinct(_ left: Expression, _ right: Expression) throws -> Expression {
+    try StackGuard.check()
+    if let other = [(left, right), (right, left)].first(where: {
+      $0.0.type == .unknown && $0.0.constant?.isNull == true
+    })?.1 {
+      return Expression(.isDistinct, [other, Expression(.null, type: other.type)], type: .bool)
+    }
+    if let pairs = try fieldPairs([left, right]) { return .any(try pairs.map { try isDistinct($0[0], $0[1]) }) }
+    return Expression(.isDistinct, try call("=", [left, right]).arguments, type: .bool)
+  }
+
+  private func arrayComparison(_ symbol: String, _ value: Expression, _ array: Expression, isAll: Bool) throws
+    -> Expression
+  {
+    guard let element = array.type == .unknown ? .unknown : array.type.element else {
+      throw SQLError(.wrongObjectType, "op ANY/ALL (array) requires array on right side")
+    }
+    let comparison = try call(symbol, [value, Expression(.null, type: element)])
+    guard comparison.type == .bool, let function = comparison.function else {
+      throw SQLError(.wrongObjectType, "op ANY/ALL (array) requires operator to yield boolean")
+    }
+    let list = try coerce(array, to: comparison.arguments[1].type.arrayType()) ?? array
+    return Expression(.arrayComparison(function, isAll: isAll), [comparison.arguments[0], list], type: .bool)
+  }
+
+  /// The items that use no column of this query become one array if they have a common type with the value.
+  private func inList(_ value: Expression, _ list: [Expression], isNegated: Bool, in scope: Scope) throws -> Expression
+  {
+    func usesColumn(_ item: Expression) -> Bool {
+      item.constant == nil && item.freeColumns.contains { columns[$0].depth == scope.depth }
+    }
+    let (symbol, fixed) = (isNegated ? "<>" : "=", list.filter { !usesColumn($0) })
+    let (type, mismatch) = SQLType.common(([value] + fixed).lazy.map(\.type))
+    var (tests, rest) = ([Expression](), list)
+    if fixed.count > 1, mismatch == nil, type != .record, let arrayType = type.array,
+      ([value] + fixed).allSatisfy({ Cast.isAllowed(from: $0.type, to: type, in: .implicit) })
+    {
+      let array = Expression(.array, try fixed.compactMap { try coerce($0, to: type) }, type: arrayType)
+      (tests, rest) = ([try arrayComparison(symbol, value, array, isAll: isNegated)], list.filter(usesColumn))
+    }
+    tests += try rest.map { try operation(symbol, [value, $0]) }
+    return isNegated ? .all(tests) : .any(tests)
+  }
+
+  // MARK: - Conditionals
+
+  private func combining(_ operation: Expression.Operation, _ operands: [Expression], in construct: String) throws
+    -> Expression
+  {
+    let (values, type, modifier) = try unify(operands, in: construct)
+    guard operation != .coalesce || !values.contains(where: \.returnsSet) else {
+      throw SQLError.setNotAllowed(in: construct)
+    }
+    return Expression(operation, values, type: type, modifier: modifier)
+  }
+
+  private func conditional(
+    _ operand: Syntax.Expression?, _ branches: [(condition: Syntax.Expression, result: Syntax.Expression)],
+    _ otherwise: Syntax.Expression?,
+    in scope: Scope
+  ) throws -> Expression {
+    let value = try operand.map { try resolvingUnknown(bind($0, in: scope)) }
+    // The operand is repeated in each condition, so it must not change between them.
+    guard value?.isVolatile != true || branches.count == 1 else {
+      throw SQLError.unsupported("a volatile operand of CASE", hint: "Compute it in a subquery in FROM.")
+    }
+    var (conditions, results) = ([Expression](), [Expression]())
+    for branch in branches {
+      let condition = try bind(branch.condition, in: scope)
+      conditions.append(
+        try require(value.map { try call("=", [$0, condition]) } ?? condition, toBe: .bool, in: "CASE/WHEN"))
+      results.append(try bind(branch.result, in: scope))
+    }
+    let (values, type, modifier) = try unify(
+      [otherwise.map { try bind($0, in: scope) } ?? Expression(.null, type: .unknown)] + results, in: "CASE")
+    let result = Expression(
+      .conditional, zip(conditions, values.dropFirst()).flatMap { [$0, $1] } + [values[0]], type: type,
+      modifier: modifier)
+    guard !result.returnsSet else { throw SQLError.setNotAllowed(in: "CASE") }
+    return result
+  }
+
+  // MARK: - Casts and arrays
+
+  private func cast(_ operand: Syntax.Expression, to name: Syntax.TypeName, in scope: Scope) throws -> Expression {
+    let (type, modifier) = try resolve(name)
+    func converted(_ value: Expression, to type: SQLType, modifier: Int32) throws -> Expression {
+      guard value.type != .record || type != .record else { return value }
+      guard type != .unknown || value.type == .unknown,
+        let result = try coerce(value, to: type, modifier: modifier, in: .explicit)
+      else {
+        throw SQLError.noCast(from: value.type, to: type)
+      }
+      return result
+    }
+    guard case .array(let items) = operand.kind, let element = type.element else {
+      return try converted(bind(operand, in: scope), to: type, modifier: modifier)
+    }
+    let elements = try items.map { item in
+      if case .array = item.kind { throw SQLError.multidimensionalArray }
+      let value = try bind(item, in: scope)
+      guard value.type.element == nil else { throw SQLError.multidimensionalArray }
+      return try converted(value, to: element, modifier: modifier)
+    }
+    let array = Expression(.array, elements, type: try element.arrayType(), modifier: modifier)
+    // No array can be cast to `oidvector` or `int2vector`, except for such a constructor.
+    return array.type == type ? array : Expression(.cast(isExplicit: true), [array], type: type)
+  }
+
+  private func array(_ items: [Expression]) throws -> Expression {
+    guard !items.isEmpty else {
+      throw SQLError(
+        .indeterminateDatatype, "cannot determine type of empty array",
+        hint: "Explicitly cast to the desired type, for example ARRAY[]::integer[].")
+    }
+    let (values, type, modifier) = try unify(items, in: "ARRAY")
+    return Expression(.array, values, type: try type.arrayType(), modifier: modifier)
+  }
+
+  private func container(_ syntax: Syntax.Expression, in scope: Scope, allowsName: Bool = false) throws -> Expression {
+    let value = try bind(syntax, in: scope)
+    guard value.type.element == nil, value.type != .jsonb, !allowsName || value.type != .name else { return value }
+    if case .element = syntax.kind { throw SQLError.multidimensionalArray }
+    throw SQLError(
+      .datatypeMismatch, "cannot subscript type \(value.type.displayName) because it does not support subscripting")
+  }
+
+  func arraySubscript(_ syntax: Syntax.Expression, in scope: Scope) throws -> Expression {
+    guard let index = try coerce(bind(syntax, in: scope), to: .int4, in: .assignment) else {
+      throw SQLError(.datatypeMismatch, "array subscript must have type integer", at: syntax.location)
+    }
+    return index
+  }
+
+  private func element(of syntax: Syntax.Expression, _ index: Syntax.Expression, in scope: Scope) throws -> Expression {
+    let value = try container(syntax, in: scope, allowsName: true)
+    if value.type == .name {
+      let (text, one) = (try require(value, toBe: .text, in: "a subscript"), Expression(.int(1), type: .int4))
+      let letter = try call("substr", [text, call("+", [arraySubscript(index, in: scope), one]), one])
+      return try require(letter, toBe: .byte, in: "a subscript")
+    }
+    if let element = value.type.element {
+      return Expression(
+        .element, [value, try arraySubscript(index, in: scope)], type: element, modifier: value.modifier)
+    }
+    let key = try resolvingUnknown(bind(index, in: scope))
+    guard key.type.category == .string || key.type == .int4 || key.type == .int2,
+      let text = try coerce(key, to: .text, in: .explicit)
+    else {
+      throw SQLError(.datatypeMismatch, "subscript type \(key.type.displayName) is not supported")
+    }
+    return try call("jsonb_extract_path", [value, text])
+  }
+
+  private func slice(
+    of syntax: Syntax.Expression, _ lower: Syntax.Expression?, _ upper: Syntax.Expression?, in scope: Scope
+  ) throws -> Expression {
+    let value = try container(syntax, in: scope)
+    guard let element = value.type.element else {
+      throw SQLError(.datatypeMismatch, "jsonb subscript does not support slices")
+    }
+    let bounds = try [(lower, Int32.min), (upper, Int32.max)].map { bound, open in
+      try bound.map { try arraySubscript($0, in: scope) } ?? Expression(.integer(open), type: .int4)
+    }
+    return Expression(.slice, [value] + bounds, type: try element.arrayType(), modifier: value.modifier)
+  }
+
+  // MARK: - Subqueries
+
+  private func subquery(_ kind: Syntax.Expression.Kind, in scope: Scope) throws -> Expression {
+    func bound(_ syntax: Syntax.Query) throws -> BoundQuery {
+      guard scope.level.clause.allowsSubqueries else {
+        throw SQLError(.featureNotSupported, "cannot use subquery in \(scope.level.clause.rawValue)")
+      }
+      return try bind(syntax, in: scope)
+    }
+    switch kind {
+    case .exists(let syntax):
+      return Expression(.subquery(Subquery(.exists, try bound(syntax).plan, columns: [])), type: .bool)
+    case .subqueryComparison(let symbol, let operand, let syntax, let isAll):
+      let (plan, outputs) = try materialize(bound(syntax))
+      let left = try bind(operand, in: scope)
+      let width = if case .row = operand.kind { left.arguments.count } else { 1 }
+      guard outputs.count == width else {
+        throw SQLError(.syntaxError, "subquery has too \(outputs.count > width ? "many" : "few") columns")
+      }
+      let right =
+        if case .row = operand.kind { row(outputs.map { Output(name: "", value: reference($0)) }) } else {
+          reference(outputs[0])
+        }
+      let test = try operation(symbol, [left, right])
+      guard test.type == .bool else {
+        throw SQLError(.datatypeMismatch, "row comparison operator must yield type boolean")
+      }
+      return Expression(.subquery(Subquery(isAll ? .all : .any, plan, columns: outputs)), [test], type: .bool)
+    case .scalarSubquery(let syntax), .arraySubquery(let syntax):
+      let (plan, outputs) = try materialize(bound(syntax))
+      guard outputs.count == 1 else { throw SQLError(.syntaxError, "subquery must return only one column") }
+      let column = columns[outputs[0]]
+      guard case .scalarSubquery = kind else {
+        return Expression(
+          .subquery(Subquery(.array, plan, columns: outputs)), type: try column.type.arrayType(),
+          modifier: column.modifier)
+      }
+      var value = Expression(
+        .subquery(Subquery(.scalar, plan, columns: outputs)), type: column.type, modifier: column.modifier)
+      value.fields = column.fields
+      return value
+    default: preconditionFailure("the expression is a subquery")
+    }
+  }
+}
+
+extension Expression {
+  /// The fields of a row constructor or of a whole row.
+  fileprivate var fieldValues: [Expression]? {
+    switch operation {
+    case .row: arguments
+    case .wholeRow: Array(arguments.dropFirst())
+    default: nil
+    }
+  }
+}
+
+extension SQLError {
+  static func setNotAllowed(in construct: String) -> SQLError {
+    SQLError(.featureNotSupported, "set-returning functions are not allowed in \(construct)")
+  }
+}

@@ -1,0 +1,296 @@
+import FSSQLCatalog
+import FSSQLSyntax
+import FSSQLTypes
+
+// INSERT, UPDATE and DELETE.
+
+extension Binder {
+  func bind(_ syntax: Syntax.Modification, in parent: Scope, isTopLevel: Bool) throws -> (
+    query: BoundQuery, verb: String
+  ) {
+    let outer = try bind(syntax.with, in: parent, isTopLevel: isTopLevel)
+    let scope = Scope(parent: outer)
+    let table = try changedTable(syntax.table)
+    references.append(.init(location: syntax.table.location, oid: table.oid))
+    let target = try scan(table, syntax.alias.map { Syntax.Alias(name: $0, columns: []) }, in: scope)
+    guard let scan = target.ranges[0].scan else { preconditionFailure("the target is a table") }
+    var change = Modification(rules: try rules(for: table, columns: scan.columns))
+    let input: Plan
+    var (privileges, used) = (Privileges.insert, [Expression]())
+    if case .insert(let names, let source, let overriding, let onConflict) = syntax.action {
+      (input, change.values) = try insertion(into: table, names, source, overriding, in: outer)
+      scope.add(target.ranges, visible: target.visible)
+      change.onConflict = try onConflict.map { try bind($0, scan, target.ranges[0], in: outer) }
+      change.mayRepeatRows = change.onConflict?.values != nil
+      if change.mayRepeatRows { privileges.insert(.update) }
+      if let onConflict, onConflict.constraint != nil || !onConflict.columns.isEmpty { privileges.insert(.select) }
+    } else {
+      let source = try bind(syntax.from, after: target, in: scope) ?? target
+      scope.add(source.ranges, visible: source.visible)
+      let conditions = try bindCondition(syntax.condition, in: scope, clause: .condition)
+      if case .update(let assignments) = syntax.action { change.values = try bind(assignments, to: scan, in: scope) }
+      (change.source, change.recheck, change.mayRepeatRows) = (scan, conditions, !syntax.from.isEmpty)
+      input = source.plan.filtered(by: conditions)
+      privileges = if case .update = syntax.action { .update } else { .delete }
+      used = conditions
+      if case .update(let assignments) = syntax.action, let values = change.values {
+        used += try assignments.flatMap(\.columns).flatMap { values[try table.position(of: $0)].assignedOperands }
+      }
+    }
+    let outputs = try bind(syntax.returning, in: scope, clause: .returning)
+    let reads = (used + outputs.map(\.value)).contains { !$0.freeColumns.isDisjoint(with: scan.columns) }
+    need(reads ? [privileges, .select] : privileges, on: .table(table))
+    change.buffersInput = referencedTables.count { $0 == table.oid } > 1
+    return (BoundQuery(plan: plan(change, input), outputs: outputs), change.verb)
+  }
+
+  /// Resolves the table that a statement changes. PostgreSQL lets a superuser change its system tables.
+  private func changedTable(_ name: Syntax.Name) throws -> TableDescriptor {
+    do { return try names.table(name) } catch let error as SQLError where error.state == .insufficientPrivilege {
+      guard case .system? = try names.find(name), try context.isSuperuser() else { throw error }
+      throw SQLError.unsupported("changing the system table \"\(name.name)\"", at: name.location)
+    }
+  }
+
+  private func plan(_ change: Modification, _ input: Plan) -> Plan {
+    lockedTables.append((change.table, change.verb))
+    return Plan(.modify(change), input)
+  }
+
+  // MARK: - INSERT
+
+  /// Returns the positions of the named columns, or of all columns.
+  package func positions(of names: [Syntax.Name], in table: TableDescriptor) throws -> [Int] {
+    var positions: [Int] = []
+    for name in names {
+      let position = try table.position(of: name)
+      guard !positions.contains(position) else {
+        throw SQLError(.duplicateColumn, "column \"\(name.name)\" specified more than once", at: name.location)
+      }
+      positions.append(position)
+    }
+    return names.isEmpty ? Array(table.columns.indices) : positions
+  }
+
+  /// Plans the insertion of rows that have a value of the column's type for each of `positions`. The input is a placeholder.
+  package func bindCopy(into table: TableDescriptor, positions: [Int]) throws -> StatementPlan {
+    let ids = positions.map { newColumn(table.columns[$0].name, type: table.columns[$0].type, depth: 0) }
+    let values = try table.columns.enumerated().map { position, column in
+      try positions.firstIndex(of: position).map { try assign(reference(ids[$0]), to: column) }
+        ?? defaultValue(of: column)
+    }
+    let change = Modification(rules: try rules(for: table), values: values)
+    need(.insert, on: .table(table))
+    return try finish(BoundQuery(plan: plan(change, Plan(.values(ids, rows: []))), outputs: []), verb: "COPY")
+  }
+
+  /// Returns the input, and the value of each of the table's columns.
+  private func insertion(
+    into table: TableDescriptor, _ names: [Syntax.Name], _ source: Syntax.Query?,
+    _ overriding: Syntax.Modification.Overriding?, in scope: Scope
+  ) throws -> (Plan, [Expression]) {
+    let positions = try positions(of: names, in: table)
+    func checkWidth(_ count: Int) throws {
+      guard count > positions.count || count < positions.count && !names.isEmpty else { return }
+      throw SQLError(
+        .syntaxError,
+        count > positions.count
+          ? "INSERT has more expressions than target columns" : "INSERT has more target columns than expressions")
+    }
+    /// Returns nil if the column's default applies instead.
+    func given(_ value: Expression, at index: Int) throws -> Expression? {
+      let column = table.columns[positions[index]]
+      guard column.identity != .always || overriding != nil else {
+        throw SQLError(
+          .generatedAlways, "cannot insert a non-DEFAULT value into column \"\(column.name)\"",
+          detail: "Column \"\(column.name)\" is an identity column defined as GENERATED ALWAYS.",
+          hint: "Use OVERRIDING SYSTEM VALUE to override.")
+      }
+      return column.identity != nil && overriding == .userValue ? nil : try assign(value, to: column)
+    }
+    var (plan, values) = (Plan.unit, [Expression?]())
+    if let source, source.isPlain, case .values(let syntax) = source.body {
+      let rows = try bind(rows: syntax, in: Scope(parent: scope))
+      try checkWidth(rows[0].count)
+      let converted = try rows.map {
+        try $0.enumerated().map { index, item in try item.flatMap { try given($0, at: index) } }
+      }
+      return try valuesInput(converted, positions: Array(positions.prefix(rows[0].count)), of: table)
+    } else if let source {
+      var query = try bind(source, in: scope)
+      try checkWidth(query.outputs.count)
+      let converted = try query.outputs.enumerated().map { try given($1.value, at: $0) }
+      query.outputs = zip(query.outputs, converted).map { Output(name: $0.name, value: $1 ?? $0.value) }
+      let materialized = try materialize(query)
+      (plan, values) = (materialized.plan, zip(converted, materialized.columns).map { $0 == nil ? nil : reference($1) })
+    }
+    return (
+      plan,
+      try table.columns.enumerated().map { position, column in
+        try positions.firstIndex(of: position).flatMap { values.element(wrapping: $0) ?? nil }
+          ?? defaultValue(of: column)
+      }
+    )
+  }
+
+  /// Returns the input for VALUES, and the value of each of the table's columns. Each row has a value for each of `positions`, or
+  /// nil for DEFAULT.
+  ///
+  /// PostgreSQL evaluates a single row in the order of the table's columns. It evaluates each of several rows as it is written,
+  /// followed by the defaults of the omitted columns. Unless that order is observable, a column that has only DEFAULT is treated as
+  /// omitted, so that its default is computed for all rows at once.
+  private func valuesInput(_ rows: [[Expression?]], positions: [Int], of table: TableDescriptor) throws -> (
+    Plan, [Expression]
+  ) {
+    // At first, a column has its default if any row needs that.
+    var values = try table.columns.enumerated().map { position, column in
+      let index = positions.firstIndex(of: position)
+      return try index.flatMap { index in rows.allSatisfy { $0[index] != nil } ? rows[0][index] : nil }
+        ?? defaultValue(of: column)
+    }
+    let keepsOrder = volatileCalls.dependOnOrder
+    guard !keepsOrder || rows.count > 1 else { return (.unit, values) }
+    let listed = positions.indices.filter { index in keepsOrder || rows.contains { $0[index] != nil } }
+    let filled = rows.map { row in listed.map { row[$0] ?? values[positions[$0]] } }
+    let ids = listed.map { index in
+      let column = table.columns[positions[index]]
+      let id = newColumn(column.name, type: column.type, modifier: column.modifier, depth: 0)
+      values[positions[index]] = reference(id)
+      return id
+    }
+    return (Plan(.values(ids, rows: filled)), values)
+  }
+
+  private func bind(_ syntax: Syntax.OnConflict, _ scan: Scan, _ target: Scope.Range, in outer: Scope) throws
+    -> Modification.OnConflict
+  {
+    let (table, scope) = (scan.table, Scope(parent: outer))
+    let excluded = newColumns(of: table, alias: "excluded", depth: scope.depth)
+    var conflict = Modification.OnConflict(
+      arbiters: try arbiters(syntax, of: scan, target).map(\.oid), excluded: excluded)
+    guard let assignments = syntax.assignments else { return conflict }
+    scope.add(target)
+    scope.add(
+      Scope.Range(
+        alias: "excluded", columns: zip(table.columns, excluded).map { Output(name: $0.name, value: reference($1)) }))
+    conflict.values = try bind(assignments, to: scan, in: scope)
+    conflict.condition = .all(try bindCondition(syntax.condition, in: scope, clause: .condition))
+    return conflict
+  }
+
+  private func arbiters(_ syntax: Syntax.OnConflict, of scan: Scan, _ target: Scope.Range) throws -> [IndexDescriptor] {
+    let (table, unique) = (scan.table, scan.indexes.map(\.index).filter(\.isUnique))
+    if let name = syntax.constraint {
+      guard let index = unique.first(where: { $0.name == name && $0.constraint != nil }) else {
+        throw SQLError(.undefinedObject, "constraint \"\(name)\" for table \"\(table.name)\" does not exist")
+      }
+      return [index]
+    }
+    guard !syntax.columns.isEmpty else {
+      guard syntax.assignments != nil else { return unique }
+      throw SQLError(
+        .syntaxError, "ON CONFLICT DO UPDATE requires inference specification or constraint name",
+        hint: "For example, ON CONFLICT (column_name).",
+        at: syntax.location)
+    }
+    let scope = Scope()
+    scope.add(target)
+    // Equal constants can be spelled differently here and in the catalog.
+    let folder = ConstantFolder(context, charging: MemoryReservation(context.memory))
+    let wanted = try syntax.columns.map { try folder.fold(bind($0.value, in: scope, clause: .index)) }
+    let given = try bindCondition(syntax.predicate, in: scope, clause: .index).flatMap { try folder.fold($0).conjuncts }
+    let matches = try scan.indexes.filter { rule in
+      guard rule.index.isUnique else { return false }
+      let keys = try rule.keys.map(folder.fold)
+      let predicate = try rule.predicate.flatMap { try folder.fold($0).conjuncts }
+      return keys.allSatisfy(wanted.contains) && wanted.allSatisfy(keys.contains)
+        && predicate.allSatisfy { $0.isImplied(by: given) }
+    }.map(\.index)
+    guard !matches.isEmpty else {
+      throw SQLError(
+        .invalidColumnReference, "there is no unique or exclusion constraint matching the ON CONFLICT specification")
+    }
+    return matches
+  }
+
+  // MARK: - SET
+
+  /// Returns the new value of each of the table's columns.
+  private func bind(_ assignments: [Syntax.Assignment], to scan: Scan, in scope: Scope) throws -> [Expression] {
+    var (values, assigned) = (scan.columns.map(reference), [Int: Bool]())
+    for assignment in assignments {
+      for (name, value) in zip(assignment.columns, try sources(of: assignment, in: scope)) {
+        let position = try scan.table.position(of: name)
+        let (column, isElement) = (scan.table.columns[position], assignment.index != nil)
+        guard assigned.updateValue(isElement, forKey: position).map({ $0 && isElement }) ?? true else {
+          throw SQLError(.syntaxError, "multiple assignments to same column \"\(name.name)\"")
+        }
+        guard column.identity != .always || value == nil else {
+          throw SQLError(.generatedAlways, "column \"\(name.name)\" can only be updated to DEFAULT")
+        }
+        guard let index = assignment.index else {
+          values[position] = try value.map { try assign($0, to: column) } ?? defaultValue(of: column)
+          continue
+        }
+        var element = column
+        guard let type = column.type.element, let value else {
+          throw SQLError.unsupported("this assignment to an element", at: name.location)
+        }
+        element.type = type
+        scope.level.clause = .update
+        let operands = [values[position], try arraySubscript(index, in: scope), try assign(value, to: element)]
+        values[position] = Expression(.replaceElement, operands, type: column.type, modifier: column.modifier)
+        try countRelation()
+      }
+    }
+    return values
+  }
+
+  /// Returns one value for each assigned column; nil for DEFAULT.
+  private func sources(of assignment: Syntax.Assignment, in scope: Scope) throws -> [Expression?] {
+    func value(_ syntax: Syntax.Expression) throws -> Expression? {
+      if case .defaultValue = syntax.kind { nil } else { try bind(syntax, in: scope, clause: .update) }
+    }
+    guard assignment.isMultiple else { return [try value(assignment.value)] }
+    var values: [Expression?]
+    switch assignment.value.kind {
+    case .row(let items): values = try items.flatMap { try self.values(of: $0, in: scope, clause: .update) }
+    case .scalarSubquery(let syntax):
+      scope.level.clause = .update
+      var query = try bind(syntax, in: scope)
+      let fields = try query.outputs.map { try resolvingUnknown($0.value) }
+      var row = Expression(.row, fields, type: .record)
+      row.fields = fields.map { Field("", $0.type) }
+      query.outputs = [Output(name: "row", value: row)]
+      let (plan, outputs) = try materialize(query)
+      let shared = Subquery(.scalar, plan, columns: outputs)
+      // The results of other subqueries are cached, or are the same each time.
+      if shared.isVolatile, !shared.outerColumns.isEmpty {
+        shared.usesPerRow = fields.count
+        volatileCalls.requireOrder()
+      }
+      let subquery = Expression(.subquery(shared), type: .record)
+      values = fields.enumerated().map { Expression(.field($0), [subquery], type: $1.type) }
+    default:
+      throw SQLError(
+        .featureNotSupported, "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression")
+    }
+    guard values.count == assignment.columns.count else {
+      throw SQLError(.syntaxError, "number of columns does not match number of values")
+    }
+    return values
+  }
+}
+
+extension Expression {
+  /// The parts of a column's new value that the SET clause has written. An assignment to an element does not read the array.
+  fileprivate var assignedOperands: [Expression] {
+    var operands: [Expression] = []
+    var array = self
+    while array.operation == .replaceElement {
+      operands += array.arguments.dropFirst()
+      array = array.arguments[0]
+    }
+    return operands.isEmpty ? [self] : operands
+  }
+}

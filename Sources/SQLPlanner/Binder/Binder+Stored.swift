@@ -1,0 +1,194 @@
+import FSSQLCatalog
+import FSSQLSyntax
+import FSSQLTypes
+
+// The definitions in the catalog: defaults, checks, indexes and views.
+
+/// The bound expressions of a table, which every write must respect.
+package struct TableRules {
+  package let table: TableDescriptor
+  /// The columns that the expressions use, one for each of the table's.
+  package let columns: [ColumnID]
+  /// One for each of the table's checks, and one for each of its secondary indexes.
+  package var checks: [Expression]
+  package var indexes: [IndexRule]
+}
+
+/// An index with its expressions bound.
+package struct IndexRule {
+  package let index: IndexDescriptor
+  /// One for each key column.
+  package var keys: [Expression]
+  /// The conditions of a partial index.
+  package var predicate: [Expression]
+
+  package var isComputed: Bool { index.predicate != nil || index.columns.contains { $0.id == 0 } }
+}
+
+extension Binder {
+  /// Binds an expression of the catalog. `ids` has one column for each of the table's.
+  func bind(_ stored: StoredExpression, in table: TableDescriptor? = nil, columns ids: [ColumnID] = []) throws
+    -> Expression
+  {
+    // The expression must mean the same wherever the row comes from.
+    for (column, id) in zip(table?.columns ?? [], ids) { setCollation(of: id, from: column) }
+    let scope = Scope()
+    scope.add(
+      Scope.Range(
+        alias: "", columns: zip(table?.columns ?? [], ids).map { Output(name: String($0.id), value: reference($1)) }))
+    isBindingStored = true
+    defer { isBindingStored = false }
+    do { return try bind(Parser.expression(text: stored.text), in: scope, clause: .check) } catch var error as SQLError
+    {
+      error.location = nil
+      throw error
+    }
+  }
+
+  /// Returns the form in which an expression over a table's columns is stored.
+  package func stored(_ expression: Expression) throws -> StoredExpression {
+    var stored = StoredExpression(text: try Deparser(self, isStored: true).text(expression))
+    stored.columns = expression.freeColumns.compactMap { columns[$0].origin?.column }.sorted()
+    if expression.contains(where: { $0.collation != nil }) {
+      try context.require(.second, for: "COLLATE in a stored expression")
+    }
+    var objects: Set<OID> = []
+    var newType: SQLType?
+    expression.forEach { node in
+      if node.type.requiresSecondVersion { newType = node.type }
+      if node.type == .regclass, case .int(let oid)? = node.constant, oid >= 16_384 { objects.insert(OID(oid)) }
+      if let enumeration = node.type.enumeration { objects.insert(enumeration.descriptor.oid) }
+    }
+    if let newType { try context.require(.second, for: "the type \(newType.displayName) in a definition") }
+    try checkVersionOfFunctions()
+    stored.objects = objects.sorted()
+    return stored
+  }
+
+  /// Throws 55000 if a function that has been bound may not appear in the catalog yet.
+  package func checkVersionOfFunctions() throws {
+    if let newFunction { try context.require(.second, for: "the function \(newFunction) in a definition") }
+  }
+
+  package func rule(for index: IndexDescriptor, of table: TableDescriptor, columns ids: [ColumnID]) throws -> IndexRule
+  {
+    let rule = IndexRule(
+      index: index,
+      keys: try index.columns.map { key in
+        try key.expression.map { try resolvingUnknown(bind($0, in: table, columns: ids)) }
+          ?? reference(ids[table.position(ofColumn: key.id)])
+      },
+      predicate: try index.predicate.map { try condition($0, in: table, columns: ids).conjuncts } ?? [])
+    if rule.isComputed, table.indexes.contains(where: { $0.oid == index.oid }) { try checkStyle(for: rule) }
+    return rule
+  }
+
+  /// Release 1.0 had only the standard style, and therefore let an index convert dates and intervals to and from text. Its
+  /// entries would not match those computed in another style.
+  private func checkStyle(for rule: IndexRule) throws {
+    guard context.dateTimeStyle != .standard, !(rule.keys + rule.predicate).allSatisfy(\.isImmutable) else { return }
+    throw SQLError.unsupported(
+      "using the index \"\(rule.index.name)\" with this DateStyle or IntervalStyle",
+      hint: "The index converts a date or an interval to or from text. Drop it, or reset both parameters.")
+  }
+
+  package func rules(for table: TableDescriptor, columns given: [ColumnID]? = nil) throws -> TableRules {
+    let ids = given ?? newColumns(of: table, alias: table.name, depth: 0)
+    return TableRules(
+      table: table, columns: ids,
+      checks: try table.checks.map { try condition($0.expression, in: table, columns: ids) },
+      indexes: try table.indexes.map { try rule(for: $0, of: table, columns: ids) })
+  }
+
+  private func condition(_ stored: StoredExpression, in table: TableDescriptor, columns ids: [ColumnID]) throws
+    -> Expression
+  {
+    try require(bind(stored, in: table, columns: ids), toBe: .bool, in: "CHECK")
+  }
+
+  package func defaultValue(of column: ColumnDescriptor) throws -> Expression {
+    var value = try column.defaultValue.map { try bind($0) } ?? Expression(.null, type: .unknown)
+    if column.identity != nil { value = Expression(.call(context.nextIdentity), value.arguments, type: .int8) }
+    return try assign(value, to: column)
+  }
+
+  // MARK: - Names
+
+  /// Resolves the name of a relation in FROM. Within a view, also returns the columns that the relation had.
+  func relation(_ name: Syntax.Name, hasAlias: Bool) throws -> (Relation, ViewDescriptor.Reference?) {
+    guard let view else {
+      let relation = try names.relation(name)
+      let columns = relation.columns.map { ViewDescriptor.Reference.Column(id: $0.id, name: $0.name) }
+      references.append(
+        .init(location: name.location, oid: relation.identity.oid, columns: columns, hasAlias: hasAlias))
+      return (relation, nil)
+    }
+    guard let reference = view.references.first(where: { $0.location == name.location }),
+      let relation = names.catalog.relation(reference.oid)
+    else { throw SQLError(.undefinedTable, "relation \"\(name.description)\" of view \"\(view.name)\" does not exist") }
+    return (relation, reference.renumbered(for: relation))
+  }
+
+  /// Resolves a type's name. Throws 42704, or 0A000 for a type that only PostgreSQL has.
+  package func resolve(_ syntax: Syntax.TypeName) throws -> (type: SQLType, modifier: Int32) {
+    let name = syntax.name
+    do {
+      guard let base = try baseType(name), !base.isPolymorphic else { throw try missingType(name) }
+      return (syntax.isArray ? try base.arrayType() : base, try TypeModifier.encode(syntax.modifiers, for: base))
+    } catch let error as SQLError { throw error.located(at: name.location) }
+  }
+
+  /// Returns nil unless the name is that of a built-in type or an enum type.
+  func baseType(_ name: Syntax.Name) throws -> SQLType? {
+    if name.schema ?? "pg_catalog" == "pg_catalog", let builtIn = SQLType(name: name.name) { return builtIn }
+    if isBindingStored { return OID(name.name).flatMap(names.catalog.type) }
+    if let view { return view.references.first { $0.location == name.location }.flatMap { names.catalog.type($0.oid) } }
+    guard let enumeration = try names.findEnum(name) else { return nil }
+    references.append(.init(location: name.location, oid: enumeration.descriptor.oid))
+    return SQLType(enumeration)
+  }
+
+  // MARK: - Views
+
+  /// Returns the plan of a view's query, and one column for each of the view's.
+  func expand(_ expanded: ViewDescriptor, as alias: String, depth: Int) throws -> (plan: Plan, columns: [ColumnID]) {
+    var query = try query(of: expanded, depth: depth)
+    guard query.outputs.count == expanded.columns.count else { throw SQLError.invalidCatalog }
+    query.outputs = zip(expanded.columns, query.outputs).map { Output(name: $0.name, value: $1.value) }
+    return try materialize(query, as: alias, depth: depth)
+  }
+
+  package func query(of expanded: ViewDescriptor, depth: Int) throws -> BoundQuery {
+    let outer = view
+    view = expanded
+    defer { view = outer }
+    do { return try bind(Parser.query(text: expanded.text), in: Scope(level: Scope.Level(depth: depth))) } catch var
+      error as SQLError
+    {
+      error.location = nil
+      throw error
+    }
+  }
+}
+
+extension Plan {
+  /// Visits every node, also those of subqueries and common tables. A node that is shared is visited once.
+  package func forEachNested(_ visit: (Plan) -> Void) {
+    var (waiting, seen) = ([self], Set<ObjectIdentifier>())
+    while let plan = waiting.popLast() {
+      plan.forEach { node in
+        visit(node)
+        if case .commonTable(let table, _) = node.operation, seen.insert(ObjectIdentifier(table)).inserted {
+          waiting.append(table.plan)
+        }
+        for expression in node.expressions {
+          expression.forEach {
+            if let subquery = $0.subquery, seen.insert(ObjectIdentifier(subquery)).inserted {
+              waiting.append(subquery.plan)
+            }
+          }
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,182 @@
+import FSSQLCatalog
+import FSSQLTypes
+import FSTables
+
+// Type names, conversions and common types.
+
+extension SQLType {
+  /// Returns the type to which all of these can be converted, or the first two that do not match. Unknown types are ignored.
+  static func common(_ types: some Sequence<SQLType>) -> (type: SQLType, mismatch: SQLType?) {
+    var result = SQLType.unknown
+    for type in types where type != .unknown && type != result {
+      guard result == .unknown || type.category == result.category else { return (result, type) }
+      let isWider =
+        Cast.isAllowed(from: result, to: type, in: .implicit) && !Cast.isAllowed(from: type, to: result, in: .implicit)
+      if result == .unknown || !result.isPreferred && isWider { result = type }
+    }
+    return (result == .unknown ? .text : result, nil)
+  }
+}
+
+extension Binder {
+  /// Converts an expression. Returns nil if the context does not allow that.
+  package func coerce(
+    _ value: Expression, to type: SQLType, modifier: Int32 = -1, in castContext: Cast.Context = .implicit
+  ) throws
+    -> Expression?
+  {
+    let value = value.type == .unknown ? try typing(value, as: type, modifier: modifier) : value
+    // An explicit cast without a modifier removes the old one.
+    if value.type == type, value.modifier == modifier || modifier < 0 && castContext != .explicit { return value }
+    guard Cast.isAllowed(from: value.type, to: type, in: castContext) else { return nil }
+    if type == .byte, value.type == .int4 { newFunction = "\"char\"(integer)" }
+    var cast = Expression(.cast(isExplicit: castContext == .explicit), [value], type: type, modifier: modifier)
+    cast.location = value.location
+    return cast
+  }
+
+  /// Gives a literal or a parameter its type.
+  private func typing(_ value: Expression, as type: SQLType, modifier: Int32) throws -> Expression {
+    var typed = value
+    if case .parameter(let number) = value.operation {
+      guard let known = parameterTypes?[number], known == .unknown || known == type else {
+        throw SQLError(
+          .ambiguousParameter, "inconsistent types deduced for parameter $\(number + 1)", at: value.location)
+      }
+      parameterTypes?[number] = type
+      untypedParameters[value.location] = nil
+      typed = Expression(.parameter(number), type: type)
+    } else if let literal = value.constant {
+      let base = type.element ?? type
+      if base.category == .dateTime, !literal.isNull {
+        // In an array, a backslash can precede any letter.
+        let text = String(utf8: literal.bytes.filter { !$0.is("\\") }).asciiLowercased
+        hasClockValues = hasClockValues || ["now", "today", "tomorrow", "yesterday"].contains { text.contains($0) }
+        hasSessionValues = hasSessionValues || hasClockValues || base == .timestamptz
+      }
+      if isBindingStored, base.isEnum, !literal.isNull { return try enumConstant(literal.bytes, as: type) }
+      if type == .regclass, let known = view?.references.first(where: { $0.location == value.location }) {
+        return Expression(.integer(known.oid), type: type)
+      }
+      // A name must be resolved in the catalog for which the plan is made.
+      let literalContext: any TypeContext =
+        base == .regclass || base == .regnamespace
+        ? NamingContext(context: context, names: names) : styleContext(for: literal, as: type, modifier: modifier)
+      do {
+        typed = Expression(
+          literal.isNull ? .null : try TextFormat.parse(literal.bytes, as: type, modifier: modifier, literalContext),
+          type: type)
+      } catch {
+        throw SQLError(error).located(at: value.location)
+      }
+      if type.category != .string, let constant = typed.constant { try count(constant: constant) }
+      if type == .regclass, view == nil, !isBindingStored, case .int(let oid)? = typed.constant,
+        literal.bytes.first?.isDigit == false
+      {
+        references.append(.init(location: value.location, oid: OID(oid)))
+      }
+    }
+    typed.location = value.location
+    return typed
+  }
+
+  /// Returns the context in which a literal is read, and notes whether the session's style changes its meaning.
+  ///
+  /// A view is stored as it was written, so every session reads its literals in the standard style.
+  private func styleContext(for literal: Datum, as type: SQLType, modifier: Int32) -> any TypeContext {
+    let category = (type.element ?? type).category
+    guard category == .dateTime || category == .timespan, context.dateTimeStyle != .standard, !literal.isNull else {
+      return context
+    }
+    let standard = StandardStyleContext(context)
+    guard view == nil else { return standard }
+    let texts = [context, standard].map { (style: any TypeContext) in
+      try? TextFormat.format(TextFormat.parse(literal.bytes, as: type, modifier: modifier, style), as: type, standard)
+    }
+    if texts[0] != texts[1] { styleDependentLiteral = String(utf8: literal.bytes) }
+    return context
+  }
+
+  /// A stored expression has ranks in place of labels.
+  private func enumConstant(_ text: [UInt8], as type: SQLType) throws -> Expression {
+    guard let element = type.element else {
+      return Expression(try TextFormat.parse(text, as: .int8, context), type: type)
+    }
+    var array = try TextFormat.parse(text, as: .int8.arrayType(), context).array
+    array.elementType = element
+    return Expression(.array(array), type: type)
+  }
+
+  package func resolvingUnknown(_ value: Expression) throws -> Expression {
+    value.type == .unknown ? try typing(value, as: .text, modifier: -1) : value
+  }
+
+  /// Converts the argument of a clause such as WHERE or LIMIT. Throws 42804.
+  package func require(_ value: Expression, toBe type: SQLType, in construct: String) throws -> Expression {
+    guard let converted = try coerce(value, to: type, in: .assignment) else {
+      throw SQLError(
+        .datatypeMismatch,
+        "argument of \(construct) must be type \(type.displayName), not type \(value.type.displayName)",
+        at: value.location)
+    }
+    return converted
+  }
+
+  /// Converts a value for storing it in a column. Throws 42804.
+  package func assign(_ value: Expression, to column: ColumnDescriptor) throws -> Expression {
+    guard let converted = try coerce(value, to: column.type, modifier: column.modifier, in: .assignment) else {
+      throw SQLError(
+        .datatypeMismatch,
+        "column \"\(column.name)\" is of type \(column.type.displayName) but expression is of type \(value.type.displayName)",
+        hint: "You will need to rewrite or cast the expression.", at: value.location)
+    }
+    return converted
+  }
+
+  /// Converts values to their common type, as for CASE or UNION. The modifier is kept if all have the same one.
+  func unify(_ values: [Expression], in construct: String) throws -> (
+    values: [Expression], type: SQLType, modifier: Int32
+  ) {
+    let (type, mismatch) = SQLType.common(values.lazy.map(\.type))
+    if let mismatch {
+      throw SQLError(
+        .datatypeMismatch, "\(construct) types \(type.displayName) and \(mismatch.displayName) cannot be matched",
+        at: values.first { $0.type == mismatch }?.location)
+    }
+    if usesCollations, !isLenient { try CollationDerivation(of: values, columns: columns).checkExplicit() }
+    let converted = try values.map { value in
+      guard let converted = try coerce(value, to: type) else {
+        throw SQLError(
+          .cannotCoerce, "\(construct) could not convert type \(value.type.displayName) to \(type.displayName)",
+          at: value.location)
+      }
+      return converted
+    }
+    return (
+      converted, type,
+      converted.allSatisfy { $0.modifier == converted[0].modifier } ? converted.first?.modifier ?? -1 : -1
+    )
+  }
+
+  /// Prepares a value for sorting or grouping. Throws 42883 if its type cannot be compared.
+  func comparable(_ value: Expression, for purpose: String = "an equality") throws -> Expression {
+    guard value.type.isComparable else { throw SQLError.noOperator(purpose, for: value.type, at: value.location) }
+    return try resolvingUnknown(value)
+  }
+}
+
+/// A session's context, with names resolved in a given catalog.
+private final class NamingContext: TypeContext {
+  private let context: any PlanningContext
+  private let names: NameResolver
+
+  init(context: any PlanningContext, names: NameResolver) { (self.context, self.names) = (context, names) }
+
+  var timeZone: SQLTimeZone { context.timeZone }
+  var dateTimeStyle: DateTimeStyle { context.dateTimeStyle }
+  var extraFloatDigits: Int { context.extraFloatDigits }
+  var transactionTime: Int64 { context.transactionTime }
+  func oid(named name: String, as type: SQLType) throws -> OID { try names.oid(named: name, as: type) }
+  func name(of oid: OID, as type: SQLType) throws -> String? { names.name(of: oid, as: type) }
+  func require(_ version: ClusterVersion, for feature: String) throws { try context.require(version, for: feature) }
+}

@@ -1,0 +1,266 @@
+import FSSQLCatalog
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Resolves the names and types in one statement, and builds its plan. The rules are those of PostgreSQL's manual, chapters 7
+/// (queries) and 10 (type conversion).
+package final class Binder {
+  /// The part of a query that is being bound. The raw values appear in error messages.
+  package enum Clause: String {
+    case select = "SELECT", having = "HAVING", window = "window definitions"
+    case condition = "WHERE", join = "JOIN conditions", groupBy = "GROUP BY", filter = "FILTER", limit = "LIMIT"
+    case from = "functions in FROM", values = "VALUES", update = "UPDATE", returning = "RETURNING"
+    case check = "check constraints", defaultValue = "DEFAULT expressions", parameter = "EXECUTE parameters"
+    case index = "index expressions", transform = "transform expressions"
+
+    var allowsAggregates: Bool { self == .select || self == .having || self == .window }
+    var allowsSubqueries: Bool { ![.check, .defaultValue, .parameter, .index, .transform].contains(self) }
+  }
+
+  let context: any PlanningContext
+  private let resolver: NameResolver
+  package private(set) var columns: [ColumnInfo] = []
+  /// The type of each parameter, which is `unknown` until its first use decides. Nil if the statement cannot have any.
+  package var parameterTypes: [SQLType]?
+  /// The references to parameters that have not been given a type, by location. Iterated only for its minimum.
+  var untypedParameters: [Int: Int] = [:]
+
+  var sideEffects: [CommonTable] = []
+  var lockedTables: [(table: TableDescriptor, command: String)] = []
+  /// One element for each reference to a table.
+  package var referencedTables: [OID] = []
+  private(set) var requirements: [Requirement] = []
+  package private(set) var usesCatalog = false
+  var readsSystemTables = false
+  var hasSessionValues = false
+  var hasClockValues = false
+  /// A literal that would mean something else with the default `DateStyle` and `IntervalStyle`.
+  package var styleDependentLiteral: String?
+  /// The name of a called function that release 1.0 lacks.
+  var newFunction: String?
+  var volatileCalls = VolatileCalls()
+  /// Whether a COLLATE clause or a column with a collation has been seen. Until then, collations need not be derived.
+  var usesCollations = false
+  /// Whether the expression that is being bound comes from the catalog, and so has numbers in place of names.
+  var isBindingStored = false
+  /// The view whose query is being bound. Its names refer to what they did when it was created.
+  var view: ViewDescriptor?
+  /// What the names of tables and types in the statement's own text refer to.
+  package var references: [ViewDescriptor.Reference] = []
+  /// The primary key constraints on which its GROUP BY clauses rely. Iterated only if followed by a sort.
+  package var primaryKeys: Set<OID> = []
+  private var relationCount = 0
+  private var nodeCount = 0
+  /// The estimated size of the expressions, with their constants.
+  private var nodeBytes = 0
+  /// Pays for the plan, which takes it over.
+  private lazy var memory = MemoryReservation(context.memory)
+
+  /// An estimate of the plan nodes for one table or subquery.
+  private static let relationBytes = 2 << 10
+  private static let unchargedBytesMax = 64 << 10
+
+  package init(_ context: any PlanningContext, names: NameResolver, parameterTypes: [SQLType]? = nil) {
+    (self.context, resolver, self.parameterTypes) = (context, names, parameterTypes)
+  }
+
+  package var names: NameResolver {
+    usesCatalog = true
+    return resolver
+  }
+
+  /// Binds a query or a modification. Afterwards, all `parameterTypes` are known.
+  package func bind(_ statement: Syntax.Statement) throws -> StatementPlan {
+    let (query, verb) = try bind(statement, in: Scope(), isTopLevel: true)
+    return try finish(query, verb: verb)
+  }
+
+  func finish(_ query: BoundQuery, verb: String) throws -> StatementPlan {
+    let result = try query.outputs.map { output -> ResultColumn in
+      let value = try resolvingUnknown(output.value)
+      var result = ResultColumn(name: output.name, type: value.type, modifier: value.modifier)
+      if usesCollations { result.collation = CollationDerivation(of: [value], columns: columns).collation }
+      if let column = output.value.column, let origin = columns[column].origin {
+        (result.table, result.column) = (origin.table, origin.column)
+      }
+      return result
+    }
+    let (plan, outputs) = try materialize(query)
+    try checkParameters()
+    try chargeMemory()
+    let rereads = lockedTables.contains { locked in referencedTables.count { $0 == locked.table.oid } > 1 }
+    var readsWhileWriting = query.outputs.contains(where: \.value.hasSubquery)
+    if case .modify = query.plan.operation {
+      readsWhileWriting = readsWhileWriting || query.plan.expressions.contains(where: \.hasSubquery)
+    }
+    return StatementPlan(
+      plan: plan, result: verb == "SELECT" || !result.isEmpty ? result : nil, outputs: outputs, verb: verb,
+      sideEffects: sideEffects,
+      columns: columns, lockedTables: lockedTables, holdsWrites: !sideEffects.isEmpty || rereads && readsWhileWriting,
+      usesCatalog: usesCatalog, readsSystemTables: readsSystemTables, hasSessionValues: hasSessionValues,
+      hasClockValues: hasClockValues,
+      namedObjects: references.map(\.oid), requirements: requirements, memory: memory,
+      runsRowByRow: volatileCalls.dependOnOrder)
+  }
+
+  func bind(_ statement: Syntax.Statement, in scope: Scope, isTopLevel: Bool) throws -> (
+    query: BoundQuery, verb: String
+  ) {
+    switch statement {
+    case .query(let query): return (try bind(query, in: scope, isTopLevel: isTopLevel), "SELECT")
+    case .modification(let modification): return try bind(modification, in: scope, isTopLevel: isTopLevel)
+    case .unsupported(let error): throw error
+    default: throw SQLError.unsupported("this kind of statement in this place")
+    }
+  }
+
+  private func checkParameters() throws {
+    if let (location, number) = untypedParameters.min(by: { $0.key < $1.key }), parameterTypes?[number] != .unknown {
+      throw SQLError(.ambiguousParameter, "could not determine data type of parameter $\(number + 1)", at: location)
+    }
+    if let number = parameterTypes?.firstIndex(of: .unknown) {
+      throw SQLError(.indeterminateDatatype, "could not determine data type of parameter $\(number + 1)")
+    }
+  }
+
+  /// Notes privileges that the statement needs. Within a view, the view's owner needs them.
+  func need(_ privileges: Privileges, on relation: Relation) {
+    if case .system = relation { return }
+    if view == nil { requirements += resolver.usage(ofSchemaOf: relation, in: context.database) }
+    requirements.append(
+      Requirement(object: Securable(relation, in: context.database), privileges: privileges, role: view?.owner))
+  }
+
+  /// Whether to accept what release 1.0 accepted and PostgreSQL rejects. A stored view was checked when it was created, and
+  /// must remain readable after an upgrade.
+  var isLenient: Bool { view != nil }
+
+  // MARK: - Limits
+
+  /// Every query, view and item in FROM passes through here, so this also guards their recursion.
+  func countRelation() throws {
+    try StackGuard.check()
+    relationCount += 1
+    guard relationCount <= SQLLimits.relationsMax else {
+      throw SQLError(
+        .statementTooComplex, "a statement can have at most \(SQLLimits.relationsMax) tables and subqueries")
+    }
+    try chargeMemory()
+  }
+
+  func count(_ expression: Expression) throws {
+    nodeCount += 1
+    guard nodeCount <= SQLLimits.expressionSizeMax, expression.size <= SQLLimits.expressionSizeMax,
+      columns.count <= SQLLimits.expressionSizeMax
+    else {
+      throw SQLError(.statementTooComplex, "a statement can have at most \(SQLLimits.expressionSizeMax) expressions")
+    }
+    guard expression.height <= SQLLimits.heightMax else { throw SQLError.tooComplex }
+    nodeBytes += max(expression.arguments.count, 1) * MemoryLayout<Expression>.stride
+    if case .constant(let constant) = expression.operation { nodeBytes += constant.value.byteCount }
+    if nodeBytes - memory.bytes > Self.unchargedBytesMax { try chargeMemory() }
+    if nodeCount % 4_096 == 0 { try context.checkInterrupt() }
+  }
+
+  /// Counts the value of a literal, which can be much larger than its text. Throws 53200.
+  func count(constant: Datum) throws {
+    nodeBytes += constant.byteCount
+    try chargeMemory()
+    try context.checkInterruptOccasionally()
+  }
+
+  /// Charges the estimated size of the plan so far. Throws 53200.
+  private func chargeMemory() throws {
+    let columnBytes = MemoryLayout<ColumnInfo>.stride + MemoryLayout<Projection>.stride
+    try memory.resize(to: nodeBytes + columns.count * columnBytes + relationCount * Self.relationBytes)
+  }
+
+  // MARK: - Columns
+
+  func newColumn(_ name: String, of qualifier: String? = nil, like value: Expression, depth: Int) -> ColumnID {
+    columns.append(
+      ColumnInfo(
+        name: name, qualifier: qualifier, type: value.type, modifier: value.modifier, fields: value.fields,
+        depth: depth,
+        origin: value.column.flatMap { columns[$0].origin }))
+    if usesCollations { inheritCollation(of: columns.count - 1, from: [value]) }
+    return columns.count - 1
+  }
+
+  func setCollation(of id: ColumnID, from column: ColumnDescriptor) {
+    guard column.collation != nil else { return }
+    columns[id].collation = column.collation
+    usesCollations = true
+  }
+
+  /// Gives a text column the collation of the values from which it is computed.
+  func inheritCollation(of id: ColumnID, from values: [Expression]) {
+    guard usesCollations, Collation(of: columns[id].type) != nil else { return }
+    columns[id].collation = CollationDerivation(of: values, columns: columns).collation
+  }
+
+  func newColumn(_ name: String, of qualifier: String? = nil, type: SQLType, modifier: Int32 = -1, depth: Int)
+    -> ColumnID
+  {
+    newColumn(name, of: qualifier, like: Expression(.null, type: type, modifier: modifier), depth: depth)
+  }
+
+  /// Returns one column for each of the table's.
+  func newColumns(of table: TableDescriptor, alias: String, depth: Int) -> [ColumnID] {
+    table.columns.map { column in
+      let id = newColumn(column.name, of: alias, type: column.type, modifier: column.modifier, depth: depth)
+      columns[id].origin = (table.oid, column.id)
+      setCollation(of: id, from: column)
+      return id
+    }
+  }
+
+  package func reference(_ id: ColumnID) -> Expression {
+    var expression = Expression(.column(id), type: columns[id].type, modifier: columns[id].modifier)
+    expression.fields = columns[id].fields
+    return expression
+  }
+
+  /// Returns a reference to a column that holds the results of `value`. Expressions that differ only in their COLLATE clauses
+  /// share a column, so the reference keeps the collation of `value`.
+  func reference(_ id: ColumnID, replacing value: Expression) -> Expression {
+    var result = reference(id)
+    guard usesCollations else { return result }
+    let collation = CollationDerivation(of: [value], columns: columns).collation
+    if collation != columns[id].collation { result.collation = collation ?? .default }
+    return result
+  }
+
+  /// Computes a query's outputs into new columns, which belong to the query at `depth`.
+  func materialize(_ query: BoundQuery, as alias: String? = nil, depth: Int = .max) throws -> (
+    plan: Plan, columns: [ColumnID]
+  ) {
+    let projections = try query.outputs.map { output in
+      let value = try resolvingUnknown(output.value)
+      return Projection(column: newColumn(output.name, of: alias, like: value, depth: depth), value: value)
+    }
+    return (query.plan.projecting(projections), projections.map(\.column))
+  }
+
+  /// Returns a scope with the columns of one row of a table.
+  package func scope(for table: TableDescriptor, columns ids: [ColumnID]? = nil) -> (scope: Scope, columns: [ColumnID])
+  {
+    let (scope, ids) = (Scope(), ids ?? newColumns(of: table, alias: table.name, depth: 0))
+    scope.add(
+      Scope.Range(
+        alias: table.name, columns: zip(table.columns, ids).map { Output(name: $0.name, value: reference($1)) }))
+    return (scope, ids)
+  }
+}
+
+/// A named value: a column of a result or of a table in FROM.
+package struct Output {
+  package var name: String
+  var value: Expression
+}
+
+/// A plan and the outputs that are yet to be computed from its columns. A literal's type may still be unknown.
+package struct BoundQuery {
+  var plan: Plan
+  package var outputs: [Output]
+}

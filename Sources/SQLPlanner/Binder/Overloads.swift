@@ -1,0 +1,128 @@
+import FSSQLFunctions
+import FSSQLTypes
+
+/// Chooses among the signatures of a function or an operator (PostgreSQL's manual, sections 10.2 and 10.3). `Target` is
+/// what a signature stands for.
+struct Overloads<Target> {
+  struct Candidate {
+    let function: Target
+    /// One for each argument.
+    let parameters: [SQLType]
+  }
+
+  private let arguments: [SQLType]
+  private let isOperator: Bool
+  private var candidates: [Candidate]
+
+  init(candidates: [Candidate], arguments: [SQLType], isOperator: Bool) {
+    self.candidates = candidates
+    self.arguments = arguments
+    self.isOperator = isOperator
+  }
+
+  /// Returns no candidate if none fits, and several if the call is ambiguous.
+  mutating func resolve() -> [Candidate] {
+    let arguments = arguments
+    let known = arguments.filter { $0 != .unknown }
+    let assumed = known.first.map { type in arguments.map { $0 == .unknown ? type : $0 } }
+    if let exact = candidates.first(where: { $0.parameters == (isOperator ? assumed : arguments) }) {
+      return [exact]
+    }
+    candidates = candidates.filter { $0.accepts(arguments) }
+    keepBest { $0 == $1 }
+    keepBest { $0 == $1 || $1.isPreferred && $1.category == $0.category }
+    guard candidates.count > 1, known.count < arguments.count else { return candidates }
+    narrowByCategory()
+    guard candidates.count > 1, let assumed, Set(known).count == 1 else { return candidates }
+    let fitting = candidates.filter { $0.accepts(assumed) }
+    return fitting.count == 1 ? fitting : candidates
+  }
+
+  /// Keeps the candidates with the most known arguments that match their parameters.
+  private mutating func keepBest(_ matches: (SQLType, SQLType) -> Bool) {
+    let scores = candidates.map { zip(arguments, $0.parameters).count { $0 != .unknown && matches($0, $1) } }
+    candidates = zip(candidates, scores).filter { $1 == scores.max() }.map(\.0)
+  }
+
+  /// For each unknown argument, prefers strings, or else the only category that is possible, and within it a preferred type.
+  private mutating func narrowByCategory() {
+    var narrowed = candidates
+    for position in arguments.indices where arguments[position] == .unknown {
+      let types = candidates.map { $0.parameters[position] }
+      let category = types.contains { $0.category == .string } ? SQLType.Category.string : types[0].category
+      guard category == .string || types.allSatisfy({ $0.category == category }) else { return }
+      let hasPreferred = types.contains { $0.category == category && $0.isPreferred }
+      narrowed.removeAll {
+        $0.parameters[position].category != category || hasPreferred && !$0.parameters[position].isPreferred
+      }
+    }
+    if !narrowed.isEmpty { candidates = narrowed }
+  }
+}
+
+extension Overloads where Target == Function {
+  /// Chooses among the signatures of the function table.
+  init(name: String, arguments: [SQLType], in table: FunctionTable) {
+    let candidates = table.named(name).compactMap { function -> Candidate? in
+      let extra = arguments.count - function.parameters.count
+      guard extra == 0 || extra > 0 && function.traits.contains(.variadic) else { return nil }
+      return Candidate(
+        function: function,
+        parameters: function.parameters
+          + (function.parameters.last.map { repeatElement($0, count: extra) } ?? repeatElement(.any, count: 0)))
+    }
+    self.init(candidates: candidates, arguments: arguments, isOperator: candidates.first?.function.isOperator ?? false)
+  }
+}
+
+extension Overloads.Candidate {
+  fileprivate func accepts(_ arguments: [SQLType]) -> Bool {
+    zip(arguments, parameters).allSatisfy { $1.isPolymorphic || Cast.isAllowed(from: $0, to: $1, in: .implicit) }
+      && elementTypes(arguments) != nil
+  }
+
+  /// Returns the types that `anyelement` and `anycompatible` stand for, or nil if the arguments are inconsistent.
+  private func elementTypes(_ arguments: [SQLType]) -> (exact: SQLType?, compatible: SQLType)? {
+    var (exact, compatible) = (Set<SQLType>(), [SQLType]())
+    for (argument, parameter) in zip(arguments, parameters) where argument != .unknown {
+      switch parameter {
+      case .anyNonArray where argument.element != nil: return nil
+      case .anyEnum where !argument.isEnum: return nil
+      case .anyElement, .anyNonArray, .anyEnum: exact.insert(argument)
+      case .anyCompatible: compatible.append(argument)
+      case .anyArray, .anyCompatibleArray:
+        guard let element = argument.element else { return nil }
+        if parameter == .anyArray { exact.insert(element) } else { compatible.append(element) }
+      default: break
+      }
+    }
+    let (common, mismatch) = SQLType.common(compatible)
+    guard exact.count < 2, mismatch == nil,
+      compatible.allSatisfy({ Cast.isAllowed(from: $0, to: common, in: .implicit) })
+    else { return nil }
+    return common.element == nil || !parameters.contains(.anyCompatibleArray) ? (exact.first, common) : nil
+  }
+}
+
+extension Overloads.Candidate where Target == Function {
+  /// Returns the actual types of the parameters and the result.
+  func concreteTypes(_ arguments: [SQLType]) throws -> (parameters: [SQLType], result: SQLType) {
+    guard parameters.contains(where: \.isPolymorphic), let (exact, compatible) = elementTypes(arguments) else {
+      return (parameters, function.result)
+    }
+    func concrete(_ declared: SQLType, _ argument: SQLType) throws -> SQLType {
+      switch declared {
+      case .any: return argument
+      case .anyCompatible: return compatible
+      case .anyCompatibleArray: return try compatible.arrayType()
+      case .anyElement, .anyNonArray, .anyEnum, .anyArray:
+        guard let exact else {
+          throw SQLError(.datatypeMismatch, "could not determine polymorphic type because input has type unknown")
+        }
+        return declared != .anyArray ? exact : argument == .unknown ? try exact.arrayType() : argument
+      default: return declared
+      }
+    }
+    return (try zip(parameters, arguments).map(concrete), try concrete(function.result, .unknown))
+  }
+}

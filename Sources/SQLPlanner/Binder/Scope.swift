@@ -1,0 +1,161 @@
+import FSSQLSyntax
+import FSSQLTypes
+
+/// The names that an expression can use.
+package final class Scope {
+  /// An item in FROM.
+  struct Range {
+    var alias: String
+    var columns: [Output]
+    /// Set for a table that has no alias.
+    var schema: String?
+    /// Set for a table.
+    var scan: Scan?
+    /// For a system table: the column `tableoid`, which `*` does not include.
+    var tableOID: ColumnID?
+    /// Set for a table or a view: its current columns under their own names, which are the fields of its whole row.
+    var rowFields: [Output]?
+    /// Set if an outer join can replace its row with nulls: a column that is null exactly then.
+    var presence: ColumnID?
+    /// Whether it is a function with one column, for which the alias also stands.
+    var isScalar = false
+    var isSubquery = false
+    /// Whether it is a join with an alias.
+    var isJoin = false
+
+    var isNullable: Bool { presence != nil }
+  }
+
+  /// A query in a WITH clause.
+  final class NamedQuery {
+    struct Definition {
+      let alias: Syntax.Alias
+      let statement: Syntax.Statement
+      let location: Int
+      /// Whether the clause has the keyword RECURSIVE, and whether it belongs to the outermost statement.
+      let isRecursive: Bool
+      let isTopLevel: Bool
+    }
+
+    enum State {
+      case unbound(Definition)
+      case bound(CommonTable)
+      /// A recursive query within its own first part.
+      case beingDefined
+      /// A recursive query within its second part.
+      case workTable(ColumnID, references: Int)
+      /// A modification without RETURNING.
+      case withoutResult
+    }
+
+    let name: String
+    var state: State
+    /// The names of the columns, with values that have their types.
+    var columns: [Output] = []
+
+    init(_ definition: Definition) {
+      name = definition.alias.name
+      state = .unbound(definition)
+    }
+
+    /// Whether its definition is being bound.
+    var isIncomplete: Bool {
+      switch state {
+      case .beingDefined, .workTable: true
+      case .unbound, .bound, .withoutResult: false
+      }
+    }
+  }
+
+  /// The state of one SELECT while it is bound.
+  package final class Level {
+    let depth: Int
+    var clause = Binder.Clause.select
+    var aggregates: [AggregateCall] = []
+    var windows: [BoundWindow] = []
+    var namedWindows: [Syntax.Window] = []
+
+    init(depth: Int) { self.depth = depth }
+  }
+
+  let parent: Scope?
+  let level: Level
+  private(set) var ranges: [Range] = []
+  /// The columns that an unqualified name or `*` refers to.
+  private(set) var visible: [Output] = []
+  var queries: [NamedQuery] = []
+  /// The innermost query of this WITH clause whose definition is being bound.
+  var currentQuery: NamedQuery?
+
+  package init(parent: Scope? = nil, level: Level? = nil) {
+    (self.parent, self.level) = (parent, level ?? Level(depth: parent.map { $0.level.depth + 1 } ?? 0))
+  }
+
+  var depth: Int { level.depth }
+  /// This scope and the enclosing ones, from the inside out.
+  var chain: some Sequence<Scope> { sequence(first: self, next: \.parent) }
+
+  func add(_ range: Range) { add([range], visible: range.columns) }
+
+  func add(_ ranges: [Range], visible: [Output]) {
+    self.ranges += ranges
+    self.visible += visible
+  }
+
+  /// Returns a scope of the same query that also sees these items.
+  func extended(with ranges: [Range], visible: [Output]) -> Scope {
+    let scope = Scope(parent: self, level: level)
+    scope.add(ranges, visible: visible)
+    return scope
+  }
+
+  func range(named qualifiers: [String], at location: Int) throws -> Range? {
+    for scope in chain {
+      let matches = scope.ranges.filter {
+        $0.alias == qualifiers.last && (qualifiers.count == 1 || $0.schema == qualifiers[qualifiers.count - 2])
+      }
+      guard matches.count < 2 else {
+        throw SQLError(.ambiguousAlias, "table reference \"\(matches[0].alias)\" is ambiguous", at: location)
+      }
+      if let match = matches.first { return match }
+    }
+    return nil
+  }
+
+  /// Throws 42P01 if there is no such item.
+  func requireRange(named qualifiers: [String], at location: Int) throws -> Range {
+    guard let range = try range(named: qualifiers, at: location) else {
+      throw SQLError(.undefinedTable, "missing FROM-clause entry for table \"\(qualifiers.last ?? "")\"", at: location)
+    }
+    return range
+  }
+
+  /// Throws 42702 if several columns have the name.
+  static func find(_ name: String, in columns: [Output], at location: Int) throws -> Expression? {
+    let matches = columns.filter { $0.name == name }
+    guard matches.count < 2 else {
+      throw SQLError(.ambiguousColumn, "column reference \"\(name)\" is ambiguous", at: location)
+    }
+    return matches.first?.value
+  }
+
+  /// Throws 42712 if two items have the same name.
+  static func checkAliases(_ first: [Range], _ second: [Range]) throws {
+    for range in second
+    where first.contains(where: {
+      $0.alias == range.alias && ($0.schema == nil || range.schema == nil || $0.schema == range.schema)
+    }) {
+      throw SQLError(.duplicateAlias, "table name \"\(range.alias)\" specified more than once")
+    }
+  }
+}
+
+/// The calls of window functions that share a partition, an order and a frame.
+struct BoundWindow {
+  var partition: [Expression]
+  var orderValues: [Expression]
+  var order: [SortOrder]
+  /// Nil for the default frame.
+  var frame: WindowFrame<Expression>?
+  var calls: [AggregateCall] = []
+}

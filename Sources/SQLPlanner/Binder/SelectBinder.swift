@@ -1,0 +1,332 @@
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Binds the clauses of one SELECT, and builds its plan in this order:
+///
+///     FROM ─► WHERE ─► GROUP BY ─► HAVING ─► windows ─► set-returning functions ─► DISTINCT, ORDER BY ─► locks ─► LIMIT
+struct SelectBinder {
+  private let binder: Binder
+  private let query: Syntax.Query
+  private let scope: Scope
+  private var plan = Plan.unit
+  /// The outputs, followed by the expressions that only other clauses need.
+  private var items: [Output] = []
+  private var outputCount = 0
+
+  init(_ binder: Binder, _ query: Syntax.Query, in parent: Scope) {
+    (self.binder, self.query, scope) = (binder, query, Scope(parent: parent))
+  }
+
+  mutating func bind(_ select: Syntax.Select) throws -> BoundQuery {
+    let source = try binder.bind(select.from, in: scope)
+    scope.add(source?.ranges ?? [], visible: source?.visible ?? [])
+    for window in select.windows {
+      guard !scope.level.namedWindows.contains(where: { $0.name == window.name }) else {
+        throw SQLError(.windowingError, "window \"\(window.name ?? "")\" is already defined", at: window.location)
+      }
+      scope.level.namedWindows.append(try binder.extend(window, in: scope.level))
+    }
+    items = try binder.bind(select.targets, in: scope, clause: .select)
+    outputCount = items.count
+    let conditions = try binder.bindCondition(select.condition, in: scope, clause: .condition)
+    let having = try binder.bindCondition(select.having, in: scope, clause: .having)
+    let order = try bindOrder()
+    let groups = try select.groups.map { try groupKey($0) }
+    let distinct = try select.distinct.map {
+      try $0.isEmpty ? Array(0..<outputCount) : $0.map { try item(for: $0, in: "DISTINCT ON") }
+    }
+    let limit = try bindLimit()
+    plan = (source?.plan ?? .unit).filtered(by: conditions)
+    let isGrouped = !groups.isEmpty || select.having != nil || !scope.level.aggregates.isEmpty
+    guard
+      query.locking.isEmpty
+        || !isGrouped && distinct == nil && scope.level.windows.isEmpty && !items.contains(where: \.value.returnsSet)
+    else {
+      throw SQLError(
+        .featureNotSupported,
+        "FOR UPDATE and FOR SHARE are not allowed with grouping, DISTINCT, window functions or set-returning functions")
+    }
+    if isGrouped { try addGrouping(groups, having: having) } else { try addWindows { $0 } }
+    // As in PostgreSQL, outputs that ORDER BY and DISTINCT do not use are computed after both, but only if there is an ORDER BY.
+    let expandsLast = !order.isEmpty && !(order.map(\.item) + (distinct ?? [])).contains { items[$0].value.returnsSet }
+    if !expandsLast { addSetReturningFunctions() }
+    if order.isEmpty, distinct != nil { computeVolatileOutputs() }
+    let ties = try addOrder(order, distinct: distinct, isDistinctOn: select.distinct?.isEmpty == false)
+    addSetReturningFunctions()
+    try addLocks(recheck: (source?.conditions ?? []) + conditions)
+    // The rows that OFFSET skips and the row that ends the ties are computed too.
+    if limit.offset != nil || query.includesTies { computeVolatileOutputs() }
+    return finish(limit, ties: ties)
+  }
+
+  /// Applies ORDER BY and LIMIT to the result of VALUES or a set operation.
+  mutating func bindOrderAndLimit(of body: BoundQuery) throws -> BoundQuery {
+    (plan, items, outputCount) = (body.plan, body.outputs, body.outputs.count)
+    scope.add([], visible: items)
+    let order = try bindOrder()
+    let isValues = if case .values = query.body { true } else { false }
+    guard isValues || items.count == outputCount, scope.level.aggregates.isEmpty, scope.level.windows.isEmpty,
+      !items.contains(where: \.value.returnsSet)
+    else {
+      throw SQLError(
+        .featureNotSupported, "invalid UNION/INTERSECT/EXCEPT ORDER BY clause",
+        detail: "Only result column names can be used, not expressions or functions.")
+    }
+    let limit = try bindLimit()
+    let ties = try addOrder(order, distinct: nil, isDistinctOn: false)
+    return finish(limit, ties: ties)
+  }
+
+  private func finish(_ limit: (count: Expression?, offset: Expression?), ties: [ColumnID]) -> BoundQuery {
+    let isLimited = limit.count != nil || limit.offset != nil
+    let limited = Plan(.limit(count: limit.count, offset: limit.offset, ties: query.includesTies ? ties : []), plan)
+    return BoundQuery(plan: isLimited ? limited : plan, outputs: Array(items[..<outputCount]))
+  }
+
+  // MARK: - References to outputs
+
+  /// Returns the output that a plain name or a number refers to.
+  private func output(for syntax: Syntax.Expression, in clause: String) throws -> Int? {
+    switch syntax.kind {
+    case .column(let parts) where parts.count == 1:
+      let matches = items[..<outputCount].indices.filter { items[$0].name == parts[0] }
+      guard matches.allSatisfy({ items[$0].value == items[matches[0]].value }) else {
+        throw SQLError(.ambiguousColumn, "\(clause) \"\(parts[0])\" is ambiguous", at: syntax.location)
+      }
+      return matches.first
+    case .number(let text) where Int32(text) != nil:
+      guard let number = Int(text), number >= 1, number <= outputCount else {
+        throw SQLError(.invalidColumnReference, "\(clause) position \(text) is not in select list", at: syntax.location)
+      }
+      return number - 1
+    case .number, .string, .null, .bool:
+      throw SQLError(.syntaxError, "non-integer constant in \(clause)", at: syntax.location)
+    default: return nil
+    }
+  }
+
+  /// Returns the position in `items` of an expression in ORDER BY or DISTINCT ON.
+  private mutating func item(for syntax: Syntax.Expression, in clause: String) throws -> Int {
+    if let position = try output(for: syntax, in: clause) { return position }
+    let value = try binder.bind(syntax, in: scope, clause: .select)
+    if let position = items.firstIndex(where: { $0.value == value }) { return position }
+    items.append(Output(name: "", value: value))
+    return items.count - 1
+  }
+
+  private mutating func bindOrder() throws -> [(item: Int, order: SortOrder)] {
+    var order: [(item: Int, order: SortOrder)] = []
+    for key in query.order {
+      let position = try item(for: key.expression, in: "ORDER BY")
+      items[position].value = try binder.comparable(items[position].value, for: "an ordering")
+      order.append((position, SortOrder(isDescending: key.isDescending, nullsFirst: key.nullsFirst)))
+    }
+    return order
+  }
+
+  private func bindLimit() throws -> (count: Expression?, offset: Expression?) {
+    func bound(_ syntax: Syntax.Expression?, _ clause: String) throws -> Expression? {
+      guard let syntax else { return nil }
+      let value = try binder.require(binder.bind(syntax, in: scope, clause: .limit), toBe: .int8, in: clause)
+      guard !value.freeColumns.contains(where: { binder.columns[$0].depth == scope.depth }) else {
+        throw SQLError(.invalidColumnReference, "argument of \(clause) must not contain variables", at: syntax.location)
+      }
+      return value
+    }
+    let offset = try bound(query.offset, "OFFSET")
+    return (try bound(query.limit, "LIMIT"), offset)
+  }
+
+  // MARK: - Grouping
+
+  /// In GROUP BY, a column of the input hides an output of the same name.
+  private mutating func groupKey(_ syntax: Syntax.Expression) throws -> Expression {
+    var isInput = false
+    if case .column(let parts) = syntax.kind { isInput = scope.visible.contains { [$0.name] == parts } }
+    guard !isInput, let position = try output(for: syntax, in: "GROUP BY") else {
+      return try binder.comparable(binder.bind(syntax, in: scope, clause: .groupBy))
+    }
+    items[position].value = try binder.comparable(items[position].value)
+    let (value, used) = (items[position].value, items[position].value.freeColumns)
+    guard !scope.level.aggregates.contains(where: { used.contains($0.column) }) else {
+      throw SQLError(.groupingError, "aggregate functions are not allowed in GROUP BY", at: value.location)
+    }
+    guard !windowColumns.contains(where: used.contains) else {
+      throw SQLError(.windowingError, "window functions are not allowed in GROUP BY", at: value.location)
+    }
+    guard !value.returnsSet else { throw SQLError.setNotAllowed(in: "GROUP BY") }
+    return value
+  }
+
+  private var windowColumns: [ColumnID] { scope.level.windows.flatMap { $0.calls.map(\.column) } }
+
+  private mutating func addGrouping(_ groups: [Expression], having: [Expression]) throws {
+    var projector = Projector(binder, depth: scope.depth)
+    let grouped = groups.map { (value: $0, column: projector.column(for: $0)) }
+    var keys: [ColumnID] = []
+    for key in grouped.map(\.column) where !keys.contains(key) { keys.append(key) }
+    // Grouping by a table's primary key determines its other columns.
+    let determined = scope.ranges.compactMap { range -> (key: OID, columns: [ColumnID])? in
+      guard let scan = range.scan, let index = scan.table.primaryKey, let key = index.constraint,
+        index.columns.allSatisfy({ keys.contains(scan.columns[scan.table.position(ofColumn: $0.id)]) })
+      else { return nil }
+      return (key, scan.columns + (range.presence.map { [$0] } ?? []))
+    }
+    let (binder, depth, computed) = (binder, scope.depth, Set(scope.level.aggregates.map(\.column) + windowColumns))
+    func rewrite(_ expression: Expression) throws -> Expression {
+      try expression.replacing { node in
+        if let key = grouped.first(where: { $0.value == node }) { return binder.reference(key.column, replacing: node) }
+        for id in node.column.map({ [$0] }) ?? node.subquery?.outerColumns ?? [] where binder.columns[id].depth == depth
+        {
+          guard !computed.contains(id), !keys.contains(id) else { continue }
+          guard let key = determined.first(where: { $0.columns.contains(id) })?.key else {
+            let name = [binder.columns[id].qualifier, binder.columns[id].name].compactMap(\.self).joined(separator: ".")
+            throw SQLError(
+              .groupingError,
+              "column \"\(name)\" must appear in the GROUP BY clause or be used in an aggregate function",
+              at: node.location)
+          }
+          keys.append(id)
+          if binder.view == nil { binder.primaryKeys.insert(key) }
+        }
+        return nil
+      }
+    }
+    for position in items.indices { items[position].value = try rewrite(items[position].value) }
+    let conditions = try having.map(rewrite)
+    // The windows may need further keys, which must be known before the aggregation is built.
+    for window in scope.level.windows {
+      _ = try ((window.partition + window.orderValues).map(rewrite), window.calls.map { try $0.updating(rewrite) })
+    }
+    // With only HAVING, the one group does not depend on any row, so none is read.
+    if keys.isEmpty, scope.level.aggregates.isEmpty {
+      plan = plan.filtered(by: [Expression(.bool(false), type: .bool)])
+    }
+    plan = Plan(.aggregate(keys: keys, scope.level.aggregates), plan.projecting(projector.projections)).filtered(
+      by: conditions)
+    try addWindows(rewrite: rewrite)
+  }
+
+  private mutating func addWindows(rewrite: (Expression) throws -> Expression) throws {
+    for window in scope.level.windows {
+      try binder.countRelation()
+      plan = try binder.addWindow(window, to: plan, depth: scope.depth, rewrite: rewrite)
+    }
+  }
+
+  /// Nested calls are computed from the inside out, and calls at the same depth side by side.
+  private mutating func addSetReturningFunctions() {
+    while items.contains(where: \.value.returnsSet) {
+      var calls: [Projection] = []
+      for position in items.indices {
+        items[position].value = items[position].value.replacing { [binder, scope] node in
+          guard node.function?.returnsSet == true, !node.arguments.contains(where: \.returnsSet) else { return nil }
+          if let same = calls.first(where: { $0.value == node }) { return binder.reference(same.column) }
+          calls.append(Projection(column: binder.newColumn("?column?", like: node, depth: scope.depth), value: node))
+          return binder.reference(calls[calls.count - 1].column)
+        }
+      }
+      plan = Plan(.projectSet(calls), plan)
+    }
+  }
+
+  /// If any output is volatile, computes all that can affect each other now, before a later step drops rows.
+  private mutating func computeVolatileOutputs() {
+    guard items.contains(where: \.value.isVolatile) else { return }
+    var projector = Projector(binder, depth: scope.depth)
+    for position in items.indices where !items[position].value.isImmutable {
+      items[position].value = binder.reference(projector.column(for: items[position].value))
+    }
+    plan = plan.projecting(projector.projections)
+  }
+
+  // MARK: - Order, DISTINCT and locks
+
+  /// Returns the sort columns.
+  private mutating func addOrder(_ order: [(item: Int, order: SortOrder)], distinct: [Int]?, isDistinctOn: Bool) throws
+    -> [ColumnID]
+  {
+    var (projector, columns) = (Projector(binder, depth: scope.depth), [Int: ColumnID]())
+    for position in (order.map(\.item) + (distinct ?? [])).sorted() where columns[position] == nil {
+      let value = try binder.comparable(items[position].value)
+      let column = projector.column(for: value)
+      // A locked row may change, and its outputs are then computed again.
+      (columns[position], items[position].value) = (
+        column, query.locking.isEmpty || value.isVolatile ? binder.reference(column, replacing: value) : value
+      )
+    }
+    plan = plan.projecting(projector.projections)
+    let keys = order.map {
+      SortColumn(column: columns[$0.item] ?? -1, isDescending: $0.order.isDescending, nullsFirst: $0.order.nullsFirst)
+    }
+    if let unique = distinct?.compactMap({ columns[$0] }) {
+      let leading = keys.prefix { unique.contains($0.column) }.map(\.column)
+      guard leading.count == keys.count || isDistinctOn && unique.allSatisfy(leading.contains) else {
+        throw SQLError(
+          .invalidColumnReference,
+          isDistinctOn
+            ? "SELECT DISTINCT ON expressions must match initial ORDER BY expressions"
+            : "for SELECT DISTINCT, ORDER BY expressions must appear in select list")
+      }
+      guard !isDistinctOn else {
+        plan = Plan(
+          .distinct(unique),
+          Plan(.sort(keys + unique.filter { !leading.contains($0) }.map { SortColumn(column: $0) }), plan))
+        return keys.map(\.column)
+      }
+      plan = Plan(.distinct(unique), plan)
+    }
+    if !keys.isEmpty { plan = Plan(.sort(keys), plan) }
+    return keys.map(\.column)
+  }
+
+  private mutating func addLocks(recheck: [Expression]) throws {
+    for name in query.locking.flatMap(\.tables) where !scope.ranges.contains(where: { $0.alias == name.name }) {
+      throw SQLError(
+        .undefinedTable, "relation \"\(name.name)\" in FOR UPDATE clause not found in FROM clause", at: name.location)
+    }
+    let locks = try scope.ranges.compactMap { range -> (scan: Scan, lock: RowLock)? in
+      let clauses = query.locking.filter { $0.tables.isEmpty || $0.tables.contains { $0.name == range.alias } }.map(
+        \.lock)
+      guard let waiting = clauses.map(\.waiting).max() else { return nil }
+      guard !range.isSubquery else {
+        throw SQLError.unsupported(
+          "locking the rows of a subquery in FROM", hint: "Put the locking clause into the subquery.")
+      }
+      guard let scan = range.scan else { return nil }
+      var lock = RowLock(isExclusive: clauses.contains(where: \.isExclusive), waiting: waiting)
+      plan.forEach { node in
+        guard case .join(let join) = node.operation else { return }
+        let conditions = join.kind == .inner ? [] : join.conditions
+        for columns in conditions.map(\.freeColumns) + [node.inputs[1].freeColumns] {
+          lock.joinColumns.formUnion(columns)
+        }
+      }
+      let clause = lock.isExclusive ? "FOR UPDATE" : "FOR SHARE"
+      guard !range.isNullable else {
+        throw SQLError(.featureNotSupported, "\(clause) cannot be applied to the nullable side of an outer join")
+      }
+      binder.need(.update, on: .table(scan.table))
+      binder.lockedTables.append((scan.table, "SELECT " + clause))
+      return (scan, lock)
+    }
+    if !locks.isEmpty { plan = Plan(.lock(locks, recheck: recheck), plan) }
+  }
+}
+
+extension Binder {
+  /// Binds the list after SELECT or RETURNING.
+  func bind(_ targets: [Syntax.Target], in scope: Scope, clause: Clause) throws -> [Output] {
+    scope.level.clause = clause
+    var outputs: [Output] = []
+    for target in targets {
+      let expanded = try expand(target.expression, in: scope)
+      outputs +=
+        expanded.count == 1 ? [Output(name: target.name ?? expanded[0].name, value: expanded[0].value)] : expanded
+      guard outputs.count <= SQLLimits.columnsMax else {
+        throw SQLError(.tooManyColumns, "target lists can have at most \(SQLLimits.columnsMax) entries")
+      }
+    }
+    return outputs
+  }
+}

@@ -1,0 +1,163 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLSyntax
+
+/// Chooses the index for a scan, and the part of it to read.
+struct AccessChooser {
+  /// A condition that compares a column or an expression with a value that is the same for the whole scan.
+  private struct Restriction {
+    var target: Expression
+    var comparison: Comparison
+    var value: Expression
+    var isList = false
+    var source: Expression
+  }
+
+  private let scan: Scan
+  private let conditions: [Expression]
+  private let estimator: Estimator
+  private var restrictions: [Restriction] = []
+
+  init(_ scan: Scan, conditions: [Expression], _ estimator: Estimator) {
+    (self.scan, self.conditions, self.estimator) = (scan, conditions, estimator)
+    for condition in conditions where condition.arguments.count == 2 { add(condition) }
+  }
+
+  private func isFixed(_ value: Expression) -> Bool {
+    !value.isVolatile && value.freeColumns.isDisjoint(with: scan.columns)
+  }
+
+  private mutating func add(_ condition: Expression) {
+    let (left, right) = (condition.arguments[0], condition.arguments[1])
+    switch condition.operation {
+    case .arrayComparison(let function, isAll: false) where function.comparison == .equal:
+      guard isFixed(right) else { return }
+      restrictions.append(
+        Restriction(target: left.withoutCasts, comparison: .equal, value: right, isList: true, source: condition))
+    case .call(let function) where function.name == "~~" && left.type == .text:
+      guard case .bytes(let pattern)? = right.constant else { return }
+      let start = Array(pattern.prefix { !"%_\\".utf8.contains($0) })
+      guard let last = start.last else { return }
+      // The upper bound need not be valid UTF-8, in which no byte is FF.
+      for (comparison, bound) in [(Comparison.greaterOrEqual, start), (.less, start.dropLast() + [last + 1])] {
+        restrictions.append(
+          Restriction(
+            target: left.withoutCasts, comparison: comparison, value: Expression(.bytes(bound), type: .text),
+            source: condition))
+      }
+    case .call(let function):
+      guard let comparison = function.comparison else { return }
+      for (side, value, comparison) in [(left, right, comparison), (right, left, comparison.commuted)] {
+        guard isFixed(value) else { continue }
+        restrictions.append(
+          Restriction(target: side.withoutCasts, comparison: comparison, value: value, source: condition))
+      }
+    default: break
+    }
+  }
+
+  /// Returns the scan with its cheapest access, and the cost of that. If `isLimited`, only the first rows are needed.
+  func choose(order: [SortColumn], isLimited: Bool) -> (scan: Scan, cost: Double) {
+    var best = (scan: scan, cost: Double.infinity)
+    let matching = max(1, estimator.rows(of: scan) * estimator.selectivity(of: conditions))
+    let rules: [IndexRule?] = (scan.table.primaryKey == nil ? [nil] : []) + scan.indexes.map { $0 }
+    for rule in rules {
+      guard rule?.predicate.allSatisfy({ $0.isImplied(by: conditions) }) ?? true else { continue }
+      var candidate = scan
+      candidate.access = rule.map(access) ?? Access()
+      guard candidate.access.index?.method ?? .btree == .btree || !candidate.access.isWhole else { continue }
+      let direction = order.isEmpty ? nil : candidate.access.direction(providing: order, in: scan)
+      let covered = candidate.access.index.map { $0.coveredPositions(in: scan.table) } ?? []
+      candidate.access.isBackward = direction == .backward
+      candidate.isIndexOnly = !covered.isEmpty && !scan.returnsStoredRow && scan.positions.allSatisfy(covered.contains)
+      var cost = self.cost(of: candidate, predicate: rule?.predicate ?? [])
+      if direction != nil, isLimited { cost = min(cost, Cost.request + cost * 20 / matching) }
+      if direction == nil, !order.isEmpty { cost += matching * Cost.sortedRow }
+      if cost < best.cost { best = (candidate, cost) }
+    }
+    return best
+  }
+
+  private func cost(of scan: Scan, predicate: [Expression]) -> Double {
+    let access = scan.access
+    let ranges = access.prefix.first(where: \.isList).map { estimator.length(of: $0.value) } ?? 1
+    let indexed = access.conditions + predicate.filter { !access.conditions.contains($0) }
+    // A table that was small when it was analyzed may have grown since, so reading all of it is never taken to be cheap.
+    let tableRows = max(estimator.rows(of: scan), Cost.tableRowsMin)
+    let rows = access.isPoint ? ranges : tableRows * estimator.selectivity(of: indexed)
+    let perRow =
+      access.index == nil ? 1 : scan.isIndexOnly ? (access.isWhole && predicate.isEmpty ? 1.01 : 1) : 1 + Cost.pointRead
+    return (access.isPoint ? rows * Cost.pointRead : ranges * Cost.request) + rows * perRow
+  }
+
+  private func access(_ rule: IndexRule) -> Access {
+    var access = Access(index: rule.index.storage == nil ? nil : rule.index)
+    guard rule.index.method != .gin else {
+      for condition in conditions where access.search == nil {
+        guard let (symbol, operand) = search(for: rule.keys[0], in: condition) else { continue }
+        (access.search, access.conditions) = ((symbol, operand), [condition])
+      }
+      return access
+    }
+    for key in rule.keys.map(\.withoutCasts) {
+      let usable = restrictions.filter { $0.target == key }
+      let equalities = usable.filter { $0.comparison == .equal }
+      if let match = equalities.first(where: { !$0.isList })
+        ?? (access.prefix.contains(where: \.isList) ? nil : equalities.first)
+      {
+        access.prefix.append((match.value, match.isList))
+        access.conditions.append(match.source)
+        continue
+      }
+      guard rule.index.method == .btree, !access.prefix.isEmpty || !scan.table.isHashed else { return access }
+      func bound(_ exclusive: Comparison, _ inclusive: Comparison) -> Access.Bound? {
+        guard let match = usable.first(where: { $0.comparison == exclusive || $0.comparison == inclusive }) else {
+          return nil
+        }
+        if !access.conditions.contains(match.source) { access.conditions.append(match.source) }
+        return Access.Bound(value: match.value, isInclusive: match.comparison == inclusive)
+      }
+      let (lower, upper) = (bound(.greater, .greaterOrEqual), bound(.less, .lessOrEqual))
+      (access.lower, access.upper) = (lower, upper)
+      return access
+    }
+    access.isPoint = rule.index.isUnique
+    return access
+  }
+
+  private func search(for key: Expression, in condition: Expression) -> (String, Expression)? {
+    guard let symbol = condition.function?.name, condition.arguments.count == 2 else { return nil }
+    let (left, right) = (condition.arguments[0], condition.arguments[1])
+    if left == key, IndexMethod.invertedOperators.contains(symbol), isFixed(right) { return (symbol, right) }
+    guard right == key, let commuted = ["<@": "@>", "&&": "&&", "@@": "@@"][symbol], isFixed(left) else { return nil }
+    return (commuted, left)
+  }
+}
+
+extension TableDescriptor {
+  /// Whether rows are ordered only within each value of the first key column.
+  fileprivate var isHashed: Bool { native?.description.isHashed ?? false }
+}
+
+extension Access {
+  enum Direction { case forward, backward }
+
+  /// Returns the direction in which this access returns rows in the given order, or nil if there is none.
+  func direction(providing order: [SortColumn], in scan: Scan) -> Direction? {
+    guard let index = index ?? scan.table.primaryKey, !scan.table.isHashed || prefix.first?.isList == false else {
+      return nil
+    }
+    guard index.method == .btree else { return nil }
+    var keys = index.columns.prefix { $0.id != 0 }.map { (key: $0, position: scan.table.position(ofColumn: $0.id)) }
+    let fixed = zip(keys, prefix).filter { !$1.isList }.map { scan.columns[$0.0.position] }
+    keys.removeAll { fixed.contains(scan.columns[$0.position]) }
+    let wanted = order.filter { !fixed.contains($0.column) }
+    guard wanted.count <= keys.count else { return nil }
+    let isBackward = zip(wanted, keys).first { _ in true }.map { $0.isDescending != $1.key.isDescending } ?? false
+    let matches = zip(wanted, keys).allSatisfy { sort, column in
+      sort.column == scan.columns[column.position] && (sort.isDescending != column.key.isDescending) == isBackward
+        && ((sort.nullsFirst != column.key.nullsFirst) == isBackward || scan.table.columns[column.position].isNotNull)
+    }
+    return !matches ? nil : isBackward ? .backward : .forward
+  }
+}

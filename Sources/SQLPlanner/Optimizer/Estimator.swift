@@ -1,0 +1,195 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLSyntax
+import FSSQLTypes
+
+/// The relative costs by which plans are compared. Reading one row of a range costs 1.
+enum Cost {
+  /// Starting to read a range, which takes a request to a shard.
+  static let request = 25.0
+  /// Reading one of several rows by its key.
+  static let pointRead = 3.0
+  static let sortedRow = 1.0
+  static let tableRowsMin = 1_000.0
+}
+
+/// Estimates how many rows the nodes of a plan return. It uses the tables' statistics, and fixed guesses where there are none.
+/// Conditions on different columns are taken to be independent.
+struct Estimator {
+  private struct Source {
+    let statistics: ColumnStatistics?
+    let tableRows: Double
+    let isUnique: Bool
+  }
+
+  /// The columns whose values come from a table unchanged. Never iterated.
+  private var sources: [ColumnID: Source] = [:]
+  /// The expected lengths of the arrays that index joins pass to their right input. Never iterated.
+  var listLengths: [ColumnID: Double] = [:]
+
+  private static let tableRows = 10_000.0
+  private static let distinctValues = 100.0
+  private static let range = 0.3
+  private static let other = 0.2
+
+  /// Learns where the columns of a node come from. Its inputs must have been added.
+  mutating func add(_ plan: Plan) {
+    switch plan.operation {
+    case .scan(let scan):
+      for (column, id) in zip(scan.table.columns, scan.columns) {
+        let isUnique = scan.indexes.contains {
+          $0.index.isUnique && $0.predicate.isEmpty && $0.index.columns.map(\.id) == [column.id]
+        }
+        sources[id] = Source(
+          statistics: scan.statistics?.columns.first { $0.id == column.id }, tableRows: rows(of: scan),
+          isUnique: isUnique)
+      }
+    case .project(let projections):
+      for projection in projections { sources[projection.column] = source(of: projection.value) }
+    default: break
+    }
+  }
+
+  private func source(of value: Expression) -> Source? { value.underlyingColumn.flatMap { sources[$0] } }
+
+  func rows(of scan: Scan) -> Double { scan.statistics.map { max(1, $0.rows) } ?? Self.tableRows }
+
+  func length(of list: Expression) -> Double {
+    if case .array(let array)? = list.constant { return Double(max(1, array.elements.count)) }
+    return list.column.flatMap { listLengths[$0] } ?? (list.operation == .array ? Double(list.arguments.count) : 5)
+  }
+
+  /// The number of different values, before any condition is applied. Nil if nothing is known.
+  func distinctValues(of value: Expression) -> Double? {
+    source(of: value).flatMap { $0.isUnique ? $0.tableRows : $0.statistics.map { max(1, $0.distinctValues) } }
+  }
+
+  // MARK: - Conditions
+
+  func selectivity(of conditions: [Expression]) -> Double {
+    var (result, bounds) = (1.0, [(column: ColumnID, isUpper: Bool, share: Double)]())
+    for condition in conditions {
+      let share = selectivity(of: condition)
+      guard let (target, comparison, value) = comparison(in: condition), comparison != .equal, comparison != .notEqual,
+        value.constant != nil, let column = target.underlyingColumn, sources[column]?.statistics != nil
+      else {
+        result *= share
+        continue
+      }
+      // Two bounds of one column select the values between them.
+      let isUpper = comparison.holds(for: -1)
+      if let opposite = bounds.firstIndex(where: { $0.column == column && $0.isUpper != isUpper }) {
+        result *= max(share + bounds.remove(at: opposite).share - 1, 0.002)
+      } else {
+        bounds.append((column, isUpper, share))
+      }
+    }
+    return bounds.reduce(result) { $0 * $1.share }
+  }
+
+  /// Returns a comparison with its column on the left, if it has one.
+  private func comparison(in condition: Expression) -> (Expression, Comparison, Expression)? {
+    guard let comparison = condition.function?.comparison else { return nil }
+    let (left, right) = (condition.arguments[0], condition.arguments[1])
+    return source(of: left) == nil && source(of: right) != nil
+      ? (right, comparison.commuted, left) : (left, comparison, right)
+  }
+
+  private func selectivity(of condition: Expression) -> Double {
+    let arguments = condition.arguments
+    switch condition.operation {
+    case .constant(let constant): return constant.value.isTrue ? 1 : 0
+    case .and: return selectivity(of: arguments)
+    case .or: return 1 - arguments.reduce(1) { $0 * (1 - selectivity(of: $1)) }
+    case .not: return 1 - selectivity(of: arguments[0])
+    case .column: return source(of: condition)?.statistics?.share(equalTo: .bool(true)) ?? 0.5
+    case .isNull(let isNegated):
+      let nulls = source(of: arguments[0])?.statistics?.nullShare ?? 0.05
+      return isNegated ? 1 - nulls : nulls
+    case .arrayComparison(let function, let isAll) where function.comparison == (isAll ? .notEqual : .equal):
+      var share = length(of: arguments[1]) * self.share(of: arguments[0], equalTo: nil)
+      if case .array(let array)? = arguments[1].constant, array.elements.count <= 100 {
+        share = array.elements.reduce(0) { $0 + self.share(of: arguments[0], equalTo: $1) }
+      }
+      return isAll ? max(0, 1 - share) : min(1, share)
+    case .call(let function) where function.comparison == nil:
+      return IndexMethod.invertedOperators.contains(function.name) || function.name == "<@"
+        ? 0.01 : function.name.hasPrefix("!~") ? 0.95 : function.name.hasPrefix("~") ? 0.05 : Self.other
+    default: break
+    }
+    guard let (target, comparison, value) = comparison(in: condition) else {
+      return condition.subquery == nil ? Self.other : 0.5
+    }
+    if comparison == .equal { return share(of: target, equalTo: value.constant) }
+    if comparison == .notEqual { return 1 - share(of: target, equalTo: value.constant) }
+    guard let statistics = source(of: target)?.statistics, let bound = value.constant, !bound.isNull else {
+      return Self.range
+    }
+    let below =
+      statistics.share(below: bound)
+      + (comparison == .lessOrEqual || comparison == .greater ? statistics.share(equalTo: bound) : 0)
+    return max(0.0005, min(1, comparison.holds(for: -1) ? below : 1 - statistics.nullShare - below))
+  }
+
+  /// A nil value is not known yet.
+  private func share(of target: Expression, equalTo value: Datum?) -> Double {
+    if let value, let source = source(of: target), !source.isUnique, let statistics = source.statistics {
+      return value.isNull ? 0 : statistics.share(equalTo: value)
+    }
+    return 1 / (distinctValues(of: target) ?? Self.distinctValues)
+  }
+
+  /// The share of all pairs of rows that have equal keys. The rows are those of the inputs.
+  func selectivity(ofKeys keys: [(left: Expression, right: Expression)], leftRows: Double, rightRows: Double) -> Double
+  {
+    let counts = keys.map { key in
+      [distinctValues(of: key.left), distinctValues(of: key.right)].compactMap(\.self).max()
+        ?? max(1, min(leftRows, rightRows))
+    }
+    // The columns of a composite key are not independent: together they identify at most one row of the smaller table.
+    let tables = keys.map {
+      min(source(of: $0.left)?.tableRows ?? leftRows, source(of: $0.right)?.tableRows ?? rightRows)
+    }
+    return 1 / max(counts.max() ?? 1, min(counts.reduce(1, *), tables.max() ?? 1))
+  }
+
+  // MARK: - Plans
+
+  /// The inputs must have their estimates.
+  func rows(of plan: Plan) -> Double {
+    let input = plan.inputs.first?.estimatedRows ?? 1
+    switch plan.operation {
+    case .values(_, let rows): return Double(rows.count)
+    case .scan(let scan):
+      let rows = self.rows(of: scan) * selectivity(of: scan.access.conditions)
+      return scan.access.isPoint && !scan.access.prefix.contains(where: \.isList) ? 1 : max(1, rows)
+    case .catalogScan, .functions, .workTable, .commonTable: return 100
+    case .filter(let conditions):
+      guard case .scan(let scan) = plan.inputs[0].operation else { return max(1, input * selectivity(of: conditions)) }
+      return max(1, min(input, rows(of: scan) * selectivity(of: conditions)))
+    case .aggregate(let keys, _), .distinct(let keys):
+      let groups = keys.reduce(1) {
+        $0 * (distinctValues(of: Expression(.column($1), type: .unknown)) ?? max(1, input / 10))
+      }
+      return max(1, min(input, groups))
+    case .limit(let count, _, _): return min(input, count?.constant.flatMap { $0.isNull ? nil : Double($0.int) } ?? 100)
+    case .setOperation(.union, _, _): return input + (plan.inputs[1].estimatedRows ?? 1)
+    default: return input
+    }
+  }
+
+  func rows(of join: Join, left: Double, right: Double) -> Double {
+    let pairs =
+      left * right * selectivity(ofKeys: join.keys, leftRows: left, rightRows: right) * selectivity(of: join.conditions)
+    let rows =
+      switch join.kind {
+      case .inner: pairs
+      case .left: max(left, pairs)
+      case .right: max(right, pairs)
+      case .full: max(left, right, pairs)
+      case .semi: min(left, pairs)
+      case .anti: left / 2
+      }
+    return max(1, min(rows, 1e15))
+  }
+}

@@ -1,0 +1,23 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLTypes
+
+/// Evaluates an expression that uses no columns, parameters or subqueries.
+package typealias ConstantEvaluator = (Expression) throws -> Datum
+
+/// What the binder and the optimizer need of the statement for which they work. It gives no access to rows or locks.
+package protocol PlanningContext: FunctionContext {
+  /// The database of the current transaction.
+  var database: DatabaseDescriptor { get }
+  /// Resolves names with the cached catalog, which may be out of date.
+  var cachedNames: NameResolver { get }
+  /// All functions that a statement can name.
+  var functions: FunctionTable { get }
+  /// The default of an identity column. Its argument is the sequence.
+  var nextIdentity: Function { get }
+
+  /// Whether the current role is a superuser. It may have to read the access policy.
+  func isSuperuser() throws -> Bool
+  /// Returns the executor's evaluator, so that a folded constant has the value that execution would give it.
+  func makeConstantEvaluator() -> ConstantEvaluator
+}

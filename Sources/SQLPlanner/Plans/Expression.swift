@@ -1,0 +1,230 @@
+import FSSQLFunctions
+import FSSQLTypes
+
+/// A typed expression whose names are resolved and whose casts are explicit.
+package struct Expression: Equatable {
+  package struct Constant: Equatable {
+    package let value: Datum
+
+    package static func == (a: Constant, b: Constant) -> Bool { a.value.isIdentical(to: b.value) }
+  }
+
+  package enum Operation: Equatable {
+    case constant(Constant)
+    case column(ColumnID)
+    /// Counted from 0.
+    case parameter(Int)
+    case call(Function)
+    /// Converts the argument to the expression's type and modifier.
+    case cast(isExplicit: Bool)
+    case and, or, not
+    case isNull(isNegated: Bool)
+    case isTruth(Bool?, isNegated: Bool)
+    case isDistinct
+    /// The arguments are the value, and the condition on which it becomes null.
+    case nullIf
+    /// The arguments are pairs of a condition and a result, and finally the default.
+    case conditional
+    case coalesce
+    case extremum(isGreatest: Bool)
+    case array
+    case row
+    /// The row of an item in FROM. The first argument is null if an outer join has found no row, and the others are the fields.
+    case wholeRow
+    case field(Int)
+    /// The arguments are an array and a subscript; an array and two bounds; an array, a subscript and a new element.
+    case element, slice, replaceElement
+    /// Compares the first argument with the elements of the second.
+    case arrayComparison(Function, isAll: Bool)
+    /// For ANY and ALL, the argument is the comparison, which refers to the subquery's columns.
+    case subquery(Subquery)
+    /// The argument, which is written as this keyword.
+    case keyword(String)
+    /// The first argument, which compares two rows. The others are the fields, kept so that constant folding raises their errors.
+    case rowComparison
+  }
+
+  package let operation: Operation
+  package let arguments: [Expression]
+  package let type: SQLType
+  package var modifier: Int32
+  /// The number of levels, including those of subqueries. It bounds the depth of every recursion over the expression.
+  let height: Int32
+  /// The collation of a COLLATE clause. The binder applies it by choosing variants of functions, so it is ignored when
+  /// expressions are compared, planned and evaluated.
+  package var collation: Collation?
+  /// The fields of a record, if they are known.
+  package var fields: [Field] = []
+  var location = -1
+  /// The number of nodes, counting shared ones repeatedly.
+  let size: Int
+
+  init(_ operation: Operation, _ arguments: [Expression] = [], type: SQLType, modifier: Int32 = -1) {
+    (self.operation, self.arguments, self.type, self.modifier) = (operation, arguments, type, modifier)
+    size = min(arguments.reduce(1) { $0 + $1.size }, 1 << 40)
+    let subqueryHeight: Int32 = if case .subquery(let subquery) = operation { subquery.height } else { 0 }
+    height = 1 + arguments.reduce(subqueryHeight) { max($0, $1.height) }
+  }
+
+  init(_ value: Datum, type: SQLType, modifier: Int32 = -1) {
+    self.init(.constant(Constant(value: value)), type: type, modifier: modifier)
+  }
+
+  package static func == (a: Expression, b: Expression) -> Bool {
+    a.size == b.size && a.type == b.type && a.modifier == b.modifier
+      && (a.operation == b.operation || a.isPlainCast && b.isPlainCast) && a.arguments == b.arguments
+  }
+
+  /// Without a modifier, an explicit cast does the same as an implicit one. The catalog stores every cast as an explicit one.
+  private var isPlainCast: Bool { if case .cast = operation { modifier < 0 } else { false } }
+
+  package static func all(_ conditions: [Expression]) -> Expression {
+    conditions.count == 1
+      ? conditions[0]
+      : conditions.isEmpty ? Expression(.bool(true), type: .bool) : Expression(.and, conditions, type: .bool)
+  }
+
+  static func any(_ conditions: [Expression]) -> Expression {
+    conditions.count == 1 ? conditions[0] : Expression(.or, conditions, type: .bool)
+  }
+
+  // Swift 6.3's optimizer crashes in some of the functions into which it inlines these.
+  @inline(never) package var constant: Datum? {
+    if case .constant(let constant) = operation { constant.value } else { nil }
+  }
+  @inline(never) package var column: ColumnID? { if case .column(let id) = operation { id } else { nil } }
+  @inline(never) package var function: Function? { if case .call(let function) = operation { function } else { nil } }
+  @inline(never) package var subquery: Subquery? {
+    if case .subquery(let subquery) = operation { subquery } else { nil }
+  }
+
+  /// The column whose values this expression returns unchanged.
+  var underlyingColumn: ColumnID? { withoutCasts.column }
+
+  /// The conditions that must all hold.
+  var conjuncts: [Expression] {
+    operation == .and ? arguments.flatMap(\.conjuncts) : constant?.isTrue == true ? [] : [self]
+  }
+
+  func with(_ arguments: [Expression]) -> Expression {
+    var copy = Expression(operation, arguments, type: type, modifier: modifier)
+    (copy.fields, copy.location) = (fields, location)
+    copy.collation = collation
+    return copy
+  }
+
+  /// Visits this node and all below it, but not the plans of subqueries.
+  package func forEach(_ visit: (Expression) throws -> Void) rethrows {
+    try visit(self)
+    for argument in arguments { try argument.forEach(visit) }
+  }
+
+  func contains(where matches: (Expression) -> Bool) -> Bool {
+    matches(self) || arguments.contains { $0.contains(where: matches) }
+  }
+
+  /// Replaces the topmost nodes for which `replacement` returns an expression.
+  func replacing(_ replacement: (Expression) throws -> Expression?) rethrows -> Expression {
+    try replacement(self) ?? (arguments.isEmpty ? self : with(arguments.map { try $0.replacing(replacement) }))
+  }
+
+  /// Replaces the columns that `projections` compute by their values. Returns nil if the result is too large: a chain of
+  /// projections can double its size at each step.
+  func inlining(_ projections: [Projection]) -> Expression? {
+    let result = replacing { node in projections.first { $0.column == node.column }?.value }
+    return result.size <= Self.inlinedSizeMax ? result : nil
+  }
+
+  private static let inlinedSizeMax = 1_000
+
+  /// The columns that must be available to evaluate the expression.
+  package var freeColumns: Set<ColumnID> {
+    var (used, bound) = (Set<ColumnID>(), Set<ColumnID>())
+    forEach { node in
+      if let id = node.column { used.insert(id) }
+      guard let subquery = node.subquery else { return }
+      used.formUnion(subquery.outerColumns)
+      bound.formUnion(subquery.columns)
+    }
+    return used.subtracting(bound)
+  }
+
+  package var isVolatile: Bool {
+    contains { $0.function?.traits.contains(.volatile) == true || $0.subquery?.isVolatile == true }
+  }
+  /// Whether the result depends only on the values of the columns.
+  package var isImmutable: Bool { !contains { $0.subquery != nil || $0.dependsOnSession } }
+
+  /// Whether this node itself is a stable or volatile operation.
+  var dependsOnSession: Bool {
+    guard case .cast = operation else { return function?.traits.isDisjoint(with: [.stable, .volatile]) == false }
+    return Cast.isStable(from: arguments[0].type, to: type)
+  }
+
+  /// The expression without the casts that keep its values.
+  var withoutCasts: Expression {
+    guard case .cast = operation, modifier < 0, Cast.preservesValues(from: arguments[0].type, to: type) else {
+      return self
+    }
+    return arguments[0].withoutCasts
+  }
+
+  /// Whether this condition holds for every row that satisfies all of the others, as far as simple rules show.
+  func isImplied(by conditions: [Expression]) -> Bool {
+    if operation == .or, arguments.contains(where: { $0.conjuncts.allSatisfy { $0.isImplied(by: conditions) } }) {
+      return true
+    }
+    return conditions.contains { given in
+      guard given != self, given.function?.comparison != nil else { return given == self }
+      if operation == .isNull(isNegated: true) {
+        return given.arguments.contains { $0.withoutCasts == arguments[0].withoutCasts }
+      }
+      guard let (operand, wanted, bound) = comparisonWithConstant,
+        let (givenOperand, known, givenBound) = given.comparisonWithConstant,
+        givenOperand == operand, givenBound.type == bound.type,
+        let value = givenBound.constant, let limit = bound.constant, !value.isNull, !limit.isNull
+      else { return false }
+      guard known != .equal else { return wanted.holds(for: value.compare(limit)) }
+      // The direction in which the given values extend from their bound.
+      let direction = known.holds(for: 1) == known.holds(for: -1) ? 0 : known.holds(for: 1) ? 1 : -1
+      let distance = direction * value.compare(limit).signum()
+      return direction != 0 && wanted.holds(for: direction)
+        && (distance > 0 || distance == 0 && (wanted.holds(for: 0) || !known.holds(for: 0)))
+    }
+  }
+
+  /// The parts of a comparison with a constant, as if the constant were written on the right.
+  private var comparisonWithConstant: (operand: Expression, comparison: Comparison, bound: Expression)? {
+    guard let comparison = function?.comparison else { return nil }
+    if arguments[1].constant != nil { return (arguments[0], comparison, arguments[1]) }
+    return arguments[0].constant == nil ? nil : (arguments[1], comparison.commuted, arguments[0])
+  }
+
+  var hasSubquery: Bool { contains { $0.subquery != nil } }
+  var returnsSet: Bool { contains { $0.function?.returnsSet == true } }
+}
+
+/// A query within an expression.
+package final class Subquery: Equatable {
+  package enum Kind: Equatable { case exists, scalar, array, any, all }
+
+  package let kind: Kind
+  /// Replaced by the optimizer.
+  package var plan: Plan
+  package let columns: [ColumnID]
+  /// The columns of enclosing queries that it uses, in ascending order.
+  package let outerColumns: [ColumnID]
+  package let isVolatile: Bool
+  /// The height of the plan as it was bound.
+  let height: Int32
+  /// The number of expressions that share one execution for each row. It exceeds 1 in `SET (a, b) = (SELECT …)`.
+  package var usesPerRow = 1
+
+  init(_ kind: Kind, _ plan: Plan, columns: [ColumnID]) {
+    (self.kind, self.plan, self.columns) = (kind, plan, columns)
+    (outerColumns, isVolatile) = (plan.freeColumns.sorted(), plan.isVolatile)
+    height = plan.height
+  }
+
+  package static func == (a: Subquery, b: Subquery) -> Bool { a === b }
+}

@@ -1,0 +1,458 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLSyntax
+import FSSQLTypes
+
+/// A tree of relational operations. The binder builds it, and the optimizer rewrites it and chooses how to access tables and
+/// how to join them.
+package struct Plan {
+  package enum Operation {
+    case values([ColumnID], rows: [[Expression]])
+    case scan(Scan)
+    /// Reads a system table or a sequence. The columns are those at `positions` in the relation, and then `tableoid`.
+    case catalogScan(Relation, [ColumnID], positions: [Int])
+    /// Calls functions side by side. Each has one or more columns.
+    case functions([(call: Expression, columns: [ColumnID])], ordinality: ColumnID?)
+    case filter([Expression])
+    /// Adds columns to the input's.
+    case project([Projection])
+    /// Adds the results of set-returning functions, and repeats the input row for each.
+    case projectSet([Projection])
+    case join(Join)
+    /// Returns the keys and the aggregates' columns. Without keys, there is always one row.
+    case aggregate(keys: [ColumnID], [AggregateCall])
+    /// The input is sorted by the partition and the order.
+    case window(WindowDefinition, [AggregateCall])
+    case sort([SortColumn])
+    /// Keeps the first row for each combination of values.
+    case distinct([ColumnID])
+    /// Also returns the rows that equal the last one in the columns `ties`.
+    case limit(count: Expression?, offset: Expression?, ties: [ColumnID])
+    case setOperation(SetOperator, isAll: Bool, SetColumns)
+    /// Runs the second input on the rows of the previous round, until a round returns none.
+    case recursion(workTable: ColumnID, isAll: Bool, SetColumns)
+    /// The rows of the previous round. The work table's id is also a column whose value changes with each round.
+    case workTable(ColumnID, [ColumnID])
+    case commonTable(CommonTable, [ColumnID])
+    /// Locks rows. If one has changed since the snapshot, its new version must satisfy the conditions.
+    case lock([(scan: Scan, lock: RowLock)], recheck: [Expression])
+    case modify(Modification)
+  }
+
+  package var operation: Operation
+  package var inputs: [Plan]
+  /// Set by the optimizer: the expected number of rows, and a number that identifies the node within its statement.
+  package var estimatedRows: Double?
+  package var id = 0
+
+  init(_ operation: Operation, _ inputs: Plan...) { (self.operation, self.inputs) = (operation, inputs) }
+
+  /// One row without columns.
+  static var unit: Plan { Plan(.values([], rows: [[]])) }
+
+  func filtered(by conditions: [Expression]) -> Plan { conditions.isEmpty ? self : Plan(.filter(conditions), self) }
+  func projecting(_ projections: [Projection]) -> Plan {
+    projections.isEmpty ? self : Plan(.project(projections), self)
+  }
+
+  /// The columns that this node introduces.
+  var newColumns: [ColumnID] {
+    switch operation {
+    case .values(let columns, _), .catalogScan(_, let columns, _), .workTable(_, let columns),
+      .commonTable(_, let columns):
+      columns
+    case .scan(let scan): scan.outputColumns
+    case .functions(let calls, let ordinality): calls.flatMap(\.columns) + (ordinality.map { [$0] } ?? [])
+    case .project(let projections), .projectSet(let projections): projections.map(\.column)
+    case .aggregate(_, let calls), .window(_, let calls): calls.map(\.column)
+    case .setOperation(_, _, let columns), .recursion(_, _, let columns): columns.output
+    case .modify(let modification): modification.columns
+    case .filter, .join, .sort, .distinct, .limit, .lock: []
+    }
+  }
+
+  package var outputColumns: [ColumnID] {
+    switch operation {
+    case .aggregate(let keys, _): keys + newColumns
+    case .setOperation, .recursion: newColumns
+    case .join(let join) where join.kind == .semi || join.kind == .anti: inputs[0].outputColumns
+    default: inputs.prefix(2).flatMap(\.outputColumns) + newColumns
+    }
+  }
+
+  /// The columns that this node uses outside of expressions.
+  package var usedColumns: [ColumnID] {
+    switch operation {
+    case .aggregate(let keys, _), .distinct(let keys), .limit(_, _, let keys): keys
+    case .window(let window, _): window.partition + window.order.map(\.column)
+    case .sort(let columns): columns.map(\.column)
+    case .setOperation(_, _, let columns), .recursion(_, _, let columns): columns.left + columns.right
+    case .workTable(let id, _): [id]
+    case .commonTable(let table, _): table.outerColumns
+    case .lock(let tables, _): tables.flatMap { [$0.scan.keyColumn, $0.scan.rowColumn] }
+    case .modify(let modification): modification.source.map { [$0.keyColumn, $0.rowColumn] } ?? []
+    default: []
+    }
+  }
+
+  /// Replaces each expression of this node.
+  mutating func updateExpressions(_ update: (Expression) throws -> Expression) throws {
+    func updated(_ list: [Projection]) throws -> [Projection] {
+      try list.map { Projection(column: $0.column, value: try update($0.value)) }
+    }
+    switch operation {
+    case .values(let columns, let rows): operation = .values(columns, rows: try rows.map { try $0.map(update) })
+    case .functions(let calls, let ordinality):
+      operation = .functions(try calls.map { (try update($0.call), $0.columns) }, ordinality: ordinality)
+    case .filter(let conditions): operation = .filter(try conditions.map(update))
+    case .project(let projections): operation = .project(try updated(projections))
+    case .projectSet(let projections): operation = .projectSet(try updated(projections))
+    case .join(var join):
+      (join.conditions, join.keys) = (
+        try join.conditions.map(update), try join.keys.map { (try update($0.left), try update($0.right)) }
+      )
+      operation = .join(join)
+    case .aggregate(let keys, let calls): operation = .aggregate(keys: keys, try calls.map { try $0.updating(update) })
+    case .window(var window, let calls):
+      window.frame = try window.frame.map { offset, _ in
+        FrameOffset(size: try update(offset.size), boundary: offset.boundary)
+      }
+      operation = .window(window, try calls.map { try $0.updating(update) })
+    case .limit(let count, let offset, let ties):
+      operation = .limit(count: try count.map(update), offset: try offset.map(update), ties: ties)
+    case .lock(let tables, let recheck): operation = .lock(tables, recheck: try recheck.map(update))
+    case .modify(let modification): operation = .modify(try modification.updating(update))
+    case .scan, .catalogScan, .sort, .distinct, .setOperation, .recursion, .workTable, .commonTable: break
+    }
+  }
+
+  /// The expressions of this node. Those of a scan's access are also in the filter above it.
+  package var expressions: [Expression] {
+    var (copy, found) = (self, [Expression]())
+    try? copy.updateExpressions { expression in
+      found.append(expression)
+      return expression
+    }
+    return found
+  }
+
+  /// The table that the plan reads, its conditions, and its projections from the bottom up. Nil if the plan does more than that.
+  package var tableScan: (scan: Scan, conditions: [Expression], projections: [[Projection]])? {
+    var (base, conditions, projections) = (self, [Expression](), [[Projection]]())
+    while case .project(let own) = base.operation { (base, projections) = (base.inputs[0], [own] + projections) }
+    if case .filter(let own) = base.operation { (base, conditions) = (base.inputs[0], own) }
+    guard case .scan(let scan) = base.operation else { return nil }
+    return (scan, conditions, projections)
+  }
+
+  /// Visits this node and its inputs, but not subqueries or common tables.
+  func forEach(_ visit: (Plan) -> Void) {
+    visit(self)
+    for input in inputs { input.forEach(visit) }
+  }
+
+  /// The columns of enclosing queries that the plan uses.
+  package var freeColumns: Set<ColumnID> {
+    var (used, bound) = (Set<ColumnID>(), Set<ColumnID>())
+    forEach { node in
+      used.formUnion(node.usedColumns)
+      for expression in node.expressions { used.formUnion(expression.freeColumns) }
+      bound.formUnion(node.newColumns)
+      if case .recursion(let workTable, _, _) = node.operation { bound.insert(workTable) }
+      if case .join(let join) = node.operation, let column = join.lookup?.column { bound.insert(column) }
+    }
+    return used.subtracting(bound)
+  }
+
+  /// The number of levels, including those of expressions, subqueries and common tables.
+  var height: Int32 {
+    var below = expressions.reduce(0) { max($0, $1.height) }
+    if case .commonTable(let table, _) = operation { below = max(below, table.height) }
+    for input in inputs { below = max(below, input.height) }
+    return below + 1
+  }
+
+  /// Whether this node has an expression that can change the session's state or depend on it.
+  package var usesSessionState: Bool { !expressions.allSatisfy(\.isImmutable) }
+
+  /// The columns with the keys of the rows that a query locks just before it returns them.
+  package var lockedKeyColumns: [ColumnID] {
+    switch operation {
+    case .lock(let tables, _): tables.map(\.scan.keyColumn)
+    case .project, .filter, .limit: inputs[0].lockedKeyColumns
+    default: []
+    }
+  }
+
+  /// Whether running the plan twice could give different results or has effects.
+  var isVolatile: Bool {
+    switch operation {
+    case .modify, .lock: true
+    default: expressions.contains(where: \.isVolatile) || inputs.contains(where: \.isVolatile)
+    }
+  }
+}
+
+package struct Projection {
+  package var column: ColumnID
+  package var value: Expression
+}
+
+package struct SortColumn: Equatable {
+  package var column: ColumnID
+  package var isDescending = false
+  package var nullsFirst = false
+}
+
+package struct SortOrder: Equatable {
+  package var isDescending = false
+  package var nullsFirst = false
+
+  package init(isDescending: Bool = false, nullsFirst: Bool = false) {
+    self.isDescending = isDescending
+    self.nullsFirst = nullsFirst
+  }
+
+  package func compare(_ a: Datum, _ b: Datum) -> Int {
+    guard a.isNull == b.isNull else { return a.isNull == nullsFirst ? -1 : 1 }
+    return isDescending ? b.compare(a) : a.compare(b)
+  }
+}
+
+/// The output columns of a set operation, and the corresponding columns of its inputs.
+package struct SetColumns {
+  package var output: [ColumnID]
+  package var left: [ColumnID]
+  package var right: [ColumnID]
+}
+
+package struct Scan {
+  package var table: TableDescriptor
+  package var alias: String
+  /// One column for each of the table's. Only those at `positions` are read.
+  package var columns: [ColumnID]
+  package var positions: [Int]
+  /// The stored key and the stored row, which are read if `returnsStoredRow`.
+  package var keyColumn: ColumnID
+  package var rowColumn: ColumnID
+  package var returnsStoredRow = true
+  /// The indexes that can be read, starting with the primary key.
+  var indexes: [IndexRule] = []
+  package var statistics: TableStatistics?
+  package var access = Access()
+  /// Whether the entries of the index have all the columns that are read.
+  package var isIndexOnly = false
+  /// Whether the one row that is read is certain to be changed, so that it can be locked instead of read.
+  package var locksRow = false
+  /// Set by the optimizer if the shards can do more than return stored rows.
+  package var pushdown: Pushdown?
+
+  package var outputColumns: [ColumnID] {
+    positions.map { columns[$0] } + (returnsStoredRow ? [keyColumn, rowColumn] : [])
+  }
+}
+
+/// The part of an index that a scan reads. It can include rows that do not match, so all conditions are checked again.
+package struct Access {
+  package struct Bound {
+    package var value: Expression
+    package var isInclusive: Bool
+  }
+
+  /// Nil for the primary key.
+  package var index: IndexDescriptor?
+  /// The values of the leading columns. A list is an array of alternatives; there is at most one.
+  package var prefix: [(value: Expression, isList: Bool)] = []
+  /// The bounds on the next column.
+  package var lower: Bound?
+  package var upper: Bound?
+  /// For an inverted index: an operator and its right operand.
+  package var search: (symbol: String, operand: Expression)?
+  package var isBackward = false
+  /// Whether the prefix covers all columns of a unique index.
+  package var isPoint = false
+  /// The conditions from which the above were derived.
+  package var conditions: [Expression] = []
+
+  package var isWhole: Bool { prefix.isEmpty && lower == nil && upper == nil && search == nil }
+}
+
+package struct Join {
+  /// Never `right`: the binder exchanges the inputs.
+  package var kind: JoinKind
+  package var conditions: [Expression]
+  /// The pairs that must be equal, by which rows are hashed.
+  package var keys: [(left: Expression, right: Expression)] = []
+  /// Whether the right input uses columns of the left one, and so runs for each row.
+  package var isLateral = false
+  /// If set, the right input runs for each batch, with the values of this key as an array in this column.
+  package var lookup: (key: Int, column: ColumnID)?
+}
+
+/// A call of an aggregate or a window function.
+package struct AggregateCall {
+  package var column: ColumnID
+  package var function: Function
+  package var arguments: [Expression]
+  package var type: SQLType
+  package var isDistinct = false
+  package var orderValues: [Expression] = []
+  package var order: [SortOrder] = []
+  package var filter: Expression?
+
+  func updating(_ update: (Expression) throws -> Expression) rethrows -> AggregateCall {
+    var call = self
+    (call.arguments, call.orderValues, call.filter) = (
+      try arguments.map(update), try orderValues.map(update), try filter.map(update)
+    )
+    return call
+  }
+
+  /// Whether the calls compute the same value.
+  func isSame(as other: AggregateCall) -> Bool {
+    function == other.function && arguments == other.arguments && isDistinct == other.isDistinct
+      && orderValues == other.orderValues
+      && order == other.order && filter == other.filter && !arguments.contains(where: \.isVolatile)
+  }
+}
+
+package struct FrameOffset {
+  package var size: Expression
+  /// For RANGE: computes the first or last value in the frame. It uses the window's `offsetColumn` and its order column.
+  package var boundary: Expression?
+}
+
+package struct WindowDefinition {
+  package var partition: [ColumnID]
+  package var order: [SortColumn]
+  package var frame: WindowFrame<FrameOffset>
+  package var offsetColumn: ColumnID
+}
+
+/// A query in a WITH clause. It is computed once, as far as its rows are needed.
+package final class CommonTable {
+  package let name: String
+  /// Replaced by the optimizer.
+  package var plan: Plan
+  package let columns: [ColumnID]
+  package let outerColumns: [ColumnID]
+  /// The height of the plan as it was bound.
+  let height: Int32
+  var references = 0
+
+  init(_ name: String, _ plan: Plan, columns: [ColumnID]) {
+    (self.name, self.plan, self.columns, outerColumns) = (name, plan, columns, plan.freeColumns.sorted())
+    height = plan.height
+  }
+}
+
+/// An INSERT, an UPDATE or a DELETE. It returns its input rows with the table's new values, or the old ones for DELETE.
+package struct Modification {
+  package struct OnConflict {
+    /// The unique indexes whose conflicts are handled.
+    package var arbiters: [OID]
+    /// The columns of the row that could not be inserted.
+    package var excluded: [ColumnID]
+    /// The new values of the existing row. Nil for DO NOTHING.
+    package var values: [Expression]?
+    package var condition: Expression?
+  }
+
+  package var rules: TableRules
+  /// The scan that finds the rows. Nil for INSERT.
+  package var source: Scan?
+  /// The new value of each column. Nil for DELETE.
+  package var values: [Expression]?
+  /// The conditions that a row must still satisfy if it has changed since the snapshot.
+  package var recheck: [Expression] = []
+  package var onConflict: OnConflict?
+  /// Whether the input can name a row more than once.
+  package var mayRepeatRows = false
+  /// Whether the whole input must be read first, because it could otherwise see the statement's own writes.
+  package var buffersInput = false
+
+  package var table: TableDescriptor { rules.table }
+  /// One column for each of the table's.
+  package var columns: [ColumnID] { rules.columns }
+  package var verb: String { source == nil ? "INSERT" : values == nil ? "DELETE" : "UPDATE" }
+
+  func updating(_ update: (Expression) throws -> Expression) rethrows -> Modification {
+    var copy = self
+    (copy.values, copy.recheck) = (try values?.map(update), try recheck.map(update))
+    copy.onConflict?.values = try onConflict?.values?.map(update)
+    copy.onConflict?.condition = try onConflict?.condition.map(update)
+    return copy
+  }
+}
+
+/// A column of a statement's result.
+package struct ResultColumn: Equatable, Sendable {
+  package var name: String
+  package var type: SQLType
+  package var modifier: Int32 = -1
+  /// The table and the column from which the values come unchanged, or 0.
+  package var table: OID = 0
+  package var column: UInt16 = 0
+  /// Nil for the default collation.
+  package var collation: Collation?
+
+  package init(
+    name: String, type: SQLType, modifier: Int32 = -1, table: OID = 0, column: UInt16 = 0, collation: Collation? = nil
+  ) {
+    self.name = name
+    self.type = type
+    self.modifier = modifier
+    self.table = table
+    self.column = column
+    self.collation = collation
+  }
+}
+
+/// A statement that is ready to run.
+package struct StatementPlan {
+  package var plan: Plan
+  /// Nil if the statement returns no rows.
+  package var result: [ResultColumn]?
+  package var outputs: [ColumnID]
+  /// The command tag without its count.
+  package var verb: String
+  /// The data-modifying queries in WITH, which run to completion even if they are not read.
+  package var sideEffects: [CommonTable]
+  /// The name and type of every column, by id.
+  package var columns: [ColumnInfo]
+  /// The tables whose rows are written or locked, each with the command that does so.
+  package var lockedTables: [(table: TableDescriptor, command: String)]
+  /// Whether writes must stay invisible until the statement has ended.
+  package var holdsWrites: Bool
+  package var usesCatalog: Bool
+  package var readsSystemTables: Bool
+  /// Whether the plan contains a value that depends on the time or on settings, such as `'today'::date`.
+  package var hasSessionValues: Bool
+  /// Whether one of those depends on the time.
+  var hasClockValues: Bool
+  /// The OIDs of the relations and types that the statement names.
+  package var namedObjects: [OID]
+  package var requirements: [Requirement]
+  /// Pays for the plan and its constants, for as long as a prepared statement or an execution holds it.
+  package let memory: MemoryReservation
+  /// Whether the order of evaluation is observable (`VolatileCalls`).
+  package var runsRowByRow: Bool
+  /// False if the statement reads at most one row, by its primary key.
+  package var needsSnapshot = true
+  /// Whether the statement is a query whose result is determined by its parameters, the settings and the rows of its tables.
+  package var isCacheable = false
+}
+
+package struct ColumnInfo {
+  package var name: String
+  /// The alias of its table.
+  package var qualifier: String?
+  var type: SQLType
+  var modifier: Int32
+  var fields: [Field]
+  /// The nesting depth of the query that produces it.
+  var depth: Int
+  package var origin: (table: OID, column: UInt16)?
+  /// Nil for the default collation.
+  var collation: Collation?
+}

@@ -1,0 +1,36 @@
+import FSSQLFunctions
+import FSTables
+
+/// The aggregates that shards compute for a scan, and the columns in which their partial results arrive.
+package struct PartialAggregation {
+  package struct Partial {
+    package let call: AggregateCall
+    /// An expression on the scan's columns.
+    package let argument: Expression
+    /// The columns with the number of arguments that are not null, and with their sum, minimum or maximum.
+    package let count: Expression
+    package let value: Expression
+  }
+
+  package let grouping: ScanProgram.Grouping
+  /// The values are expressions on the scan's columns.
+  package let keys: [Projection]
+  /// All conditions on the scan, and those that the shards do not apply.
+  package let conditions: [Expression]
+  package let groupConditions: [Expression]
+  package let partials: [Partial]
+  /// The column with the number of rows that a partial row stands for.
+  package let rows: Expression
+
+  /// The aggregates that compute the final results from the partial rows.
+  package var combiningCalls: [AggregateCall] {
+    partials.map { partial in
+      var call = partial.call
+      let combining = Function.combining(call.function)
+      (call.function, call.arguments) = (
+        combining ?? call.function, (combining == nil ? [] : [partial.count]) + [partial.value]
+      )
+      return call
+    }
+  }
+}

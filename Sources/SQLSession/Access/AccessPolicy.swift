@@ -1,0 +1,139 @@
+// Access control (Docs/Decisions/0059).
+//
+// The *policy* has the roles, the access lists of objects, and the issued tokens. It is stored in one key-value table, so it
+// changes transactionally and reaches backups and the standby like any table. `Principal` decides every access from it, for
+// SQL sessions and for the server's thread alike.
+//
+// # Invariant
+//
+// A decision uses a policy that was current less than `AccessPolicy.lease` ago. A transaction that takes a right away waits
+// for longer than that between its commit and its acknowledgement. A denial is always confirmed with the latest policy.
+
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLSyntax
+import FSSchema
+import Synchronization
+
+/// One version of the cluster's roles and privileges.
+package struct AccessPolicy: Sendable {
+  /// One row of the table. Exactly one property is set.
+  package struct Entry: Codable, Sendable {
+    var role: Role?
+    package var list: AccessList?
+    package var token: IssuedToken?
+    var isAuditing: Bool?
+
+    package init(role: Role? = nil, list: AccessList? = nil, token: IssuedToken? = nil, isAuditing: Bool? = nil) {
+      self.role = role
+      self.list = list
+      self.token = token
+      self.isAuditing = isAuditing
+    }
+  }
+
+  /// How long a node may use a policy after it has seen it to be current.
+  package static let lease = Nanoseconds.seconds(1)
+  /// Exceeds the lease by more than the drift between two nodes' clocks.
+  static let revocationWait = Nanoseconds.milliseconds(1_250)
+  package static let tableName = StorageName.prefix + "access"
+  static let versionKey = "version"
+  static let auditKey = "audit"
+
+  /// Differs between any two versions. Nil if nothing has ever been stored.
+  package internal(set) var version: [UInt8]?
+  /// Whether a restore may still be writing the rows of this version.
+  var isProvisional = false
+  /// Each entry with its stored form. Iterated only if followed by a sort.
+  var entries: [Name: (json: [UInt8], entry: Entry)] = [:]
+
+  package init() {}
+
+  /// Decodes stored rows. Entries that `previous` has already decoded are reused. Throws XX001.
+  package init(rows: [(key: String, value: [UInt8])], reusing previous: AccessPolicy = AccessPolicy()) throws {
+    for (key, json) in rows {
+      if key == Self.versionKey {
+        version = json
+      } else {
+        entries[Name(key)] =
+          try previous.entries[Name(key)].flatMap { $0.json == json ? $0 : nil } ?? (json, Entry(json: json))
+      }
+    }
+  }
+
+  package static func key(ofRole name: String) -> String { "role/" + name }
+  package static func key(ofToken text: some Sequence<UInt8>) -> String {
+    "token/" + Hex.encode(Digest.sha256(Array(text)))
+  }
+
+  package subscript(key: String) -> Entry? { entries[Name(key)]?.entry }
+
+  private func sorted<Value>(_ part: (Entry) -> Value?) -> [(key: String, value: Value)] {
+    entries.compactMap { key, stored in part(stored.entry).map { (key, $0) } }.sorted { $0.0 < $1.0 }.map {
+      ($0.text, $1)
+    }
+  }
+
+  /// Whether changes, logins and denials are recorded.
+  package var isAuditing: Bool { self[Self.auditKey]?.isAuditing ?? false }
+
+  package func role(named name: String) -> Role? {
+    self[Self.key(ofRole: name)]?.role
+      ?? (name == Role.administratorName ? .administrator : PredefinedRole(rawValue: name)?.role)
+  }
+
+  /// Returns the token with this text, even if it has expired.
+  package func token(_ text: some Sequence<UInt8>) -> IssuedToken? { self[Self.key(ofToken: text)]?.token }
+
+  package var roles: [Role] {
+    let stored = sorted(\.role).map(\.value)
+    return (stored.contains { $0.name == Role.administratorName } ? [] : [.administrator]) + stored
+      + PredefinedRole.allCases.map(\.role)
+  }
+
+  package var lists: [(key: String, value: AccessList)] { sorted(\.list) }
+  package var tokens: [(key: String, value: IssuedToken)] { sorted(\.token) }
+
+  package func owner(of object: Securable) -> String {
+    object.owner ?? self[object.key]?.list?.owner ?? Role.administratorName
+  }
+
+  package func list(of object: Securable) -> AccessList {
+    self[object.key]?.list ?? AccessList(initialFor: object, owner: owner(of: object))
+  }
+
+  /// Returns a role and those of which it is a member, also indirectly. With `onlyInherited`, stops at roles with NOINHERIT.
+  package func roles(of name: String, onlyInherited: Bool) -> Set<String> {
+    var (found, waiting) = (Set<String>(), [name])
+    while let next = waiting.popLast() {
+      guard let role = role(named: next), found.insert(next).inserted, role.inherits || !onlyInherited else { continue }
+      waiting += role.memberships.map(\.role)
+    }
+    return found
+  }
+
+  /// Returns the privileges whose use on this object is audited.
+  func audited(on object: Securable) -> Privileges {
+    guard isAuditing, let list = self[object.key]?.list else { return [] }
+    return Privileges(list.items.filter { $0.grantee == PredefinedRole.audited.rawValue }.map(\.privileges))
+  }
+}
+
+/// The most recent policy that the sessions of a node have read.
+final class PolicyCache: Sendable {
+  private let state = Mutex<(policy: AccessPolicy, readAt: Instant?)>((AccessPolicy(), nil))
+
+  var latest: AccessPolicy { state.withLock { $0.policy } }
+
+  /// Returns nil if the lease has expired.
+  func policy(at now: Instant) -> AccessPolicy? {
+    state.withLock { state in state.readAt.flatMap { now < $0 + AccessPolicy.lease ? state.policy : nil } }
+  }
+
+  /// `start` is the time before the read began.
+  func publish(_ policy: AccessPolicy, readSince start: Instant) {
+    state.withLock { if start >= $0.readAt ?? start { $0 = (policy, start) } }
+  }
+}

@@ -1,0 +1,184 @@
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLSyntax
+import FSSQLTypes
+import FSSchema
+
+/// What a transaction has done to the policy. It takes no lock before its commit, so an idle transaction cannot hold up a
+/// revocation.
+struct PolicyChange {
+  /// The committed policy on which the changes rely, and that policy with the changes.
+  fileprivate var base = AccessPolicy()
+  fileprivate(set) var edited: AccessPolicy?
+  /// The keys that have been written. Iterated only if followed by a sort, or where the order does not matter.
+  fileprivate var keys: Set<Name> = []
+  /// Whether a node with the earlier policy would allow, or fail to audit, something that this one does not.
+  var isRestrictive = false
+
+  /// Returns a committed policy with the changes.
+  func applied(to committed: AccessPolicy) -> AccessPolicy {
+    guard let edited, !keys.isEmpty else { return committed }
+    guard committed.version != base.version else { return edited }
+    var policy = committed
+    for key in keys { policy.entries[key] = edited.entries[key] }
+    policy.version = (committed.version ?? []) + (edited.version ?? [])
+    return policy
+  }
+
+  /// Called before the commit. Throws 40001 if another transaction has changed an entry that this one has written or relied on.
+  func write(_ session: SessionState) throws {
+    guard let edited, !keys.isEmpty else { return }
+    let (table, storage) = (try ServiceTable(creating: AccessPolicy.tableName, session), session.transaction.storage)
+    storage.beginStatement()
+    if try table.lock([AccessPolicy.versionKey], in: storage)[0] != base.version,
+      try conflicts(with: session.access.read())
+    {
+      throw SQLError(
+        .serializationFailure, "could not serialize access due to a concurrent change of roles or privileges")
+    }
+    let rows = keys.sorted().map { ($0.text, edited.entries[$0]?.json) }
+    let version = Array("\(storage.beginTimestamp ?? .zero)/\(session.host.random())".utf8)
+    for start in stride(from: 0, to: rows.count, by: Batch.sizeMax) {
+      try table.write(Array(rows[start...].prefix(Batch.sizeMax)), in: storage)
+    }
+    try table.write([(AccessPolicy.versionKey, version)], in: storage)
+  }
+
+  /// Every change relies on the roles that exist. Dropping a role also relies on all access lists and tokens.
+  private func conflicts(with latest: AccessPolicy) -> Bool {
+    let dropsRole = keys.contains { base.entries[$0]?.entry.role != nil && edited?.entries[$0] == nil }
+    return Set(base.entries.keys).union(latest.entries.keys).contains { key in
+      base.entries[key]?.json != latest.entries[key]?.json
+        && (dropsRole || keys.contains(key) || base.entries[key]?.entry.role != nil)
+    }
+  }
+
+  /// Called after the commit. Returns once no node can use the earlier policy.
+  func awaitLeases(_ session: SessionState) {
+    #if PLANTED_BUGS
+      if PlantedBug.revocationNotAwaited.isPlanted { return }
+    #endif
+    let end = session.host.now + AccessPolicy.revocationWait
+    while isRestrictive, session.host.now < end, session.host.interruption != .terminated {
+      session.host.clearCancellation()
+      session.host.sleep(end - session.host.now)
+    }
+  }
+}
+
+/// Changes the policy within the session's transaction.
+package struct PolicyEditor {
+  package let session: SessionState
+
+  package var policy: AccessPolicy { session.transaction.policyChange.edited ?? AccessPolicy() }
+  package var principal: Principal { session.access.principal(in: policy) }
+
+  package init(_ session: SessionState) throws {
+    self.session = session
+    guard session.transaction.policyChange.keys.isEmpty else { return }
+    let latest = try session.access.read()
+    (session.transaction.policyChange.base, session.transaction.policyChange.edited) = (latest, latest)
+  }
+
+  /// Makes the commit wait for the nodes' leases. A statement does so even if it changes nothing, because it may repeat one
+  /// whose wait was interrupted.
+  package func restrict() { session.transaction.policyChange.isRestrictive = true }
+
+  /// A nil entry is a deletion.
+  package func write(_ key: String, _ entry: AccessPolicy.Entry?, isRestrictive: Bool) throws {
+    let (transaction, json) = (session.transaction, entry?.json)
+    if isRestrictive { restrict() }
+    guard json != policy.entries[Name(key)]?.json else { return }
+    guard json?.count ?? 0 <= KeyValueTable.valueBytesMax else {
+      throw SQLError(.programLimitExceeded, "the role or the access list is too large")
+    }
+    transaction.policyChange.keys.insert(Name(key))
+    transaction.policyChange.edited?.entries[Name(key)] = entry.map { (json ?? [], $0) }
+    transaction.policyChange.edited?.version = Array("\(session.host.random())".utf8)
+  }
+
+  package func save(_ role: Role, isRestrictive: Bool) throws {
+    try write(AccessPolicy.key(ofRole: role.name), .init(role: role), isRestrictive: isRestrictive)
+  }
+
+  package func update(_ object: Securable, isRestrictive: Bool, _ change: (inout AccessList) throws -> Void) throws {
+    var list = policy.list(of: object)
+    try change(&list)
+    if isRestrictive { restrict() }
+    guard list != policy.list(of: object) else { return }
+    let isRemoved = object.defaultsSchema != nil && list == AccessList(initialFor: object, owner: list.owner)
+    try write(object.key, isRemoved ? nil : .init(list: list), isRestrictive: isRestrictive)
+  }
+
+  /// Throws 42704.
+  package func role(named name: String) throws -> Role {
+    guard let role = policy.role(named: name) else { throw SQLError.noRole(name) }
+    return role
+  }
+
+  /// Implements `ALTER SYSTEM SET audit_log`.
+  package func setAuditing(_ isOn: Bool) throws {
+    if isOn { _ = try ServiceTable(creating: AuditLog.tableName, session) }
+    try write(AccessPolicy.auditKey, isOn ? .init(isAuditing: true) : nil, isRestrictive: isOn)
+  }
+}
+
+/// Keeps the access lists in step with the creation, the owners and the removal of objects.
+package struct ObjectAccess {
+  private let session: SessionState
+
+  package init(_ session: SessionState) { self.session = session }
+
+  /// Applies the owner's default privileges, and records the owner if the object has no descriptor for that.
+  package func created(_ object: Securable, schema: OID? = nil, owner: String) throws {
+    let (policy, database) = (try session.access.currentPolicy(), session.transaction.database)
+    let sources = ([nil] + (schema.map { [$0] } ?? [])).map {
+      Securable(defaultsOf: owner, object.kind, schema: $0, in: database)
+    }
+    let hasDefaults = sources.contains { policy[$0.key] != nil }
+    guard hasDefaults || object.owner == nil && owner != Role.administratorName else { return }
+    let editor = try PolicyEditor(session)
+    var list = AccessList(initialFor: object, owner: owner)
+    if hasDefaults {
+      list.items = []
+      for item in sources.flatMap({ editor.policy.list(of: $0).items }) { list.add(item) }
+    }
+    // A node with the earlier policy has no list for the object, and so assumes that the owner has all privileges.
+    let ownPrivileges = Privileges(list.items.filter { $0.grantee == owner }.map(\.privileges))
+    let isRestrictive = ownPrivileges != object.kind.privileges || list.mentions(PredefinedRole.audited.rawValue)
+    try editor.write(object.key, .init(list: list), isRestrictive: isRestrictive)
+  }
+
+  /// `object` still has its previous owner.
+  package func transfer(_ object: Securable, to owner: String) throws {
+    guard try object.owner == nil || session.access.currentPolicy()[object.key] != nil else { return }
+    try PolicyEditor(session).update(object, isRestrictive: true) { $0.transfer(to: owner) }
+  }
+
+  /// Gives the access list of a table of the row API to the table of SQL that replaces it. Returns their owner.
+  package func move(from old: Securable, to new: Securable) throws -> String {
+    guard try session.access.currentPolicy()[old.key] != nil else { return Role.administratorName }
+    let editor = try PolicyEditor(session)
+    let list = editor.policy.list(of: old)
+    try editor.write(new.key, .init(list: list), isRestrictive: false)
+    try editor.write(old.key, nil, isRestrictive: true)
+    return list.owner
+  }
+
+  /// Also removes the lists of what a database contained, and the default privileges of a schema.
+  package func dropped(_ object: Securable, schema: OID? = nil) throws {
+    func keys(in policy: AccessPolicy) -> [String] {
+      guard object.kind == .database || schema != nil else { return policy[object.key] == nil ? [] : [object.key] }
+      return policy.lists.filter { key, list in
+        list.database == object.database && (schema == nil || key == object.key || list.defaultsSchema == schema)
+      }.map(\.key)
+    }
+    guard try !keys(in: session.access.currentPolicy()).isEmpty else { return }
+    let editor = try PolicyEditor(session)
+    // An OID is never reused, but the name of a table of the row API is.
+    for key in keys(in: editor.policy) {
+      try editor.write(key, nil, isRestrictive: object.kind == .table && object.owner == nil)
+    }
+  }
+}

@@ -1,0 +1,111 @@
+import FSSQLCatalog
+import FSSQLSyntax
+import FSSQLTypes
+import FSSchema
+
+/// The rights of one role under one version of the policy. It must be used on one thread.
+package final class Principal {
+  package let name: String
+  package let policy: AccessPolicy
+  /// Nil if there is no such role. The principal then has no rights, not even those of PUBLIC.
+  package let role: Role?
+  package let isSuperuser: Bool
+  /// The roles whose privileges it has. Iterated only if followed by a sort.
+  let inherited: Set<String>
+  /// The results of `directPrivileges`, and the most recent one. Never iterated.
+  private var nativeTables: [Name: Privileges] = [:]
+  private var lastTable: (name: Name, privileges: Privileges)?
+
+  private static let nativeTablesMax = 1_000
+
+  package init(_ name: String, in policy: AccessPolicy) {
+    (self.name, self.policy, role) = (name, policy, policy.role(named: name))
+    (isSuperuser, inherited) = (role?.isSuperuser ?? false, policy.roles(of: name, onlyInherited: true))
+  }
+
+  /// The roles whose privileges it has, apart from its own, sorted by name.
+  package var inheritedRoles: [String] { inherited.filter { $0 != name }.sorted() }
+
+  package func has(_ role: PredefinedRole) -> Bool { inherits(role.rawValue) }
+
+  package func inherits(_ role: String) -> Bool { isSuperuser || inherited.contains(role) }
+
+  /// Whether it may use SET ROLE, which needs no inheritance.
+  package func isMember(of role: String) -> Bool {
+    isSuperuser || policy.roles(of: name, onlyInherited: false).contains(role)
+  }
+
+  /// Whether it may grant a role to others because of WITH ADMIN OPTION, which needs no inheritance.
+  package func hasAdminOption(on role: String) -> Bool {
+    isSuperuser
+      || policy.roles(of: name, onlyInherited: false).contains { member in
+        policy.role(named: member)?.memberships.contains { $0.role == role && $0.isAdministrator } == true
+      }
+  }
+
+  package func inherits(_ role: String, in database: OID) -> Bool {
+    inherits(
+      role == PredefinedRole.databaseOwner.rawValue ? policy.owner(of: Securable(database: database, name: "")) : role)
+  }
+
+  package func owns(_ object: Securable) -> Bool { inherits(policy.owner(of: object), in: object.database) }
+
+  /// Returns the privileges that it has on an object, by any means.
+  package func privileges(on object: Securable) -> Privileges {
+    guard role != nil else { return [] }
+    guard !isSuperuser else { return object.kind.privileges }
+    var held: Privileges = []
+    for item in policy.list(of: object).items
+    where item.grantee == AccessList.Item.everyone || inherits(item.grantee, in: object.database) {
+      held.formUnion(item.privileges)
+    }
+    let implied: Privileges = object.kind == .schema ? .usage : []
+    if has(.readAllData) { held.formUnion([implied, .select]) }
+    if has(.writeAllData) { held.formUnion([implied, .insert, .update, .delete]) }
+    return held.intersection(object.kind.privileges)
+  }
+
+  /// Returns the role in whose name it grants some privileges, and those of them that this role can grant.
+  package func grantor(of wanted: Privileges, on object: Securable) -> (role: String, privileges: Privileges) {
+    guard !owns(object) else { return (policy.owner(of: object), wanted) }
+    let items = policy.list(of: object).items
+    var best = (role: name, privileges: Privileges())
+    for candidate in [name] + inheritedRoles {
+      let options = Privileges(items.filter { $0.grantee == candidate }.map(\.grantable)).intersection(wanted)
+      if options.rawValue.nonzeroBitCount > best.privileges.rawValue.nonzeroBitCount { best = (candidate, options) }
+    }
+    return best
+  }
+
+  /// Returns the privileges that it can use on a table of the row API without an audit record.
+  package func directPrivileges(onNativeTable table: String) -> Privileges {
+    let name = Name(table)
+    if let lastTable, lastTable.name == name { return lastTable.privileges }
+    if nativeTables.count >= Self.nativeTablesMax { nativeTables = [:] }
+    let held = nativeTables[name] ?? findDirectPrivileges(on: table)
+    (nativeTables[name], lastTable) = (held, (name, held))
+    return held
+  }
+
+  package func hasAnyPrivilege(onNativeTable table: String) -> Bool {
+    !StorageName.isStored(table) && !privileges(on: Securable(nativeTable: table)).isEmpty
+  }
+
+  private func findDirectPrivileges(on table: String) -> Privileges {
+    let object = Securable(nativeTable: table)
+    guard isSuperuser || !StorageName.isStored(table) && !Name(table).isReserved,
+      privileges(on: Securable(.standard)).contains(.connect),
+      privileges(on: Securable(SchemaDescriptor.standard, in: .standard)).contains(.usage)
+    else { return [] }
+    return privileges(on: object).subtracting(policy.audited(on: object))
+  }
+
+  /// Returns whether CREATEROLE lets this role change or grant another. It does not if that would lead to a superuser or to a
+  /// predefined role of which this role is not a member.
+  package func manages(_ other: String) -> Bool {
+    role?.createsRoles == true
+      && policy.roles(of: other, onlyInherited: false).compactMap(policy.role(named:)).allSatisfy {
+        !$0.isSuperuser && !$0.isPredefined || isMember(of: $0.name)
+      }
+  }
+}

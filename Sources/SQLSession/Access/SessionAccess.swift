@@ -1,0 +1,251 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLSyntax
+import FSSQLTypes
+import FSSchema
+
+/// Checks the rights of one session. The checks throw 42501.
+package final class SessionAccess {
+  private unowned let session: SessionState
+  /// Whether the policy has been read since the statement began.
+  var isConfirmed = false
+  private var cached: (principal: Principal, loginUser: String)?
+
+  init(_ session: SessionState) { self.session = session }
+
+  /// Whether nothing has to be checked.
+  package var isAdministrator: Bool {
+    session.loginUser == Role.administratorName && session.user == Role.administratorName
+  }
+
+  // MARK: - Acting as an owner
+
+  /// Runs `body` with the rights of a table's owner, who also becomes `current_user`.
+  ///
+  /// An owner chooses a table's defaults, checks and index expressions. Where another user's statement evaluates them without
+  /// naming the table as its target, they must neither gain that user's rights nor fail for lack of them.
+  package func acting<Result>(asOwnerOf table: TableDescriptor, _ body: () throws -> Result) throws -> Result {
+    precondition(table.native == nil, "the descriptor of a table of the row API does not name its owner")
+    return try acting(as: table.owner, body)
+  }
+
+  private func acting<Result>(as owner: String?, _ body: () throws -> Result) rethrows -> Result {
+    let statement = session.statement
+    let outer = exchange(&statement.actingOwner, with: owner)
+    defer { statement.actingOwner = outer }
+    return try body()
+  }
+
+  /// Whether the client may see the rows of an object, for example in an error. An acting owner's rights do not count.
+  func clientCanRead(_ object: Securable) throws -> Bool {
+    try acting(as: nil) { try allows { $0.privileges(on: object).contains(.select) } }
+  }
+
+  /// Throws while the session acts as an owner, whose expressions could otherwise choose any role of the client.
+  func checkRoleCanChange(_ parameter: String) throws {
+    guard session.statement.actingOwner != nil else { return }
+    throw SQLError(.insufficientPrivilege, "cannot set parameter \"\(parameter)\" while acting as a table's owner")
+  }
+
+  // MARK: - The policy
+
+  /// Returns a policy whose lease is valid, with the transaction's own changes.
+  package func policy() throws -> AccessPolicy {
+    guard !isAdministrator || ServiceTable(AccessPolicy.tableName, session) != nil else {
+      return withChanges(AccessPolicy())
+    }
+    return withChanges(try session.engine.policies.policy(at: session.host.now) ?? read())
+  }
+
+  /// Returns a policy that has every change that was committed before the statement began.
+  package func currentPolicy() throws -> AccessPolicy { try isConfirmed ? policy() : withChanges(read()) }
+
+  private func withChanges(_ committed: AccessPolicy) -> AccessPolicy {
+    session.currentTransaction?.policyChange.applied(to: committed) ?? committed
+  }
+
+  /// Reads the latest committed policy.
+  package func read() throws -> AccessPolicy {
+    let start = session.host.now
+    if ServiceTable(AccessPolicy.tableName, session) == nil { try session.perform(.refreshDirectory) }
+    var policy = AccessPolicy()
+    if let table = ServiceTable(AccessPolicy.tableName, session) {
+      let row = try session.perform(.getLatest([table.key(AccessPolicy.versionKey)])).rows[0]
+      policy = session.engine.policies.latest
+      if policy.isProvisional || row.map({ Array(KeyValueTable.value(in: $0)) }) != policy.version {
+        policy = try load(table, reusing: policy)
+      }
+    }
+    session.engine.policies.publish(policy, readSince: start)
+    isConfirmed = true
+    return policy
+  }
+
+  private func load(_ table: ServiceTable, reusing previous: AccessPolicy) throws -> AccessPolicy {
+    let isRestoring = session.engine.directory.table(named: StorageName.restoreMarker) != nil
+    return try session.autonomously { storage in
+      var rows: [(key: String, value: [UInt8])] = []
+      try storage.scan(table.range(""), .never) { rows += $0.map(table.decode) }
+      var policy = try AccessPolicy(rows: rows, reusing: previous)
+      // Whatever is derived from this policy must not outlast it.
+      if isRestoring { (policy.isProvisional, policy.version) = (true, Array("\(session.host.random())".utf8)) }
+      return policy
+    }
+  }
+
+  /// Returns the current role. It has no rights if the user who logged in may no longer act as it.
+  package func principal(in policy: AccessPolicy) -> Principal {
+    if let actingOwner = session.statement.actingOwner { return Principal(actingOwner, in: policy) }
+    if let cached, cached.principal.policy.version == policy.version, cached.principal.name == session.user,
+      cached.loginUser == session.loginUser
+    {
+      return cached.principal
+    }
+    let isAllowed =
+      session.user == session.loginUser || Principal(session.loginUser, in: policy).isMember(of: session.user)
+    let principal = Principal(isAllowed ? session.user : "", in: policy)
+    cached = (principal, session.loginUser)
+    return principal
+  }
+
+  /// Whether the current role is a superuser, as far as the node knows without a request.
+  var isKnownSuperuser: Bool {
+    principal(in: withChanges(session.engine.policies.latest)).isSuperuser
+  }
+
+  // MARK: - Checks
+
+  package func allows(_ test: (Principal) -> Bool) throws -> Bool {
+    try isAdministrator || test(principal(in: policy())) || test(principal(in: currentPolicy()))
+  }
+
+  package func require(_ message: @autoclosure () -> String, hint: String? = nil, _ test: (Principal) -> Bool) throws {
+    if try !allows(test) { throw SQLError(.insufficientPrivilege, message(), hint: hint) }
+  }
+
+  package func require(_ role: PredefinedRole, to action: String) throws {
+    try require("must be a member of \(role.rawValue) to \(action)") { $0.has(role) }
+  }
+
+  /// Requires any one of the privileges.
+  package func require(anyOf privileges: Privileges, on object: Securable) throws {
+    try require("permission denied for \(object.description)") {
+      !$0.privileges(on: object).isDisjoint(with: privileges)
+    }
+  }
+
+  package func requireOwnership(of object: Securable) throws {
+    try require("must be owner of \(object.description)") { $0.owns(object) }
+  }
+
+  /// Requires that the current role can give an object to this one. Throws 42704 if there is no such role.
+  package func requireMembership(in role: String) throws {
+    guard try currentPolicy().role(named: role) != nil else { throw SQLError.noRole(role) }
+    try require("must be member of role \"\(role)\"") { $0.isMember(of: role) }
+  }
+
+  /// Requires that the user who logged in can use SET ROLE.
+  package func checkSetRole(_ role: String) throws {
+    let policy = try currentPolicy()
+    guard policy.role(named: role) != nil else { throw SQLError.noRole(role, state: .invalidParameterValue) }
+    guard Principal(session.loginUser, in: policy).isMember(of: role) else {
+      throw SQLError(.insufficientPrivilege, "permission denied to set role \"\(role)\"")
+    }
+  }
+
+  /// Returns the first requirement that is not met.
+  package func unmet(_ requirements: [Requirement]) throws -> Requirement? {
+    guard
+      !isAdministrator || requirements.contains(where: { $0.role ?? Role.administratorName != Role.administratorName })
+    else { return nil }
+    func unmet(in policy: AccessPolicy) -> Requirement? {
+      requirements.first { requirement in
+        let principal = requirement.role.map { Principal($0, in: policy) } ?? principal(in: policy)
+        return !principal.privileges(on: requirement.object).isSuperset(of: requirement.privileges)
+      }
+    }
+    return try requirements.isEmpty || unmet(in: policy()) == nil ? nil : unmet(in: currentPolicy())
+  }
+
+  /// Checks requirements, and records the accesses that are audited. `statement` has no constants.
+  package func authorize(_ requirements: [Requirement], statement: @autoclosure () -> String? = nil) throws {
+    if let unmet = try unmet(requirements) { throw denial(unmet) }
+    try recordAccess(requirements, statement: statement())
+  }
+
+  /// Records the accesses that are audited, without checking them.
+  func recordAccess(_ requirements: [Requirement], statement: @autoclosure () -> String? = nil) throws {
+    guard !requirements.isEmpty, case let policy = try policy(), policy.isAuditing else { return }
+    var recorded: [(key: String, privileges: Privileges)] = []
+    for requirement in requirements {
+      let audited = policy.audited(on: requirement.object).intersection(requirement.privileges)
+      guard !audited.isEmpty, !recorded.contains(where: { $0 == (requirement.object.key, audited) }) else { continue }
+      recorded.append((requirement.object.key, audited))
+      var record = AuditRecord(.tableAccess, audited.names.joined(separator: ", "), by: session)
+      (record.object, record.statement) = (requirement.object.name, statement())
+      session.engine.audit.add(record)
+    }
+  }
+
+  /// Like `authorize`, for a plan that was made with a cached catalog. Throws `StaleCatalog` if that explains a denial.
+  package func authorize(_ plan: StatementPlan, of statement: PreparedStatement) throws {
+    let planned = session.transaction.catalog
+    if try unmet(plan.requirements) != nil, try session.names().catalog.stored !== planned.stored {
+      throw StaleCatalog()
+    }
+    try authorize(plan.requirements, statement: statement.auditedText(hidesConstants: true))
+  }
+
+  private func denial(_ requirement: Requirement) -> SQLError {
+    let (object, role) = (requirement.object, requirement.role ?? session.user)
+    return SQLError(
+      .insufficientPrivilege, "permission denied for \(object.description)",
+      hint:
+        "Role \"\(role)\" needs \(requirement.privileges.names.joined(separator: " and ")), which the owner can grant.")
+  }
+
+  /// Records an error in the audit log if it is a denial.
+  package func audit(_ error: SQLError) {
+    guard error.state == .insufficientPrivilege, session.engine.policies.latest.isAuditing else { return }
+    session.engine.audit.add(AuditRecord(.denied, error.message, by: session))
+  }
+
+  // MARK: - Other sessions
+
+  /// Whether the session sees the statements and sessions of other users, and the cluster's events.
+  var canMonitor: Bool { (try? allows { $0.has(.monitor) }) ?? false }
+
+  /// Returns whether the session may cancel the statements of this user's sessions, and terminate them.
+  package func canSignal(_ user: String) throws -> Bool {
+    try allows { principal in
+      principal.isSuperuser
+        || principal.policy.role(named: user)?.isSuperuser != true
+          && (principal.inherits(user) || principal.has(.signalBackend))
+    }
+  }
+
+  /// Returns whether the session sees a row of a monitoring table that belongs to this user, or to no user if it is nil.
+  package func canSee(rowOf owner: String?) -> Bool {
+    canMonitor || [session.user, session.loginUser].contains { owner?.utf8.elementsEqual($0.utf8) == true }
+  }
+}
+
+extension SQLError {
+  /// The error has `state`, or 0A000 for a predefined role that only PostgreSQL has.
+  package static func noRole(_ name: String, state: SQLState = .undefinedObject) -> SQLError {
+    guard !PostgresBuiltins.isPredefinedRole(name) else { return .unsupported("the predefined role \(name)") }
+    return SQLError(state, "role \"\(name)\" does not exist")
+  }
+}
+
+extension Syntax.RoleName {
+  package func name(in session: SessionState) -> String {
+    switch self {
+    case .named(let name): name
+    case .current: session.user
+    case .session: session.loginUser
+    }
+  }
+}

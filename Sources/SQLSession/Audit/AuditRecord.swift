@@ -1,0 +1,104 @@
+import FSCPgQuery
+import FSSQLSyntax
+import FSSchema
+
+/// One event in the audit log. It is stored as JSON (Docs/Formats-sql.md).
+package struct AuditRecord: Codable, Sendable {
+  package enum Event: String, Codable, Sendable {
+    case login, denied
+    case loginFailed = "login-failed"
+    case privilegeChange = "privilege-change"
+    case schemaChange = "schema-change"
+    case clusterOperation = "cluster-operation"
+    case tableAccess = "table-access"
+    /// Stands for records that a node's queue had to discard.
+    case overflow
+  }
+
+  /// The position in the log, from 1. Nil until the record is chained.
+  var sequence: UInt64?
+  /// The node's wall-clock time, in the form of RFC 3339.
+  var time: String
+  var node: String
+  var user: String
+  /// The role that was set with SET ROLE.
+  var role: String?
+  package let event: Event
+  var action: String
+  package var database: String?
+  package var object: String?
+  package var statement: String?
+  /// The client's IP address.
+  package var address: String?
+
+  fileprivate static let textBytesMax = 8_192
+
+  /// `time` is in microseconds since 1970.
+  package init(_ event: Event, _ action: String, user: String, node: String, time: Int64) {
+    var text: [UInt8] = []
+    DateTime(microseconds: time).appendText(to: &text)
+    (self.time, self.node, self.event) = (String(utf8: text), node, event)
+    (self.user, self.action) = (user.truncated(toBytes: 256), action.truncated(toBytes: 1_024))
+  }
+
+  /// Returns the record that precedes this one if some records were discarded.
+  package func overflow(of count: Int) -> AuditRecord {
+    var record = AuditRecord(.overflow, "discarded \(count) records", user: "", node: node, time: 0)
+    record.time = time
+    return record
+  }
+
+  init(_ event: Event, _ action: String, by session: SessionState) {
+    self.init(event, action, user: session.loginUser, node: session.engine.audit.node, time: session.host.wallTime)
+    (role, database) = (session.user == session.loginUser ? nil : session.user, session.database.name)
+  }
+}
+
+/// A record in a node's local queue.
+package struct QueuedAuditRecord: Codable, Sendable {
+  /// Identifies the process that made the record. Its records have ascending numbers.
+  package var origin: UInt64
+  package var number: UInt64
+  package var record: AuditRecord
+
+  package init(_ record: AuditRecord, origin: UInt64, number: UInt64) {
+    (self.record, self.origin, self.number) = (record, origin, number)
+  }
+
+  /// Returns nil unless the bytes are a result of `line`.
+  package init?(line: [UInt8]) { try? self.init(json: line) }
+
+  /// JSON without a line break.
+  package var line: [UInt8] { json }
+}
+
+/// Takes the records that belong to no transaction, such as denials.
+package struct AuditSink: Sendable {
+  let node: String
+  /// Blocks until the record is durable on the node, or cannot be.
+  let add: @Sendable (AuditRecord) -> Void
+
+  package init(node: String = "", add: @escaping @Sendable (AuditRecord) -> Void = { _ in }) {
+    (self.node, self.add) = (node, add)
+  }
+}
+
+extension AuditRecord {
+  /// Returns the text of the first statement in `source`, without comments. Passwords are always replaced with `?`.
+  static func text(of source: ArraySlice<UInt8>, hidesConstants: Bool) -> String {
+    let constants = [
+      PG_QUERY__TOKEN__SCONST, PG_QUERY__TOKEN__USCONST, PG_QUERY__TOKEN__BCONST, PG_QUERY__TOKEN__XCONST,
+      PG_QUERY__TOKEN__ICONST, PG_QUERY__TOKEN__FCONST,
+    ]
+    let text = Array(source)
+    let statements = Tokens(text).list.split { $0.kind == PG_QUERY__TOKEN__ASCII_59 }
+    var (output, previous) = ([UInt8](), (range: 0..<0, kind: PG_QUERY__TOKEN__NUL))
+    for token in statements.first ?? [] where output.count < AuditRecord.textBytesMax {
+      if !output.isEmpty, previous.range.upperBound < token.range.lowerBound { output.append(" ") }
+      let isHidden = constants.contains(token.kind) && (hidesConstants || previous.kind == PG_QUERY__TOKEN__PASSWORD)
+      output += isHidden ? [UInt8(ascii: "?")] : text[token.range].prefix(AuditRecord.textBytesMax)
+      previous = token
+    }
+    return String(utf8: output).truncated(toBytes: AuditRecord.textBytesMax)
+  }
+}

@@ -1,0 +1,17 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLTypes
+
+/// The functions and system tables that every database has. Many of them describe sessions, so they are defined in a higher module.
+package protocol BuiltInCatalog: Sendable {
+  var functions: FunctionTable { get }
+  var systemTables: SystemTableSet { get }
+
+  /// Returns one vector for each of the columns at these positions. Throws 42501 for a restricted table.
+  func read(_ table: SystemTableDescriptor, positions: [Int], _ session: SessionState) throws -> (
+    vectors: [[Datum]], count: Int
+  )
+  /// Converts between the name and the OID of an object, as `TypeContext` describes.
+  func oid(named name: String, as type: SQLType, _ session: SessionState) throws -> OID
+  func name(of oid: OID, as type: SQLType, _ session: SessionState) throws -> String?
+}

@@ -1,0 +1,145 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Reads and changes the rows on both sides of one foreign key. The descriptors of both tables must be locked.
+///
+/// Values are in the order of the key's columns. The referencing table is searched by statements, which can use any of its indexes.
+package struct Reference {
+  private let key: ForeignKeyDescriptor
+  private let child: TableDescriptor
+  private let parent: TableDescriptor
+  /// The referenced index, and for each of its columns the position among the key's.
+  private let layout: TableLayout
+  private let order: [Int]
+  private let session: SessionState
+
+  private static let statementsMax = 256
+
+  package init(_ key: ForeignKeyDescriptor, of child: TableDescriptor, _ session: SessionState) throws {
+    guard let parent = session.transaction.catalog.table(key.parent),
+      let index = parent.allIndexes.first(where: { $0.oid == key.parentIndex }),
+      index.columns.map(\.id).sorted() == key.parentColumns.sorted()
+    else { throw SQLError.invalidCatalog }
+    (self.key, self.child, self.parent, self.session) = (key, child, parent, session)
+    (layout, order) = (
+      try session.transaction.layout(of: parent, index: index),
+      index.columns.compactMap { key.parentColumns.firstIndex(of: $0.id) }
+    )
+  }
+
+  private func parentKey(_ values: [Datum]) -> [UInt8]? { layout.uniqueKey(order.map { values[$0] }) }
+
+  /// Returns the values that the referenced table does not have now. With `locks`, the others cannot be removed any more.
+  package func missingParents(among list: [[Datum]], locks: Bool) throws -> [[Datum]] {
+    let (storage, keys) = (session.transaction.storage, list.map(parentKey))
+    let distinct = Set(keys.compactMap(\.self)).sorted { $0.compare($1) < 0 }
+    #if PLANTED_BUGS
+      let locks = locks && !PlantedBug.referenceNotLocked.isPlanted
+    #endif
+    if locks { _ = try storage.lock(distinct.map(layout.keyShareLock), SessionLock(.share)) }
+    let present = Set(zip(distinct, try storage.getLatest(distinct)).compactMap { $1 == nil ? nil : $0 })
+    return zip(list, keys).filter { !($1.map(present.contains) ?? false) }.map(\.0)
+  }
+
+  /// Applies the action for values that were removed from the referenced table, or checks that nothing refers to them.
+  func handleRemoval(_ event: ForeignKeyChecks.Event, locks: Bool) throws {
+    if locks {
+      _ = try session.transaction.storage.lock(
+        event.values.compactMap(parentKey).map(layout.keyShareLock), SessionLock(.update))
+    }
+    let columns = key.columns.map { Quoting.identifier(child.column($0).name) }
+    // An action needs privileges of the table's owner, not of the client.
+    func authorize(_ privileges: Privileges) throws {
+      let object = session.securable(.table(child))
+      try session.access.authorize(
+        [Requirement(object: object, privileges: privileges, role: child.owner)],
+        statement: "action of foreign key \(Quoting.identifier(key.name))")
+    }
+    func assign(_ value: (Int) -> String) throws {
+      try authorize(.update)
+      let assignments = columns.enumerated().map { "\($1) = \(value($0))" }.joined(separator: ", ")
+      _ = try run("UPDATE \(table) c SET \(assignments) FROM", event.values, replacements: event.replacements)
+    }
+    let action = event.kind == .deleted ? key.options.onDelete : key.options.onUpdate
+    switch action {
+    case .cascade where event.kind == .deleted:
+      try authorize(.delete)
+      _ = try run("DELETE FROM \(table) c USING", event.values)
+    case .cascade: try assign { "k.v\(columns.count + $0)" }
+    case .setNull: try assign { _ in "NULL" }
+    case .setDefault, .noAction, .restrict:
+      if action == .setDefault { try assign { _ in "DEFAULT" } }
+      for values in event.values.chunks(ofCount: Batch.sizeMax) {
+        // Except with RESTRICT, another row may have taken the place of the removed one.
+        let missing = action == .restrict ? values : try missingParents(among: values, locks: false)
+        if let used = try firstReferenced(among: missing) { throw try stillReferenced(used) }
+      }
+    }
+  }
+
+  /// Returns one of the values that a row of the referencing table has, or nil if there is none.
+  func firstReferenced(among list: [[Datum]]) throws -> [Datum]? {
+    guard !list.isEmpty else { return nil }
+    return try run("SELECT k.* FROM \(table) c,", list, suffix: " LIMIT 1")?.vectors.row(0)
+  }
+
+  private var table: String { session.cachedNames.displayName(.table(child), isQualified: true) }
+
+  /// Runs a statement that joins the referencing table `c` with the values `k`. It sees everything that has committed,
+  /// and has the rights of that table's owner.
+  private func run(_ start: String, _ list: [[Datum]], replacements: [[Datum]] = [], suffix: String = "") throws
+    -> Batch?
+  {
+    // Values from either side have the same representation, and fit the wider of the two types.
+    let own = zip(key.columns, key.parentColumns).map { (child.column($0).type, parent.column($1).type) }.map {
+      Cast.preservesValues(from: $0, to: $1) ? $1 : $0
+    }
+    let (types, rows) = replacements.isEmpty ? (own, list) : (own + own, zip(list, replacements).map(+))
+    let conditions = key.columns.enumerated().map { position, id in
+      let column = "c." + Quoting.identifier(child.column(id).name)
+      return "\(column) = k.v\(position)" + (position == 0 ? " AND \(column) = ANY($1)" : "")
+    }
+    let text =
+      "\(start) unnest(\(types.indices.map { "$\($0 + 1)" }.joined(separator: ", "))) k(\(types.indices.map { "v\($0)" }.joined(separator: ", "))) "
+      + "WHERE " + conditions.joined(separator: " AND ") + suffix
+    let (statement, transaction) = (try statement(text, types.map { try $0.arrayType() }), session.transaction)
+    return try transaction.storage.withNewSnapshots {
+      transaction.storage.beginStatement()
+      guard let syntax = statement.syntax else { preconditionFailure("the text is a statement") }
+      let parameters = types.enumerated().map { position, type in Datum.list(rows.map { $0[position] }, of: type) }
+      return try session.statements.run {
+        try session.access.acting(asOwnerOf: child) {
+          try Execution(statement.plan(syntax, session), parameters: parameters, session.statement).next(1)
+        }
+      }
+    }
+  }
+
+  private func statement(_ text: String, _ types: [SQLType]) throws -> PreparedStatement {
+    if let known = session.internalStatements[text], known.parameterTypes == types { return known }
+    if session.internalStatements.count == Self.statementsMax { session.internalStatements = [:] }
+    let statement = try PreparedStatement.parse(Array(text.utf8), session)[0]
+    (statement.parameterTypes, session.internalStatements[text]) = (types, statement)
+    return statement
+  }
+
+  package func orphaned(_ values: [Datum]) throws -> SQLError {
+    key.violation(
+      in: child,
+      "\(try child.describeKey(values, columns: key.columns, session.statement)) is not present in table \"\(parent.name)\".",
+      session)
+  }
+
+  private func stillReferenced(_ values: [Datum]) throws -> SQLError {
+    key.violation(
+      in: child,
+      "\(try parent.describeKey(values, columns: key.parentColumns, session.statement)) is still referenced from table \"\(child.name)\".",
+      message:
+        "update or delete on table \"\(parent.name)\" violates foreign key constraint \"\(key.name)\" on table \"\(child.name)\"",
+      session)
+  }
+}

@@ -1,0 +1,55 @@
+import FSEncoding
+import Synchronization
+
+/// What a client's session is doing, for other threads to read.
+package final class SessionActivity: Sendable {
+  /// Times are in microseconds since 1970.
+  package struct State {
+    package var database = ""
+    package var user = ""
+    package var application = ""
+    /// Nil while a statement runs.
+    package var status: BlockStatus? = .idle
+    /// The current statement, or else the last one.
+    package var statement: StatementSummary?
+    package var statementStart: Int64?
+    package var transactionStart: Int64?
+    package var changedAt: Int64
+  }
+
+  let processID: Int32
+  private let startedAt: Int64
+  package let state: Mutex<State>
+
+  package init(processID: Int32, startedAt: Int64) {
+    (self.processID, self.startedAt) = (processID, startedAt)
+    state = Mutex(State(changedAt: startedAt))
+  }
+
+  var isActive: Bool { state.withLock { $0.status == nil } }
+
+  /// The row of `pg_stat_activity`, as a JSON object.
+  var row: [UInt8] {
+    let state = self.state.withLock { $0 }
+    let name =
+      switch state.status {
+      case nil: "active"
+      case .idle: "idle"
+      case .inBlock: "idle in transaction"
+      case .failed: "idle in transaction (aborted)"
+      }
+    var json = JSONObjectWriter()
+    json.add("pid", integer: processID)
+    json.add("datname", state.database)
+    json.add("usename", state.user)
+    json.add("application_name", state.application)
+    json.add("backend_start", integer: startedAt)
+    json.add("xact_start", integer: state.transactionStart)
+    json.add("query_start", integer: state.statementStart)
+    json.add("state_change", integer: state.changedAt)
+    json.add("state", name)
+    json.add("query_id", integer: state.statement?.fingerprint)
+    json.add("query", state.statement?.text ?? "")
+    return json.finish()
+  }
+}

@@ -1,0 +1,122 @@
+import FSEncoding
+import FSPrimitives
+import FSSQLTypes
+import Synchronization
+
+/// A statement for the node's log. It has no constants.
+package struct SlowStatement: Sendable {
+  package let query: String
+  package let database: String
+  package let user: String
+  package let processID: Int32
+  package let duration: Nanoseconds
+  package let rows: Int
+  package let sqlState: String?
+}
+
+/// One node's statement statistics, slow statements and sessions (Docs/Decisions/0061).
+///
+/// Sessions write to it, and the node's thread reads it for diagnostic requests. Rows are JSON objects whose members are named
+/// after the columns of the system tables. Times are in microseconds since 1970.
+package final class StatementMonitor: Sendable {
+  /// Called on a session's thread after each statement.
+  package typealias Observer = @Sendable (_ duration: Nanoseconds, _ hasFailed: Bool) -> Void
+
+  private struct SlowLog {
+    /// Oldest first.
+    var records: [StatementRecord] = []
+    /// The number of statements since the last `takeUnlogged`.
+    var unlogged = 0
+  }
+
+  private struct Registry {
+    /// By order of registration. Iterated only if followed by a sort.
+    var sessions: [UInt64: SessionActivity] = [:]
+    var lastNumber: UInt64 = 0
+  }
+
+  package let normalizer = StatementNormalizer()
+  private let statistics = Mutex(StatementStatistics())
+  private let slowLog = Mutex(SlowLog())
+  private let registry = Mutex(Registry())
+  private let slowNanoseconds = Atomic(UInt64.max)
+  private let observer: Observer?
+
+  static let slowStatementsMax = 500
+
+  package init(observer: Observer?) { self.observer = observer }
+
+  /// Makes every statement that takes at least this long a slow statement. Nil leaves the decision to each session.
+  package func setSlowThreshold(_ threshold: Nanoseconds?) {
+    slowNanoseconds.store(threshold?.rawValue ?? .max, ordering: .relaxed)
+  }
+
+  // MARK: - Called by sessions
+
+  /// A session's threshold can only add statements to the slow log.
+  package func add(_ record: StatementRecord, slowThreshold: Nanoseconds?) {
+    statistics.withLock { $0.add(record) }
+    observer?(record.duration, record.sqlState != nil)
+    let threshold = min(slowNanoseconds.load(ordering: .relaxed), slowThreshold?.rawValue ?? .max)
+    guard record.duration.rawValue >= threshold else { return }
+    slowLog.withLock { log in
+      // Removing several at once keeps the cost per statement low.
+      if log.records.count >= Self.slowStatementsMax { log.records.removeFirst(Self.slowStatementsMax / 10) }
+      log.records.append(record)
+      log.unlogged += 1
+    }
+  }
+
+  /// Returns the number for `unregister`.
+  package func register(_ session: SessionActivity) -> UInt64 {
+    registry.withLock { registry in
+      registry.lastNumber += 1
+      registry.sessions[registry.lastNumber] = session
+      return registry.lastNumber
+    }
+  }
+
+  package func unregister(_ number: UInt64) { registry.withLock { $0.sessions[number] = nil } }
+
+  // MARK: - Called by the node's thread
+
+  /// The rows are rendered from a copy, so sessions do not wait.
+  package var statisticsRows: [[UInt8]] { statistics.withLock { $0 }.rows }
+
+  package func resetStatistics() { statistics.withLock { $0 = StatementStatistics() } }
+
+  package var slowStatementRows: [[UInt8]] {
+    slowLog.withLock { $0.records }.map { record in
+      var json = JSONObjectWriter()
+      json.add(record.summary, database: record.database, user: record.user)
+      json.add("started_at", integer: record.startedAt)
+      json.add("duration_ms", milliseconds: record.duration)
+      json.add("pid", integer: record.processID)
+      json.add("sqlstate", record.sqlState ?? SQLState.successfulCompletion.code)
+      json.add(record.counters)
+      return json.finish()
+    }
+  }
+
+  /// Returns the slowest `limit` statements that finished since the last call, and the number of the others.
+  package func takeUnlogged(limit: Int) -> (statements: [SlowStatement], omitted: Int) {
+    let (records, count) = slowLog.withLock { log in
+      defer { log.unlogged = 0 }
+      return (Array(log.records.suffix(log.unlogged)), log.unlogged)
+    }
+    let statements = records.sorted { $0.duration > $1.duration }.prefix(limit).map {
+      SlowStatement(
+        query: $0.summary.text, database: $0.database, user: $0.user, processID: $0.processID, duration: $0.duration,
+        rows: $0.counters.rows, sqlState: $0.sqlState)
+    }
+    return (statements, count - statements.count)
+  }
+
+  package var sessionRows: [[UInt8]] { sessions.map(\.row) }
+
+  package func isRunningStatement(processID: Int32) -> Bool {
+    sessions.contains { $0.processID == processID && $0.isActive }
+  }
+
+  private var sessions: [SessionActivity] { registry.withLock { $0.sessions }.sorted { $0.key < $1.key }.map(\.value) }
+}

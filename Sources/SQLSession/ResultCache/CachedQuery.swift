@@ -1,0 +1,81 @@
+import FSAPI
+import FSPrimitives
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLTypes
+import FSSchema
+
+/// One execution of a query that can use the result cache. It finds a valid entry, or collects the rows for a new one.
+package final class CachedQuery: ResultCollector {
+  private let key: ResultCache.Key
+  private let session: SessionState
+  private let cache: ResultCache
+  private let storage: StorageTransaction
+  private let footprint = ReadFootprint()
+  /// Nil once the result is too large, or has been added to the cache.
+  private var rows: Batch? = Batch(nulls: 0, in: [])
+  private var byteCount: Int
+
+  /// Keys are compared under the cache's lock, so they must be small.
+  private static let keyBytesMax = 32 << 10
+
+  /// Returns nil if the statement must not use the cache. A serializable transaction has to make its reads in order to validate
+  /// them.
+  package init?(_ statement: PreparedStatement, _ plan: StatementPlan, parameters: [Datum], _ session: SessionState) {
+    let (transaction, settings) = (session.transaction, session.settings.current)
+    guard plan.isCacheable, settings.usesResultCache, !transaction.storage.hasWritten,
+      transaction.droppedNative.isEmpty,
+      transaction.storage.isolation != .serializable,
+      case let size = parameters.reduce(512 + statement.text.count, { $0 + $1.byteCount }), size <= Self.keyBytesMax
+    else { return nil }
+    let catalog = transaction.catalog
+    let values = OuterValues(values: parameters)
+    key = ResultCache.Key(
+      digest: statement.text.withBytes {
+        stableHash($0, seed: UInt64(truncatingIfNeeded: values.hashValue &+ statement.position))
+      },
+      text: statement.text, position: statement.position, parameterTypes: statement.parameterTypes,
+      parameters: values, database: transaction.database, catalogVersion: catalog.stored.version,
+      directoryGeneration: catalog.directory?.generation ?? 0,
+      settings: ([session.user, session.loginUser, settings.timeZone.name, String(settings.extraFloatDigits)]
+        + [settings.dateTimeStyle.dates.name, settings.dateTimeStyle.intervals.rawValue] + settings.searchPath).map {
+          Name($0)
+        })
+    (self.session, cache, storage, byteCount) = (session, session.engine.resultCache, transaction.storage, size)
+  }
+
+  /// Returns the result if the cache has it for the statement's snapshot. Otherwise the query must be executed next.
+  package func find() throws -> Operator? {
+    if let entry = cache.entry(for: key),
+      case .unchanged(true) = try storage.execute([.checkUnchanged(entry.ranges, since: entry.snapshot)])[0]
+    {
+      cache.count(isHit: true)
+      // The rows outlive their entry if the client fetches them slowly.
+      let memory = MemoryReservation(session.memory)
+      try memory.add(entry.byteCount)
+      return Operator(session.statement, all: { _ in withExtendedLifetime(memory) { entry.rows } })
+    }
+    cache.count(isHit: false)
+    storage.footprint = footprint
+    return nil
+  }
+
+  /// Takes the next rows of the result, or nil at its end.
+  package func collect(_ batch: Batch?) {
+    guard rows != nil else { return }
+    guard let batch else { return finish() }
+    byteCount += batch.byteCount
+    // Several columns of a result can have the same id.
+    let numbered = Batch(columns: Array(batch.vectors.indices), vectors: batch.vectors, count: batch.count)
+    if byteCount <= cache.entryBytesMax { rows?.append(numbered) } else { rows = nil }
+  }
+
+  private func finish() {
+    // If another statement has begun in the meantime, the footprint lacks the later reads.
+    guard let rows = rows.take(), storage.footprint === footprint, footprint.isComplete,
+      let snapshot = footprint.snapshot
+    else { return }
+    let size = footprint.ranges.reduce(byteCount) { $0 + 96 + $1.lower.count + $1.upper.count }
+    cache.add(ResultCache.Entry(rows: rows, snapshot: snapshot, ranges: footprint.ranges, byteCount: size), for: key)
+  }
+}

@@ -1,0 +1,31 @@
+import FSAPI
+import FSPrimitives
+
+/// What a session needs from its surroundings. All methods are called on the session's thread, and may block it.
+package protocol SessionHost: AnyObject {
+  /// Sends a request to the node and waits for the reply. An interruption cancels a read or a lock wait.
+  func execute(_ request: SessionRequest) -> SessionReply
+  /// Rolls back a transaction without waiting.
+  func rollBack(_ slot: SessionRequest.Slot)
+  /// Returns early if the session is interrupted.
+  func sleep(_ duration: Nanoseconds)
+  func random() -> UInt64
+  /// Asks for `StorageSweeper` to run soon.
+  func requestSweep()
+
+  var now: Instant { get }
+  /// Microseconds since 1970.
+  var wallTime: Int64 { get }
+  var interruption: Interruption? { get }
+  /// Forgets a cancel request. Termination is permanent.
+  func clearCancellation()
+  /// Nil if tracing is off.
+  var tracer: (any StatementTracer)? { get }
+}
+
+package enum Interruption: Sendable {
+  /// The client has cancelled the current statement.
+  case cancelled
+  /// The connection is lost, or the node is stopping.
+  case terminated
+}

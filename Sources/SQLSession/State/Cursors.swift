@@ -1,0 +1,233 @@
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLSyntax
+import FSSQLTypes
+
+/// The cursors that a session has declared.
+package final class Cursors {
+  /// Savepoints are numbered in the order of their creation. Cursors and portals note the latest number, so that a rollback can
+  /// tell which of them are younger than its savepoint.
+  package typealias SavepointNumber = Int
+
+  private(set) var latestSavepoint: SavepointNumber = 0
+  /// Iterated only in sorted order, or where the order does not matter.
+  private var cursors: [String: Cursor] = [:]
+
+  private static let countMax = 10_000
+
+  package subscript(name: String) -> Cursor? { cursors[name] }
+
+  package func cursor(named name: String) throws -> Cursor {
+    guard let cursor = cursors[name] else { throw SQLError(.invalidCursorName, "cursor \"\(name)\" does not exist") }
+    return cursor
+  }
+
+  package func checkIsFree(_ name: String) throws {
+    guard cursors[name] == nil else { throw SQLError(.duplicateCursor, "cursor \"\(name)\" already exists") }
+    guard cursors.count < Self.countMax else {
+      throw SQLError(.programLimitExceeded, "a session can have \(Self.countMax) cursors")
+    }
+  }
+
+  package func add(_ cursor: Cursor, as name: String) { cursors[name] = cursor }
+
+  /// Nil closes all cursors.
+  package func close(_ name: String?) throws {
+    guard let name else { return cursors = [:] }
+    (_, cursors[name]) = (try cursor(named: name), nil)
+  }
+
+  /// Computes the remaining rows of all cursors, so that they do not depend on what the transaction does next.
+  package func materialize() throws {
+    guard !cursors.isEmpty else { return }
+    for (_, cursor) in cursors.sorted(by: { $0.key < $1.key }) { try cursor.materialize() }
+  }
+
+  func savepointAdded() -> SavepointNumber {
+    latestSavepoint += 1
+    return latestSavepoint
+  }
+
+  /// Closes the cursors that were declared after a savepoint. The others keep their positions.
+  func rollBack(to savepoint: SavepointNumber) {
+    cursors = cursors.filter { $0.value.savepoint < savepoint }
+    for cursor in cursors.values { cursor.changedRows?.rollBack(to: savepoint) }
+  }
+
+  /// Notes the transaction's writes for the cursors that lock rows. Throws 53200.
+  func noteWrites(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws {
+    guard !cursors.isEmpty else { return }
+    for cursor in cursors.values { try cursor.changedRows?.add(changes.map(\.key), after: latestSavepoint) }
+  }
+
+  /// Closes the cursors that an error may have left between two rows.
+  package func closeUnfinished() { cursors = cursors.filter(\.value.isMaterialized) }
+
+  func transactionEnded(hasCommitted: Bool) {
+    guard !cursors.isEmpty else { return }
+    cursors = cursors.filter { $0.value.isHeld && (hasCommitted || $0.value.hasCommitted) }
+    for cursor in cursors.values { cursor.hasCommitted = true }
+  }
+}
+
+/// The rows that a transaction has changed since it declared a cursor with FOR UPDATE or FOR SHARE. The cursor skips them,
+/// because the versions in its snapshot can no longer be locked.
+private final class ChangedRows {
+  /// For each key, the latest savepoint at its first change. Iterated only where the order does not matter.
+  private var savepoints: [[UInt8]: Cursors.SavepointNumber] = [:]
+  private let memory: MemoryReservation
+
+  init(_ session: SessionState) { memory = MemoryReservation(session.memory) }
+
+  func add(_ keys: [[UInt8]], after savepoint: Cursors.SavepointNumber) throws {
+    for key in keys where savepoints[key] == nil {
+      try memory.add(key.count + 64)
+      savepoints[key] = savepoint
+    }
+  }
+
+  func rollBack(to savepoint: Cursors.SavepointNumber) { savepoints = savepoints.filter { $0.value < savepoint } }
+
+  /// Returns the unchanged rows of a batch, which has `width` columns of the result followed by columns of keys.
+  func removing(from batch: Batch, width: Int) -> Batch {
+    let keys = batch.vectors[width...]
+    let kept = (0..<batch.count).filter { row in keys.allSatisfy { savepoints[$0[row].bytes] == nil } }
+    return Batch(columns: Array(batch.columns[..<width]), vectors: Array(batch.vectors[..<width]), count: batch.count)
+      .selecting(kept)
+  }
+}
+
+/// A query whose rows are computed as they are fetched.
+///
+/// A cursor that may move backward keeps the rows that it has passed. When it first does so, it computes and keeps all the others
+/// too. Most cursors that were declared without SCROLL only stream a large result, so these keep only a limited history.
+package final class Cursor {
+  package let columns: [ResultColumn]
+  package let isBinary: Bool
+  fileprivate let isHeld: Bool
+  fileprivate let savepoint: Cursors.SavepointNumber
+  fileprivate let changedRows: ChangedRows?
+  fileprivate var hasCommitted = false
+  private let account: MemoryAccount
+  private let scrolling: Syntax.CursorCommand.Scrolling
+  private var result: StatementResult
+  /// All rows that have been computed, or nil if they are not kept.
+  private var history: Batch?
+  private let memory: MemoryReservation
+  /// The number of the current row, from 1. It is 0 before the first row, and one more than their count after the last.
+  private var position = 0
+  /// Whether the last row has been computed.
+  private var isExhausted = false
+  private var hasFailed = false
+
+  private static let unrequestedHistoryBytesMax = 1 << 20
+
+  package init(
+    _ result: StatementResult, _ scrolling: Syntax.CursorCommand.Scrolling, isHeld: Bool, isBinary: Bool,
+    _ session: SessionState
+  ) throws {
+    self.result = result
+    self.scrolling = scrolling
+    self.isHeld = isHeld
+    self.isBinary = isBinary
+    columns = result.columns ?? []
+    savepoint = session.cursors.latestSavepoint
+    changedRows = result.execution?.statement.plan.lockedKeyColumns.isEmpty == false ? ChangedRows(session) : nil
+    history = scrolling == .forbidden ? nil : Batch(nulls: 0, in: [])
+    memory = MemoryReservation(session.memory)
+    account = session.memory
+    try self.result.chargeRetention(session)
+    if isHeld { try result.execution?.materialize() }
+  }
+
+  fileprivate var isMaterialized: Bool { result.execution?.isFinished ?? true }
+  fileprivate func materialize() throws { try result.execution?.materialize(defersErrors: true) }
+
+  /// Moves the cursor, and returns the source of the rows that FETCH returns.
+  ///
+  /// Throws 55000 if the cursor has failed or must not move backward, and 0A000 if it no longer has its history.
+  package func move(_ movement: Syntax.CursorCommand.Movement) throws -> (_ wanted: Int) throws -> Batch? {
+    guard !hasFailed else {
+      throw SQLError(.objectNotInPrerequisiteState, "the cursor cannot be used after an error", hint: "Close it.")
+    }
+    guard !isExhausted || history == nil else { return try scroll(movement) }
+    var skipped = 0
+    var left = 1
+    switch movement {
+    case .forward(let count): left = count
+    case .relative(let count) where count > 0: skipped = count - 1
+    case .absolute(let number) where number > position: skipped = number - position - 1
+    case .relative(0) where position == 0, .absolute(0) where position == 0: left = 0
+    default: return try scroll(movement)
+    }
+    while let batch = try advance(by: skipped) { skipped -= batch.count }
+    return { [self] wanted in
+      let batch = try advance(by: min(wanted, left))
+      left -= batch?.count ?? 0
+      return batch
+    }
+  }
+
+  /// Returns up to `wanted` new rows, and makes the last one current.
+  private func advance(by wanted: Int) throws -> Batch? {
+    guard wanted > 0, !isExhausted else { return nil }
+    let batch = try compute(min(wanted, Batch.sizeMax))
+    position += batch?.count ?? 1
+    if scrolling == .unspecified, memory.bytes > Self.unrequestedHistoryBytesMax {
+      history = nil
+      memory.releaseAll()
+    }
+    return batch
+  }
+
+  /// Returns between 1 and `wanted` new rows, or nil at the end, and adds them to the history.
+  private func compute(_ wanted: Int) throws -> Batch? {
+    do {
+      while let computed = try result.next(wanted) {
+        let batch = changedRows?.removing(from: computed, width: columns.count) ?? computed
+        guard batch.count > 0 else { continue }
+        if history != nil { try memory.add(batch.byteCount) }
+        history?.append(batch)
+        return batch
+      }
+    } catch {
+      hasFailed = true
+      throw error
+    }
+    isExhausted = true
+    return nil
+  }
+
+  private func scroll(_ movement: Syntax.CursorCommand.Movement) throws -> (_ wanted: Int) throws -> Batch? {
+    while history != nil, !isExhausted { _ = try compute(Batch.sizeMax) }
+    guard let rows = history else {
+      let hint = "Declare it with SCROLL option to enable backward scan."
+      throw scrolling == .forbidden
+        ? SQLError(.objectNotInPrerequisiteState, "cursor can only scan forward", hint: hint)
+        : SQLError.unsupported("moving backward in a large cursor that was declared without SCROLL", hint: hint)
+    }
+    var rest = scroll(movement, count: rows.count)[...]
+    let positionsMemory = try MemoryReservation(account, bytes: rest.count * MemoryLayout<Int>.stride)
+    return { wanted in
+      defer { withExtendedLifetime(positionsMemory) {} }
+      defer { rest = rest.dropFirst(wanted) }
+      return rest.isEmpty ? nil : rows.selecting(rest.prefix(wanted))
+    }
+  }
+
+  /// Returns the positions of the rows that are fetched.
+  private func scroll(_ movement: Syntax.CursorCommand.Movement, count: Int) -> [Int] {
+    func clamped(_ distance: Int) -> Int { max(-count - 1, min(distance, count + 1)) }
+    var numbers: [Int] = []
+    switch movement {
+    case .forward(let distance):
+      numbers = Array(stride(from: position + 1, through: position + clamped(distance), by: 1))
+    case .backward(let distance):
+      numbers = Array(stride(from: position - 1, through: position - clamped(distance), by: -1))
+    case .absolute(let number): numbers = [number < 0 ? count + 1 + clamped(number) : number]
+    case .relative(let distance): numbers = [position + clamped(distance)]
+    }
+    position = max(0, min(numbers.last ?? position, count + 1))
+    return numbers.filter { $0 >= 1 && $0 <= count }.map { $0 - 1 }
+  }
+}

@@ -1,0 +1,83 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLTypes
+import Synchronization
+
+/// The state that the sessions of one lane share.
+package final class SQLEngine: Sendable {
+  private struct State {
+    var directory = TableDirectory(generation: 0, tables: [], isStandby: false)
+    /// The most recently loaded catalog of each database. Never iterated.
+    var catalogs: [DatabaseDescriptor: StoredCatalog] = [:]
+    var lastRowID: Int64 = 0
+  }
+
+  /// The value of `server_version`. Drivers decide by its number which syntax they send.
+  package let serverVersion: String
+  let builtIns: any BuiltInCatalog
+  package let memory: MemoryPool
+  /// Where statements keep the rows that do not fit in memory, and how much of them. If nil, such statements fail.
+  let spillDirectory: String?
+  let spillSpace: MemoryPool
+  let resultCache: ResultCache
+  package let staleStatistics: StaleStatistics
+  let policies = PolicyCache()
+  let audit: AuditSink
+  package let monitor: StatementMonitor
+  /// Distinguishes the row ids of different nodes.
+  private let nonce: Int64
+  private let state = Mutex(State())
+
+  static let postgresVersion = (text: "15.0", number: 150_000)
+
+  /// The nonce must be random. Without `autoAnalyze`, only ANALYZE refreshes statistics.
+  package init(
+    version: String, builtIns: any BuiltInCatalog, budget: StatementBudget, resultCacheBytes: Int, nonce: UInt32,
+    spillDirectory: String? = nil,
+    audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil),
+    autoAnalyze: Bool = true
+  ) {
+    self.builtIns = builtIns
+    staleStatistics = StaleStatistics(isEnabled: autoAnalyze)
+    (self.audit, self.monitor) = (audit, monitor)
+    (self.spillDirectory, spillSpace) = (spillDirectory, budget.spillSpace)
+    (serverVersion, self.nonce) = ("\(Self.postgresVersion.text) (FileStore \(version))", Int64(nonce))
+    (memory, resultCache) = (budget.memory, ResultCache(capacity: resultCacheBytes))
+  }
+
+  /// The memory that statements hold now, in bytes.
+  package var reservedBytes: Int { memory.reservedBytes }
+
+  package var resultCacheStatistics: ResultCacheStatistics { resultCache.statistics }
+
+  /// The most recent access policy that a session has read.
+  package var policy: AccessPolicy { policies.latest }
+
+  package var directory: TableDirectory { state.withLock { $0.directory } }
+
+  func note(_ directory: TableDirectory) {
+    state.withLock { if directory.generation > $0.directory.generation { $0.directory = directory } }
+  }
+
+  package func catalog(of database: DatabaseDescriptor) -> StoredCatalog {
+    state.withLock { $0.catalogs[database] } ?? .empty
+  }
+
+  /// Returns the cached catalog instead if it has the same version, so that sessions keep their plans.
+  func publish(_ catalog: StoredCatalog, of database: DatabaseDescriptor) -> StoredCatalog {
+    state.withLock { state in
+      if let cached = state.catalogs[database], cached.version == catalog.version { return cached }
+      state.catalogs[database] = catalog
+      return catalog
+    }
+  }
+
+  /// Returns a key for a table without a primary key. It starts with the time, so rows are scanned in about the order of their
+  /// insertion. Uniqueness does not depend on the clock: an insert never replaces a row.
+  func nextRowID(at time: Int64) -> (time: Int64, node: Int64) {
+    state.withLock { state in
+      state.lastRowID = max(state.lastRowID + 1, time)
+      return (state.lastRowID, nonce)
+    }
+  }
+}

@@ -1,0 +1,441 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// A transaction as SQL sees it: the node's transaction, its version of the catalog, and its savepoints.
+package final class SQLTransaction {
+  private struct Savepoint {
+    let name: String
+    let settings: (current: Settings, committed: Settings)
+    let isReadOnly: Bool
+    let droppedNative: [String]
+    let convertedNative: [Table]
+    let foreignKeys: ForeignKeyChecks.State
+    let policyChange: PolicyChange
+    let number: Cursors.SavepointNumber
+    /// Pays for the copies above, which stop sharing storage with the originals when those change.
+    let memory: MemoryReservation
+  }
+
+  private unowned let session: SessionState
+  package let database: DatabaseDescriptor
+  package private(set) var storage: StorageTransaction
+  /// In microseconds since 2000.
+  package let startTime: Int64
+  private(set) var isReadOnly: Bool
+  /// The choice of DEFERRABLE or NOT DEFERRABLE, if one was made.
+  private var deferral: Bool?
+  /// The number of statements that have run with a snapshot.
+  private var statementCount = 0
+  private let initialSettings: Settings
+  private let initialSettingsVersion: Int
+  private var savepoints: [Savepoint] = []
+
+  private var stored: StoredCatalog
+  /// Whether `stored` has been checked against the snapshot, or will be by the next request.
+  private var isCatalogChecked = false
+  /// Whether any statement has checked the catalog's version.
+  private var hasCheckedVersion = false
+  /// The descriptors that are locked, and those that the next request locks, each with its stored row. Never iterated.
+  private var lockedTables: [OID: [UInt8]?] = [:]
+  private var pendingLocks: [(table: OID, row: [UInt8]?)] = []
+  package private(set) lazy var foreignKeys = ForeignKeyChecks(session)
+  /// The number of rows that were written in each table. Iterated only where the order does not matter.
+  package var changedRows: [OID: Int] = [:]
+
+  /// Whether the transaction has written to the catalog, and whether `stored` lacks such writes.
+  private(set) var changesCatalog = false
+  private var needsReload = false
+  /// Whether the catalog is read even if the database has been dropped, as change feeds require.
+  var readsDroppedDatabase = false
+  /// The native tables that are dropped after the commit.
+  package var droppedNative: [String] = []
+  var policyChange = PolicyChange()
+  /// Includes records that were rolled back to a savepoint.
+  var auditRecordCount: UInt64 = 0
+  /// The native tables that the commit replaces.
+  package var convertedNative: [Table] = []
+  /// The OIDs that have been reserved for new objects, and the database's token.
+  package var reserved: (oids: Range<OID>, token: String) = (0..<0, "")
+
+  /// How often a statement is planned again because other sessions keep changing the schema.
+  package static let plansMax = 100
+
+  /// `outer` is a transaction of the row API, of which this one becomes a part.
+  package init(
+    _ session: SessionState, database: DatabaseDescriptor, isolation: Isolation? = nil,
+    within outer: TransactionID? = nil
+  ) {
+    (self.session, self.database) = (session, database)
+    (initialSettings, initialSettingsVersion) = (session.settings.committed, session.settingsVersion)
+    storage = StorageTransaction(
+      .main, isolation: isolation ?? session.settings.current.isolation, within: outer, session)
+    startTime = session.timer.startTime
+    isReadOnly = session.settings.current.isReadOnly
+    stored = session.engine.catalog(of: database)
+    // The mode that the statement had in an earlier transaction does not apply to this one.
+    session.statement.readMode = .snapshot
+  }
+
+  /// Sets `transaction_isolation`, `transaction_read_only` or `transaction_deferrable`.
+  func configure(_ name: String, _ value: String) throws {
+    let invalid = SQLError.invalidParameter("invalid value for parameter \"\(name)\": \"\(value)\"")
+    let isEarly = statementCount == 0 && savepoints.isEmpty
+    guard name != "transaction_isolation" else {
+      guard let level = Isolation(sql: value) else { throw invalid }
+      guard isEarly || level == storage.isolation else {
+        throw SQLError(.activeTransaction, "SET TRANSACTION ISOLATION LEVEL must be called before any query")
+      }
+      guard level != storage.isolation else { return }
+      // Preparing a statement may have begun a transaction, which has only read the catalog.
+      storage.rollBack()
+      (storage, isCatalogChecked) = (StorageTransaction(.main, isolation: level, session), false)
+      return
+    }
+    guard let isOn = TextFormat.boolean(value) else { throw invalid }
+    guard name == "transaction_read_only" else {
+      guard isEarly else {
+        throw SQLError(.activeTransaction, "SET TRANSACTION [NOT] DEFERRABLE must be called before any query")
+      }
+      deferral = isOn
+      return
+    }
+    guard isEarly || isOn || !isReadOnly else {
+      throw SQLError(.activeTransaction, "transaction read-write mode must be set before any query")
+    }
+    isReadOnly = isOn
+  }
+
+  /// The value of `transaction_deferrable`. A read-only transaction never fails with a conflict, so it never has to wait.
+  func isDeferrable() throws -> Bool {
+    try deferral ?? (initialSettings.get("default_transaction_deferrable").value == "on")
+  }
+
+  /// Whether rolling back and starting again would lose nothing.
+  package var isUnused: Bool { statementCount == 0 && session.settingsVersion == initialSettingsVersion }
+
+  // MARK: - The catalog
+
+  package var catalog: CatalogSnapshot {
+    CatalogSnapshot(
+      stored: stored, directory: database == .standard ? session.engine.directory : nil,
+      hidden: convertedNative.isEmpty ? droppedNative : droppedNative + convertedNative.map(\.name),
+      context: session)
+  }
+
+  /// Returns nil if no object has ever been created in the default database.
+  private func existingCatalogTable() throws -> CatalogTable? {
+    let table = CatalogTable(database, in: session.engine.directory)
+    guard table != nil || database == .standard else { throw SQLError.dropped(database) }
+    return table
+  }
+
+  package func catalogTable() throws -> CatalogTable {
+    guard let table = try existingCatalogTable() else {
+      throw SQLError(.serializationFailure, "the SQL catalog was dropped concurrently")
+    }
+    return table
+  }
+
+  /// Starts a statement. At read committed, it gets a new snapshot.
+  package func beginStatement(isCounted: Bool) throws {
+    if isCounted { statementCount += 1 }
+    try renewSnapshot()
+    // At the other levels, even a statement that reads nothing fixes the snapshot.
+    if storage.isolation != .readCommitted, storage.beginTimestamp == nil { try storage.execute([]) }
+  }
+
+  /// Like `beginStatement`, for a further step of the same statement.
+  package func renewSnapshot() throws {
+    notePendingLocks()
+    if storage.isolation == .readCommitted || storage.hasPreconditions { isCatalogChecked = false }
+    session.statement.readMode = .snapshot
+    storage.beginStatement()
+    if needsReload {
+      try loadCatalog()
+    } else if !isCatalogChecked, !changesCatalog {
+      stored = session.engine.catalog(of: database)
+    }
+  }
+
+  /// Arranges for the next request to check the catalog with which a plan was made, and to lock the tables that it changes.
+  package func prepare(for plan: StatementPlan) throws {
+    for (_, command) in plan.lockedTables { try session.checkWritable(command) }
+    guard plan.usesCatalog else { return }
+    let readsLatest = !plan.needsSnapshot && storage.isolation == .readCommitted
+    let readsAlone = readsLatest && plan.lockedTables.isEmpty && storage.beginTimestamp == nil && !isCatalogChecked
+    session.statement.readMode = readsAlone ? .withoutTransaction : readsLatest ? .latest : .snapshot
+    guard !readsAlone, let table = try existingCatalogTable() else { return }
+    let written = plan.lockedTables.filter { $0.table.native == nil }.map(\.table.oid)
+    // The lock on a descriptor shows that it is current, so a plan that uses nothing else needs no check of the version.
+    if readsLatest, hasCheckedVersion, plan.namedObjects.allSatisfy({ written.contains($0) || isLocked($0) }) {
+      isCatalogChecked = true
+    }
+    expectCatalog(in: table)
+    for oid in written { expectDescriptor(oid, in: table, .share) }
+  }
+
+  private func isLocked(_ oid: OID) -> Bool { lockedTables[oid] == .some(stored.row(of: oid)) }
+
+  private func expectDescriptor(_ oid: OID, in table: CatalogTable, _ mode: LockMode) {
+    guard mode == .update || !isLocked(oid) && !pendingLocks.contains(where: { $0.table == oid }) else { return }
+    #if PLANTED_BUGS
+      if PlantedBug.descriptorNotLocked.isPlanted { return }
+    #endif
+    storage.expect(table.key(.object(oid)), row: stored.row(of: oid), .locked(mode))
+    pendingLocks.append((oid, stored.row(of: oid)))
+  }
+
+  private func notePendingLocks() {
+    if !storage.hasPreconditions { for (table, row) in pendingLocks { lockedTables[table] = .some(row) } }
+    pendingLocks = []
+  }
+
+  private func expectCatalog(in table: CatalogTable) {
+    if !isCatalogChecked {
+      storage.expect(table.key(.version), row: stored.version, session.statement.readsLatest ? .latest : .snapshot)
+    }
+    (isCatalogChecked, hasCheckedVersion) = (true, true)
+  }
+
+  /// Makes the checks that `prepare` has arranged, unless a request already has. Throws `StaleCatalog`.
+  package func checkPreconditions() throws { if storage.hasPreconditions { try storage.execute([]) } }
+
+  /// Throws `StaleCatalog` unless the plan's catalog is current, also if the statement will not read its row.
+  package func confirmPlan() throws {
+    if session.statement.readMode == .withoutTransaction {
+      _ = try get([], .withoutTransaction)
+    } else {
+      try checkPreconditions()
+    }
+  }
+
+  /// Makes `catalog` the one at the snapshot. Throws `StaleCatalog` if a plan depends on an older one.
+  package func confirmCatalog() throws {
+    guard !isCatalogChecked, session.statement.readMode != .withoutTransaction, let table = try existingCatalogTable()
+    else {
+      return try checkPreconditions()
+    }
+    expectCatalog(in: table)
+    do { try checkPreconditions() } catch is StaleCatalog { try reloadCatalog() }
+  }
+
+  /// Loads the catalog after `StaleCatalog`. At read committed, the statement starts again with a new snapshot.
+  package func reloadCatalog() throws {
+    needsReload = true
+    try renewSnapshot()
+  }
+
+  private func loadCatalog() throws {
+    let loaded =
+      try existingCatalogTable().map { try storage.loadCatalog($0, reusing: stored) } ?? .empty
+    let isSealed = loaded.version == DatabaseOccupancy.sealedVersion
+    guard !isSealed || readsDroppedDatabase else { throw SQLError.dropped(database) }
+    // Other sessions would take a sealed catalog in the cache for a current one.
+    (stored, isCatalogChecked, needsReload) = (
+      changesCatalog || isSealed ? loaded : session.engine.publish(loaded, of: database), true, false
+    )
+  }
+
+  /// Locks the descriptors of some tables, which are then current in `catalog`. A table may turn out to have been dropped.
+  package func lockDescriptors(_ tables: [OID], _ mode: LockMode = .share) throws {
+    for _ in 0..<Self.plansMax {
+      notePendingLocks()
+      for oid in tables { expectDescriptor(oid, in: try catalogTable(), mode) }
+      do { return try checkPreconditions() } catch is StaleCatalog { try reloadCatalog() }
+    }
+    throw StaleCatalog()
+  }
+
+  /// Writes rows of the catalog that are locked. They become visible in `catalog` with the next snapshot.
+  package func writeCatalog(_ key: CatalogKey, _ value: [UInt8]?) throws {
+    guard value?.count ?? 0 <= KeyValueTable.valueBytesMax else {
+      throw SQLError(.programLimitExceeded, "the definition is too large")
+    }
+    (changesCatalog, needsReload) = (true, true)
+    try storage.write([(try catalogTable().key(key), value.map(KeyValueTable.row))])
+  }
+
+  // MARK: - Tables
+
+  /// Returns the layout of a table's rows, or of one of its secondary indexes.
+  package func layout(of table: TableDescriptor, index: IndexDescriptor? = nil) throws -> TableLayout {
+    if let native = table.native { return TableLayout(table, index: table.primaryKey, in: native) }
+    let name = index?.storage ?? table.storage
+    var found = session.engine.directory.table(named: name)
+    if found == nil {
+      // Either this node has not learned of the table yet, or the cached catalog is old and the table is gone.
+      if session.statement.readMode == .withoutTransaction { throw StaleCatalog() }
+      try checkPreconditions()
+      try session.perform(.refreshDirectory)
+      found = session.engine.directory.table(named: name)
+    }
+    // A standby creates and drops tables shortly after it has applied the rows of the catalog.
+    guard found != nil || !session.isStandby else {
+      throw SQLError(.serializationFailure, "table \"\(table.name)\" is being replicated to this standby")
+    }
+    // A cluster that was a standby has dropped tables without waiting for older snapshots.
+    if found == nil, try session.perform(.getLatest([catalogTable().key(.version)])).rows[0] != self.stored.version {
+      throw SQLError(.serializationFailure, "table \"\(table.name)\" was changed concurrently")
+    }
+    guard let stored = found, KeyValueTable.matches(stored.description) else {
+      throw SQLError(
+        .dataCorrupted, "the storage of table \"\(table.name)\" is missing",
+        detail: "There is no key-value table \(name).")
+    }
+    return TableLayout(table, index: index ?? table.primaryKey, in: stored)
+  }
+
+  /// Reads rows at the statement's snapshot. A statement that reads only one row needs no snapshot, and checks the catalog in
+  /// the same request.
+  func get(_ keys: [[UInt8]], _ mode: StatementContext.ReadMode) throws -> [[UInt8]?] {
+    guard mode == .withoutTransaction else { return try mode == .latest ? storage.getLatest(keys) : storage.get(keys) }
+    guard let table = try existingCatalogTable() else { return try session.perform(.getLatest(keys)).rows }
+    let rows = try session.perform(.getLatest([table.key(.version)] + keys)).rows
+    guard rows[0] == stored.version else { throw StaleCatalog() }
+    return Array(rows.dropFirst())
+  }
+
+  // MARK: - Savepoints
+
+  package func addSavepoint(_ name: String) throws {
+    let bytes = 2 * MemoryLayout<Savepoint>.stride + session.settingsBytes + foreignKeys.state.copyBytes
+    let memory = try MemoryReservation(session.memory, bytes: bytes)
+    savepoints.append(
+      Savepoint(
+        name: name, settings: session.settings, isReadOnly: isReadOnly, droppedNative: droppedNative,
+        convertedNative: convertedNative, foreignKeys: foreignKeys.state, policyChange: policyChange,
+        number: session.cursors.savepointAdded(), memory: memory))
+    try storage.addDeferred(.savepoint(name))
+  }
+
+  package var savepointCount: Int { savepoints.count }
+  package var innermostSavepoint: Cursors.SavepointNumber? { savepoints.last?.number }
+
+  private func position(ofSavepoint name: String) throws -> Int {
+    guard let position = savepoints.lastIndex(where: { Name($0.name) == Name(name) }) else {
+      throw SQLError(.invalidSavepoint, "savepoint \"\(name)\" does not exist")
+    }
+    return position
+  }
+
+  package func release(savepoint name: String) throws {
+    let position = try position(ofSavepoint: name)
+    // SET TRANSACTION READ ONLY lasts only as long as the savepoint within which it was run.
+    isReadOnly = savepoints[position].isReadOnly
+    savepoints.removeSubrange(position...)
+    try storage.addDeferred(.release(savepoint: name))
+  }
+
+  package func rollBack(toSavepoint name: String) throws {
+    let position = try position(ofSavepoint: name)
+    if storage.hasPreconditions { isCatalogChecked = false }
+    try storage.rollBack(toSavepoint: name)
+    savepoints.removeSubrange((position + 1)...)
+    (session.settings, isReadOnly, droppedNative) = (
+      savepoints[position].settings, savepoints[position].isReadOnly, savepoints[position].droppedNative
+    )
+    convertedNative = savepoints[position].convertedNative
+    session.settingsVersion += 1
+    (lockedTables, pendingLocks, needsReload) = ([:], [], changesCatalog)
+    policyChange = savepoints[position].policyChange
+    foreignKeys.restore(savepoints[position].foreignKeys)
+    session.cursors.rollBack(to: savepoints[position].number)
+  }
+
+  /// Rolls back what cannot be continued after an error: the work since the last savepoint, or all if there is none.
+  package func abandonFailedWork() {
+    guard let last = savepoints.last else { return storage.rollBack() }
+    // If this fails, the client's ROLLBACK TO SAVEPOINT repeats it and reports the error.
+    try? rollBack(toSavepoint: last.name)
+  }
+
+  // MARK: - Ending
+
+  /// After an error, the caller must roll back.
+  package func commit() throws { try commit { try $0.commit() } }
+
+  /// `end` commits the node's transaction.
+  package func commit(by end: (StorageTransaction) throws -> Void) throws {
+    try foreignKeys.checkPending()
+    try session.advisoryLocks.verify()
+    try policyChange.write(session)
+    if changesCatalog {
+      storage.beginStatement()
+      let version = try storage.lock([catalogTable().key(.version)], SessionLock(.update))[0]
+      guard version != DatabaseOccupancy.sealedVersion else { throw SQLError.dropped(database) }
+      // The timestamp alone could recur in a cluster that was restored from a backup.
+      try writeCatalog(.version, Array("\(storage.beginTimestamp ?? .zero)/\(session.host.random())".utf8))
+    }
+    try end(storage)
+    finish(with: session.settings.committed, hasCommitted: true)
+    if !changedRows.isEmpty, session.engine.staleStatistics.note(changedRows, in: database, stored) {
+      session.host.requestSweep()
+    }
+    policyChange.awaitLeases(session)
+    if !convertedNative.isEmpty { awaitConversions() }
+    for name in droppedNative {
+      do { try session.perform(.dropTable(name)) } catch {
+        throw SQLError(
+          .statementCompletionUnknown, "the transaction has committed, but table \"\(name)\" may not have been dropped",
+          detail: SQLError(error).detail)
+      }
+    }
+  }
+
+  package func rollBack() {
+    storage.rollBack()
+    finish(with: initialSettings, hasCommitted: false)
+  }
+
+  private func finish(with settings: Settings, hasCommitted: Bool) {
+    session.cursors.transactionEnded(hasCommitted: hasCommitted)
+    session.advisoryLocks.transactionEnded()
+    if changesCatalog || auditRecordCount > 0 { session.host.requestSweep() }
+    session.settings = (settings, settings)
+    if session.settingsVersion != initialSettingsVersion {
+      session.settingsVersion += 1
+      session.settingsMemory.shrink(to: session.settingsBytes)
+    }
+  }
+
+  // MARK: - Conversions
+
+  /// Waits briefly until the committed conversions have freed their names, so that the client's next call finds the new
+  /// tables everywhere. The shards drop the native tables whether or not this session waits.
+  private func awaitConversions() {
+    let deadline = session.host.now + .seconds(5)
+    while session.host.now < deadline, (try? session.perform(.refreshDirectory)) != nil,
+      convertedNative.contains(where: { session.engine.directory.table(named: $0.name)?.id == $0.id })
+    {
+      guard (try? session.timer.sleep(.milliseconds(5))) != nil else { return }
+    }
+  }
+
+  /// Throws 40001 if a table was converted after the snapshot. The snapshot then has neither of the two tables, although
+  /// the name has never ceased to exist.
+  package func checkForMissedConversion() throws {
+    guard database == .standard, let table = CatalogTable(database, in: session.engine.directory),
+      case let known = catalog.stored, try session.perform(.getLatest([table.key(.version)])).rows[0] != known.version
+    else { return }
+    let latest = try session.autonomously { try $0.loadCatalog(table, reusing: known) }
+    for case .table(let new) in latest.relations where new.conversion != nil && known.row(of: new.oid) == nil {
+      throw SQLError(
+        .serializationFailure, "could not serialize access due to concurrent update",
+        detail: "Table \"\(new.name)\" was converted to a table of SQL after the transaction's snapshot.")
+    }
+  }
+}
+
+/// Whether a session is in a transaction block.
+package enum BlockStatus: Sendable {
+  case idle
+  case inBlock
+  /// A statement in the transaction block has failed.
+  case failed
+}

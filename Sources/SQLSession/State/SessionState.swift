@@ -1,0 +1,344 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLFunctions
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// The state that lasts from one statement of a session to the next: the user, the settings, the transaction, cursors and
+/// locks. It is also the session's connection to the node.
+///
+/// What belongs to one statement is in a `StatementContext`, which is all that the planner, the executor and functions get.
+package final class SessionState: CatalogContext, StorageSession {
+  package let engine: SQLEngine
+  package unowned let host: any SessionHost
+  /// The user who has logged in.
+  package var loginUser: String
+  /// The role whose privileges apply.
+  package var user: String { statement.actingOwner ?? settings.current.role ?? loginUser }
+  /// What `loginUser` has presented.
+  package var credential = LoginCredential.token
+  package private(set) lazy var access = SessionAccess(self)
+  package let processID: Int32
+  package var database = DatabaseDescriptor.standard
+  package let memory: MemoryAccount
+  package let timer: StatementTimer
+  package private(set) lazy var statements = StatementStack(self)
+  package var sequences = Sequences()
+  package private(set) lazy var cursors = Cursors()
+  package private(set) lazy var advisoryLocks = AdvisoryLocks(self)
+  /// The statements that check foreign keys, by their text. Never iterated.
+  package var internalStatements: [String: PreparedStatement] = [:]
+
+  /// The values that RESET restores.
+  package var initialSettings = Settings()
+  /// The current settings, and those that remain after a commit, which SET LOCAL does not change.
+  package var settings = (current: Settings(), committed: Settings())
+  /// Pays for `settings`.
+  private(set) lazy var settingsMemory = MemoryReservation(memory)
+  var settingsBytes: Int { settings.current.byteCount + settings.committed.byteCount }
+  /// Increases when a reported parameter may have changed.
+  package var settingsVersion = 0
+  package var notices: [SQLError] = []
+  package var currentTransaction: SQLTransaction?
+
+  package private(set) var oldestTransaction: Timestamp?
+  private(set) lazy var regularExpressions = RegularExpressionCache(memory)
+
+  private static let noticesMax = 1_000
+
+  package init(engine: SQLEngine, host: any SessionHost, user: String, processID: Int32) {
+    self.engine = engine
+    self.host = host
+    self.processID = processID
+    loginUser = user
+    memory = MemoryAccount(engine.memory)
+    timer = StatementTimer(host)
+    memory.isSuperuser = { [weak self] in self?.access.isKnownSuperuser == true }
+  }
+
+  /// The innermost statement that is running.
+  package var statement: StatementContext { statements.current }
+
+  // MARK: - Transactions
+
+  /// The current transaction. The object is created when it is first needed, and its first request begins it on the node.
+  package var transaction: SQLTransaction { currentTransaction ?? openTransaction() }
+
+  /// Creates the transaction unless it exists. A rollback restores the settings as they are at its creation.
+  @discardableResult package func openTransaction() -> SQLTransaction {
+    let transaction = currentTransaction ?? SQLTransaction(self, database: database)
+    currentTransaction = transaction
+    return transaction
+  }
+
+  package var isStandby: Bool { engine.directory.isStandby }
+  package var databaseName: String { database.name }
+  /// The letters of the database on which the session is working.
+  var letters: Letters { (currentTransaction?.database ?? database).locale.letters }
+
+  package func checkWritable(_ command: String) throws {
+    guard transaction.isReadOnly || isStandby else { return }
+    // The cluster may have been promoted since the last request.
+    if !transaction.isReadOnly { try perform(.refreshDirectory) }
+    guard transaction.isReadOnly || isStandby else { return }
+    throw SQLError(
+      .readOnlyTransaction, "cannot execute \(command) in a read-only transaction",
+      hint: isStandby ? "This cluster is a standby. Connect to the primary." : nil)
+  }
+
+  /// Whether the cluster has been finalized at `version` or later, so that its formats may be written.
+  func isFinalized(at version: ClusterVersion) throws -> Bool {
+    // The cluster may have been finalized since the last request.
+    if engine.directory.clusterVersion < version { try perform(.refreshDirectory) }
+    return engine.directory.clusterVersion >= version
+  }
+
+  /// Throws 55000 unless the cluster has been finalized at `version` or later. `feature` starts the message.
+  package func require(_ version: ClusterVersion, for feature: String) throws {
+    guard try !isFinalized(at: version) else { return }
+    throw SQLError(
+      .objectNotInPrerequisiteState,
+      "\(feature) requires cluster version \(version), but the cluster is at version \(engine.directory.clusterVersion)",
+      hint: "Upgrade all nodes, and then run `fscluster upgrade finalize`.")
+  }
+
+  /// Runs a transaction that commits independently of the current one. It is repeated after a transient failure, and after a
+  /// commit with an unknown outcome, so it must be safe to apply twice.
+  package func autonomously<Result>(_ body: (StorageTransaction) throws -> Result) throws -> Result {
+    let start = host.now
+    while true {
+      let storage = StorageTransaction(.autonomous, isolation: .readCommitted, self)
+      defer { storage.rollBack() }
+      do {
+        let result = try body(storage)
+        try storage.commit()
+        return result
+      } catch let error as SQLError where error.isTransient || error.state == .statementCompletionUnknown {
+        guard try pauseBeforeRetry(since: start) else {
+          throw SQLError(.serializationFailure, error.message, detail: error.detail)
+        }
+      }
+    }
+  }
+
+  /// Runs `body` in a transaction at read committed, with a current catalog. It is repeated after a transient failure. The
+  /// session must have no transaction.
+  package func inOwnTransaction<Result>(
+    on database: DatabaseDescriptor, evenIfDropped: Bool = false, _ body: () throws -> Result
+  ) throws -> Result {
+    let start = host.now
+    while true {
+      let transaction = SQLTransaction(self, database: database, isolation: .readCommitted)
+      transaction.readsDroppedDatabase = evenIfDropped
+      currentTransaction = transaction
+      defer { currentTransaction = nil }
+      do {
+        try transaction.beginStatement(isCounted: true)
+        try transaction.confirmCatalog()
+        let result = try body()
+        try transaction.commit()
+        return result
+      } catch {
+        transaction.rollBack()
+        guard error is StaleCatalog || SQLError(error).isTransient, try pauseBeforeRetry(since: start) else {
+          throw error
+        }
+      }
+    }
+  }
+
+  /// Returns false if the attempts have taken too long.
+  package func pauseBeforeRetry(since start: Instant) throws -> Bool {
+    let elapsed = host.now - start
+    guard elapsed < .seconds(10) else { return false }
+    try timer.sleep(Nanoseconds(host.random() % min(elapsed.rawValue + 1_000_000, 100_000_000)))
+    return true
+  }
+
+  // MARK: - Requests
+
+  package func send(_ request: SessionRequest) -> SessionReply {
+    var request = request
+    let statement = self.statement
+    request.readTimeout = timer.remaining
+    request.lockTimeout = settings.current.lockTimeout
+    request.reportsShards = statement.shardsRead != nil
+    request.freesSpace = statement.freesSpace
+    let reply = host.execute(request)
+    statement.shardsRead?.formUnion(reply.shards)
+    engine.note(reply.directory)
+    oldestTransaction = reply.oldestTransaction
+    return reply
+  }
+
+  package func rollBack(_ slot: SessionRequest.Slot) { host.rollBack(slot) }
+  package func noteWrites(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws { try cursors.noteWrites(changes) }
+
+  /// Executes a call that needs no transaction.
+  @discardableResult
+  package func perform(_ call: SessionCall) throws -> SessionResult {
+    let reply = send(SessionRequest(.autonomous, [call]))
+    if let failure = reply.failure { throw error(for: failure) }
+    return reply.results[0]
+  }
+
+  /// Refreshes the directory, and returns the pinned snapshots and the subscriptions as of the same time.
+  package func readRetention() throws -> Retention {
+    let reply = send(SessionRequest(.autonomous, [.refreshDirectory]))
+    if let failure = reply.failure { throw error(for: failure) }
+    return reply.retention ?? Retention()
+  }
+
+  /// Refreshes the directory, and creates the catalog of the default database if nothing has needed it yet.
+  package func requireCatalog(of database: DatabaseDescriptor) throws {
+    try perform(.refreshDirectory)
+    if database == .standard, CatalogTable(database, in: engine.directory) == nil { try createCatalog(of: database) }
+  }
+
+  package func createCatalog(of database: DatabaseDescriptor) throws {
+    try perform(.createTable(KeyValueTable.description(name: database.catalogName, group: database.colocationGroup)))
+  }
+
+  package func error(for failure: SessionFailure) -> any Error {
+    switch failure {
+    case .mismatch: return StaleCatalog()
+    case .locked: return SQLError(.lockNotAvailable, "canceling statement due to lock timeout")
+    case .cancelled: return timer.interruption ?? SQLError(.queryCanceled, "canceling statement due to user request")
+    case .problem(let problem):
+      return (problem.code == .deadlineExceeded ? timer.interruption : nil) ?? SQLError(problem)
+    }
+  }
+
+  // MARK: - Time and interruptions
+
+  var clockTime: Int64 { host.wallTime - Microseconds.unixEpoch }
+  package var transactionTime: Int64 { transaction.startTime }
+
+  /// Begins a client's statement or call. The timeout defaults to the setting `statement_timeout`.
+  package func startStatementTimer(timeout: Nanoseconds? = nil) {
+    access.isConfirmed = false
+    timer.start(at: clockTime, timeout: timeout ?? settings.current.statementTimeout)
+  }
+
+  /// Throws 57014 or 57P01 if the statement has to stop.
+  package func checkInterrupt() throws { try timer.check() }
+
+  // MARK: - Names
+
+  package var systemTables: SystemTableSet { engine.builtIns.systemTables }
+
+  package func securable(_ relation: Relation) -> Securable { Securable(relation, in: transaction.database) }
+  package func securable(_ schema: SchemaDescriptor) -> Securable { Securable(schema, in: transaction.database) }
+
+  /// Resolves names with the cached catalog, which may be out of date.
+  package var cachedNames: NameResolver {
+    NameResolver(
+      transaction.catalog, database: database.name,
+      searchPath: settings.current.searchPath.map { $0 == "$user" ? user : $0 })
+  }
+
+  /// Resolves names with the catalog at the statement's snapshot.
+  package func names() throws -> NameResolver {
+    try transaction.confirmCatalog()
+    return cachedNames
+  }
+
+  package func databases() throws -> [DatabaseDescriptor] {
+    guard let table = CatalogTable(.standard, in: engine.directory) else { return [.standard] }
+    return try autonomously { try $0.loadCatalog(table, reusing: engine.catalog(of: .standard)) }
+      .databases
+  }
+
+  /// Throws 3D000.
+  package func database(named name: String) throws -> DatabaseDescriptor {
+    guard let database = try databases().first(where: { $0.name == name }) else {
+      throw SQLError(.invalidCatalogName, "database \"\(name)\" does not exist")
+    }
+    return database
+  }
+
+  /// Whether the drop of a database has committed.
+  package func isDropped(_ database: DatabaseDescriptor) throws -> Bool {
+    guard let token = database.token, let table = CatalogTable(.standard, in: engine.directory) else { return false }
+    return try perform(.getLatest([table.key(.droppedDatabase(token))])).rows[0] != nil
+  }
+
+  package var timeZone: SQLTimeZone { settings.current.timeZone }
+  package var dateTimeStyle: DateTimeStyle { settings.current.dateTimeStyle }
+  package var extraFloatDigits: Int { settings.current.extraFloatDigits }
+
+  package func oid(named name: String, as type: SQLType) throws -> OID {
+    try engine.builtIns.oid(named: name, as: type, self)
+  }
+  package func name(of oid: OID, as type: SQLType) throws -> String? {
+    try engine.builtIns.name(of: oid, as: type, self)
+  }
+
+  /// Runs `body` in a span of its own, whose parent is the setting `traceparent`.
+  package func traced<Result>(_ name: @autoclosure () -> String, _ body: () throws -> Result) throws -> Result {
+    guard let tracer = host.tracer else { return try body() }
+    tracer.beginSpan(name(), under: settings.current.traceParent)
+    defer { tracer.endSpan() }
+    do { return try body() } catch {
+      tracer.fail(SQLError(error).state)
+      throw error
+    }
+  }
+
+  // MARK: - Settings and notices
+
+  package func show(_ name: String) throws -> (name: String, value: String) {
+    let key = name.asciiLowercased
+    switch key {
+    case "in_hot_standby": return (key, isStandby ? "on" : "off")
+    case "lc_collate": return (key, database.locale.collate)
+    case "lc_ctype": return (key, database.locale.ctype)
+    case "server_version": return (key, engine.serverVersion)
+    case "session_authorization": return (key, loginUser)
+    case "is_superuser": return (key, access.isKnownSuperuser ? "on" : "off")
+    case "audit_log": return (key, try access.currentPolicy().isAuditing ? "on" : "off")
+    case "transaction_isolation": return (key, transaction.storage.isolation.sql)
+    case "transaction_read_only": return (key, transaction.isReadOnly || isStandby ? "on" : "off")
+    case "transaction_deferrable": return (key, try transaction.isDeferrable() ? "on" : "off")
+    default: return try settings.current.get(name)
+    }
+  }
+
+  /// Nil restores the initial value.
+  package func set(_ name: String, to value: String?, isLocal: Bool) throws {
+    let key = name.asciiLowercased
+    if ["transaction_isolation", "transaction_read_only", "transaction_deferrable"].contains(key) {
+      return try transaction.configure(key, value ?? settings.current.get("default_" + key).value)
+    }
+    if key == "role" || key == "session_authorization" { try access.checkRoleCanChange(key) }
+    if value == nil, key == "session_authorization" { return try set("role", to: nil, isLocal: isLocal) }
+    // A parameter that FileStore lacks was never set, so it already has its default.
+    if value == nil, !Settings.isDefined(key), PostgresBuiltins.parameter(named: key)?.isSettable == true { return }
+    if key == "role", let value, value != "none" { try access.checkSetRole(value) }
+    let value = value ?? (try? initialSettings.get(name).value) ?? ""
+    openTransaction()
+    try settings.current.set(name, to: value)
+    if !isLocal { try settings.committed.set(name, to: value) }
+    settingsVersion += 1
+    try settingsMemory.resize(to: settingsBytes)
+  }
+
+  package func notify(
+    _ message: String, _ state: SQLState = .successfulCompletion, severity: SQLError.Severity = .notice
+  ) {
+    if settings.current.shows(severity), notices.count < Self.noticesMax {
+      notices.append(SQLError(state, message).with(severity: severity))
+    }
+  }
+}
+
+extension SQLError {
+  package static let terminated = SQLError(.adminShutdown, "terminating connection due to administrator command").with(
+    severity: .fatal)
+
+  /// Whether the transaction was rolled back and may succeed if it is run again.
+  package var isTransient: Bool { state == .serializationFailure || state == .deadlockDetected }
+}

@@ -1,0 +1,147 @@
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLFunctions
+import FSSQLPlanner
+import FSSQLTypes
+import FSTables
+
+/// The state of one statement, and its view of the session.
+///
+/// The lower modules know it only by a protocol, and each sees no more than it needs:
+///
+///     functions              `FunctionContext`        settings, the clock, memory, interruptions
+///     binder and optimizer   `PlanningContext`        also names and the table of functions
+///     executor               `ExecutionEnvironment`   also the transaction's rows
+///
+/// A suspended portal or a cursor keeps its context after the context has left the `StatementStack`.
+package final class StatementContext {
+  /// How a statement reads rows by their keys.
+  enum ReadMode {
+    /// At the statement's or the transaction's snapshot.
+    case snapshot
+    /// The statement accesses one row at read committed, so that row's latest version is as good as a snapshot.
+    case latest
+    /// Like `latest`, but the node needs no transaction either, because nothing has been locked or written.
+    case withoutTransaction
+  }
+
+  unowned let session: SessionState
+  package let memory: MemoryAccount
+  private let timer: StatementTimer
+
+  package var counters = StatementCounters()
+  /// Chosen by `SQLTransaction` for the statement's plan.
+  var readMode = ReadMode.snapshot
+  /// The table's owner, while the statement evaluates that table's stored expressions on the owner's behalf.
+  var actingOwner: String?
+  /// While EXPLAIN ANALYZE runs: the shards that have been read. Iterated only where the order does not matter.
+  package var shardsRead: Set<ShardID>?
+  /// See `SessionRequest.freesSpace`.
+  private(set) var freesSpace = false
+
+  init(_ session: SessionState) {
+    self.session = session
+    memory = session.memory
+    timer = session.timer
+  }
+
+  /// Creates the context of a nested statement. It inherits everything except the counters.
+  convenience init(inside enclosing: StatementContext) {
+    self.init(enclosing.session)
+    readMode = enclosing.readMode
+    actingOwner = enclosing.actingOwner
+    shardsRead = enclosing.shardsRead
+    freesSpace = enclosing.freesSpace
+  }
+
+  /// Runs a part of the statement. If it frees space, a full disk admits the metadata that its transactions write.
+  package func freeingSpace<Result>(if frees: Bool = true, _ body: () throws -> Result) rethrows -> Result {
+    let previous = exchange(&freesSpace, with: frees)
+    defer { freesSpace = previous }
+    return try body()
+  }
+}
+
+extension StatementContext: FunctionContext {
+  package var timeZone: SQLTimeZone { session.timeZone }
+  package var dateTimeStyle: DateTimeStyle { session.dateTimeStyle }
+  package var extraFloatDigits: Int { session.extraFloatDigits }
+  package var letters: Letters { session.letters }
+  package var transactionTime: Int64 { session.transactionTime }
+  package var statementTime: Int64 { timer.startTime }
+  package var clockTime: Int64 { session.clockTime }
+  package var regularExpressions: RegularExpressionCache { session.regularExpressions }
+
+  package func oid(named name: String, as type: SQLType) throws -> OID { try session.oid(named: name, as: type) }
+  package func name(of oid: OID, as type: SQLType) throws -> String? { try session.name(of: oid, as: type) }
+  package func require(_ version: ClusterVersion, for feature: String) throws {
+    try session.require(version, for: feature)
+  }
+  package func random() -> UInt64 { session.host.random() }
+  package func checkInterrupt() throws { try timer.check() }
+  package func checkInterruptOccasionally() throws { try timer.checkOccasionally() }
+}
+
+extension StatementContext: PlanningContext {
+  package var database: DatabaseDescriptor { session.transaction.database }
+  package var cachedNames: NameResolver { session.cachedNames }
+  package var functions: FunctionTable { session.engine.builtIns.functions }
+  package var nextIdentity: Function { Sequences.nextIdentity }
+
+  package func isSuperuser() throws -> Bool { try session.access.allows(\.isSuperuser) }
+  package func makeConstantEvaluator() -> ConstantEvaluator { Evaluator(ExecutionContext(self, parameters: [])).value }
+}
+
+extension StatementContext: ExecutionEnvironment {
+  package var storage: StorageTransaction { session.transaction.storage }
+  package var catalog: CatalogSnapshot { session.transaction.catalog }
+  package var readsLatest: Bool { readMode != .snapshot }
+  package var definitionPrinter: DefinitionPrinter { DefinitionPrinter(self, names: cachedNames) }
+  package var freeMemoryBytes: Int { session.engine.memory.limit - session.engine.reservedBytes }
+  package var spillDirectory: String? { session.engine.spillDirectory }
+  package var spillSpace: MemoryPool { session.engine.spillSpace }
+  package var now: Instant { session.host.now }
+
+  package var spillBytes: Int {
+    spillDirectory == nil ? .max : min(session.settings.current.workMemory, session.engine.memory.limit / 8)
+  }
+
+  package func layout(of table: TableDescriptor, index: IndexDescriptor?) throws -> TableLayout {
+    try session.transaction.layout(of: table, index: index)
+  }
+
+  package func get(_ keys: [[UInt8]]) throws -> [[UInt8]?] { try session.transaction.get(keys, readMode) }
+
+  package func read(_ table: SystemTableDescriptor, positions: [Int]) throws -> (vectors: [[Datum]], count: Int) {
+    try session.engine.builtIns.read(table, positions: positions, session)
+  }
+
+  package func read(_ sequence: SequenceDescriptor) throws -> [Datum] {
+    let counter = try Sequences.read(sequence, session)
+    return [.int(counter.value), .int(0), .bool(counter.isUsed)]
+  }
+
+  package func nextRowID() -> (time: Int64, node: Int64) { session.engine.nextRowID(at: statementTime) }
+
+  package func note(_ changes: [TableWriter.Change], of table: TableDescriptor, checksForeignKeys: Bool) throws {
+    let transaction = session.transaction
+    transaction.changedRows[table.oid, default: 0] += changes.count
+    if checksForeignKeys { try transaction.foreignKeys.note(changes, of: table) }
+  }
+
+  package func checkForeignKeys() throws { try session.transaction.foreignKeys.finishStatement() }
+
+  package func clientCanRead(_ table: TableDescriptor) throws -> Bool {
+    try session.access.clientCanRead(session.securable(.table(table)))
+  }
+}
+
+extension Call {
+  /// The caller's session, for the system functions, whose purpose is to inspect or change it. Other functions are in a module
+  /// that cannot name it.
+  package var session: SessionState {
+    guard let statement = context as? StatementContext else { preconditionFailure("only statements call functions") }
+    return statement.session
+  }
+}

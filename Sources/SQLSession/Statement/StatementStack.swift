@@ -1,0 +1,26 @@
+/// The statements that a session is running, one inside the other.
+///
+///     current ─► the DELETE that a foreign key cascades     `Reference`
+///                the client's DELETE                        `Session`
+///                the work between statements                never removed
+///
+/// A statement starts with a copy of what it inherits from the enclosing one, so it cannot disturb that statement's state.
+package final class StatementStack {
+  private(set) var current: StatementContext
+
+  init(_ session: SessionState) { current = StatementContext(session) }
+
+  /// Runs `body` as a new statement inside the current one.
+  package func run<Result>(_ body: () throws -> Result) rethrows -> Result {
+    let enclosing = current
+    let statement = StatementContext(inside: enclosing)
+    current = statement
+    defer {
+      precondition(current === statement, "statements end in the reverse order of their starts")
+      // EXPLAIN ANALYZE counts the shards of nested statements too.
+      enclosing.shardsRead = statement.shardsRead
+      current = enclosing
+    }
+    return try body()
+  }
+}

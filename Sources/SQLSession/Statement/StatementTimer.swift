@@ -1,0 +1,61 @@
+import FSPrimitives
+import FSSQLTypes
+
+/// Decides when a client's statement has to stop: at its deadline, when the client cancels it, or when the session ends.
+///
+/// As in PostgreSQL, the statements that run inside a client's statement share its start time and its deadline.
+package final class StatementTimer {
+  private unowned let host: any SessionHost
+  /// The start of the client's current or most recent statement, in microseconds since 2000.
+  private(set) var startTime: Int64 = 0
+  private var deadline: Instant?
+  private var stepsUntilCheck = 0
+
+  private static let stepsBetweenChecks = 32
+
+  init(_ host: any SessionHost) { self.host = host }
+
+  /// `time` is in microseconds since 2000. Without a timeout, the statement has no deadline.
+  func start(at time: Int64, timeout: Nanoseconds?) {
+    startTime = time
+    deadline = timeout.map { host.now + $0 }
+  }
+
+  package func stop() { deadline = nil }
+
+  /// The time until the deadline, or nil if there is none.
+  var remaining: Nanoseconds? { deadline.map { $0 - host.now } }
+
+  /// The error with which the statement has to stop, or nil if it may continue.
+  var interruption: SQLError? {
+    switch host.interruption {
+    case .cancelled: SQLError(.queryCanceled, "canceling statement due to user request")
+    case .terminated: .terminated
+    case nil:
+      deadline.flatMap {
+        host.now >= $0 ? SQLError(.queryCanceled, "canceling statement due to statement timeout") : nil
+      }
+    }
+  }
+
+  /// Throws 57014 or 57P01 if the statement has to stop.
+  func check() throws { if let interruption { throw interruption } }
+
+  /// Like `check`, for loops whose steps are short.
+  func checkOccasionally() throws {
+    stepsUntilCheck -= 1
+    guard stepsUntilCheck < 0 else { return }
+    stepsUntilCheck = Self.stepsBetweenChecks
+    try check()
+  }
+
+  /// Waits for this long. Throws as `check` does, as soon as the statement has to stop.
+  package func sleep(_ duration: Nanoseconds) throws {
+    let end = host.now + duration
+    while host.now < end {
+      try check()
+      host.sleep(min(end, deadline ?? end) - host.now)
+    }
+    try check()
+  }
+}

@@ -1,0 +1,253 @@
+import FSCPgQuery
+import FSSQLTypes
+
+extension Parser {
+  static func definition(_ pointer: Node) throws -> Syntax.Definition {
+    let node = pointer.pointee
+    switch node.node_case {
+    case PG_QUERY__NODE__NODE_CREATE_STMT: return try createTable(node.create_stmt.pointee)
+    case PG_QUERY__NODE__NODE_CREATE_TABLE_AS_STMT:
+      let create = node.create_table_as_stmt.pointee
+      guard create.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABLE else { throw unsupported("a materialized view") }
+      guard case .query(let query) = try statement(create.query) else { throw unsupported("CREATE TABLE … AS EXECUTE") }
+      return try createTable(create.into.pointee, as: query, ifNotExists: create.if_not_exists != 0)
+    case PG_QUERY__NODE__NODE_ALTER_TABLE_STMT: return try alterRelation(node.alter_table_stmt.pointee)
+    case PG_QUERY__NODE__NODE_INDEX_STMT: return try createIndex(node.index_stmt.pointee)
+    case PG_QUERY__NODE__NODE_CREATE_SEQ_STMT:
+      let create = node.create_seq_stmt.pointee
+      return .createSequence(
+        try name(create.sequence), try options(create.n_options, create.options), ifNotExists: create.if_not_exists != 0
+      )
+    case PG_QUERY__NODE__NODE_ALTER_SEQ_STMT:
+      let alter = node.alter_seq_stmt.pointee
+      return .alterSequence(
+        try name(alter.sequence), try options(alter.n_options, alter.options), ifExists: alter.missing_ok != 0)
+    case PG_QUERY__NODE__NODE_CREATE_SCHEMA_STMT:
+      let create = node.create_schema_stmt.pointee
+      guard create.n_schema_elts == 0 else { throw unsupported("CREATE SCHEMA with elements") }
+      return .createSchema(
+        string(create.schemaname), owner: create.authrole.map(role) ?? .current, ifNotExists: create.if_not_exists != 0)
+    case PG_QUERY__NODE__NODE_DROP_STMT: return try drop(node.drop_stmt.pointee)
+    case PG_QUERY__NODE__NODE_TRUNCATE_STMT:
+      let truncate = node.truncate_stmt.pointee
+      return .truncate(
+        try names(truncate.n_relations, truncate.relations), restartsIdentity: truncate.restart_seqs != 0,
+        cascades: truncate.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE)
+    case PG_QUERY__NODE__NODE_CREATEDB_STMT: return try createDatabase(node.createdb_stmt.pointee)
+    case PG_QUERY__NODE__NODE_DROPDB_STMT:
+      // FORCE is the only option in the grammar.
+      let drop = node.dropdb_stmt.pointee
+      return .dropDatabase(string(drop.dbname) ?? "", ifExists: drop.missing_ok != 0, forces: drop.n_options > 0)
+    default: return try otherDefinition(pointer)
+    }
+  }
+
+  /// Converts the statements about enum types, and those that apply to several kinds of objects.
+  private static func otherDefinition(_ pointer: Node) throws -> Syntax.Definition {
+    let node = pointer.pointee
+    switch node.node_case {
+    case PG_QUERY__NODE__NODE_CREATE_ENUM_STMT:
+      let create = node.create_enum_stmt.pointee
+      return .createEnum(
+        try name(words(create.n_type_name, create.type_name)), labels: try words(create.n_vals, create.vals))
+    case PG_QUERY__NODE__NODE_ALTER_ENUM_STMT:
+      let (alter, label) = (node.alter_enum_stmt.pointee, string(node.alter_enum_stmt.pointee.new_val) ?? "")
+      // The parse tree does not distinguish an empty label from an absent one.
+      guard alter.new_val_is_after != 0 || string(alter.old_val) != nil || string(alter.new_val_neighbor) != nil else {
+        throw unsupported("renaming an empty enum label, or adding a label before it")
+      }
+      let added = Syntax.EnumChange.add(
+        label, neighbor: string(alter.new_val_neighbor), isAfter: alter.new_val_is_after != 0,
+        ifNotExists: alter.skip_if_new_val_exists != 0)
+      return .alterEnum(
+        try name(words(alter.n_type_name, alter.type_name)),
+        string(alter.old_val).map { .rename($0, to: label) } ?? added)
+    case PG_QUERY__NODE__NODE_RENAME_STMT: return try rename(node.rename_stmt.pointee)
+    case PG_QUERY__NODE__NODE_COMMENT_STMT: return try comment(node.comment_stmt.pointee)
+    case PG_QUERY__NODE__NODE_ALTER_OWNER_STMT:
+      let alter = node.alter_owner_stmt.pointee
+      return .setOwner(
+        try object(alter.object_type, alter.relation, alter.object), role(alter.newowner))
+    case PG_QUERY__NODE__NODE_ALTER_OBJECT_SCHEMA_STMT:
+      let alter = node.alter_object_schema_stmt.pointee
+      return .setSchema(
+        try object(alter.object_type, alter.relation, alter.object, ifExists: alter.missing_ok),
+        string(alter.newschema) ?? "")
+    case PG_QUERY__NODE__NODE_REINDEX_STMT:
+      let reindex = node.reindex_stmt.pointee
+      let options = try options(reindex.n_params, reindex.params)
+      guard let relation = reindex.relation, options.allSatisfy({ $0.name == "concurrently" && $0.values.isEmpty })
+      else {
+        throw unsupported("REINDEX of a schema or a database, or with options")
+      }
+      let kind: Syntax.ObjectKind =
+        reindex.kind == PG_QUERY__REINDEX_OBJECT_TYPE__REINDEX_OBJECT_INDEX ? .index : .table
+      return .reindex(Syntax.Object(kind: kind, name: try name(relation)), isConcurrent: !options.isEmpty)
+    default: throw unsupported(pointer)
+    }
+  }
+
+  private static func alterRelation(_ alter: PgQuery__AlterTableStmt) throws -> Syntax.Definition {
+    let changes = nodes(alter.n_cmds, alter.cmds).map(\.pointee.alter_table_cmd.pointee)
+    if changes.count == 1, changes[0].subtype == PG_QUERY__ALTER_TABLE_TYPE__AT_ChangeOwner {
+      return .setOwner(
+        try object(alter.objtype, alter.relation, nil, ifExists: alter.missing_ok),
+        role(changes[0].newowner))
+    }
+    guard alter.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABLE else {
+      throw unsupported("this form of ALTER " + FeatureNames.name(of: alter.objtype))
+    }
+    return .alterTable(try name(alter.relation), try changes.map(tableChange), ifExists: alter.missing_ok != 0)
+  }
+
+  private static func kind(_ type: PgQuery__ObjectType, in command: String) throws -> Syntax.ObjectKind {
+    let keywords = FeatureNames.name(of: type)
+    guard let kind = Syntax.ObjectKind(rawValue: keywords.asciiLowercased) else {
+      throw unsupported("\(command) \(keywords)")
+    }
+    return kind
+  }
+
+  /// Returns the parts of a name that is a list, a word or a type's name.
+  private static func parts(_ node: Node?) throws -> [String] {
+    guard let node, node.pointee.node_case == PG_QUERY__NODE__NODE_TYPE_NAME else { return try items(node).map(word) }
+    let type = node.pointee.type_name.pointee
+    guard type.n_array_bounds == 0 else { throw unsupported("changing an array type", type.location) }
+    return try words(type.n_names, type.names)
+  }
+
+  private static func object(
+    _ type: PgQuery__ObjectType, _ relation: UnsafeMutablePointer<PgQuery__RangeVar>?, _ node: Node?,
+    ifExists: Int32 = 0
+  ) throws -> Syntax.Object {
+    Syntax.Object(
+      kind: try kind(type, in: "ALTER"), name: try relation.map(name) ?? name(parts(node)), ifExists: ifExists != 0)
+  }
+
+  private static func rename(_ rename: PgQuery__RenameStmt) throws -> Syntax.Definition {
+    let (old, new) = (string(rename.subname) ?? "", string(rename.newname) ?? "")
+    var target: Syntax.Object
+    switch rename.rename_type {
+    case PG_QUERY__OBJECT_TYPE__OBJECT_SCHEMA: target = Syntax.Object(kind: .schema, name: Syntax.Name(name: old))
+    case PG_QUERY__OBJECT_TYPE__OBJECT_COLUMN:
+      target = try object(rename.relation_type, rename.relation, nil, ifExists: rename.missing_ok)
+      target.part = .column(old)
+    case PG_QUERY__OBJECT_TYPE__OBJECT_TABCONSTRAINT:
+      target = Syntax.Object(
+        kind: .table, name: try name(rename.relation), part: .constraint(old), ifExists: rename.missing_ok != 0)
+    default: target = try object(rename.rename_type, rename.relation, rename.object, ifExists: rename.missing_ok)
+    }
+    return .rename(target, to: new)
+  }
+
+  private static func comment(_ comment: PgQuery__CommentStmt) throws -> Syntax.Definition {
+    let isColumn = comment.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_COLUMN
+    guard isColumn || comment.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABCONSTRAINT else {
+      let kind = try kind(comment.objtype, in: "COMMENT ON")
+      return .comment(Syntax.Object(kind: kind, name: try name(parts(comment.object))), string(comment.comment))
+    }
+    let parts = try parts(comment.object)
+    guard let last = parts.last, parts.count > 1 else { throw SQLError(.syntaxError, "column name must be qualified") }
+    return .comment(
+      Syntax.Object(kind: .table, name: try name(parts.dropLast()), part: isColumn ? .column(last) : .constraint(last)),
+      string(comment.comment))
+  }
+
+  /// Readers take no locks, so DROP INDEX CONCURRENTLY differs from DROP INDEX only in its restrictions.
+  private static func drop(_ drop: PgQuery__DropStmt) throws -> Syntax.Definition {
+    let cascades = drop.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE
+    guard drop.concurrent == 0 || drop.n_objects == 1 && !cascades else {
+      throw unsupported("DROP INDEX CONCURRENTLY with several indexes or with CASCADE")
+    }
+    return .drop(
+      try kind(drop.remove_type, in: "DROP"), try nodes(drop.n_objects, drop.objects).map { try name(parts($0)) },
+      ifExists: drop.missing_ok != 0, cascades: cascades, isConcurrent: drop.concurrent != 0)
+  }
+
+  /// `source` is the text of the statement.
+  static func createView(_ view: PgQuery__ViewStmt, source: ArraySlice<UInt8>) throws -> Syntax.Definition {
+    let (text, tokens) = (Array(source), Tokens(Array(source)))
+    guard view.n_options == 0, view.with_check_option == PG_QUERY__VIEW_CHECK_OPTION__NO_CHECK_OPTION,
+      let keyword = tokens.first(PG_QUERY__TOKEN__VIEW), tokens.list[keyword - 1].kind != PG_QUERY__TOKEN__RECURSIVE,
+      let start = tokens.first(PG_QUERY__TOKEN__AS, from: tokens.end(ofNameAt: keyword + 1)),
+      let last = tokens.list.last
+    else { throw unsupported("a recursive view, or one with options") }
+    return .createView(
+      try name(view.view), columns: try words(view.n_aliases, view.aliases),
+      text: String(utf8: text[tokens.list[start + 1].range.lowerBound..<last.range.upperBound]),
+      replaces: view.replace != 0)
+  }
+
+  private static func createDatabase(_ create: PgQuery__CreatedbStmt) throws -> Syntax.Definition {
+    var owner = Syntax.RoleName.current
+    var locale = DatabaseLocale()
+    let options = try options(create.n_options, create.options)
+    guard Set(options.map(\.name)).count == options.count else {
+      throw SQLError(.syntaxError, "conflicting or redundant options")
+    }
+    // LC_COLLATE and LC_CTYPE override LOCALE, wherever they stand.
+    for option in options.filter({ $0.name == "locale" }) + options.filter({ $0.name != "locale" }) {
+      guard let value = option.values.first else { continue }
+      switch option.name {
+      case "owner": owner = .named(value)
+      case "locale", "lc_collate", "lc_ctype":
+        let name = try DatabaseLocale.canonicalName(value, at: option.location)
+        if option.name != "lc_ctype" { locale.collate = name }
+        if option.name != "lc_collate" { locale.ctype = name }
+      case _ where isDefaultOfDatabase(option.name, value): break
+      default: throw SQLError.unsupported("CREATE DATABASE with \(option.name) \(value)", at: option.location)
+      }
+    }
+    return .createDatabase(string(create.dbname) ?? "", owner: owner, locale)
+  }
+
+  /// Whether an option of CREATE DATABASE asks for what every database has anyway.
+  private static func isDefaultOfDatabase(_ option: String, _ value: String) -> Bool {
+    switch option {
+    case "encoding": EncodingName.isUTF8(value)
+    case "template": value == "template0" || value == "template1"
+    case "locale_provider": value.asciiLowercased == "libc"
+    case "tablespace": value == "pg_default"
+    case "connection_limit": value == "-1"
+    case "allow_connections": TextFormat.boolean(value) == true
+    case "is_template": TextFormat.boolean(value) == false
+    default: false
+    }
+  }
+}
+
+/// The tokens of valid SQL, without its comments.
+package struct Tokens {
+  package private(set) var list: [(range: Range<Int>, kind: PgQuery__Token)] = []
+
+  package init(_ text: [UInt8]) {
+    ParserThread.initializeIfNeeded()
+    let result = pg_query_scan(String(utf8: text))
+    defer { pg_query_free_scan_result(result) }
+    let bytes = UnsafeRawPointer(result.pbuf.data)?.assumingMemoryBound(to: UInt8.self)
+    guard result.error == nil, let scan = pg_query__scan_result__unpack(nil, result.pbuf.len, bytes) else { return }
+    defer { pg_query__scan_result__free_unpacked(scan, nil) }
+    let all = (0..<scan.pointee.n_tokens).compactMap { scan.pointee.tokens[$0]?.pointee }
+    for (position, token) in all.enumerated()
+    where token.token != PG_QUERY__TOKEN__C_COMMENT && token.token != PG_QUERY__TOKEN__SQL_COMMENT {
+      // The scanner's end is not reliable for every kind of literal, so a token extends to the next one.
+      var end = position + 1 < all.count ? Int(all[position + 1].start) : text.count
+      while end > token.start + 1, text[end - 1].isSpace { end -= 1 }
+      list.append((Int(token.start)..<end, token.token))
+    }
+  }
+
+  func first(_ kind: PgQuery__Token, from start: Int = 0) -> Int? { list[start...].firstIndex { $0.kind == kind } }
+
+  /// Returns the position after the name, with its qualifiers, that starts with this token.
+  func end(ofNameAt start: Int) -> Int {
+    var end = start + 1
+    while end + 1 < list.count, list[end].kind == PG_QUERY__TOKEN__ASCII_46 { end += 2 }
+    return end
+  }
+
+  /// Returns the bytes of the name that starts at this offset.
+  package func rangeOfName(at location: Int) -> Range<Int>? {
+    list.firstIndex { $0.range.lowerBound == location }.map { location..<list[end(ofNameAt: $0) - 1].range.upperBound }
+  }
+}

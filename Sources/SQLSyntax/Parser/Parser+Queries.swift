@@ -1,0 +1,214 @@
+import FSCPgQuery
+import FSSQLTypes
+
+extension Parser {
+  /// `allowsInto` is set for a whole statement, whose caller handles SELECT INTO.
+  static func query(_ pointer: UnsafeMutablePointer<PgQuery__SelectStmt>, allowsInto: Bool = false) throws
+    -> Syntax.Query
+  {
+    try StackGuard.check()
+    let select = pointer.pointee
+    guard allowsInto || select.into_clause == nil else {
+      throw SQLError(.syntaxError, "SELECT ... INTO is not allowed here")
+    }
+    if select.limit_option == PG_QUERY__LIMIT_OPTION__LIMIT_OPTION_WITH_TIES,
+      case .null? = try optionalExpression(select.limit_count)?.kind
+    {
+      throw SQLError(.invalidRowCountInLimit, "row count cannot be null in FETCH FIRST ... WITH TIES clause")
+    }
+    return Syntax.Query(
+      with: try with(select.with_clause), try body(select),
+      order: try sortKeys(select.n_sort_clause, select.sort_clause),
+      limit: try optionalExpression(select.limit_count), offset: try optionalExpression(select.limit_offset),
+      includesTies: select.limit_option == PG_QUERY__LIMIT_OPTION__LIMIT_OPTION_WITH_TIES,
+      locking: try nodes(select.n_locking_clause, select.locking_clause).map {
+        try locking($0.pointee.locking_clause.pointee)
+      })
+  }
+
+  private static func body(_ select: PgQuery__SelectStmt) throws -> Syntax.Query.Body {
+    if select.n_values_lists > 0 {
+      return .values(try nodes(select.n_values_lists, select.values_lists).map { try items($0).map(expression) })
+    }
+    if let left = select.larg, let right = select.rarg {
+      let kind: SetOperator =
+        select.op == PG_QUERY__SET_OPERATION__SETOP_UNION
+        ? .union : select.op == PG_QUERY__SET_OPERATION__SETOP_EXCEPT ? .except : .intersect
+      return .setOperation(kind, isAll: select.all != 0, try query(left), try query(right))
+    }
+    return .select(
+      Syntax.Select(
+        distinct: select.n_distinct_clause == 0
+          ? nil : try nodes(select.n_distinct_clause, select.distinct_clause).compactMap(optionalExpression),
+        targets: try targets(select.n_target_list, select.target_list),
+        from: try nodes(select.n_from_clause, select.from_clause).map(source),
+        condition: try optionalExpression(select.where_clause),
+        groups: try expressions(select.n_group_clause, select.group_clause),
+        having: try optionalExpression(select.having_clause),
+        windows: try nodes(select.n_window_clause, select.window_clause).map {
+          try window($0.pointee.window_def.pointee)
+        }))
+  }
+
+  private static func targets(_ count: Int, _ items: NodeList) throws -> [Syntax.Target] {
+    try nodes(count, items).map(\.pointee.res_target.pointee).map {
+      Syntax.Target(expression: try expression($0.val), name: string($0.name))
+    }
+  }
+
+  private static func with(_ clause: UnsafeMutablePointer<PgQuery__WithClause>?) throws -> Syntax.With? {
+    guard let clause = clause?.pointee else { return nil }
+    let tables = try nodes(clause.n_ctes, clause.ctes).map(\.pointee.common_table_expr.pointee).map { table in
+      guard table.search_clause == nil, table.cycle_clause == nil else {
+        throw unsupported("SEARCH or CYCLE", table.location)
+      }
+      let alias = Syntax.Alias(
+        name: string(table.ctename) ?? "", columns: try words(table.n_aliascolnames, table.aliascolnames))
+      return (alias: alias, statement: try statement(table.ctequery), location: Int(table.location))
+    }
+    return Syntax.With(isRecursive: clause.recursive != 0, tables: tables)
+  }
+
+  private static func locking(_ clause: PgQuery__LockingClause) throws -> Syntax.Locking {
+    let waiting: RowLock.Waiting =
+      switch clause.wait_policy {
+      case PG_QUERY__LOCK_WAIT_POLICY__LockWaitSkip: .skips
+      case PG_QUERY__LOCK_WAIT_POLICY__LockWaitError: .fails
+      default: .waits
+      }
+    return Syntax.Locking(
+      tables: try nodes(clause.n_locked_rels, clause.locked_rels).map { try name($0.pointee.range_var) },
+      lock: RowLock(
+        isExclusive: clause.strength.rawValue > PG_QUERY__LOCK_CLAUSE_STRENGTH__LCS_FORSHARE.rawValue, waiting: waiting)
+    )
+  }
+
+  private static func source(_ pointer: Node) throws -> Syntax.Source {
+    try StackGuard.check()
+    let node = pointer.pointee
+    switch node.node_case {
+    case PG_QUERY__NODE__NODE_RANGE_VAR:
+      return .table(try name(node.range_var), try alias(node.range_var.pointee.alias))
+    case PG_QUERY__NODE__NODE_RANGE_SUBSELECT:
+      let subquery = node.range_subselect.pointee
+      return .subquery(
+        try query(subquery.subquery.pointee.select_stmt),
+        try alias(subquery.alias) ?? Syntax.Alias(name: "", columns: []),
+        isLateral: subquery.lateral != 0)
+    case PG_QUERY__NODE__NODE_RANGE_FUNCTION:
+      let range = node.range_function.pointee
+      let calls = nodes(range.n_functions, range.functions).map(items)
+      guard range.n_coldeflist == 0, calls.allSatisfy({ items($0.dropFirst().first).isEmpty }) else {
+        throw unsupported("a column definition list")
+      }
+      return .functions(
+        try calls.map { try expression($0[0]) }, try alias(range.alias), hasOrdinality: range.ordinality != 0)
+    case PG_QUERY__NODE__NODE_JOIN_EXPR: return .join(try join(node.join_expr.pointee))
+    default: throw unsupported(pointer)
+    }
+  }
+
+  private static func join(_ join: PgQuery__JoinExpr) throws -> Syntax.Join {
+    guard join.join_using_alias == nil else { throw unsupported("an alias for USING") }
+    let kind: JoinKind =
+      switch join.jointype {
+      case PG_QUERY__JOIN_TYPE__JOIN_LEFT: .left
+      case PG_QUERY__JOIN_TYPE__JOIN_RIGHT: .right
+      case PG_QUERY__JOIN_TYPE__JOIN_FULL: .full
+      default: .inner
+      }
+    let using = try words(join.n_using_clause, join.using_clause)
+    let condition: Syntax.Join.Condition =
+      join.is_natural != 0
+      ? .natural : using.isEmpty ? try optionalExpression(join.quals).map { .on($0) } ?? .none : .using(using)
+    return Syntax.Join(
+      kind: kind, left: try source(join.larg), right: try source(join.rarg), condition: condition,
+      alias: try alias(join.alias))
+  }
+
+  // MARK: - INSERT, UPDATE and DELETE
+
+  private static func columnName(_ target: PgQuery__ResTarget) -> Syntax.Name {
+    Syntax.Name(name: string(target.name) ?? "", location: Int(target.location))
+  }
+
+  static func modification(_ insert: PgQuery__InsertStmt) throws -> Syntax.Modification {
+    let columns = nodes(insert.n_cols, insert.cols).map(\.pointee.res_target.pointee)
+    guard columns.allSatisfy({ $0.n_indirection == 0 }) else {
+      throw unsupported("inserting into an element or a field")
+    }
+    let overriding: Syntax.Modification.Overriding? =
+      switch insert.override {
+      case PG_QUERY__OVERRIDING_KIND__OVERRIDING_SYSTEM_VALUE: .systemValue
+      case PG_QUERY__OVERRIDING_KIND__OVERRIDING_USER_VALUE: .userValue
+      default: nil
+      }
+    let source = try items(insert.select_stmt).first.map { try query($0.pointee.select_stmt) }
+    return Syntax.Modification(
+      with: try with(insert.with_clause), table: try name(insert.relation),
+      alias: try alias(insert.relation.pointee.alias)?.name,
+      action: .insert(
+        columns: columns.map(columnName), source, overriding,
+        try insert.on_conflict_clause.map { try onConflict($0.pointee) }),
+      returning: try targets(insert.n_returning_list, insert.returning_list))
+  }
+
+  private static func onConflict(_ clause: PgQuery__OnConflictClause) throws -> Syntax.OnConflict {
+    var conflict = Syntax.OnConflict(
+      condition: try optionalExpression(clause.where_clause), location: Int(clause.location))
+    if clause.action == PG_QUERY__ON_CONFLICT_ACTION__ONCONFLICT_UPDATE {
+      conflict.assignments = try assignments(clause.n_target_list, clause.target_list)
+    }
+    guard let target = clause.infer?.pointee else { return conflict }
+    conflict.predicate = try optionalExpression(target.where_clause)
+    (conflict.columns, conflict.constraint) = (
+      try indexColumns(target.n_index_elems, target.index_elems), string(target.conname)
+    )
+    return conflict
+  }
+
+  static func modification(_ update: PgQuery__UpdateStmt) throws -> Syntax.Modification {
+    Syntax.Modification(
+      with: try with(update.with_clause), table: try name(update.relation),
+      alias: try alias(update.relation.pointee.alias)?.name,
+      action: .update(try assignments(update.n_target_list, update.target_list)),
+      from: try nodes(update.n_from_clause, update.from_clause).map(source),
+      condition: try optionalExpression(update.where_clause),
+      returning: try targets(update.n_returning_list, update.returning_list))
+  }
+
+  static func modification(_ delete: PgQuery__DeleteStmt) throws -> Syntax.Modification {
+    Syntax.Modification(
+      with: try with(delete.with_clause), table: try name(delete.relation),
+      alias: try alias(delete.relation.pointee.alias)?.name,
+      action: .delete, from: try nodes(delete.n_using_clause, delete.using_clause).map(source),
+      condition: try optionalExpression(delete.where_clause),
+      returning: try targets(delete.n_returning_list, delete.returning_list))
+  }
+
+  private static func assignments(_ count: Int, _ items: NodeList) throws -> [Syntax.Assignment] {
+    var list: [Syntax.Assignment] = []
+    for target in nodes(count, items).map(\.pointee.res_target.pointee) {
+      let multiple =
+        target.val.pointee.node_case == PG_QUERY__NODE__NODE_MULTI_ASSIGN_REF
+        ? target.val.pointee.multi_assign_ref.pointee : nil
+      let steps = nodes(target.n_indirection, target.indirection)
+      let index = steps.first.flatMap {
+        $0.pointee.node_case == PG_QUERY__NODE__NODE_A_INDICES ? $0.pointee.a_indices.pointee : nil
+      }
+      guard steps.isEmpty || steps.count == 1 && multiple == nil && index?.is_slice == 0 else {
+        throw unsupported("assigning to a slice, a field or a nested element", target.location)
+      }
+      if let multiple, multiple.colno > 1 {
+        list[list.count - 1].columns.append(columnName(target))
+      } else {
+        list.append(
+          Syntax.Assignment(
+            columns: [columnName(target)], value: try expression(multiple?.source ?? target.val),
+            isMultiple: multiple != nil,
+            index: try optionalExpression(index?.uidx)))
+      }
+    }
+    return list
+  }
+}

@@ -1,0 +1,281 @@
+import FSCPgQuery
+import FSSQLTypes
+
+// CREATE TABLE, ALTER TABLE and CREATE INDEX.
+
+extension Parser {
+  /// Accepts the parameters that only tune PostgreSQL's storage, which have no effect here.
+  private static func checkStorageParameters(_ count: Int, _ items: NodeList, tablespace: UnsafeMutablePointer<CChar>?)
+    throws
+  {
+    guard string(tablespace) ?? "pg_default" == "pg_default" else { throw unsupported("a tablespace") }
+    for option in try options(count, items) {
+      guard option.name == "fillfactor" || autovacuumParameters.contains(option.name) else {
+        throw SQLError.unsupported("the storage parameter \"\(option.name)\"", at: option.location)
+      }
+      let percent = option.values.first.flatMap(Double.init)?.rounded(.toNearestOrEven) ?? 0
+      guard option.name != "fillfactor" || (10...100).contains(percent) else {
+        throw SQLError.invalidParameter("fillfactor must be a number between 10 and 100")
+      }
+    }
+  }
+
+  private static let autovacuumParameters = [
+    "enabled", "vacuum_threshold", "vacuum_scale_factor", "vacuum_insert_threshold", "vacuum_insert_scale_factor",
+    "analyze_threshold", "analyze_scale_factor", "vacuum_cost_delay", "vacuum_cost_limit", "freeze_min_age",
+    "freeze_max_age", "freeze_table_age", "multixact_freeze_min_age", "multixact_freeze_max_age",
+    "multixact_freeze_table_age",
+  ].map { "autovacuum_" + $0 }
+
+  /// Returns the name of a new table. Throws 0A000 for a temporary one, and 42P16 for ON COMMIT on any other.
+  private static func newTableName(
+    _ relation: UnsafeMutablePointer<PgQuery__RangeVar>, onCommit: PgQuery__OnCommitAction
+  )
+    throws -> Syntax.Name
+  {
+    let name = try name(relation)
+    guard onCommit == PG_QUERY__ON_COMMIT_ACTION__ONCOMMIT_NOOP || name.schema == "pg_temp" else {
+      throw SQLError(.invalidTableDefinition, "ON COMMIT can only be used on temporary tables", at: name.location)
+    }
+    return name
+  }
+
+  static func createTable(_ into: PgQuery__IntoClause, as query: Syntax.Query, ifNotExists: Bool) throws
+    -> Syntax.Definition
+  {
+    try checkStorageParameters(into.n_options, into.options, tablespace: into.table_space_name)
+    guard string(into.access_method) ?? "heap" == "heap" else { throw unsupported("a table access method") }
+    return .createTableAs(
+      try newTableName(into.rel, onCommit: into.on_commit), columns: try words(into.n_col_names, into.col_names), query,
+      hasData: into.skip_data == 0,
+      ifNotExists: ifNotExists)
+  }
+
+  static func createTable(_ create: PgQuery__CreateStmt) throws -> Syntax.Definition {
+    guard create.n_inh_relations == 0, create.partspec == nil, create.of_typename == nil else {
+      throw unsupported("table inheritance or partitioning")
+    }
+    guard string(create.access_method) ?? "heap" == "heap" else { throw unsupported("a table access method") }
+    let name = try newTableName(create.relation, onCommit: create.oncommit)
+    try checkStorageParameters(create.n_options, create.options, tablespace: create.tablespacename)
+    var (columns, constraints) = ([Syntax.Column](), [Syntax.Constraint]())
+    for element in nodes(create.n_table_elts, create.table_elts) {
+      switch element.pointee.node_case {
+      case PG_QUERY__NODE__NODE_COLUMN_DEF:
+        columns.append(try column(element.pointee.column_def.pointee, adding: &constraints))
+      case PG_QUERY__NODE__NODE_CONSTRAINT:
+        constraints.append(try constraint(element.pointee.constraint.pointee, on: nil))
+      default: throw unsupported(element)
+      }
+    }
+    return .createTable(name, columns, constraints, ifNotExists: create.if_not_exists != 0)
+  }
+
+  private static func column(_ definition: PgQuery__ColumnDef, adding constraints: inout [Syntax.Constraint]) throws
+    -> Syntax.Column
+  {
+    let name = Syntax.Name(name: string(definition.colname) ?? "", location: Int(definition.location))
+    var column = Syntax.Column(name: name, type: try collatedType(definition))
+    guard string(definition.compression) == nil else { throw unsupported("COMPRESSION", definition.location) }
+    guard definition.n_fdwoptions == 0 else { throw unsupported("OPTIONS for a column", definition.location) }
+    for item in try columnConstraints(definition) {
+      func conflict(_ message: String) -> SQLError {
+        SQLError(.syntaxError, "\(message) for column \"\(name.name)\"", at: Int(item.location))
+      }
+      switch item.contype {
+      case PG_QUERY__CONSTR_TYPE__CONSTR_NULL, PG_QUERY__CONSTR_TYPE__CONSTR_NOTNULL:
+        let isNotNull = item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_NOTNULL
+        guard column.isNotNull ?? isNotNull == isNotNull else {
+          throw conflict("conflicting NULL/NOT NULL declarations")
+        }
+        column.isNotNull = isNotNull
+      case PG_QUERY__CONSTR_TYPE__CONSTR_DEFAULT, PG_QUERY__CONSTR_TYPE__CONSTR_IDENTITY:
+        guard column.defaultValue == nil, column.identity == nil else {
+          throw conflict("multiple default values specified")
+        }
+        column.defaultValue = try optionalExpression(item.raw_expr)
+        if column.defaultValue == nil { column.identity = try identity(item) }
+      default: constraints.append(try constraint(item, on: name))
+      }
+    }
+    return column
+  }
+
+  private static func constraint(_ item: PgQuery__Constraint, on column: Syntax.Name?) throws -> Syntax.Constraint {
+    guard item.deferrable == 0 || item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN else {
+      throw unsupported("a deferrable constraint other than a foreign key", item.location)
+    }
+    guard string(item.indexname) == nil else { throw unsupported("USING INDEX", item.location) }
+    try checkStorageParameters(item.n_options, item.options, tablespace: item.indexspace)
+    func names(_ count: Int, _ items: NodeList) throws -> [Syntax.Name] {
+      try words(count, items).map { Syntax.Name(name: $0, location: Int(item.location)) }
+    }
+    let columns = try (column.map { [$0] } ?? names(item.n_keys, item.keys)).map {
+      Syntax.IndexColumn(value: Syntax.Expression(.column([$0.name]), at: $0.location))
+    }
+    let index = Syntax.Index(
+      name: string(item.conname), columns: columns, isUnique: true, nullsAreDistinct: item.nulls_not_distinct == 0,
+      included: try names(item.n_including, item.including))
+    let kind: Syntax.Constraint.Kind =
+      switch item.contype {
+      case PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY: .primaryKey(index)
+      case PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE: .unique(index)
+      case PG_QUERY__CONSTR_TYPE__CONSTR_CHECK:
+        .check(try expression(item.raw_expr), isNoInherit: item.is_no_inherit != 0)
+      case PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN:
+        .foreignKey(
+          Syntax.ForeignKey(
+            columns: try column.map { [$0] } ?? names(item.n_fk_attrs, item.fk_attrs), parent: try name(item.pktable),
+            parentColumns: try names(item.n_pk_attrs, item.pk_attrs), options: try foreignKeyOptions(item)))
+      case PG_QUERY__CONSTR_TYPE__CONSTR_GENERATED: throw unsupported("a generated column", item.location)
+      default: throw unsupported("an exclusion constraint", item.location)
+      }
+    return Syntax.Constraint(
+      name: string(item.conname), kind: kind, checksExistingRows: item.skip_validation == 0,
+      location: Int(item.location))
+  }
+
+  private static func foreignKeyOptions(_ item: PgQuery__Constraint) throws -> ForeignKeyOptions {
+    guard item.n_fk_del_set_cols == 0 else { throw unsupported("a column list in ON DELETE", item.location) }
+    func action(_ code: UnsafeMutablePointer<CChar>?) -> ForeignKeyAction {
+      string(code).flatMap(ForeignKeyAction.init) ?? .noAction
+    }
+    return ForeignKeyOptions(
+      onUpdate: action(item.fk_upd_action), onDelete: action(item.fk_del_action),
+      matchesFull: string(item.fk_matchtype) == "f",
+      isDeferrable: item.deferrable != 0, isInitiallyDeferred: item.initdeferred != 0)
+  }
+
+  /// Returns a column's constraints. The grammar makes [NOT] DEFERRABLE and INITIALLY … separate items, which are merged
+  /// here into the constraint that they follow.
+  private static func columnConstraints(_ definition: PgQuery__ColumnDef) throws -> [PgQuery__Constraint] {
+    let keys = [
+      PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY, PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE,
+      PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN,
+    ]
+    var constraints: [PgQuery__Constraint] = []
+    var isDeferrable: Bool?
+    var isDeferred: Bool?
+    for item in nodes(definition.n_constraints, definition.constraints).map(\.pointee.constraint.pointee) {
+      let isRepeated: Bool
+      switch item.contype {
+      case PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRABLE, PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_NOT_DEFERRABLE:
+        isRepeated = isDeferrable != nil
+        isDeferrable = item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRABLE
+      case PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRED, PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_IMMEDIATE:
+        isRepeated = isDeferred != nil
+        isDeferred = item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_ATTR_DEFERRED
+      default:
+        constraints.append(item)
+        isDeferrable = nil
+        isDeferred = nil
+        continue
+      }
+      guard let last = constraints.indices.last, keys.contains(constraints[last].contype), !isRepeated else {
+        throw SQLError(.syntaxError, "misplaced DEFERRABLE or INITIALLY clause", at: Int(item.location))
+      }
+      guard isDeferrable != false || isDeferred != true else {
+        throw SQLError(
+          .syntaxError, "constraint declared INITIALLY DEFERRED must be DEFERRABLE", at: Int(item.location))
+      }
+      constraints[last].deferrable = isDeferrable == true || isDeferred == true ? 1 : 0
+      constraints[last].initdeferred = isDeferred == true ? 1 : 0
+    }
+    return constraints
+  }
+
+  private static func identity(_ item: PgQuery__Constraint) throws -> Syntax.Identity {
+    Syntax.Identity(isAlways: string(item.generated_when) == "a", options: try options(item.n_options, item.options))
+  }
+
+  static func tableChange(_ change: PgQuery__AlterTableCmd) throws -> Syntax.TableChange {
+    let (name, isOptional) = (string(change.name) ?? "", change.missing_ok != 0)
+    let cascades = change.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE
+    switch change.subtype {
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_AddColumn:
+      var constraints: [Syntax.Constraint] = []
+      let column = try column(change.def.pointee.column_def.pointee, adding: &constraints)
+      return .addColumn(column, constraints, ifNotExists: isOptional)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_DropColumn: return .dropColumn(name, ifExists: isOptional, cascades: cascades)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_AddConstraint:
+      return .addConstraint(try constraint(change.def.pointee.constraint.pointee, on: nil))
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_DropConstraint:
+      return .dropConstraint(name, ifExists: isOptional, cascades: cascades)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_ValidateConstraint: return .validateConstraint(name)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_AlterConstraint:
+      let item = change.def.pointee.constraint.pointee
+      return .alterConstraint(
+        string(item.conname) ?? "", isDeferrable: item.deferrable != 0, isInitiallyDeferred: item.initdeferred != 0)
+    default: return .alterColumn(name, try columnChange(change))
+    }
+  }
+
+  private static func columnChange(_ change: PgQuery__AlterTableCmd) throws -> Syntax.ColumnChange {
+    switch change.subtype {
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_AlterColumnType:
+      let definition = change.def.pointee.column_def.pointee
+      return .setType(
+        Syntax.TypeChange(type: try collatedType(definition), using: try optionalExpression(definition.raw_default)))
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_ColumnDefault: return .setDefault(try optionalExpression(change.def))
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_SetNotNull: return .setNotNull(true)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_DropNotNull: return .setNotNull(false)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_AddIdentity:
+      return .addIdentity(try identity(change.def.pointee.constraint.pointee))
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_SetIdentity:
+      let list = change.def.pointee.list.pointee
+      return .setIdentity(try options(list.n_items, list.items))
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_DropIdentity: return .dropIdentity(ifExists: change.missing_ok != 0)
+    default: throw unsupported("ALTER TABLE … " + FeatureNames.name(of: change.subtype))
+    }
+  }
+
+  private static func collatedType(_ definition: PgQuery__ColumnDef) throws -> Syntax.TypeName {
+    var type = try typeName(definition.type_name)
+    type.collation = try (definition.coll_clause?.pointee).map {
+      try Collation(name(words($0.n_collname, $0.collname)))
+    }
+    return type
+  }
+
+  static func indexColumns(_ count: Int, _ items: NodeList) throws -> [Syntax.IndexColumn] {
+    try nodes(count, items).map(\.pointee.index_elem.pointee).map { element in
+      guard element.n_opclassopts == 0 else { throw unsupported("an operator class with parameters") }
+      let collation =
+        element.n_collation == 0 ? nil : try Collation(name(words(element.n_collation, element.collation)))
+      let order = try sortOrder(element.ordering, element.nulls_ordering)
+      return Syntax.IndexColumn(
+        value: try string(element.name).map { Syntax.Expression(.column([$0])) } ?? expression(element.expr),
+        isDescending: order.isDescending, nullsFirst: order.nullsFirst,
+        operatorClass: try words(element.n_opclass, element.opclass).last, collation: collation)
+    }
+  }
+
+  static func createIndex(_ create: PgQuery__IndexStmt) throws -> Syntax.Definition {
+    guard let method = IndexMethod(rawValue: string(create.access_method) ?? "btree") else {
+      throw unsupported("the index method \(string(create.access_method) ?? "")")
+    }
+    try checkStorageParameters(create.n_options, create.options, tablespace: create.table_space)
+    for element in nodes(create.n_index_including_params, create.index_including_params).map(
+      \.pointee.index_elem.pointee)
+    {
+      guard element.n_collation == 0, element.n_opclass == 0, element.ordering == PG_QUERY__SORT_BY_DIR__SORTBY_DEFAULT,
+        element.nulls_ordering == PG_QUERY__SORT_BY_NULLS__SORTBY_NULLS_DEFAULT
+      else {
+        throw SQLError(
+          .invalidObjectDefinition, "an included column cannot have a collation, an operator class or an order")
+      }
+    }
+    let included = try indexColumns(create.n_index_including_params, create.index_including_params).map { column in
+      guard case .column(let parts) = column.value.kind else { throw unsupported("an expression in INCLUDE") }
+      return try name(parts)
+    }
+    let index = Syntax.Index(
+      name: string(create.idxname), columns: try indexColumns(create.n_index_params, create.index_params),
+      method: method,
+      isUnique: create.unique != 0, nullsAreDistinct: create.nulls_not_distinct == 0, included: included,
+      predicate: try optionalExpression(create.where_clause))
+    return .createIndex(
+      index, table: try name(create.relation), isConcurrent: create.concurrent != 0,
+      ifNotExists: create.if_not_exists != 0)
+  }
+}

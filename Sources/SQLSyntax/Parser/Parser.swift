@@ -1,0 +1,197 @@
+import FSCPgQuery
+import FSSQLTypes
+
+/// Parses SQL with libpg_query, which is PostgreSQL's own grammar, and converts its tree to `Syntax`.
+///
+/// The tree is read through its protobuf form. The library's JSON form loses negative integers.
+package enum Parser {
+  typealias Node = UnsafeMutablePointer<PgQuery__Node>
+  typealias NodeList = UnsafeMutablePointer<Node?>?
+
+  /// The version of the grammar. Other versions number their fields differently.
+  private static let grammarVersion: Int32 = 15
+
+  /// Returns the statements in valid UTF-8 text. Throws 42601, or 54000 or 54001 if the text is too large or too deeply nested.
+  package static func parse(_ text: [UInt8]) throws -> [Syntax.Statement] {
+    try parseWithSources(text).map(\.statement)
+  }
+
+  /// Also returns each statement's part of the text.
+  package static func parseWithSources(_ text: [UInt8]) throws -> [(
+    statement: Syntax.Statement, source: ArraySlice<UInt8>
+  )] {
+    guard text.count <= SQLLimits.queryBytesMax else {
+      throw SQLError(
+        .programLimitExceeded, "the query is longer than \(SQLLimits.queryBytesMax) bytes",
+        hint: "Use COPY or parameters for large amounts of data.")
+    }
+    guard text.count < SQLLimits.depthMax || NestingEstimate.of(text) <= SQLLimits.depthMax else {
+      throw SQLError.tooComplex
+    }
+    try StackGuard.check()
+    ParserThread.initializeIfNeeded()
+    let result = pg_query_parse_protobuf(String(utf8: text))
+    defer { pg_query_free_protobuf_parse_result(result) }
+    if let failure = result.error?.pointee {
+      let message = String(cString: failure.message)
+      var error = SQLError(state(ofGrammarError: message), message)
+      if failure.cursorpos > 0 { error.location = text.offset(ofCharacter: Int(failure.cursorpos) - 1) }
+      throw error
+    }
+    let bytes = UnsafeRawPointer(result.parse_tree.data)?.assumingMemoryBound(to: UInt8.self)
+    guard let tree = pg_query__parse_result__unpack(nil, result.parse_tree.len, bytes) else {
+      throw SQLError(.internalError, "could not read the parse tree")
+    }
+    defer { pg_query__parse_result__free_unpacked(tree, nil) }
+    guard tree.pointee.version / 10_000 == grammarVersion else {
+      throw SQLError(
+        .internalError,
+        "FileStore was built with libpg_query \(tree.pointee.version), but needs version \(grammarVersion)")
+    }
+    return try (0..<tree.pointee.n_stmts).compactMap { tree.pointee.stmts[$0]?.pointee }.map { raw in
+      let source = text.dropFirst(Int(raw.stmt_location)).prefix(raw.stmt_len == 0 ? text.count : Int(raw.stmt_len))
+      do {
+        guard raw.stmt.pointee.node_case == PG_QUERY__NODE__NODE_VIEW_STMT else {
+          return (try statement(raw.stmt), source)
+        }
+        return (.definition(try createView(raw.stmt.pointee.view_stmt.pointee, source: source)), source)
+      } catch let error as SQLError where error.state == .featureNotSupported {
+        return (.unsupported(error), source)
+      }
+    }
+  }
+
+  /// libpg_query reports no SQLSTATE, so it is derived from the message.
+  private static func state(ofGrammarError message: String) -> SQLState {
+    // These messages quote the client's text, which may contain anything.
+    guard !message.contains(" at or near ") else { return .syntaxError }
+    let phrases: [(text: String, state: SQLState)] = [
+      ("not supported", .featureNotSupported), ("not implemented", .featureNotSupported),
+      ("not yet implemented", .featureNotSupported), ("is no longer ", .featureNotSupported),
+      ("is only supported", .featureNotSupported), ("cannot be marked", .featureNotSupported),
+      ("cannot include schema elements", .featureNotSupported), ("database cannot be changed", .featureNotSupported),
+      ("column number must be", .invalidParameterValue), ("precision for type float", .invalidParameterValue),
+      ("role name ", .reservedName),
+    ]
+    return message.hasPrefix("frame ")
+      ? .windowingError : phrases.first { message.contains($0.text) }?.state ?? .syntaxError
+  }
+
+  /// Parses one expression, such as a default that is stored in the catalog.
+  package static func expression(text: String) throws -> Syntax.Expression {
+    guard case .query(let query)? = try parse(Array("SELECT \(text)".utf8)).first,
+      case .select(let select) = query.body,
+      select.targets.count == 1
+    else { throw SQLError(.syntaxError, "invalid expression \"\(text)\"") }
+    return select.targets[0].expression
+  }
+
+  /// Parses the query of a view.
+  package static func query(text: String) throws -> Syntax.Query {
+    let statements = try parse(Array(text.utf8))
+    if case .unsupported(let error)? = statements.first { throw error }
+    guard statements.count == 1, case .query(let query) = statements[0] else {
+      throw SQLError.unsupported("a view that is not a query")
+    }
+    return query
+  }
+
+  // MARK: - Parts of nodes
+
+  static func nodes(_ count: Int, _ items: NodeList) -> [Node] { (0..<count).compactMap { items?[$0] } }
+
+  /// Returns the items of a list node, or the node itself.
+  static func items(_ node: Node?) -> [Node] {
+    guard let node, node.pointee.node_case != PG_QUERY__NODE__NODE__NOT_SET else { return [] }
+    return node.pointee.node_case == PG_QUERY__NODE__NODE_LIST
+      ? nodes(node.pointee.list.pointee.n_items, node.pointee.list.pointee.items) : [node]
+  }
+
+  /// Returns nil for an absent or empty string.
+  static func string(_ text: UnsafeMutablePointer<CChar>?) -> String? {
+    text.flatMap { $0.pointee == 0 ? nil : String(cString: $0) }
+  }
+
+  /// Returns the text of a node that holds a word, a number or a type's name.
+  static func word(_ node: Node) throws -> String {
+    switch node.pointee.node_case {
+    case PG_QUERY__NODE__NODE_STRING: return string(node.pointee.string.pointee.sval) ?? ""
+    case PG_QUERY__NODE__NODE_INTEGER: return String(node.pointee.integer.pointee.ival)
+    case PG_QUERY__NODE__NODE_FLOAT: return string(node.pointee.float_.pointee.fval) ?? ""
+    case PG_QUERY__NODE__NODE_BOOLEAN: return node.pointee.boolean.pointee.boolval != 0 ? "true" : "false"
+    case PG_QUERY__NODE__NODE_A_STAR: return "*"
+    case PG_QUERY__NODE__NODE_TYPE_NAME:
+      let type = try typeName(node.pointee.type_name)
+      guard !type.isArray else {
+        throw unsupported("an array type in an option", node.pointee.type_name.pointee.location)
+      }
+      return type.name.name
+    case PG_QUERY__NODE__NODE_TYPE_CAST: return try word(node.pointee.type_cast.pointee.arg)
+    default:
+      switch try expression(node).kind {
+      case .string(let text), .number(let text): return text
+      default: throw SQLError(.syntaxError, "a constant or an identifier is required here")
+      }
+    }
+  }
+
+  static func words(_ count: Int, _ items: NodeList) throws -> [String] { try nodes(count, items).map(word) }
+
+  package static func name(_ parts: [String], at location: Int32 = -1) throws -> Syntax.Name {
+    guard let last = parts.last, parts.count <= 3 else {
+      throw SQLError(
+        .syntaxError, "improper qualified name (too many dotted names): \(parts.joined(separator: "."))",
+        at: Int(location))
+    }
+    return Syntax.Name(
+      catalog: parts.count == 3 ? parts[0] : nil, schema: parts.dropLast().last, name: last, location: Int(location))
+  }
+
+  static func name(_ relation: UnsafeMutablePointer<PgQuery__RangeVar>) throws -> Syntax.Name {
+    let relation = relation.pointee
+    guard string(relation.relpersistence) ?? "p" == "p" else {
+      throw unsupported("a temporary or unlogged table", relation.location)
+    }
+    return Syntax.Name(
+      catalog: string(relation.catalogname), schema: string(relation.schemaname), name: string(relation.relname) ?? "",
+      location: Int(relation.location))
+  }
+
+  static func names(_ count: Int, _ items: NodeList) throws -> [Syntax.Name] {
+    try nodes(count, items).map { try name($0.pointee.range_var) }
+  }
+
+  static func alias(_ alias: UnsafeMutablePointer<PgQuery__Alias>?) throws -> Syntax.Alias? {
+    try alias.map {
+      Syntax.Alias(
+        name: string($0.pointee.aliasname) ?? "", columns: try words($0.pointee.n_colnames, $0.pointee.colnames))
+    }
+  }
+
+  static func typeName(_ type: UnsafeMutablePointer<PgQuery__TypeName>) throws -> Syntax.TypeName {
+    let type = type.pointee
+    guard type.setof == 0, type.pct_type == 0 else { throw unsupported("SETOF or %TYPE", type.location) }
+    let modifiers = try words(type.n_typmods, type.typmods).map { text in
+      guard let number = Int32(text) else {
+        throw SQLError.invalidText(.int4, text.utf8).located(at: Int(type.location))
+      }
+      return Int(number)
+    }
+    return Syntax.TypeName(
+      name: try name(words(type.n_names, type.names), at: type.location), modifiers: modifiers,
+      isArray: type.n_array_bounds > 0)
+  }
+
+  static func options(_ count: Int, _ list: NodeList) throws -> [Syntax.Option] {
+    try nodes(count, list).map(\.pointee.def_elem.pointee).map {
+      Syntax.Option(name: string($0.defname) ?? "", values: try items($0.arg).map(word), location: Int($0.location))
+    }
+  }
+
+  static func unsupported(_ feature: String, _ location: Int32 = -1) -> SQLError {
+    .unsupported(feature, at: Int(location))
+  }
+
+  /// Returns the error for a kind of node that is not converted, named by its keywords.
+  static func unsupported(_ node: Node) -> SQLError { unsupported(FeatureNames.name(of: node)) }
+}

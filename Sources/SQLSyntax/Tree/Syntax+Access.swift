@@ -1,0 +1,129 @@
+// The statements that change roles and privileges.
+
+extension Syntax {
+  package enum RoleName: Sendable {
+    /// PUBLIC is the name `public`.
+    case named(String)
+    case current
+    case session
+
+    /// The name that stands for all roles. No role can have it.
+    package static let everyone = "public"
+  }
+
+  package enum RoleOption: Sendable {
+    /// The raw values are the parser's.
+    package enum Attribute: String, Sendable {
+      case superuser, inherit
+      case createRole = "createrole"
+      case createDatabase = "createdb"
+      case login = "canlogin"
+    }
+
+    case attribute(Attribute, Bool)
+    case password(String?)
+    case validUntil(String)
+    case inRoles([RoleName])
+    case members([RoleName], areAdministrators: Bool)
+  }
+
+  package struct Grant: Sendable {
+    package enum Target: Sendable {
+      case relations([Name], areSequences: Bool)
+      /// ALL TABLES or ALL SEQUENCES IN SCHEMA.
+      case contents(schemas: [String], areSequences: Bool)
+      case schemas([String])
+      case databases([String])
+      /// ALTER DEFAULT PRIVILEGES. No owners mean the current role, and no schemas mean all.
+      case defaults(SecurableKind, owners: [RoleName], schemas: [String])
+    }
+
+    package var isGrant: Bool
+    /// Nil stands for ALL.
+    package var privileges: Privileges?
+    package var target: Target
+    package var grantees: [RoleName]
+    /// WITH GRANT OPTION, or GRANT OPTION FOR.
+    package var concernsOption: Bool
+    package var cascades: Bool
+  }
+
+  package enum AccessChange: Sendable {
+    case createRole(String, canLogIn: Bool, [RoleOption])
+    case alterRole(RoleName, [RoleOption])
+    case dropRoles([RoleName], ifExists: Bool)
+    /// The option is WITH ADMIN OPTION, or ADMIN OPTION FOR.
+    case membership(roles: [String], members: [RoleName], isGrant: Bool, concernsOption: Bool)
+    case grant(Grant)
+    case setDatabaseOwner(String, RoleName)
+    case reassignOwned([RoleName], to: RoleName)
+    case dropOwned([RoleName], cascades: Bool)
+    case setAuditing(Bool)
+
+    package var tag: String {
+      switch self {
+      case .createRole: return "CREATE ROLE"
+      case .alterRole: return "ALTER ROLE"
+      case .dropRoles: return "DROP ROLE"
+      case .membership(_, _, let isGrant, _): return isGrant ? "GRANT ROLE" : "REVOKE ROLE"
+      case .grant(let grant):
+        if case .defaults = grant.target { return "ALTER DEFAULT PRIVILEGES" }
+        return grant.isGrant ? "GRANT" : "REVOKE"
+      case .setDatabaseOwner: return "ALTER DATABASE"
+      case .reassignOwned: return "REASSIGN OWNED"
+      case .dropOwned: return "DROP OWNED"
+      case .setAuditing: return "ALTER SYSTEM"
+      }
+    }
+  }
+}
+
+/// A set of PostgreSQL's privileges on one object.
+package struct Privileges: OptionSet, Hashable, Codable, Sendable {
+  package let rawValue: UInt16
+
+  package init(rawValue: UInt16) { self.rawValue = rawValue }
+
+  package static let insert = Privileges(rawValue: 1 << 0)
+  package static let select = Privileges(rawValue: 1 << 1)
+  package static let update = Privileges(rawValue: 1 << 2)
+  package static let delete = Privileges(rawValue: 1 << 3)
+  package static let truncate = Privileges(rawValue: 1 << 4)
+  package static let references = Privileges(rawValue: 1 << 5)
+  static let trigger = Privileges(rawValue: 1 << 6)
+  package static let usage = Privileges(rawValue: 1 << 7)
+  package static let create = Privileges(rawValue: 1 << 8)
+  package static let temporary = Privileges(rawValue: 1 << 9)
+  package static let connect = Privileges(rawValue: 1 << 10)
+
+  /// Each privilege with its keyword and its letter in an access list, in PostgreSQL's order.
+  package static let all: [(privilege: Privileges, name: String, letter: Character)] = [
+    (.insert, "INSERT", "a"), (.select, "SELECT", "r"), (.update, "UPDATE", "w"), (.delete, "DELETE", "d"),
+    (.truncate, "TRUNCATE", "D"), (.references, "REFERENCES", "x"), (.trigger, "TRIGGER", "t"), (.usage, "USAGE", "U"),
+    (.create, "CREATE", "C"), (.temporary, "TEMPORARY", "T"), (.connect, "CONNECT", "c"),
+  ]
+
+  /// Returns nil if the keyword, in any case, is not a privilege.
+  package init?(name: String) {
+    let key = name.asciiLowercased == "temp" ? "temporary" : name.asciiLowercased
+    guard let found = Self.all.first(where: { $0.name.asciiLowercased == key }) else { return nil }
+    self = found.privilege
+  }
+
+  package var names: [String] { Self.all.filter { contains($0.privilege) }.map(\.name) }
+}
+
+/// The kinds of objects on which privileges can be granted.
+package enum SecurableKind: String, Codable, Sendable {
+  case database, schema, table, view, sequence
+
+  /// The privileges that exist for this kind.
+  package var privileges: Privileges {
+    switch self {
+    case .database: [.create, .temporary, .connect]
+    case .schema: [.usage, .create]
+    case .table, .view: [.insert, .select, .update, .delete, .truncate, .references, .trigger]
+    case .sequence: [.select, .update, .usage]
+    }
+  }
+}

@@ -1,0 +1,215 @@
+import FSSQLTypes
+
+// The statements that change the schema.
+
+extension Syntax {
+  package enum ObjectKind: String, Sendable { case table, index, sequence, schema, view, type }
+
+  /// An object, or a column or a constraint of one.
+  package struct Object: Sendable {
+    package enum Part: Sendable {
+      case whole
+      case column(String)
+      case constraint(String)
+    }
+
+    package var kind: ObjectKind
+    package var name: Name
+    package var part = Part.whole
+    package var ifExists = false
+
+    package init(kind: ObjectKind, name: Name, part: Part = .whole, ifExists: Bool = false) {
+      self.kind = kind
+      self.name = name
+      self.part = part
+      self.ifExists = ifExists
+    }
+  }
+
+  package enum Definition: Sendable {
+    case createTable(Name, [Column], [Constraint], ifNotExists: Bool)
+    case createTableAs(Name, columns: [String], Query, hasData: Bool, ifNotExists: Bool)
+    case alterTable(Name, [TableChange], ifExists: Bool)
+    case createIndex(Index, table: Name, isConcurrent: Bool, ifNotExists: Bool)
+    case reindex(Object, isConcurrent: Bool)
+    case createSequence(Name, [Option], ifNotExists: Bool)
+    case alterSequence(Name, [Option], ifExists: Bool)
+    case createView(Name, columns: [String], text: String, replaces: Bool)
+    case createEnum(Name, labels: [String])
+    case alterEnum(Name, EnumChange)
+    /// Without a name, the schema is named after its owner.
+    case createSchema(String?, owner: RoleName, ifNotExists: Bool)
+    case rename(Object, to: String)
+    case setSchema(Object, String)
+    case setOwner(Object, RoleName)
+    case comment(Object, String?)
+    case drop(ObjectKind, [Name], ifExists: Bool, cascades: Bool, isConcurrent: Bool)
+    case truncate([Name], restartsIdentity: Bool, cascades: Bool)
+    case createDatabase(String, owner: RoleName, DatabaseLocale)
+    case dropDatabase(String, ifExists: Bool, forces: Bool)
+  }
+
+  package struct Column: Sendable {
+    package var name: Name
+    package var type: TypeName
+    /// Nil if neither NULL nor NOT NULL was written.
+    package var isNotNull: Bool?
+    package var defaultValue: Expression?
+    package var identity: Identity?
+  }
+
+  package struct Identity: Sendable {
+    package var isAlways: Bool
+    package var options: [Option]
+  }
+
+  package struct IndexColumn: Sendable {
+    /// A plain column is an expression too.
+    package var value: Expression
+    package var isDescending = false
+    package var nullsFirst = false
+    package var operatorClass: String?
+    package var collation: Collation?
+  }
+
+  package struct Index: Sendable {
+    package var name: String?
+    package var columns: [IndexColumn]
+    package var method = IndexMethod.btree
+    package var isUnique = false
+    package var nullsAreDistinct = true
+    package var included: [Name] = []
+    package var predicate: Expression?
+  }
+
+  package struct ForeignKey: Sendable {
+    package var columns: [Name]
+    package var parent: Name
+    /// Empty for the primary key.
+    package var parentColumns: [Name]
+    package var options: ForeignKeyOptions
+  }
+
+  package struct Constraint: Sendable {
+    package enum Kind: Sendable {
+      case primaryKey(Index)
+      case unique(Index)
+      case check(Expression, isNoInherit: Bool)
+      case foreignKey(ForeignKey)
+    }
+
+    package var name: String?
+    package var kind: Kind
+    /// False for NOT VALID.
+    package var checksExistingRows = true
+    package var location: Int
+  }
+
+  package enum TableChange: Sendable {
+    case addColumn(Column, [Constraint], ifNotExists: Bool)
+    case dropColumn(String, ifExists: Bool, cascades: Bool)
+    case alterColumn(String, ColumnChange)
+    case addConstraint(Constraint)
+    case dropConstraint(String, ifExists: Bool, cascades: Bool)
+    case validateConstraint(String)
+    case alterConstraint(String, isDeferrable: Bool, isInitiallyDeferred: Bool)
+  }
+
+  package struct TypeChange: Sendable {
+    package var type: TypeName
+    package var using: Expression?
+  }
+
+  package enum ColumnChange: Sendable {
+    case setType(TypeChange)
+    case setDefault(Expression?)
+    case setNotNull(Bool)
+    case addIdentity(Identity)
+    /// The option `generated` is the character code of `a` or `d`. The others belong to the sequence.
+    case setIdentity([Option])
+    case dropIdentity(ifExists: Bool)
+  }
+
+  package enum EnumChange: Sendable {
+    case add(String, neighbor: String?, isAfter: Bool, ifNotExists: Bool)
+    case rename(String, to: String)
+  }
+}
+
+extension Syntax.Definition {
+  package var tag: String {
+    switch self {
+    case .createTable: "CREATE TABLE"
+    case .createTableAs: "CREATE TABLE AS"
+    case .alterTable: "ALTER TABLE"
+    case .createIndex: "CREATE INDEX"
+    case .reindex: "REINDEX"
+    case .createSequence: "CREATE SEQUENCE"
+    case .alterSequence: "ALTER SEQUENCE"
+    case .createView: "CREATE VIEW"
+    case .createEnum: "CREATE TYPE"
+    case .alterEnum: "ALTER TYPE"
+    case .createSchema: "CREATE SCHEMA"
+    case .rename(let object, _), .setSchema(let object, _), .setOwner(let object, _):
+      "ALTER " + object.kind.rawValue.uppercased()
+    case .comment: "COMMENT"
+    case .drop(let kind, _, _, _, _): "DROP " + kind.rawValue.uppercased()
+    case .truncate: "TRUNCATE TABLE"
+    case .createDatabase: "CREATE DATABASE"
+    case .dropDatabase: "DROP DATABASE"
+    }
+  }
+
+  /// Whether the statement removes objects or rows, and so is admitted on a full disk.
+  package var freesSpace: Bool {
+    switch self {
+    case .drop, .dropDatabase, .truncate: true
+    default: false
+    }
+  }
+
+  /// Whether the statement runs several transactions of its own.
+  package var isConcurrent: Bool {
+    switch self {
+    case .createIndex(_, _, let isConcurrent, _), .reindex(_, let isConcurrent): isConcurrent
+    default: false
+    }
+  }
+}
+
+/// The access method of an index. The raw values are stored in the catalog.
+package enum IndexMethod: String, Codable, Sendable {
+  case btree, hash
+  /// An inverted index.
+  case gin
+}
+
+/// What a foreign key does when a referenced row changes.
+/// The raw values are those of `pg_constraint`.
+package enum ForeignKeyAction: String, Codable, Sendable {
+  case noAction = "a"
+  case restrict = "r"
+  case cascade = "c"
+  case setNull = "n"
+  case setDefault = "d"
+}
+
+/// The options of a foreign key. They are stored in the catalog as JSON, so renaming a property changes the format.
+package struct ForeignKeyOptions: Codable, Sendable {
+  package var onUpdate = ForeignKeyAction.noAction
+  package var onDelete = ForeignKeyAction.noAction
+  package var matchesFull = false
+  package var isDeferrable = false
+  package var isInitiallyDeferred = false
+
+  package init(
+    onUpdate: ForeignKeyAction = .noAction, onDelete: ForeignKeyAction = .noAction, matchesFull: Bool = false,
+    isDeferrable: Bool = false, isInitiallyDeferred: Bool = false
+  ) {
+    self.onUpdate = onUpdate
+    self.onDelete = onDelete
+    self.matchesFull = matchesFull
+    self.isDeferrable = isDeferrable
+    self.isInitiallyDeferred = isInitiallyDeferred
+  }
+}

@@ -1,0 +1,148 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Converts between names and OIDs for the aliases of `oid`, such as `regprocedure` (PostgreSQL's manual, section 8.19).
+struct ObjectAliases {
+  /// A function or an operator.
+  private struct Routine {
+    let oid: OID
+    let name: String
+    /// The left operand of a prefix operator is 0.
+    let inputs: [OID]
+  }
+
+  private let session: SessionState
+
+  init(_ session: SessionState) { self.session = session }
+
+  /// Throws 0A000 for an object that only PostgreSQL has, and otherwise PostgreSQL's errors.
+  func oid(named text: String, as type: SQLType) throws -> OID {
+    switch type {
+    case .regtype: return try typeOID(named: text)
+    case .regrole: return try roleOID(named: text)
+    case .regproc, .regoper: return try routineOID(named: text, inputs: nil, as: type, text: text)
+    case .regprocedure, .regoperator:
+      let (name, inputs) = try signature(in: text)
+      if type == .regoperator, inputs.count != 2 {
+        throw inputs.count < 2
+          ? SQLError(
+            .undefinedParameter, "missing argument",
+            hint: "Use NONE to denote the missing argument of a unary operator.")
+          : SQLError(SQLState("54023"), "too many arguments", hint: "Provide two argument types for operator.")
+      }
+      return try routineOID(named: name, inputs: inputs, as: type, text: text)
+    default: return try session.names().oid(named: text, as: type)
+    }
+  }
+
+  /// Returns nil if there is no such object.
+  func name(of oid: OID, as type: SQLType) throws -> String? {
+    switch type {
+    case .regtype:
+      return try SQLType(oid: oid)?.displayName ?? PostgresBuiltins.type(oid)?.displayName
+        ?? session.names().name(of: oid, as: type)
+    case .regrole:
+      return try session.access.currentPolicy().roles.first { Role.oid($0.name) == oid }.map {
+        Quoting.identifier($0.name)
+      }
+    case .regproc, .regprocedure, .regoper, .regoperator:
+      guard let routine = Self.routine(oid, as: type) else { return nil }
+      let name = type.namesOperator ? routine.name : Quoting.identifier(routine.name)
+      guard type == .regprocedure || type == .regoperator else {
+        return Self.routines(named: routine.name, as: type).count > 1 ? "pg_catalog." + name : name
+      }
+      let inputs = routine.inputs.map { PostgresBuiltins.type($0)?.displayName ?? "NONE" }
+      return "\(name)(\(inputs.joined(separator: ",")))"
+    default: return try session.names().name(of: oid, as: type)
+    }
+  }
+
+  private func typeOID(named text: String) throws -> OID {
+    guard case .cast(let operand, let name) = try Parser.expression(text: "NULL::" + text).kind,
+      case .null = operand.kind
+    else { throw SQLError(.syntaxError, "invalid type name \"\(text)\"") }
+    // Some types can be named although no value can be cast to them.
+    if let type = PostgresBuiltins.type(named: name.name), name.modifiers.isEmpty {
+      let oid = name.isArray ? type.array : type.oid
+      if ImplementedBuiltins.hasType(oid) { return oid }
+    }
+    return try Binder(session.statement, names: session.names()).resolve(name).type.oid
+  }
+
+  private func roleOID(named text: String) throws -> OID {
+    let name = try Syntax.Name(text: text)
+    guard name.schema == nil else { throw SQLError(.invalidName, "invalid name syntax") }
+    guard try session.access.currentPolicy().role(named: name.name) != nil else { throw SQLError.noRole(name.name) }
+    return Role.oid(name.name)
+  }
+
+  // MARK: - Functions and operators
+
+  /// Splits `name(type, …)` at the commas that are outside quotes and further parentheses.
+  private func signature(in text: String) throws -> (name: String, inputs: [OID]) {
+    let bytes = Array(Array(text.utf8).trimmed)
+    var delimiters: [Int] = []
+    var depth = 0
+    var isQuoted = false
+    for (position, byte) in bytes.enumerated() {
+      if byte.is("\"") { isQuoted.toggle() }
+      guard !isQuoted else { continue }
+      if byte.is("(") { depth += 1 }
+      if depth == 1, "(,)".utf8.contains(byte) { delimiters.append(position) }
+      if byte.is(")") { depth -= 1 }
+    }
+    guard let first = delimiters.first, depth == 0, delimiters.last == bytes.count - 1 else {
+      throw SQLError(.invalidTextRepresentation, "expected a \(delimiters.isEmpty ? "left" : "right") parenthesis")
+    }
+    guard delimiters.count <= 101 else { throw SQLError(SQLState("54023"), "too many arguments") }
+    let types = zip(delimiters, delimiters.dropFirst()).map { String(utf8: Array(bytes[$0 + 1..<$1]).trimmed) }
+    let inputs = try types == [""] ? [] : types.map { $0.asciiLowercased == "none" ? 0 : try typeOID(named: $0) }
+    return (String(utf8: bytes[..<first]), inputs)
+  }
+
+  /// Without `inputs`, the name must have only one signature. `text` is for messages.
+  private func routineOID(named qualified: String, inputs: [OID]?, as type: SQLType, text: String) throws -> OID {
+    let name = try Syntax.Name(text: qualified)
+    let kind = type.namesOperator ? "operator" : "function"
+    guard name.schema != SchemaDescriptor.information.name else { throw SQLError.unsupported("the \(kind) \(text)") }
+    let all = name.schema ?? "pg_catalog" == "pg_catalog" ? Self.routines(named: name.name, as: type) : []
+    let matches = all.filter { inputs == nil || $0.inputs == inputs }
+    guard let match = matches.first else {
+      throw SQLError(
+        .undefinedFunction,
+        type.namesOperator ? "operator does not exist: \(text)" : "function \"\(text)\" does not exist")
+    }
+    guard matches.count == 1 else { throw SQLError(.ambiguousFunction, "more than one \(kind) named \"\(text)\"") }
+    guard Self.routine(match.oid, as: type) != nil else { throw SQLError.unsupported("the \(kind) \(text)") }
+    return match.oid
+  }
+
+  /// Returns an implemented function or operator.
+  private static func routine(_ oid: OID, as type: SQLType) -> Routine? {
+    type.namesOperator
+      ? ImplementedBuiltins.operator(oid).map { routine($0) } : ImplementedBuiltins.function(oid).map { routine($0) }
+  }
+
+  /// Also returns the signatures that only PostgreSQL has.
+  private static func routines(named name: String, as type: SQLType) -> [Routine] {
+    guard !type.namesOperator else { return PostgresBuiltins.operators(named: name).map { routine($0) } }
+    let functions =
+      PostgresBuiltins.functions(named: name) + ImplementedBuiltins.ownFunctions.filter { $0.name == name }
+    return functions.map { routine(ImplementedBuiltins.function($0.oid) ?? $0) }
+  }
+
+  private static func routine(_ function: PostgresFunction) -> Routine {
+    Routine(oid: function.oid, name: function.name, inputs: function.inputs.map(\.type))
+  }
+
+  private static func routine(_ operation: PostgresOperator) -> Routine {
+    Routine(oid: operation.oid, name: operation.name, inputs: [operation.left, operation.right])
+  }
+}
+
+extension SQLType {
+  fileprivate var namesOperator: Bool { self == .regoper || self == .regoperator }
+}

@@ -1,0 +1,194 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLSyntax
+import FSSQLTypes
+
+// Functions that describe the objects in the catalog.
+
+extension Call {
+  fileprivate func view() throws -> SystemView { SystemView(session: session, names: try session.names()) }
+  fileprivate var oid: OID { OID(values[0].int) }
+}
+
+extension FunctionTable {
+  mutating func addCatalogFunctions() {
+    add("format_type", [.oid, .int4], .text, [.stable, .acceptsNull]) { call in
+      guard !call[0].isNull else { return .null }
+      let names = call.oid < 16_384 ? nil : try call.session.names()
+      guard let type = names?.catalog.type(call.oid) ?? SQLType(oid: call.oid) else {
+        return .text(call.oid == 0 ? "-" : PostgresBuiltins.type(call.oid)?.displayName ?? "???")
+      }
+      if let names { return .text(names.displayName(type, modifier: -1)) }
+      return .text(call[1].isNull ? type.displayName : type.displayName(modifier: Int32(call[1].int)))
+    }
+    let absent: [SQLState] = [
+      .undefinedTable, .undefinedObject, .undefinedFunction, .ambiguousFunction, .invalidSchemaName,
+      .featureNotSupported,
+    ]
+    for type in [SQLType.regclass, .regtype, .regnamespace, .regproc, .regprocedure, .regoper, .regoperator, .regrole] {
+      add("to_" + type.name, [.text], type, .stable) { call in
+        do { return .integer(try call.session.oid(named: call[0].string, as: type)) } catch let error as SQLError
+          where absent.contains(error.state)
+        { return .null }
+      }
+    }
+    add("pg_table_is_visible", [.oid], .bool, .stable) { call in
+      let names = try call.session.names()
+      return names.catalog.relation(call.oid).map { .bool(names.isVisible($0)) } ?? .null
+    }
+    add("pg_type_is_visible", [.oid], .bool, .stable) { call in
+      guard !ImplementedBuiltins.hasType(call.oid) else { return .bool(true) }
+      let names = try call.session.names()
+      return names.catalog.type(call.oid).map { .bool($0.enumeration.map(names.isVisible) ?? true) } ?? .null
+    }
+    addVisibilityOfBuiltInObjects()
+    add("pg_get_userbyid", [.oid], .name, .stable) { call in
+      .text(try call.view().roleName(call[0]) ?? "unknown (OID=\(call.oid))")
+    }
+    addEncodings()
+    add("pg_tablespace_location", [.oid], .text, .stable) { call in
+      guard call.oid == 0 || call.oid == SystemTable.defaultTablespace else {
+        throw SQLError(.undefinedObject, "tablespace with OID \(call.oid) does not exist")
+      }
+      return .text("")
+    }
+    addKeywords()
+    addInformationSchemaFunctions()
+    addDefinitions()
+    add("obj_description shobj_description", [.oid, .name], .text, .stable, optional: 1) { call in
+      let list = call.optional(1).map { name in SystemTable.descriptors.named(name.string)?.oid ?? 0 }
+      let comment = try call.view().comments.first {
+        $0.object == call.oid && $0.column == 0 && $0.list == list ?? $0.list
+      }
+      return comment.map { .text($0.text) } ?? .null
+    }
+    add("col_description", [.oid, .int4], .text, .stable) { call in
+      let comment = try call.session.names().catalog.relation(call.oid)?.columns.first { $0.id == call[1].int }?.comment
+      return comment.map(Datum.text) ?? .null
+    }
+    add("acldefault", [.byte, .oid], .textArray, .stable) { call in
+      let privileges =
+        ["r": "arwdDxt", "s": "rwU", "n": "UC", "d": "CTc", "t": "C", "L": "rw"][call[0].string] ?? "U"
+      let owner = try call.view().roleName(call[1]) ?? String(call[1].int)
+      let held = Privileges(Privileges.all.filter { privileges.contains($0.letter) }.map(\.privilege))
+      return .list([.text(AccessList.Item(grantee: owner, grantor: owner, privileges: held).text)], of: .text)
+    }
+    addRows(
+      "pg_options_to_table", [.textArray], .record, fields: [Field("option_name", .text), Field("option_value", .text)]
+    ) { call in
+      call[0].array.elements.filter { !$0.isNull }.map { option in
+        let parts = option.string.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+        return [.text(String(parts[0])), parts.count == 2 ? .text(String(parts[1])) : .null]
+      }
+    }
+    // There are no triggers, partitions, publications or extended statistics.
+    add("pg_get_triggerdef", [.oid, .bool], .text, .stable, optional: 1) { _ in .null }
+    addRows("pg_partition_ancestors", [.regclass], .regclass, fields: [Field("relid", .regclass)]) { _ in [] }
+    add("pg_get_statisticsobjdef_columns", [.oid], .text, .stable) { _ in .null }
+    add("pg_relation_is_publishable", [.regclass], .bool, .stable) { _ in .bool(false) }
+  }
+
+  /// All objects of these kinds are in `pg_catalog`, so they are visible if they exist.
+  private mutating func addVisibilityOfBuiltInObjects() {
+    let kinds: [(name: String, oids: @Sendable () -> [OID])] = [
+      ("collation", { Collation.allCases.map(\.oid) }), ("opclass", { OperatorClass.listed.map(\.oid) }),
+      ("opfamily", { OperatorClass.listed.map(\.oid) }), ("ts_config", { [TextSearchOID.configuration] }),
+      ("ts_dict", { [TextSearchOID.dictionary] }), ("ts_parser", { [TextSearchOID.parser] }),
+      ("ts_template", { [TextSearchOID.template] }), ("conversion", { [] }), ("statistics_obj", { [] }),
+    ]
+    for kind in kinds {
+      add("pg_\(kind.name)_is_visible", [.oid], .bool, .stable) { kind.oids().contains($0.oid) ? .bool(true) : .null }
+    }
+  }
+
+  private mutating func addEncodings() {
+    let otherEncoding = SQLError.unsupported("an encoding other than UTF8")
+    // PostgreSQL numbers its 42 encodings from 0.
+    add("pg_encoding_to_char", [.int4], .name, .stable) { call in
+      guard (0..<42).contains(call[0].int) else { return .text("") }
+      guard call[0] == SystemTable.utf8Encoding else { throw otherEncoding }
+      return .text("UTF8")
+    }
+    add("pg_char_to_encoding", [.name], .int4, .stable) { call in
+      guard EncodingName.isUTF8(call[0].string) else { throw otherEncoding }
+      return SystemTable.utf8Encoding
+    }
+  }
+
+  private mutating func addKeywords() {
+    let fields = [
+      Field("word", .text), Field("catcode", .byte), Field("barelabel", .bool), Field("catdesc", .text),
+      Field("baredesc", .text),
+    ]
+    let categories = [
+      "U": "unreserved", "C": "unreserved (cannot be function or type name)",
+      "T": "reserved (can be function or type name)", "R": "reserved",
+    ]
+    addRows("pg_get_keywords", [], .record, fields: fields) { _ in
+      PostgresTables.keywords.map { keyword -> [Datum] in
+        [
+          .text(keyword.word), .text(keyword.category), .bool(keyword.isBareLabel),
+          categories[keyword.category].map(Datum.text) ?? .null,
+          .text(keyword.isBareLabel ? "can be bare label" : "requires AS"),
+        ]
+      }
+    }
+  }
+
+  private mutating func addInformationSchemaFunctions() {
+    addRows("_pg_expandarray", [.anyArray], .record, fields: [Field("x", .anyElement), Field("n", .int4)]) { call in
+      call[0].array.elements.enumerated().map { [$1, .integer($0 + 1)] }
+    }
+  }
+
+  private mutating func addDefinitions() {
+    add("pg_get_ruledef", [.oid, .bool], .text, .stable, optional: 1) { call in
+      let view = try call.view()
+      guard case .view(let stored)? = view.catalog.relation(call.oid) else { return .null }
+      let name = view.names.displayName(.view(stored), isQualified: call.optional(1)?.isTrue != true)
+      return .text("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO \(name) DO INSTEAD \(try view.definition(stored))")
+    }
+    add("pg_get_expr", [.text, .oid, .bool], .text, .stable, optional: 1) { call in
+      let (view, stored) = (try call.view(), StoredExpression(text: call[0].string))
+      guard let table = view.catalog.table(OID(call[1].int)) else { return .null }
+      return .text(try view.printer.display(stored, in: table, isPretty: call.optional(2)?.isTrue ?? false))
+    }
+    for parameters in [[SQLType.oid], [.oid, .bool], [.oid, .int4], [.text], [.text, .bool]] {
+      add("pg_get_viewdef", parameters, .text, .stable) { call in
+        let view = try call.view()
+        let relation =
+          parameters[0] == .oid
+          ? view.catalog.relation(call.oid) : try view.names.relation(Syntax.Name(text: call[0].string))
+        guard case .view(let stored)? = relation else { return .null }
+        return .text(try view.definition(stored))
+      }
+    }
+    add("pg_get_constraintdef", [.oid, .bool], .text, .stable, optional: 1) { call in
+      try call.view().constraintDefinition(call.oid, isPretty: call.optional(1)?.isTrue ?? false).map(Datum.text)
+        ?? .null
+    }
+    for parameters in [[SQLType.oid], [.oid, .int4, .bool]] {
+      add("pg_get_indexdef", parameters, .text, .stable) { call in
+        let view = try call.view()
+        guard case .index(let index, let table)? = view.catalog.relation(call.oid) else { return .null }
+        let isPretty = call.optional(2)?.isTrue ?? false
+        guard let number = call.optional(1)?.index, number != 0 else {
+          return .text(try view.definition(index, of: table, isPretty: isPretty))
+        }
+        let columns =
+          try view.printer.keys(of: index, in: table, isPretty: isPretty).map(\.text)
+          + index.included.map { Quoting.identifier(table.column($0).name) }
+        return .text(columns.indices.contains(number - 1) ? columns[number - 1] : "")
+      }
+    }
+    add("pg_get_serial_sequence", [.text, .text], .text, .stable) { call in
+      let names = try call.session.names()
+      let table = try names.table(Syntax.Name(text: call[0].string))
+      let owner = SequenceDescriptor.Owner(
+        table: table.oid, column: table.columns[try table.position(of: Syntax.Name(name: call[1].string))].id)
+      return names.catalog.sequences.first { $0.column == owner }.map {
+        .text(names.displayName(.sequence($0), isQualified: true))
+      } ?? .null
+    }
+  }
+}

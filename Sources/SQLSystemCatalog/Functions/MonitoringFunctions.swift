@@ -1,0 +1,40 @@
+import FSAPI
+import FSSQLFunctions
+import FSSQLSession
+import FSSQLTypes
+
+// Functions that act on the sessions and statistics of all nodes.
+
+extension FunctionTable {
+  mutating func addMonitoringFunctions() {
+    add("pg_cancel_backend", [.int4], .bool, .volatile) { try Self.signal(.cancelStatement, $0) }
+    add("pg_terminate_backend", [.int4], .bool, .volatile) { try Self.signal(.terminateSession, $0) }
+    add("pg_blocking_pids", [.int4], SQLType.int4.array ?? .anyArray, .volatile) { call in
+      let activity = try ClusterActivity(call.session)
+      return activity.blockingProcessIDs(activity.waits(of: call[0].int))
+    }
+    add("fs_reset_statement_statistics", [], .void, .volatile) { call in
+      guard try call.session.access.allows({ $0.has(.administration) }) else {
+        throw SQLError(.insufficientPrivilege, "permission denied for function fs_reset_statement_statistics")
+      }
+      _ = try ClusterReport(.resetStatementStatistics, call.session)
+      return .bytes([])
+    }
+  }
+
+  /// Returns whether the session was found. Throws 42501 if the caller may not signal it.
+  private static func signal(_ kind: DiagnosticRequest.Kind, _ call: Call) throws -> Datum {
+    let (session, processID) = (call.session, call[0].int)
+    guard let target = try ClusterActivity(session).sessions.first(where: { $0.integer("pid") == processID }) else {
+      session.notify("PID \(processID) is not a FileStore backend process", .warning, severity: .warning)
+      return .bool(false)
+    }
+    guard try session.access.canSignal(target.text("usename") ?? "") else {
+      let action = kind == .cancelStatement ? "cancel query" : "terminate process"
+      throw SQLError(
+        .insufficientPrivilege, "permission denied to \(action)", detail: "The session belongs to another user.")
+    }
+    _ = try ClusterReport.send(DiagnosticRequest(kind, of: target.node, argument: Array("\(processID)".utf8)), session)
+    return .bool(true)
+  }
+}

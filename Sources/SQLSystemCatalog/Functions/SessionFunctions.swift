@@ -1,0 +1,51 @@
+import FSPrimitives
+import FSSQLFunctions
+import FSSQLTypes
+
+// Functions about the session, its settings, and sequences.
+
+extension FunctionTable {
+  mutating func addSessionFunctions() {
+    add("version", [], .text, .stable) { .text("PostgreSQL \($0.session.engine.serverVersion) on Linux") }
+    add("current_database", [], .name, .stable) { .text($0.session.databaseName) }
+    add("current_user getpgusername", [], .name, .stable) { .text($0.session.user) }
+    add("session_user", [], .name, .stable) { .text($0.session.loginUser) }
+    add("current_schema", [], .name, .stable) {
+      try $0.session.names().existingSchemas.first.map { .text($0.name) } ?? .null
+    }
+    add("current_schemas", [.bool], SQLType.name.array ?? .anyArray, .stable) { call in
+      let names = try call.session.names()
+      return .list((call[0].isTrue ? names.searchedSchemas : names.existingSchemas).map { .text($0.name) }, of: .name)
+    }
+    add("pg_backend_pid", [], .int4, .stable) { .integer($0.session.processID) }
+    add("pg_client_encoding getdatabaseencoding", [], .name, .stable) { _ in .text("UTF8") }
+    add("pg_is_in_recovery", [], .bool, .volatile) { .bool($0.session.isStandby) }
+    add("pg_typeof", [.any], .regtype, [.stable, .acceptsNull]) { .integer($0.types[0].oid) }
+    add("current_setting", [.text, .bool], .text, .stable, optional: 1) { call in
+      do { return .text(try call.session.show(call[0].string).value) } catch let error as SQLError
+        where error.state == .undefinedObject && call.optional(1)?.isTrue == true
+      {
+        return .null
+      }
+    }
+    add("set_config", [.text, .text, .bool], .text, [.volatile, .acceptsNull]) { call in
+      guard !call[0].isNull else { throw SQLError(.nullValueNotAllowed, "SET requires parameter name") }
+      try call.session.set(call[0].string, to: call[1].isNull ? nil : call[1].string, isLocal: call[2].isTrue)
+      return .text(try call.session.show(call[0].string).value)
+    }
+    add("pg_sleep", [.float8], .void, .volatile) { call in
+      try call.session.timer.sleep(.microseconds(call[0].float > 0 ? UInt64(min(call[0].float, 1e9) * 1e6) : 0))
+      return .bytes([])
+    }
+    add("nextval", [.regclass], .int8, .volatile) {
+      .int(try $0.session.sequences.next(OID($0[0].int), expecting: $0.remaining, $0.session))
+    }
+    add("currval", [.regclass], .int8, .volatile) { .int(try $0.session.sequences.current(OID($0[0].int), $0.session)) }
+    add("lastval", [], .int8, .volatile) { .int(try $0.session.sequences.last($0.session)) }
+    add("setval", [.regclass, .int8, .bool], .int8, .volatile, optional: 1) { call in
+      try call.session.sequences.set(
+        OID(call[0].int), to: call[1].int, isUsed: call.optional(2)?.isTrue ?? true, call.session)
+      return call[1]
+    }
+  }
+}

@@ -1,0 +1,40 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLSession
+import FSSQLTypes
+
+/// The functions and system tables of PostgreSQL that FileStore implements, and its own. Each part is built when it is first used.
+package struct SystemCatalog: BuiltInCatalog {
+  package init() {}
+
+  package var functions: FunctionTable { .builtIn }
+  package var systemTables: SystemTableSet { SystemTable.descriptors }
+
+  package func read(_ table: SystemTableDescriptor, positions: [Int], _ session: SessionState) throws -> (
+    vectors: [[Datum]], count: Int
+  ) {
+    try SystemTable.described(by: table).read(positions, session)
+  }
+
+  package func oid(named name: String, as type: SQLType, _ session: SessionState) throws -> OID {
+    try ObjectAliases(session).oid(named: name, as: type)
+  }
+
+  package func name(of oid: OID, as type: SQLType, _ session: SessionState) throws -> String? {
+    try ObjectAliases(session).name(of: oid, as: type)
+  }
+}
+
+extension FunctionTable {
+  /// The standard functions, and the system functions, which inspect or change the session and its catalog.
+  static let builtIn: FunctionTable = {
+    var table = FunctionTable.standard
+    table.addSessionFunctions()
+    table.addCatalogFunctions()
+    table.addRoutineFunctions()
+    table.addAccessFunctions()
+    table.addAdvisoryLockFunctions()
+    table.addMonitoringFunctions()
+    return table
+  }()
+}

@@ -1,0 +1,120 @@
+import FSSQLCatalog
+import FSSQLTypes
+
+/// The rows of `pg_depend`: the dependencies among the objects that users have created.
+///
+/// pg_dump orders its output by them, and pg_restore its parallel jobs. As in PostgreSQL, dependencies on built-in
+/// objects are not listed.
+struct Dependencies {
+  /// The raw values are those of `pg_depend.deptype`.
+  private enum Kind: String {
+    /// The referenced object can be dropped only with CASCADE.
+    case normal = "n"
+    /// The dependent object is dropped with the referenced one.
+    case automatic = "a"
+    /// The dependent object is part of the referenced one.
+    case `internal` = "i"
+  }
+
+  /// An object, or one of a relation's columns.
+  private struct Address {
+    /// The OID of the system table that lists the object.
+    let list: OID
+    let oid: OID
+    var column: UInt16 = 0
+
+    static func relation(_ oid: OID, column: UInt16 = 0) -> Address {
+      Address(list: SystemOID.relation, oid: oid, column: column)
+    }
+    static func type(_ oid: OID) -> Address { Address(list: SystemOID.type, oid: oid) }
+    static func constraint(_ oid: OID) -> Address { Address(list: SystemOID.constraint, oid: oid) }
+    static func schema(_ oid: OID) -> Address { Address(list: SystemOID.namespace, oid: oid) }
+  }
+
+  private let catalog: CatalogSnapshot
+  private(set) var rows: [SystemTable.Row] = []
+
+  init(_ view: SystemView) {
+    catalog = view.catalog
+    for type in catalog.stored.enums.map(\.descriptor) {
+      add(.type(type.oid), on: .schema(type.schema))
+      add(.type(type.oid + 1), on: .type(type.oid), .internal)
+    }
+    for sequence in catalog.sequences { add(sequence) }
+    for table in catalog.tables { add(table) }
+    for stored in catalog.views { add(stored) }
+    for (oid, table, column, value) in view.defaults {
+      let address = Address(list: SystemOID.defaultValue, oid: oid)
+      add(address, on: .relation(table, column: column), .automatic)
+      add(address, onObjects: value.objects)
+    }
+  }
+
+  private mutating func add(_ dependent: Address, on referenced: Address, _ kind: Kind = .normal) {
+    rows.append([
+      "classid": .integer(dependent.list), "objid": .integer(dependent.oid), "objsubid": .integer(dependent.column),
+      "refclassid": .integer(referenced.list), "refobjid": .integer(referenced.oid),
+      "refobjsubid": .integer(referenced.column), "deptype": .text(kind.rawValue),
+    ])
+  }
+
+  /// Without any columns, the dependency is on the whole table.
+  private mutating func add(_ dependent: Address, onColumns columns: [UInt16], of table: OID, _ kind: Kind = .normal) {
+    for column in columns.isEmpty ? [0] : Set(columns).sorted() {
+      add(dependent, on: .relation(table, column: column), kind)
+    }
+  }
+
+  /// Each object is a type or a relation.
+  private mutating func add(_ dependent: Address, onObjects objects: [OID]) {
+    for oid in objects { add(dependent, on: catalog.type(oid) == nil ? .relation(oid) : .type(oid)) }
+  }
+
+  private mutating func addSchemaAndTypes(of relation: Relation) {
+    let identity = relation.identity
+    add(.relation(identity.oid), on: .schema(identity.schema))
+    for column in relation.columns where column.type.enumeration != nil {
+      add(.relation(identity.oid, column: column.id), on: .type(column.type.oid))
+    }
+  }
+
+  private mutating func add(_ sequence: SequenceDescriptor) {
+    addSchemaAndTypes(of: .sequence(sequence))
+    guard let owner = sequence.column, let table = catalog.table(owner.table) else { return }
+    let kind: Kind = table.column(owner.column).identity == nil ? .automatic : .internal
+    add(.relation(sequence.oid), on: .relation(table.oid, column: owner.column), kind)
+  }
+
+  private mutating func add(_ table: TableDescriptor) {
+    addSchemaAndTypes(of: .table(table))
+    for index in table.allIndexes {
+      if let constraint = index.constraint { add(.relation(index.oid), on: .constraint(constraint), .internal) }
+      let dependent = index.constraint.map(Address.constraint) ?? .relation(index.oid)
+      add(dependent, onColumns: index.usedColumns, of: table.oid, .automatic)
+      add(dependent, onObjects: index.expressions.flatMap(\.objects))
+    }
+    for check in table.checks {
+      add(.constraint(check.oid), onColumns: check.expression.columns, of: table.oid, .automatic)
+      for column in check.expression.columns { add(.constraint(check.oid), on: .relation(table.oid, column: column)) }
+      add(.constraint(check.oid), onObjects: check.expression.objects)
+    }
+    for key in table.foreignKeys {
+      add(.constraint(key.oid), onColumns: key.columns, of: table.oid, .automatic)
+      add(.constraint(key.oid), onColumns: key.parentColumns, of: key.parent)
+      add(.constraint(key.oid), on: .relation(key.parentIndex))
+    }
+  }
+
+  /// A view depends on what it reads through its rule, which has the view's OID.
+  private mutating func add(_ view: ViewDescriptor) {
+    addSchemaAndTypes(of: .view(view))
+    let rule = Address(list: SystemOID.rule, oid: view.oid)
+    add(rule, on: .relation(view.oid), .internal)
+    add(rule, on: .relation(view.oid))
+    for oid in Set(view.dependencies).sorted() where SystemTable.descriptors.withOID(oid) == nil {
+      let columns = view.references.filter { $0.oid == oid }.flatMap(\.usedColumns)
+      if columns.isEmpty { add(rule, onObjects: [oid]) } else { add(rule, onColumns: columns, of: oid) }
+    }
+    for key in view.primaryKeys { add(rule, on: .constraint(key)) }
+  }
+}

@@ -1,0 +1,437 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+// The views of `information_schema`. As the SQL standard demands, each shows only the objects that the user owns or on
+// which the user has a privilege (PostgreSQL's manual, chapter 37).
+
+extension SystemTable {
+  static let informationSchema: [SystemTable] = [
+    standard("information_schema_catalog_name") { [["catalog_name": .text($0.view.names.database)]] },
+    standard("schemata", oid: 13_004) { $0.schemata() },
+    standard("tables", oid: 13_001) { $0.tables() },
+    SystemTable(
+      "columns", oid: 13_002, builtInRows: { try InformationSchema($0).systemColumns() },
+      rows: { try InformationSchema($0).columns() }),
+    standard("column_udt_usage") { try $0.columnTypes() },
+    standard("views", oid: 13_003) { try $0.views() },
+    standard("view_table_usage") { $0.viewTables() },
+    standard("sequences", oid: 13_005) { $0.sequences() },
+    standard("character_sets") { $0.characterSets() },
+    standard("collations") { $0.collations() },
+    standard("collation_character_set_applicability") { $0.collations() },
+    standard("table_constraints", oid: 13_006) { $0.tableConstraints() },
+    standard("check_constraints") { try $0.checkConstraints() },
+    standard("key_column_usage", oid: 13_007) { $0.keyColumns() },
+    standard("constraint_column_usage", oid: 13_008) { $0.constraintColumns() },
+    standard("constraint_table_usage") { $0.constraintTables() },
+    standard("referential_constraints", oid: 13_009) { $0.referentialConstraints() },
+    standard("table_privileges", oid: 13_050) { $0.tablePrivileges(includesPublic: true) },
+    standard("role_table_grants", oid: 13_051) { $0.tablePrivileges(includesPublic: false) },
+    standard("column_privileges") { $0.columnPrivileges(includesPublic: true) },
+    standard("role_column_grants") { $0.columnPrivileges(includesPublic: false) },
+    standard("enabled_roles") { $0.enabledRoles() },
+    standard("applicable_roles") { $0.memberships(onlyGrantable: false) },
+    standard("administrable_role_authorizations") { $0.memberships(onlyGrantable: true) },
+  ]
+
+  private static func standard(
+    _ name: String, oid: OID? = nil, _ rows: @escaping @Sendable (InformationSchema) throws -> [Row]
+  ) -> SystemTable {
+    SystemTable(name, oid: oid) { try rows(InformationSchema($0)) }
+  }
+}
+
+/// Computes the rows of `information_schema` for one user.
+private struct InformationSchema {
+  typealias Row = SystemTable.Row
+
+  let view: SystemView
+  private let principal: Principal
+  private var catalog: CatalogSnapshot { view.catalog }
+
+  init(_ view: SystemView) throws {
+    self.view = view
+    principal = try view.principal
+  }
+
+  private func answer(_ isTrue: Bool) -> Datum { .text(isTrue ? "YES" : "NO") }
+
+  /// Returns the columns that name an object.
+  private func naming(_ prefix: String, _ schema: OID, _ name: String) -> Row {
+    [prefix + "_schema": view.schemaName(schema), prefix + "_name": .text(name)]
+  }
+
+  private func naming(_ relation: Relation) -> Row { naming("table", relation.identity.schema, relation.identity.name) }
+
+  private func merged(_ parts: Row...) -> Row { parts.reduce(into: [:]) { $0.merge($1) { _, later in later } } }
+
+  private func owns(_ relation: Relation) -> Bool { principal.owns(view.session.securable(relation)) }
+
+  /// Whether the user owns the relation, or has one of these privileges on it.
+  private func sees(_ relation: Relation, with privileges: Privileges = SecurableKind.table.privileges) -> Bool {
+    owns(relation) || !principal.privileges(on: view.session.securable(relation)).isDisjoint(with: privileges)
+  }
+
+  /// The privileges that also apply to single columns.
+  private static let columnPrivileges: Privileges = [.select, .insert, .update, .references]
+
+  private var userRelations: [Relation] { catalog.tables.map(Relation.table) + catalog.views.map(Relation.view) }
+  private var allRelations: [Relation] { SystemTable.descriptors.all.map(Relation.system) + userRelations }
+
+  // MARK: - Schemas and relations
+
+  func schemata() -> [Row] {
+    catalog.stored.schemas.filter { schema in
+      let object = view.session.securable(schema)
+      return principal.owns(object) || !principal.privileges(on: object).isEmpty
+    }.map {
+      ["catalog_name": .text(view.names.database), "schema_name": .text($0.name), "schema_owner": .text($0.owner)]
+    }
+  }
+
+  func tables() -> [Row] {
+    allRelations.filter { sees($0) }.map { relation in
+      let own: Row = [
+        "table_type": .text(relation.isView ? "VIEW" : "BASE TABLE"),
+        "is_insertable_into": answer(relation.isWritable), "is_typed": answer(false),
+      ]
+      return merged(naming(relation), own)
+    }
+  }
+
+  func views() throws -> [Row] {
+    var fixed: Row = ["check_option": .text("NONE")]
+    for name in ["updatable", "insertable_into", "trigger_updatable", "trigger_deletable", "trigger_insertable_into"] {
+      fixed["is_" + name] = answer(false)
+    }
+    return try allRelations.filter { $0.isView && sees($0) }.map { relation in
+      var row = merged(naming(relation), fixed)
+      if case .view(let stored) = relation, owns(relation) {
+        row["view_definition"] = .text(try view.definition(stored))
+      }
+      return row
+    }
+  }
+
+  func viewTables() -> [Row] {
+    catalog.views.flatMap { stored in
+      Set(stored.dependencies).sorted().compactMap(catalog.relation).filter {
+        $0.kind != .sequence && $0.kind != .index
+      }
+      .filter(owns).map { merged(naming("view", stored.schema, stored.name), naming($0)) }
+    }
+  }
+
+  /// The sequence of an identity column is described with the column instead.
+  func sequences() -> [Row] {
+    catalog.sequences.filter { sequence in
+      sequence.column.flatMap { catalog.table($0.table)?.column($0.column).identity } == nil
+        && sees(.sequence(sequence), with: SecurableKind.sequence.privileges)
+    }.map { sequence in
+      let own: Row = [
+        "data_type": .text(sequence.type.displayName), "start_value": .text(String(sequence.start)),
+        "minimum_value": .text(String(sequence.minimum)), "maximum_value": .text(String(sequence.maximum)),
+        "increment": .text(String(sequence.increment)), "cycle_option": answer(sequence.cycles),
+      ]
+      return merged(naming("sequence", sequence.schema, sequence.name), dimensions(sequence.type, -1), own)
+    }
+  }
+
+  func characterSets() -> [Row] {
+    var row: Row = [
+      "character_set_name": .text("UTF8"), "character_repertoire": .text("UCS"), "form_of_use": .text("UTF8"),
+    ]
+    if let collation = Collation(rawValue: view.session.database.locale.collate) {
+      row = merged(row, naming("default_collate", SchemaDescriptor.system.oid, collation.rawValue))
+    }
+    return [row]
+  }
+
+  func collations() -> [Row] {
+    let fixed: Row = ["pad_attribute": .text("NO PAD"), "character_set_name": .text("UTF8")]
+    return Collation.allCases.map { merged(naming("collation", SchemaDescriptor.system.oid, $0.rawValue), fixed) }
+  }
+
+  // MARK: - Columns
+
+  /// The columns of the system tables that every user may read.
+  func systemColumns() throws -> [Row] {
+    try columns(of: SystemTable.descriptors.all.filter { !$0.isRestricted }.map(Relation.system))
+  }
+
+  func columns() throws -> [Row] {
+    let relations = SystemTable.descriptors.all.filter(\.isRestricted).map(Relation.system) + userRelations
+    return try columns(of: relations.filter { sees($0, with: Self.columnPrivileges) })
+  }
+
+  func columnTypes() throws -> [Row] { try columns(of: allRelations.filter(owns)) }
+
+  private func columns(of relations: [Relation]) throws -> [Row] {
+    try relations.flatMap { relation in
+      try view.session.checkInterrupt()
+      let table = naming(relation)
+      return try relation.columns.map { column in
+        merged(try row(of: column, in: relation), table, dimensions(column.type, column.modifier), identity(of: column))
+      }
+    }
+  }
+
+  private func row(of column: ColumnDescriptor, in relation: Relation) throws -> Row {
+    let type = column.type
+    var row: Row = [
+      "column_name": .text(column.name), "ordinal_position": .integer(column.id),
+      "is_nullable": answer(!column.isNotNull),
+      "data_type": .text(type.element != nil ? "ARRAY" : type.isEnum ? "USER-DEFINED" : type.displayName),
+      "udt_schema": .text(type.enumeration?.schemaName ?? SchemaDescriptor.system.name), "udt_name": .text(type.name),
+      "dtd_identifier": .text(String(column.id)), "is_self_referencing": answer(false), "is_generated": .text("NEVER"),
+      "is_updatable": answer(relation.isWritable),
+    ]
+    row["column_default"] = try column.shownDefault.map { .text(try view.printer.display($0, in: nil)) }
+    if let collation = column.collation ?? Collation(of: type), collation != .default {
+      row["collation_schema"] = .text(SchemaDescriptor.system.name)
+      row["collation_name"] = .text(collation.rawValue)
+    }
+    return row
+  }
+
+  /// Returns the columns that give a type's length, precision and scale.
+  private func dimensions(_ type: SQLType, _ modifier: Int32) -> Row {
+    func binary(_ bits: Int) -> Row { ["numeric_precision": .integer(bits), "numeric_precision_radix": .int(2)] }
+    switch type {
+    case .int2, .int4, .int8: return merged(binary(8 * Int(type.length)), ["numeric_scale": .int(0)])
+    case .float4: return binary(24)
+    case .float8: return binary(53)
+    case .numeric:
+      guard modifier >= 0 else { return ["numeric_precision_radix": .int(10)] }
+      let digits = TypeModifier.numeric(modifier)
+      return [
+        "numeric_precision": .integer(digits.precision), "numeric_precision_radix": .int(10),
+        "numeric_scale": .integer(digits.scale),
+      ]
+    case .text, .varchar, .bpchar:
+      // A character has at most four bytes. The standard has no unlimited length, so PostgreSQL reports 1 GiB.
+      guard modifier >= 0 else { return ["character_octet_length": .int(1 << 30)] }
+      let length = Int64(modifier) - 4
+      return ["character_maximum_length": .int(length), "character_octet_length": .int(4 * length)]
+    case .date: return ["datetime_precision": .int(0)]
+    case .time, .timestamp, .timestamptz: return ["datetime_precision": .integer(modifier < 0 ? 6 : modifier)]
+    case .interval:
+      guard modifier >= 0 else { return ["datetime_precision": .int(6)] }
+      let (fields, precision) = TypeModifier.interval(modifier)
+      let written = fields.suffix.dropFirst().uppercased() + (precision.map { "(\($0))" } ?? "")
+      return [
+        "datetime_precision": .integer(precision ?? 6), "interval_type": fields.suffix.isEmpty ? .null : .text(written),
+      ]
+    default: return [:]
+    }
+  }
+
+  private func identity(of column: ColumnDescriptor) -> Row {
+    guard let identity = column.identity,
+      case .sequence(let sequence)? = column.defaultValue?.objects.first.flatMap(catalog.relation)
+    else { return ["is_identity": answer(false), "identity_cycle": answer(false)] }
+    return [
+      "is_identity": answer(true), "identity_generation": .text(identity == .always ? "ALWAYS" : "BY DEFAULT"),
+      "identity_start": .text(String(sequence.start)), "identity_increment": .text(String(sequence.increment)),
+      "identity_maximum": .text(String(sequence.maximum)), "identity_minimum": .text(String(sequence.minimum)),
+      "identity_cycle": answer(sequence.cycles),
+    ]
+  }
+
+  // MARK: - Constraints
+
+  private struct Constraint {
+    enum Kind {
+      case key(IndexDescriptor)
+      case check(CheckDescriptor)
+      /// The standard treats NOT NULL as a check.
+      case notNull(ColumnDescriptor)
+      case reference(ForeignKeyDescriptor, parentIndex: IndexDescriptor, parent: TableDescriptor)
+    }
+
+    let table: TableDescriptor
+    let name: String
+    let kind: Kind
+  }
+
+  private func constraints(of table: TableDescriptor) -> [Constraint] {
+    var found = table.allIndexes.filter { $0.constraint != nil }.map {
+      Constraint(table: table, name: $0.name, kind: .key($0))
+    }
+    found += table.checks.map { Constraint(table: table, name: $0.name, kind: .check($0)) }
+    for key in table.foreignKeys {
+      guard case .index(let index, let parent)? = catalog.relation(key.parentIndex) else { continue }
+      found.append(Constraint(table: table, name: key.name, kind: .reference(key, parentIndex: index, parent: parent)))
+    }
+    return found
+      + table.columns.filter(\.isNotNull).map {
+        Constraint(table: table, name: "\(table.schema)_\(table.oid)_\($0.id)_not_null", kind: .notNull($0))
+      }
+  }
+
+  private func naming(_ constraint: Constraint) -> Row {
+    naming("constraint", constraint.table.schema, constraint.name)
+  }
+
+  /// The constraints of the tables on which the user may do more than SELECT.
+  private var constraintsOfWritableTables: [Constraint] {
+    let privileges = SecurableKind.table.privileges.subtracting(.select)
+    return catalog.tables.filter { sees(.table($0), with: privileges) }.flatMap(constraints)
+  }
+
+  func tableConstraints() -> [Row] {
+    constraintsOfWritableTables.map { constraint in
+      var row = merged(naming(constraint), naming(.table(constraint.table)))
+      var options = ForeignKeyOptions()
+      switch constraint.kind {
+      case .key(let index) where index.storage == nil: row["constraint_type"] = .text("PRIMARY KEY")
+      case .key(let index):
+        row["constraint_type"] = .text("UNIQUE")
+        row["nulls_distinct"] = answer(index.nullsAreDistinct)
+      case .check, .notNull: row["constraint_type"] = .text("CHECK")
+      case .reference(let key, _, _):
+        row["constraint_type"] = .text("FOREIGN KEY")
+        options = key.options
+      }
+      row["is_deferrable"] = answer(options.isDeferrable)
+      row["initially_deferred"] = answer(options.isInitiallyDeferred)
+      row["enforced"] = answer(true)
+      return row
+    }
+  }
+
+  func checkConstraints() throws -> [Row] {
+    try catalog.tables.filter { owns(.table($0)) }.flatMap(constraints).compactMap { constraint in
+      let clause: String
+      switch constraint.kind {
+      case .check(let check):
+        clause = String(try view.definition(check, of: constraint.table, isPretty: false).dropFirst("CHECK ".count))
+      case .notNull(let column): clause = "\(column.name) IS NOT NULL"
+      case .key, .reference: return nil
+      }
+      return merged(naming(constraint), ["check_clause": .text(clause)])
+    }
+  }
+
+  func keyColumns() -> [Row] {
+    let tables = catalog.tables.filter { sees(.table($0), with: Self.columnPrivileges) }
+    return tables.flatMap(constraints).flatMap { constraint -> [Row] in
+      let columns: [(id: UInt16, inParentKey: Int?)] =
+        switch constraint.kind {
+        case .key(let index): index.columns.map { ($0.id, nil) }
+        case .reference(let key, let index, _):
+          zip(key.columns, key.parentColumns).map { id, parent in (id, index.columns.firstIndex { $0.id == parent }) }
+        case .check, .notNull: []
+        }
+      return columns.enumerated().map { position, column in
+        let own: Row = [
+          "column_name": .text(constraint.table.column(column.id).name), "ordinal_position": .integer(position + 1),
+          "position_in_unique_constraint": column.inParentKey.map { .integer($0 + 1) } ?? .null,
+        ]
+        return merged(naming(constraint), naming(.table(constraint.table)), own)
+      }
+    }
+  }
+
+  /// Returns the columns that a constraint uses, if the user owns their table. A foreign key uses its parent's.
+  private func used(by constraint: Constraint) -> (table: TableDescriptor, columns: [UInt16])? {
+    let used: (table: TableDescriptor, columns: [UInt16])
+    switch constraint.kind {
+    case .key(let index): used = (constraint.table, index.columns.map(\.id))
+    case .check(let check): used = (constraint.table, check.expression.columns)
+    case .reference(let key, _, let parent): used = (parent, key.parentColumns)
+    case .notNull: return nil
+    }
+    return owns(.table(used.table)) ? used : nil
+  }
+
+  func constraintColumns() -> [Row] {
+    catalog.tables.flatMap(constraints).flatMap { constraint -> [Row] in
+      guard let (table, columns) = used(by: constraint) else { return [] }
+      return columns.map {
+        merged(naming(constraint), naming(.table(table)), ["column_name": .text(table.column($0).name)])
+      }
+    }
+  }
+
+  func constraintTables() -> [Row] {
+    catalog.tables.flatMap(constraints).compactMap { constraint in
+      if case .check = constraint.kind { return nil }
+      return used(by: constraint).map { merged(naming(constraint), naming(.table($0.table))) }
+    }
+  }
+
+  /// The referenced constraint is null if the parent has only a unique index.
+  func referentialConstraints() -> [Row] {
+    constraintsOfWritableTables.compactMap { constraint in
+      guard case .reference(let key, let index, let parent) = constraint.kind else { return nil }
+      let own: Row = [
+        "match_option": .text(key.options.matchesFull ? "FULL" : "NONE"),
+        "update_rule": .text(key.options.onUpdate.sql), "delete_rule": .text(key.options.onDelete.sql),
+      ]
+      let unique = index.constraint == nil ? [:] : naming("unique_constraint", parent.schema, index.name)
+      return merged(naming(constraint), unique, own)
+    }
+  }
+
+  // MARK: - Roles and privileges
+
+  func enabledRoles() -> [Row] {
+    principal.policy.roles.filter { principal.inherits($0.name, in: view.session.database.oid) }.map {
+      ["role_name": .text($0.name)]
+    }
+  }
+
+  func memberships(onlyGrantable: Bool) -> [Row] {
+    let databaseOwner = principal.policy.owner(of: Securable(view.session.database))
+    let ownership = Role.Membership(role: PredefinedRole.databaseOwner.rawValue, grantor: Role.administratorName)
+    return principal.policy.roles.filter { principal.inherits($0.name) }.flatMap { role in
+      let memberships = role.memberships + (role.name == databaseOwner ? [ownership] : [])
+      return memberships.filter { $0.isAdministrator || !onlyGrantable }.map { membership -> Row in
+        [
+          "grantee": .text(role.name), "role_name": .text(membership.role),
+          "is_grantable": answer(membership.isAdministrator),
+        ]
+      }
+    }
+  }
+
+  func tablePrivileges(includesPublic: Bool) -> [Row] {
+    allRelations.flatMap { grants(of: SecurableKind.table.privileges, on: $0, includesPublic: includesPublic) }
+  }
+
+  /// A privilege on a table applies to each of its columns.
+  func columnPrivileges(includesPublic: Bool) -> [Row] {
+    allRelations.flatMap { relation in
+      let grants = grants(of: Self.columnPrivileges, on: relation, includesPublic: includesPublic)
+      return relation.columns.flatMap { column in grants.map { merged($0, ["column_name": .text(column.name)]) } }
+    }
+  }
+
+  /// Returns a row for each of these privileges that one of the user's roles has granted or has been granted.
+  private func grants(of privileges: Privileges, on relation: Relation, includesPublic: Bool) -> [Row] {
+    let list = principal.policy.list(of: view.session.securable(relation))
+    return list.items.flatMap { item -> [Row] in
+      let isPublic = item.grantee == AccessList.Item.everyone
+      guard principal.inherits(item.grantor) || (isPublic ? includesPublic : principal.inherits(item.grantee)) else {
+        return []
+      }
+      return Privileges.all.filter { item.privileges.intersection(privileges).contains($0.privilege) }.map { granted in
+        let own: Row = [
+          "grantor": .text(item.grantor), "grantee": .text(isPublic ? "PUBLIC" : item.grantee),
+          "privilege_type": .text(granted.name),
+          "is_grantable": answer(item.grantee == list.owner || item.grantable.contains(granted.privilege)),
+          "with_hierarchy": answer(granted.privilege == .select),
+        ]
+        return merged(naming(relation), own)
+      }
+    }
+  }
+}
+
+extension Relation {
+  fileprivate var isView: Bool { if case .system(let table) = self { table.isView } else { kind == .view } }
+  fileprivate var isWritable: Bool { if case .table = self { true } else { false } }
+}

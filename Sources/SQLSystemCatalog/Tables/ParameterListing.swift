@@ -1,0 +1,82 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
+
+/// The run-time parameters as `pg_settings` and SHOW ALL list them.
+package struct ParameterListing {
+  private let session: SessionState
+
+  init(_ session: SessionState) { self.session = session }
+
+  /// As in PostgreSQL, a few parameters such as `role` are not listed.
+  package static let names = Settings.names.filter {
+    PostgresBuiltins.parameter(named: $0).map { $0.valueType != nil } ?? true
+  }
+
+  static let table = SystemTable("pg_settings", oid: 12_001) { try names.map(ParameterListing($0.session).row) }
+
+  private func row(_ name: String) throws -> SystemTable.Row {
+    let parameter = PostgresBuiltins.parameter(named: name)
+    let value = try session.show(name).value
+    // A parameter that the session computes has no stored value to return to.
+    let boot = (try? Settings().get(name).value) ?? value
+    let reset = (try? session.initialSettings.get(name).value) ?? value
+    func optional(_ text: String?) -> Datum { text.map(Datum.text) ?? .null }
+    func inBaseUnit(_ value: String) -> Datum { .text(Settings.convert(value, to: parameter?.unit)) }
+    let context = parameter.map { $0.isSettable ? "user" : $0.context } ?? (name == "audit_log" ? "sighup" : "user")
+    let valueType = parameter?.valueType ?? (boot == "on" || boot == "off" ? "bool" : "string")
+    let choices = parameter?.choices.map(Datum.text) ?? []
+    return [
+      "name": .text(name), "setting": inBaseUnit(value), "unit": optional(parameter?.unit),
+      "category": .text(parameter?.category ?? "Customized Options"), "short_desc": .text(Self.summary(of: name)),
+      "context": .text(context), "vartype": .text(valueType),
+      "source": .text(value != reset ? "session" : reset != boot ? "client" : "default"),
+      "min_val": optional(parameter?.minimum), "max_val": optional(parameter?.maximum),
+      "enumvals": choices.isEmpty ? .null : .list(choices, of: .text), "boot_val": inBaseUnit(boot),
+      "reset_val": inBaseUnit(reset), "sourceline": .null,
+    ]
+  }
+
+  /// Returns one sentence about a parameter.
+  package static func summary(of name: String) -> String {
+    summaries[name] ?? "Has PostgreSQL's meaning. FileStore supports only this value."
+  }
+
+  private static let withoutEffect = "Is accepted, and has no effect in FileStore."
+
+  /// Covers the parameters that can have several values. Never iterated.
+  private static let summaries: [String: String] = [
+    "application_name": "The name of the client in monitoring and logs.",
+    "audit_log": "Whether the cluster keeps an audit log.",
+    "check_function_bodies": withoutEffect,
+    "client_min_messages": "The lowest severity of the messages that are sent to the client.",
+    "DateStyle": "The format in which dates are printed, and the order of the fields in ambiguous input.",
+    "default_transaction_deferrable": "Whether new transactions are deferrable.",
+    "default_transaction_isolation": "The isolation level of new transactions.",
+    "default_transaction_read_only": "Whether new transactions are read-only.",
+    "enable_result_cache": "Whether queries may use the result cache.",
+    "escape_string_warning": withoutEffect,
+    "extra_float_digits": "The precision with which floating-point numbers are printed.",
+    "idle_in_transaction_session_timeout": "How long a session may be idle in a transaction. 0 means no limit.",
+    "idle_session_timeout": "How long a session may be idle outside a transaction. 0 means no limit.",
+    "in_hot_standby": "Whether the cluster is a standby.",
+    "IntervalStyle": "The format in which intervals are printed.",
+    "jit": withoutEffect,
+    "lc_collate": "The locale by which the database sorts text.",
+    "lc_ctype": "The locale that decides which characters are letters in the database.",
+    "lock_timeout": "How long a statement may wait for a lock. 0 means no limit.",
+    "log_min_duration_statement": "The duration from which a statement is logged as slow.",
+    "row_security": withoutEffect,
+    "search_path": "The schemas in which names without a schema are looked up.",
+    "server_version": "The version of PostgreSQL's dialect, followed by that of FileStore.",
+    "statement_timeout": "How long a statement may run. 0 means no limit.",
+    "synchronize_seqscans": withoutEffect,
+    "synchronous_commit": withoutEffect,
+    "TimeZone": "The time zone in which timestamps are read and printed.",
+    "traceparent": "The distributed trace to which the following statements belong.",
+    "transaction_deferrable": "Whether the current transaction is deferrable.",
+    "transaction_isolation": "The isolation level of the current transaction.",
+    "transaction_read_only": "Whether the current transaction is read-only.",
+    "work_mem": "The memory above which a sort, a join or a grouping spills to disk.",
+  ]
+}

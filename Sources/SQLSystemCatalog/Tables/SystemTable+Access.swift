@@ -1,0 +1,116 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
+
+// The system tables that describe roles and privileges.
+
+extension SystemTable {
+  static let accessTables: [SystemTable] = [
+    SystemTable("pg_authid") { try $0.policy.roles.map { roleRow($0, password: $0.password?.text) } },
+    SystemTable("pg_roles", oid: 12_000) { view in
+      try view.policy.roles.map { roleRow($0, password: $0.password == nil ? nil : hiddenPassword) }
+    },
+    SystemTable("pg_shadow") {
+      try $0.policy.roles.filter(\.canLogIn).map { userRow($0, password: $0.password?.text) }
+    },
+    SystemTable("pg_user", oid: 12_050) { view in
+      try view.policy.roles.filter(\.canLogIn).map { userRow($0, password: hiddenPassword) }
+    },
+    SystemTable("pg_group", rows: groups),
+    SystemTable("pg_auth_members") { view in
+      try view.policy.roles.flatMap { role in
+        role.memberships.map { membership -> Row in
+          [
+            "roleid": SystemView.roleOID(membership.role), "member": SystemView.roleOID(role.name),
+            "grantor": SystemView.roleOID(membership.grantor), "admin_option": .bool(membership.isAdministrator),
+          ]
+        }
+      }
+    },
+    SystemTable("pg_default_acl") { view in
+      let lists = try view.policy.lists.map(\.value).filter { $0.database == view.session.database.oid }
+      return lists.filter { $0.defaultsSchema != nil }.enumerated().map { number, list -> Row in
+        [
+          "oid": .integer(0x5000_0000 + number), "defaclrole": SystemView.roleOID(list.owner),
+          "defaclnamespace": .integer(list.defaultsSchema ?? 0),
+          "defaclobjtype": .text(list.kind == .table ? "r" : list.kind == .sequence ? "S" : "n"),
+          "defaclacl": list.datum,
+        ]
+      }
+    },
+    SystemTable("pg_init_privs", rows: initialPrivileges),
+  ]
+
+  private static let hiddenPassword = "********"
+
+  private static func roleRow(_ role: Role, password: String?) -> Row {
+    [
+      "oid": SystemView.roleOID(role.name), "rolname": .text(role.name), "rolsuper": .bool(role.isSuperuser),
+      "rolinherit": .bool(role.inherits), "rolcreaterole": .bool(role.createsRoles),
+      "rolcreatedb": .bool(role.createsDatabases), "rolcanlogin": .bool(role.canLogIn), "rolconnlimit": .int(-1),
+      "rolpassword": password.map(Datum.text) ?? .null, "rolvaliduntil": role.validUntil.map(Datum.int) ?? .null,
+    ]
+  }
+
+  private static func userRow(_ role: Role, password: String?) -> Row {
+    [
+      "usename": .text(role.name), "usesysid": SystemView.roleOID(role.name),
+      "usecreatedb": .bool(role.createsDatabases), "usesuper": .bool(role.isSuperuser),
+      "passwd": password.map(Datum.text) ?? .null, "valuntil": role.validUntil.map(Datum.int) ?? .null,
+    ]
+  }
+
+  @Sendable private static func groups(_ view: SystemView) throws -> [Row] {
+    let roles = try view.policy.roles
+    // Never iterated.
+    var members: [String: [Datum]] = [:]
+    for role in roles {
+      for membership in role.memberships { members[membership.role, default: []].append(SystemView.roleOID(role.name)) }
+    }
+    return roles.filter { !$0.canLogIn }.map { group -> Row in
+      [
+        "groname": .text(group.name), "grosysid": SystemView.roleOID(group.name),
+        "grolist": .list(members[group.name] ?? [], of: .oid),
+      ]
+    }
+  }
+
+  /// Lists the privileges that the built-in schemas and tables start with. pg_dump writes only the changes from them.
+  @Sendable private static func initialPrivileges(_ view: SystemView) -> [Row] {
+    func row(_ oid: OID, in list: OID, _ object: Securable) -> Row? {
+      guard let privileges = SystemView.initialAccessList(of: object) else { return nil }
+      return ["objoid": .integer(oid), "classoid": .integer(list), "privtype": .text("i"), "initprivs": privileges]
+    }
+    let schemas = [SchemaDescriptor.system, .standard, .information].filter { view.catalog.schema($0.oid) != nil }
+    return schemas.compactMap { row($0.oid, in: SystemOID.namespace, view.session.securable($0)) }
+      + descriptors.all.compactMap { row($0.oid, in: SystemOID.relation, view.session.securable(.system($0))) }
+  }
+}
+
+extension SystemView {
+  var policy: AccessPolicy { get throws { try session.access.currentPolicy() } }
+
+  var principal: Principal { get throws { Principal(session.user, in: try policy) } }
+
+  static func roleOID(_ name: String) -> Datum { .integer(Role.oid(name)) }
+
+  /// Returns nil if no role has this OID.
+  func roleName(_ oid: Datum) throws -> String? { try policy.roles.first { Self.roleOID($0.name) == oid }?.name }
+
+  func owner(of relation: Relation) throws -> String { try policy.owner(of: session.securable(relation)) }
+
+  /// Returns the object's access list. Null stands for the default privileges of its kind.
+  func accessList(of object: Securable) throws -> Datum {
+    try policy[object.key]?.list?.datum ?? Self.initialAccessList(of: object) ?? .null
+  }
+
+  /// Returns nil unless this is a built-in object that starts with more than the default privileges of its kind.
+  static func initialAccessList(of object: Securable) -> Datum? {
+    guard !object.publicPrivileges.isEmpty, let owner = object.owner else { return nil }
+    return AccessList(initialFor: object, owner: owner).datum
+  }
+}
+
+extension AccessList {
+  fileprivate var datum: Datum { .list(items.map { .text($0.text) }, of: .text) }
+}

@@ -1,0 +1,109 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
+
+// The system tables that gather their rows from all nodes (Docs/Operating/Statements.md).
+
+extension SystemTable {
+  static let monitoringTables: [SystemTable] = [
+    gathered(
+      12_100, "fs_statement_statistics", .statementStatistics,
+      """
+      node:text database:name user_name:name query:text fingerprint:int8 calls:int8 errors:int8 retries:int8 rows:int8
+      total_ms:float8 mean_ms:float8 p99_ms:float8 max_ms:float8 cache_hits:int8 last_call:timestamptz
+      """),
+    gathered(
+      12_101, "fs_slow_statements", .slowStatements,
+      """
+      node:text started_at:timestamptz duration_ms:float8 database:name user_name:name query:text rows:int8 sqlstate:text
+      fingerprint:int8 pid:int4 retries:int8
+      """),
+    gathered(12_102, "fs_events", .events, "time:timestamptz node:text severity:text kind:text message:text"),
+    table(
+      12_103, "pg_stat_activity",
+      """
+      datid datname:name pid:int4 leader_pid:int4 usesysid usename:name application_name:text client_addr:text
+      client_hostname:text client_port:int4 backend_start:timestamptz xact_start:timestamptz query_start:timestamptz
+      state_change:timestamptz wait_event_type:text wait_event:text state:text backend_xid:int8 backend_xmin:int8
+      query_id:int8 query:text backend_type:text node:text
+      """, rows: sessions),
+    table(
+      12_104, "fs_transactions",
+      "node:text id:text pid:int4 user_name:name isolation:text state:text age_ms:float8 locks:int8 written_bytes:int8",
+      rows: transactions),
+    table(
+      12_105, "fs_lock_waits",
+      "node:text transaction_id:text pid:int4 user_name:name table_name:text wait_ms:float8 blocked_by:_text blocking_pids:_int4",
+      rows: lockWaits),
+  ]
+
+  private static func table(
+    _ oid: OID, _ name: String, _ columns: String, rows: @escaping @Sendable (SessionState, [Field]) throws -> [Row]
+  ) -> SystemTable {
+    let fields = SystemTable(oid, name, columns) { _ in [] }.descriptor.columns
+    return SystemTable(oid, name, columns) { try rows($0.session, fields) }
+  }
+
+  /// Returns a table whose rows are those of the nodes' reports.
+  private static func gathered(_ oid: OID, _ name: String, _ kind: DiagnosticRequest.Kind, _ columns: String)
+    -> SystemTable
+  {
+    table(oid, name, columns) { session, columns in
+      try ClusterReport(kind, session).records().filter { session.access.canSee(rowOf: $0.text("user_name")) }.map {
+        $0.row(columns)
+      }
+    }
+  }
+
+  @Sendable private static func sessions(_ session: SessionState, _ columns: [Field]) throws -> [Row] {
+    let (activity, databases) = (try ClusterActivity(session), try session.databases())
+    return activity.sessions.filter { session.access.canSee(rowOf: $0.text("usename")) }.map { record in
+      var row = record.row(columns)
+      row["datid"] = databases.first { $0.name == record.text("datname") }.map { .integer($0.oid) } ?? .null
+      row["usesysid"] = record.text("usename").map(SystemView.roleOID) ?? .null
+      row["backend_type"] = .text("client backend")
+      if record.text("state") != "active" {
+        (row["wait_event_type"], row["wait_event"]) = (.text("Client"), .text("ClientRead"))
+      } else if let wait = activity.waits(of: record.integer("pid")).first {
+        (row["wait_event_type"], row["wait_event"]) = (
+          .text("Lock"), .text(table(of: wait) == nil ? "object" : "tuple")
+        )
+      }
+      return row
+    }
+  }
+
+  @Sendable private static func transactions(_ session: SessionState, _ columns: [Field]) throws -> [Row] {
+    let activity = try ClusterActivity(session)
+    let idle = Set(activity.sessions.filter { $0.text("state") != "active" }.compactMap { $0.integer("pid") })
+    return activity.transactions.filter { session.access.canSee(rowOf: $0.text("user_name")) }.map { record in
+      var row = record.row(columns)
+      // The coordinator counts a session's transaction as running for its whole life.
+      if record.integer("pid").map(idle.contains) == true { row["state"] = .text("idle") }
+      return row
+    }
+  }
+
+  @Sendable private static func lockWaits(_ session: SessionState, _ columns: [Field]) throws -> [Row] {
+    let activity = try ClusterActivity(session)
+    return activity.lockWaits.compactMap { wait in
+      let waiter = activity.waiter(of: wait)
+      guard session.access.canSee(rowOf: waiter?.text("user_name")) else { return nil }
+      var row = wait.row(columns)
+      row["pid"] = waiter?.integer("pid").map(Datum.int) ?? .null
+      row["user_name"] = waiter?.text("user_name").map(Datum.text) ?? .null
+      row["table_name"] = table(of: wait).map(Datum.text) ?? .null
+      row["blocked_by"] = .list(wait.texts("blocked_by").map(Datum.text), of: .text)
+      row["blocking_pids"] = activity.blockingProcessIDs([wait])
+      return row
+    }
+  }
+
+  /// Returns the name with which the table or index of a lock was created, or nil for a lock in the catalog.
+  private static func table(of wait: ClusterReport.Record) -> String? {
+    guard let stored = wait.text("table_name"), StorageName.isStored(stored) else { return wait.text("table_name") }
+    guard StorageName.parse(stored)?.id != nil else { return nil }
+    return stored.utf8.split(separator: UInt8(ascii: "."), maxSplits: 4).dropFirst(4).first.map { String(utf8: $0) }
+  }
+}

@@ -1,0 +1,232 @@
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLTypes
+
+// The system tables that describe relations and their parts.
+
+extension SystemTable {
+  static let relationTables: [SystemTable] = [
+    SystemTable("pg_namespace") { view in
+      try view.catalog.stored.schemas.map { schema -> Row in
+        [
+          "oid": .integer(schema.oid), "nspname": .text(schema.name), "nspowner": SystemView.roleOID(schema.owner),
+          "nspacl": try view.accessList(of: view.session.securable(schema)),
+        ]
+      }
+    },
+    SystemTable("pg_class", builtInRows: { view in try descriptors.all.map { try classRow(.system($0), view) } }) {
+      view in
+      try view.catalog.userRelations.map { try classRow($0, view) }
+    },
+    SystemTable(
+      "pg_attribute", builtInRows: { view in try descriptors.all.flatMap { try attributeRows(.system($0), view) } }
+    ) {
+      view in try view.catalog.userRelations.flatMap { try attributeRows($0, view) }
+    },
+    SystemTable("pg_attrdef") { view in
+      view.defaults.map { oid, table, column, value in
+        ["oid": .integer(oid), "adrelid": .integer(table), "adnum": .integer(column), "adbin": .text(value.text)]
+      }
+    },
+    SystemTable("pg_index") { view in
+      try view.catalog.tables.flatMap { table in try table.allIndexes.map { try indexRow($0, of: table, view) } }
+    },
+    SystemTable("pg_constraint") { view in view.catalog.tables.flatMap { constraintRows($0, view) } },
+    SystemTable("pg_sequence") { view in
+      view.catalog.sequences.map { sequence -> Row in
+        [
+          "seqrelid": .integer(sequence.oid), "seqtypid": .integer(sequence.type.oid), "seqstart": .int(sequence.start),
+          "seqincrement": .int(sequence.increment), "seqmax": .int(sequence.maximum), "seqmin": .int(sequence.minimum),
+          "seqcache": .int(sequence.cache), "seqcycle": .bool(sequence.cycles),
+        ]
+      }
+    },
+    // The rule of a view has the view's OID. Its action is the query as it was written, and "<>" is no condition.
+    SystemTable("pg_rewrite") { view in
+      view.catalog.views.map { view -> Row in
+        [
+          "oid": .integer(view.oid), "rulename": .text("_RETURN"), "ev_class": .integer(view.oid),
+          "ev_type": .text("1"),
+          "ev_enabled": .text("O"), "is_instead": .bool(true), "ev_qual": .text("<>"), "ev_action": .text(view.text),
+        ]
+      }
+    },
+    SystemTable("pg_depend") { Dependencies($0).rows },
+    SystemTable("pg_description") { view in
+      view.comments.map { comment -> Row in
+        [
+          "objoid": .integer(comment.object), "classoid": .integer(comment.list), "objsubid": .integer(comment.column),
+          "description": .text(comment.text),
+        ]
+      }
+    },
+  ]
+
+  private static func classRow(_ relation: Relation, _ view: SystemView) throws -> Row {
+    let (oid, schema, name) = relation.identity
+    var row: Row = [
+      "oid": .integer(oid), "relname": .text(name), "relnamespace": .integer(schema),
+      "relowner": SystemView.roleOID(try view.owner(of: relation)),
+      "relacl": try relation.kind == .index ? .null : view.accessList(of: view.session.securable(relation)),
+      "relfilenode": .integer(oid),
+      "reltuples": .float(Double(Float(view.catalog.stored.statistics(of: oid)?.rows ?? -1))),
+      "relpersistence": .text("p"), "relnatts": .integer(relation.columns.count), "relispopulated": .bool(true),
+      "relreplident": .text("n"),
+    ]
+    switch relation {
+    case .table(let table):
+      (row["relkind"], row["relam"], row["relreplident"], row["relnatts"]) = (
+        .text("r"), .int(2), .text("d"), .integer(table.lastColumn)
+      )
+      (row["relhasindex"], row["relchecks"]) = (.bool(!table.allIndexes.isEmpty), .integer(table.checks.count))
+      row["relhastriggers"] = .bool(table.takesPartInForeignKey)
+    case .index(let index, _):
+      (row["relkind"], row["relam"]) = (.text("i"), .integer(index.method.oid))
+      row["relnatts"] = .integer(index.columns.count + index.included.count)
+    case .sequence: row["relkind"] = .text("S")
+    case .view:
+      row["relkind"] = .text("v")
+      row["relhasrules"] = .bool(true)
+      row["relfilenode"] = .int(0)
+    case .system(let table):
+      row["relkind"] = .text(table.isView ? "v" : "r")
+      row["relfilenode"] = .int(0)
+    }
+    return row
+  }
+
+  private static func attributeRows(_ relation: Relation, _ view: SystemView) throws -> [Row] {
+    let oid = relation.identity.oid
+    switch relation {
+    case .index(let index, let table):
+      return try view.columns(of: index, in: table).map { attributeRow($0, of: oid) }
+    case .table(let table) where table.lastColumn > 0:
+      var remaining = table.columns[...]
+      return try (1...table.lastColumn).map { id in
+        guard remaining.first?.id == id, let column = remaining.popFirst() else {
+          return droppedAttributeRow(id, of: oid)
+        }
+        var row = attributeRow(column, of: oid)
+        if let cell = column.missingValue {
+          row["atthasmissing"] = .bool(true)
+          row["attmissingval"] = try missingValueText(cell, of: column.type, view)
+        }
+        return row
+      }
+    default: return relation.columns.map { attributeRow($0, of: oid) }
+    }
+  }
+
+  private static func attributeRow(_ column: ColumnDescriptor, of oid: OID) -> Row {
+    let type = column.type
+    let layout = layout(of: type)
+    return [
+      "attrelid": .integer(oid), "attname": .text(column.name), "atttypid": .integer(type.oid),
+      "attstattarget": .int(-1), "attlen": .integer(type.length), "attnum": .integer(column.id),
+      "attndims": .int(type.element == nil ? 0 : 1), "attcacheoff": .int(-1), "atttypmod": .integer(column.modifier),
+      "attbyval": .bool((1...8).contains(type.length)), "attalign": .text(layout.alignment),
+      "attstorage": .text(layout.storage),
+      "attcompression": .text(""), "attnotnull": .bool(column.isNotNull),
+      "atthasdef": .bool(column.shownDefault != nil),
+      "attidentity": .text(column.identity == nil ? "" : column.identity == .always ? "a" : "d"),
+      "attgenerated": .text(""), "attislocal": .bool(true), "attcollation": .integer(column.collationOID),
+    ]
+  }
+
+  private static func droppedAttributeRow(_ id: UInt16, of oid: OID) -> Row {
+    var row = attributeRow(ColumnDescriptor(id: id, name: "........pg.dropped.\(id)........", type: .int4), of: oid)
+    row["atttypid"] = .int(0)
+    row["attstattarget"] = .int(0)
+    row["attisdropped"] = .bool(true)
+    return row
+  }
+
+  /// Returns the value that older rows have in an added column, written as an array with one element.
+  private static func missingValueText(_ cell: [UInt8], of type: SQLType, _ view: SystemView) throws -> Datum {
+    let value = try cell.withUnsafeBytes { try RowCodec.value($0, type) }
+    let text = Datum.bytes(try TextFormat.format(value, as: type, view.session))
+    return .bytes(try TextFormat.format(.list([text], of: .text), as: .textArray, view.session))
+  }
+
+  private static func indexRow(_ index: IndexDescriptor, of table: TableDescriptor, _ view: SystemView) throws -> Row {
+    func vector(_ values: [Int], of type: SQLType) -> Datum {
+      .array(SQLArray(values.map(Datum.integer), of: type, lowerBound: 0))
+    }
+    let keys = try view.columns(of: index, in: table).prefix(index.columns.count)
+    let types = keys.map(\.type)
+    let classes = zip(index.columns, types).map { OperatorClass.oid(named: $0.operatorClass, for: $1, index.method) }
+    let expressions = index.columns.compactMap { $0.expression?.text }
+    return [
+      "indexrelid": .integer(index.oid), "indrelid": .integer(table.oid),
+      "indnatts": .integer(types.count + index.included.count),
+      "indnkeyatts": .integer(types.count), "indisunique": .bool(index.isUnique),
+      "indnullsnotdistinct": .bool(!index.nullsAreDistinct),
+      "indisprimary": .bool(index.storage == nil), "indimmediate": .bool(true), "indisvalid": .bool(index.isValid),
+      "indisready": .bool(true), "indislive": .bool(true),
+      "indkey": vector((index.columns.map(\.id) + index.included).map(Int.init), of: .int2),
+      "indcollation": vector(keys.map { Int($0.collationOID) }, of: .oid),
+      "indclass": vector(classes.map(Int.init), of: .oid),
+      "indoption": vector(index.columns.map { ($0.isDescending ? 1 : 0) | ($0.nullsFirst ? 2 : 0) }, of: .int2),
+      "indexprs": expressions.isEmpty ? .null : .text("ROW(\(expressions.joined(separator: ", ")))"),
+      "indpred": index.predicate.map { .text($0.text) } ?? .null,
+    ]
+  }
+
+  private static func constraintRows(_ table: TableDescriptor, _ view: SystemView) -> [Row] {
+    func list(_ ids: [UInt16]) -> Datum { ids.isEmpty ? .null : .list(ids.map(Datum.integer), of: .int2) }
+    func equalities(_ left: [SQLType], _ right: [SQLType]) -> Datum {
+      .list(zip(left, right).map { .integer($0.equalityOperator(with: $1)) }, of: .oid)
+    }
+    func row(_ oid: OID, _ name: String, _ kind: String, _ columns: [UInt16], isValidated: Bool = true, _ own: Row)
+      -> Row
+    {
+      let common: Row = [
+        "oid": .integer(oid), "conname": .text(name), "contype": .text(kind), "conkey": list(columns),
+        "connamespace": .integer(table.schema),
+        "convalidated": .bool(isValidated), "conrelid": .integer(table.oid), "conislocal": .bool(true),
+        "connoinherit": .bool(true),
+        "confupdtype": .text(" "), "confdeltype": .text(" "), "confmatchtype": .text(" "),
+      ]
+      return own.merging(common) { own, _ in own }
+    }
+    let keys = table.allIndexes.compactMap { index in
+      index.constraint.map {
+        row(
+          $0, index.name, index.storage == nil ? "p" : "u", index.columns.map(\.id), ["conindid": .integer(index.oid)])
+      }
+    }
+    let checks = table.checks.map {
+      row(
+        $0.oid, $0.name, "c", $0.expression.columns, isValidated: $0.isValidated,
+        ["conbin": .text($0.expression.text), "connoinherit": .bool($0.isNoInherit == true)])
+    }
+    let references = table.foreignKeys.map { key in
+      let children = key.columns.map { table.column($0).type }
+      let parents =
+        view.catalog.table(key.parent).map { parent in key.parentColumns.map { parent.column($0).type } } ?? []
+      let own: Row = [
+        "condeferrable": .bool(key.options.isDeferrable), "condeferred": .bool(key.options.isInitiallyDeferred),
+        "conindid": .integer(key.parentIndex), "confrelid": .integer(key.parent), "confkey": list(key.parentColumns),
+        "confupdtype": .text(key.options.onUpdate.rawValue), "confdeltype": .text(key.options.onDelete.rawValue),
+        "confmatchtype": .text(key.options.matchesFull ? "f" : "s"),
+        "conpfeqop": equalities(parents, children), "conppeqop": equalities(parents, parents),
+        "conffeqop": equalities(children, children),
+      ]
+      return row(key.oid, key.name, "f", key.columns, isValidated: key.isValidated, own)
+    }
+    return keys + checks + references
+  }
+}
+
+extension TableDescriptor {
+  /// PostgreSQL implements foreign keys as triggers, so clients look for them only in tables that claim to have some.
+  var takesPartInForeignKey: Bool { !foreignKeys.isEmpty || !referencedBy.isEmpty }
+}
+
+extension ColumnDescriptor {
+  /// An identity column has a default internally, but not for clients.
+  var shownDefault: StoredExpression? { identity == nil ? defaultValue : nil }
+
+  /// Zero if the type is not collatable.
+  fileprivate var collationOID: OID { (collation ?? Collation(of: type))?.oid ?? 0 }
+}

@@ -1,0 +1,72 @@
+import FSSQLCatalog
+import FSSQLTypes
+
+// The system tables that describe functions, operators, casts and languages. All of these are built in.
+
+extension SystemTable {
+  private static let internalLanguage: OID = 12
+
+  static let routineTables: [SystemTable] = [
+    builtIn("pg_proc") { _ in ImplementedBuiltins.functions.map(functionRow) },
+    builtIn("pg_operator") { _ in ImplementedBuiltins.operators.map(operatorRow) },
+    builtIn("pg_cast") { _ in
+      ImplementedBuiltins.casts.map { cast -> Row in
+        [
+          "oid": .integer(cast.oid), "castsource": .integer(cast.source), "casttarget": .integer(cast.target),
+          "castfunc": .integer(cast.function), "castcontext": .text(cast.contextLetter),
+          "castmethod": .text(cast.method),
+        ]
+      }
+    },
+    // These are the languages that no PostgreSQL can drop. PL/pgSQL is not listed, because clients take its row as support.
+    builtIn("pg_language") { _ in
+      [(internalLanguage, "internal"), (13, "c"), (14, "sql")].map { oid, name -> Row in
+        ["oid": .integer(oid), "lanname": .text(name), "lanowner": owner, "lanpltrusted": .bool(name == "sql")]
+      }
+    },
+  ]
+
+  /// Defines a table whose rows never change, and so are computed once.
+  private static func builtIn(_ name: String, rows: @escaping RowSource) -> SystemTable {
+    SystemTable(name, builtInRows: rows) { _ in [] }
+  }
+
+  private static func functionRow(_ function: PostgresFunction) -> Row {
+    let parameters = function.parameters
+    let inputs = function.inputs.map { Datum.integer($0.type) }
+    let defaults = parameters.compactMap(\.defaultValue)
+    var row: Row = [
+      "oid": .integer(function.oid), "proname": .text(function.name),
+      "pronamespace": .integer(SchemaDescriptor.system.oid), "proowner": owner, "prolang": .integer(internalLanguage),
+      "procost": .float(Double(function.cost)), "prorows": .float(Double(function.rows)),
+      "provariadic": .integer(function.variadic), "prokind": .text(function.kind),
+      "proleakproof": .bool(function.isLeakproof), "proisstrict": .bool(function.isStrict),
+      "proretset": .bool(function.returnsSet), "provolatile": .text(function.volatility),
+      "proparallel": .text(function.parallelSafety), "pronargs": .integer(inputs.count),
+      "pronargdefaults": .integer(defaults.count), "prorettype": .integer(function.result),
+      "proargtypes": .array(SQLArray(inputs, of: .oid, lowerBound: 0)), "prosrc": .text(function.name),
+    ]
+    if parameters.contains(where: { $0.mode != .input }) {
+      row["proallargtypes"] = .list(parameters.map { .integer($0.type) }, of: .oid)
+      row["proargmodes"] = .list(parameters.map { .text($0.mode.rawValue) }, of: .byte)
+    }
+    if parameters.contains(where: { !$0.name.isEmpty }) {
+      row["proargnames"] = .list(parameters.map { .text($0.name) }, of: .text)
+    }
+    if !defaults.isEmpty { row["proargdefaults"] = .text(defaults.joined(separator: ", ")) }
+    return row
+  }
+
+  private static func operatorRow(_ operation: PostgresOperator) -> Row {
+    [
+      "oid": .integer(operation.oid), "oprname": .text(operation.name),
+      "oprnamespace": .integer(SchemaDescriptor.system.oid), "oprowner": owner,
+      "oprkind": .text(operation.left == 0 ? "l" : "b"), "oprcanmerge": .bool(operation.canMerge),
+      "oprcanhash": .bool(operation.canHash), "oprleft": .integer(operation.left),
+      "oprright": .integer(operation.right), "oprresult": .integer(operation.result),
+      "oprcom": .integer(ImplementedBuiltins.operator(operation.commutator)?.oid ?? 0),
+      "oprnegate": .integer(ImplementedBuiltins.operator(operation.negator)?.oid ?? 0),
+      "oprcode": .integer(operation.function),
+    ]
+  }
+}

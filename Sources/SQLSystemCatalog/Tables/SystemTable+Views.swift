@@ -1,0 +1,74 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
+
+// The views of `pg_catalog` that describe relations.
+
+extension SystemTable {
+  static let views: [SystemTable] = [
+    SystemTable("pg_tables", oid: 12_002, rows: tableRows),
+    SystemTable("pg_indexes", oid: 12_003) { view in
+      try view.catalog.tables.flatMap { table in
+        try table.allIndexes.map { index -> Row in
+          [
+            "schemaname": view.schemaName(table.schema), "tablename": .text(table.name), "indexname": .text(index.name),
+            "indexdef": .text(try view.definition(index, of: table)),
+          ]
+        }
+      }
+    },
+    SystemTable("pg_views", oid: 12_004, rows: viewRows),
+    SystemTable("pg_sequences", rows: sequenceRows),
+  ]
+
+  @Sendable private static func tableRows(_ view: SystemView) throws -> [Row] {
+    let system = descriptors.all.filter { !$0.isView }.map { table -> Row in
+      [
+        "schemaname": view.schemaName(table.schema), "tablename": .text(table.name),
+        "tableowner": .text(Role.administratorName),
+      ]
+    }
+    return try system
+      + view.catalog.tables.map { table -> Row in
+        [
+          "schemaname": view.schemaName(table.schema), "tablename": .text(table.name),
+          "tableowner": .text(try view.owner(of: .table(table))), "hasindexes": .bool(!table.allIndexes.isEmpty),
+          "hastriggers": .bool(table.takesPartInForeignKey),
+        ]
+      }
+  }
+
+  /// The built-in views are not defined by a query.
+  @Sendable private static func viewRows(_ view: SystemView) throws -> [Row] {
+    let system = descriptors.all.filter(\.isView).map { table -> Row in
+      [
+        "schemaname": view.schemaName(table.schema), "viewname": .text(table.name),
+        "viewowner": .text(Role.administratorName),
+      ]
+    }
+    return try system
+      + view.catalog.views.map { stored -> Row in
+        [
+          "schemaname": view.schemaName(stored.schema), "viewname": .text(stored.name),
+          "viewowner": .text(stored.owner), "definition": .text(try view.definition(stored)),
+        ]
+      }
+  }
+
+  /// The last value is null if the sequence is unused, or if the user may not read it.
+  @Sendable private static func sequenceRows(_ view: SystemView) throws -> [Row] {
+    let principal = try view.principal
+    return try view.catalog.sequences.map { sequence -> Row in
+      try view.session.checkInterrupt()
+      let privileges = principal.privileges(on: view.session.securable(.sequence(sequence)))
+      let counter = privileges.isDisjoint(with: [.select, .usage]) ? nil : try Sequences.read(sequence, view.session)
+      return [
+        "schemaname": view.schemaName(sequence.schema), "sequencename": .text(sequence.name),
+        "sequenceowner": .text(sequence.owner), "data_type": .integer(sequence.type.oid),
+        "start_value": .int(sequence.start), "min_value": .int(sequence.minimum), "max_value": .int(sequence.maximum),
+        "increment_by": .int(sequence.increment), "cycle": .bool(sequence.cycles), "cache_size": .int(sequence.cache),
+        "last_value": counter.flatMap { $0.isUsed ? Datum.int($0.value) : nil } ?? .null,
+      ]
+    }
+  }
+}

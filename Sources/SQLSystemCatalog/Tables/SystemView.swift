@@ -1,0 +1,220 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// A session's view of the catalog, with the definitions of objects as text.
+package struct SystemView {
+  package let session: SessionState
+  package let names: NameResolver
+
+  package init(session: SessionState, names: NameResolver) {
+    self.session = session
+    self.names = names
+  }
+
+  var catalog: CatalogSnapshot { names.catalog }
+  package var printer: DefinitionPrinter { DefinitionPrinter(session.statement, names: names) }
+
+  func schemaName(_ oid: OID) -> Datum { catalog.schema(oid).map { .text($0.name) } ?? .null }
+
+  /// Every comment, with the OID of the system table that lists its object.
+  var comments: [(object: OID, list: OID, column: UInt16, text: String)] {
+    var comments: [(OID, OID, UInt16, String)] = []
+    func add(_ text: String?, _ object: OID, _ list: OID, column: UInt16 = 0) {
+      if let text { comments.append((object, list, column, text)) }
+    }
+    for schema in catalog.stored.schemas { add(schema.comment, schema.oid, SystemOID.namespace) }
+    for type in catalog.stored.enums { add(type.descriptor.comment, type.descriptor.oid, SystemOID.type) }
+    for relation in catalog.stored.relations {
+      add(relation.comment, relation.identity.oid, SystemOID.relation)
+      for column in relation.columns {
+        add(column.comment, relation.identity.oid, SystemOID.relation, column: column.id)
+      }
+      if case .index(let index, _) = relation {
+        add(index.constraintComment, index.constraint ?? 0, SystemOID.constraint)
+      }
+      guard case .table(let table) = relation else { continue }
+      for check in table.checks { add(check.comment, check.oid, SystemOID.constraint) }
+      for key in table.foreignKeys { add(key.comment, key.oid, SystemOID.constraint) }
+    }
+    return comments
+  }
+
+  /// Defaults have no stored OID. They are numbered, so an OID is only stable while the catalog does not change.
+  var defaults: [(oid: OID, table: OID, column: UInt16, value: StoredExpression)] {
+    catalog.tables.flatMap { table in
+      table.columns.compactMap { column in column.shownDefault.map { (table.oid, column.id, $0) } }
+    }
+    .enumerated().map { (0x5000_0000 + OID($0), $1.0, $1.1, $1.2) }
+  }
+
+  // MARK: - Indexes and constraints
+
+  /// Returns the key columns and the included columns of an index, as those of a relation. An expression is named
+  /// after its function, and a name that repeats gets a number.
+  func columns(of index: IndexDescriptor, in table: TableDescriptor) throws -> [ColumnDescriptor] {
+    var columns: [ColumnDescriptor] = []
+    for key in index.columns + index.included.map({ IndexDescriptor.Column(id: $0) }) {
+      let source = try source(of: key, in: table)
+      var name = source.name
+      var number = 0
+      while columns.contains(where: { $0.name == name }) {
+        number += 1
+        name = source.name + String(number)
+      }
+      var column = ColumnDescriptor(
+        id: UInt16(columns.count + 1), name: name, type: source.type, modifier: source.modifier)
+      column.collation = key.collation ?? source.collation
+      columns.append(column)
+    }
+    return columns
+  }
+
+  /// Describes the column or the expression that an index stores.
+  private func source(of key: IndexDescriptor.Column, in table: TableDescriptor) throws -> ColumnDescriptor {
+    guard let stored = key.expression else { return table.column(key.id) }
+    let (expression, deparser) = try printer.bind(stored, in: table, isPretty: false)
+    let name = try Parser.expression(text: deparser.text(expression)).columnName?.name ?? "expr"
+    var column = ColumnDescriptor(id: 0, name: name, type: expression.type, modifier: expression.modifier)
+    column.collation = CollationDerivation(of: [expression], columns: deparser.columns).collation
+    return column
+  }
+
+  /// Returns the COLLATE clause of an index's key, which is empty if the key has that collation anyway.
+  private func collateClause(of key: IndexDescriptor.Column, in table: TableDescriptor) throws -> String {
+    guard let collation = key.collation else { return "" }
+    let source = try source(of: key, in: table)
+    return collation == source.collation ?? Collation(of: source.type) ? "" : collation.clause
+  }
+
+  private func list(_ ids: [UInt16], of table: TableDescriptor) -> String {
+    "(" + ids.map { Quoting.identifier(table.column($0).name) }.joined(separator: ", ") + ")"
+  }
+
+  private func includeClause(_ index: IndexDescriptor, of table: TableDescriptor) -> String {
+    index.included.isEmpty ? "" : " INCLUDE " + list(index.included, of: table)
+  }
+
+  func definition(_ index: IndexDescriptor, of table: TableDescriptor, isPretty: Bool = false) throws -> String {
+    let columns = try zip(printer.keys(of: index, in: table, isPretty: isPretty), index.columns).map { key, column in
+      let nulls = column.nullsFirst == column.isDescending ? "" : column.nullsFirst ? " NULLS FIRST" : " NULLS LAST"
+      let options = (column.operatorClass.map { " " + $0 } ?? "") + (column.isDescending ? " DESC" : "") + nulls
+      return try key.text + collateClause(of: column, in: table) + options
+    }
+    let predicate = try index.predicate.map { " WHERE " + (try printer.display($0, in: table, isPretty: isPretty)) }
+    return [
+      "CREATE \(index.isUnique ? "UNIQUE " : "")INDEX \(Quoting.identifier(index.name))",
+      " ON \(names.displayName(.table(table), isQualified: !isPretty))",
+      " USING \(index.method.rawValue) (\(columns.joined(separator: ", ")))",
+      includeClause(index, of: table), index.nullsAreDistinct ? "" : " NULLS NOT DISTINCT", predicate ?? "",
+    ].joined()
+  }
+
+  func constraintDefinition(_ oid: OID, isPretty: Bool) throws -> String? {
+    for table in catalog.tables {
+      if let check = table.checks.first(where: { $0.oid == oid }) {
+        return try definition(check, of: table, isPretty: isPretty)
+      }
+      if let key = table.foreignKeys.first(where: { $0.oid == oid }) { return definition(key, of: table) }
+      guard let index = table.allIndexes.first(where: { $0.constraint == oid }) else { continue }
+      let kind = index.storage == nil ? "PRIMARY KEY" : index.nullsAreDistinct ? "UNIQUE" : "UNIQUE NULLS NOT DISTINCT"
+      return "\(kind) \(list(index.columns.map(\.id), of: table))" + includeClause(index, of: table)
+    }
+    return nil
+  }
+
+  func definition(_ check: CheckDescriptor, of table: TableDescriptor, isPretty: Bool) throws -> String {
+    "CHECK (\(try printer.display(check.expression, in: table, isPretty: isPretty)))"
+      + (check.isNoInherit == true ? " NO INHERIT" : "") + (check.isValidated ? "" : " NOT VALID")
+  }
+
+  private func definition(_ key: ForeignKeyDescriptor, of table: TableDescriptor) -> String? {
+    guard let parent = catalog.table(key.parent) else { return nil }
+    func clause(_ event: String, _ action: ForeignKeyAction) -> String {
+      action == .noAction ? "" : " ON \(event) \(action.sql)"
+    }
+    let options = key.options
+    return [
+      "FOREIGN KEY \(list(key.columns, of: table))",
+      " REFERENCES \(names.displayName(.table(parent)))\(list(key.parentColumns, of: parent))",
+      options.matchesFull ? " MATCH FULL" : "", clause("UPDATE", options.onUpdate), clause("DELETE", options.onDelete),
+      options.isDeferrable ? " DEFERRABLE" : "", options.isInitiallyDeferred ? " INITIALLY DEFERRED" : "",
+      key.isValidated ? "" : " NOT VALID",
+    ].joined()
+  }
+
+  // MARK: - Views
+
+  /// Returns the view's query as it was written, except where its names would now mean something else.
+  func definition(_ view: ViewDescriptor) throws -> String {
+    var text = Array(view.text.utf8)
+    let tokens = Tokens(text)
+    for reference in view.references.sorted(by: { $0.location > $1.location }) {
+      guard let range = tokens.rangeOfName(at: reference.location) else { continue }
+      if reference.columns == nil, let relation = catalog.relation(reference.oid) {
+        text.replaceSubrange(range, with: Quoting.standardLiteral(names.displayName(relation)).utf8)
+        continue
+      }
+      let name = try Syntax.Name(text: String(utf8: text[range])).name
+      if let replacement = currentText(of: reference, named: name, in: view) {
+        text.replaceSubrange(range, with: replacement.utf8)
+      }
+    }
+    let (query, columns) = (String(utf8: text), view.columns.map(\.name))
+    guard try Binder(session.statement, names: names).query(of: view, depth: 0).outputs.map(\.name) != columns else {
+      return " \(query);"
+    }
+    return
+      " SELECT * FROM (\(query)) \(Quoting.identifier(view.name))(\(columns.map(Quoting.identifier).joined(separator: ", ")));"
+  }
+
+  private func currentText(of reference: ViewDescriptor.Reference, named name: String, in view: ViewDescriptor)
+    -> String?
+  {
+    guard let old = catalog.relation(reference.oid).flatMap({ reference.renumbered(for: $0).columns }) else {
+      return catalog.type(reference.oid).map { names.displayName($0, modifier: -1) }
+    }
+    guard let relation = catalog.relation(reference.oid) else { return nil }
+    let (current, alias) = (relation.columns, reference.hasAlias ? "" : " " + Quoting.identifier(name))
+    let changed = current.filter { column in !old.contains { $0.id == column.id && $0.name == column.name } }
+    // A new or renamed column matters only if the query could refer to it.
+    let words = view.text.asciiLowercased
+    let matters = changed.contains { column in
+      reference.usedColumns.contains(column.id)
+        || ["*", "natural", column.name.asciiLowercased].contains { words.contains($0) }
+    }
+    guard matters else { return names.displayName(relation) + (relation.identity.name == name ? "" : alias) }
+    let columns = old.compactMap { column in
+      current.first { $0.id == column.id }.map {
+        "\(Quoting.identifier($0.name)) AS \(Quoting.identifier(column.name))"
+      }
+    }
+    return "(SELECT \(columns.joined(separator: ", ")) FROM \(names.displayName(relation)))" + alias
+  }
+}
+
+extension Relation {
+  fileprivate var comment: String? {
+    switch self {
+    case .table(let table): table.comment
+    case .index(let index, _): index.comment
+    case .sequence(let sequence): sequence.comment
+    case .view(let view): view.comment
+    case .system: nil
+    }
+  }
+}
+
+extension ForeignKeyAction {
+  package var sql: String {
+    switch self {
+    case .noAction: "NO ACTION"
+    case .restrict: "RESTRICT"
+    case .cascade: "CASCADE"
+    case .setNull: "SET NULL"
+    case .setDefault: "SET DEFAULT"
+    }
+  }
+}

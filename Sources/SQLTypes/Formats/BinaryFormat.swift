@@ -1,0 +1,190 @@
+import FSEncoding
+
+/// The binary forms of values, which are those of PostgreSQL's send and receive functions. Numbers are big-endian.
+package enum BinaryFormat {
+  /// The value must not be null.
+  package static func append(_ value: Datum, as type: SQLType, to out: inout [UInt8]) throws {
+    switch value {
+    case .null: preconditionFailure("null has no binary form")
+    case .bool(let value): out.append(value ? 1 : 0)
+    case .int(let value) where type == .date: out.appendBigEndian(Int32(clamping: value))
+    case .int(let value) where type == .int2: out.appendBigEndian(Int16(value))
+    case .int(let value) where type == .int4 || type.isOID: out.appendBigEndian(Int32(truncatingIfNeeded: value))
+    case .int(let value):
+      if let enumeration = type.enumeration {
+        out += try enumeration.label(of: value)
+      } else {
+        out.appendBigEndian(value)
+      }
+    case .bytes where type.isTextSearch: throw SQLError.unsupported("the binary format of type \(type.displayName)")
+    case .float(let value) where type == .float4: out.appendBigEndian(Float(value).bitPattern)
+    case .float(let value): out.appendBigEndian(value.bitPattern)
+    case .bytes(let bytes) where type == .byte: out.append(bytes.first ?? 0)
+    case .bytes(let bytes), .padded(let bytes): out += bytes
+    case .numeric(let number): append(number, to: &out)
+    case .interval(let interval):
+      out.appendBigEndian(interval.microseconds)
+      out.appendBigEndian(interval.days)
+      out.appendBigEndian(interval.months)
+    case .jsonb(let json):
+      out.append(1)
+      json.append(to: &out, indent: nil)
+    case .array(let array):
+      var header = [
+        array.elements.isEmpty ? 0 : 1, array.elements.contains(where: \.isNull) ? 1 : 0, Int(array.elementType.oid),
+      ]
+      if !array.elements.isEmpty { header += [array.elements.count, array.lowerBound] }
+      for field in header { out.appendBigEndian(Int32(field)) }
+      for element in array.elements { try appendSized(element, as: array.elementType, to: &out) }
+    case .record(let record):
+      out.appendBigEndian(Int32(record.values.count))
+      for (field, value) in zip(record.fields, record.values) {
+        out.appendBigEndian(field.type.oid)
+        try appendSized(value, as: field.type, to: &out)
+      }
+    }
+  }
+
+  /// Appends the length in four bytes, which is -1 for null, and then the value.
+  package static func appendSized(_ value: Datum, as type: SQLType, to out: inout [UInt8]) throws {
+    let start = out.count
+    out.appendBigEndian(Int32(-1))
+    guard !value.isNull else { return }
+    try append(value, as: type, to: &out)
+    out.patch(Int32(out.count - start - 4).byteSwapped, at: start)
+  }
+
+  private static func append(_ number: Numeric, to out: inout [UInt8]) {
+    var text = number.magnitude.shifted(by: (4 - number.scale % 4) % 4).digits
+    text.insert(contentsOf: repeatElement(0x30, count: (4 - text.count % 4) % 4), at: 0)
+    var digits = stride(from: 0, to: text.count, by: 4).map { text[$0..<$0 + 4].reduce(0) { $0 * 10 + Int($1 - 0x30) } }
+    while digits.last == 0 { digits.removeLast() }
+    let sign = [0xF000, number.isNegative ? 0x4000 : 0, 0xD000, 0xC000][number.kind.rawValue]
+    // PostgreSQL sends the infinities with a scale of 32.
+    let scale = number.kind == .finite || number.kind == .nan ? number.scale : 32
+    for field in [digits.count, number.leadingDigit.weight, sign, scale] + digits {
+      out.appendBigEndian(UInt16(truncatingIfNeeded: field))
+    }
+  }
+
+  /// Parses untrusted bytes. Throws 22P03, or the error of a value that is out of range.
+  package static func parse(_ bytes: [UInt8], as type: SQLType) throws -> Datum {
+    switch type {
+    case .text, .varchar, .unknown: return .bytes(try bytes.validatedText())
+    case .name: return .bytes(try bytes.validatedText().truncated(toBytes: 63))
+    case .byte where bytes.count == 1: return .bytes(bytes[0] == 0 ? [] : bytes)
+    case .bpchar: return .padded(try bytes.validatedText())
+    case .bytea: return .bytes(bytes)
+    case .uuid where bytes.count == 16: return .bytes(bytes)
+    case .json:
+      _ = try JSONDocument(bytes.validatedText(), decodesStrings: false)
+      return .bytes(bytes)
+    case .jsonb where bytes.first == 1: return .jsonb(try JSONB(text: Array(bytes.dropFirst()).validatedText()))
+    default:
+      if type.isEnum, let enumeration = type.enumeration { return try enumeration.value(of: bytes) }
+      var reader = BinaryReader(bytes)
+      let value = try read(type, from: &reader)
+      guard reader.isAtEnd else { throw BinaryReader.invalid }
+      return value
+    }
+  }
+
+  private static func read(_ type: SQLType, from reader: inout BinaryReader) throws -> Datum {
+    switch type {
+    case .bool: return .bool(try reader.read(UInt8.self) != 0)
+    case .int2: return .integer(try reader.read(Int16.self))
+    case .int4: return .integer(try reader.read(Int32.self))
+    case .int8: return .int(try reader.read(Int64.self))
+    case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole:
+      return .integer(try reader.read(UInt32.self))
+    case .float4: return .float(Double(Float(bitPattern: try reader.read(UInt32.self))))
+    case .float8: return .float(Double(bitPattern: try reader.read(UInt64.self)))
+    case .date:
+      let days = try reader.read(Int32.self)
+      return .int(days == .min ? .min : days == .max ? .max : try DateTimeValue.date(Int64(days)))
+    case .time:
+      let time = try reader.read(Int64.self)
+      guard (0...Microseconds.day).contains(time) else { throw SQLError(.datetimeFieldOverflow, "time out of range") }
+      return .int(time)
+    case .timestamp, .timestamptz:
+      let time = try reader.read(Int64.self)
+      return .int(time.isInfiniteTime ? time : try DateTimeValue.timestamp(Int128(time)))
+    case .interval:
+      let (time, days, months) = (try reader.read(Int64.self), try reader.read(Int32.self), try reader.read(Int32.self))
+      return .interval(try Interval(months: Int128(months), days: Int128(days), microseconds: Int128(time)))
+    case .numeric: return .numeric(try numeric(from: &reader))
+    case .record: throw SQLError.unsupported("input of anonymous composite types")
+    default:
+      guard let element = type.element else { throw BinaryReader.invalid }
+      return .array(try array(of: element, from: &reader))
+    }
+  }
+
+  private static func numeric(from reader: inout BinaryReader) throws -> Numeric {
+    let (count, weight) = (Int(try reader.read(UInt16.self)), Int(try reader.read(Int16.self)))
+    let (sign, scale) = (try reader.read(UInt16.self), Int(try reader.read(UInt16.self)))
+    var digits: [UInt8] = []
+    for _ in 0..<count {
+      let digit = try reader.read(UInt16.self)
+      guard digit < 10_000 else { throw BinaryReader.invalid }
+      digits.append(number: digit, width: 4)
+    }
+    switch sign {
+    case 0xC000: return .nan
+    case 0xD000, 0xF000: return .infinity(sign: sign == 0xD000 ? 1 : -1)
+    default:
+      guard sign == 0 || sign == 0x4000, scale <= Numeric.scaleMax else { throw BinaryReader.invalid }
+      return Numeric(Magnitude(digits: digits), isNegative: sign != 0, scale: 4 * (count - 1 - weight)).truncated(
+        to: scale)
+    }
+  }
+
+  private static func array(of type: SQLType, from reader: inout BinaryReader) throws -> SQLArray {
+    let (dimensions, _, oid) = (try reader.read(Int32.self), try reader.read(Int32.self), try reader.read(OID.self))
+    guard oid == type.oid else {
+      throw SQLError(
+        .datatypeMismatch,
+        "binary data has array element type \(oid) instead of expected \(type.oid) (\(type.displayName))")
+    }
+    guard dimensions != 0 else { return SQLArray([], of: type) }
+    guard dimensions == 1 else { throw dimensions > 1 ? SQLError.multidimensionalArray : BinaryReader.invalid }
+    let (count, lowerBound) = (Int(try reader.read(Int32.self)), Int(try reader.read(Int32.self)))
+    guard count >= 0, lowerBound + count <= Int32.max else { throw BinaryReader.invalid }
+    try SQLLimits.checkArrayLength(count)
+    var size = 0
+    let elements = try (0..<count).map { _ in
+      let element = try reader.readSized().map { try parse($0, as: type) } ?? .null
+      size += element.byteCount
+      try SQLLimits.checkLength(size / 8)
+      return element
+    }
+    return SQLArray(elements, of: type, lowerBound: lowerBound)
+  }
+}
+
+/// Reads big-endian fields from untrusted bytes.
+package struct BinaryReader {
+  private let bytes: [UInt8]
+  private(set) var offset = 0
+
+  package static let invalid = SQLError(.invalidBinaryRepresentation, "incorrect binary data format")
+
+  init(_ bytes: [UInt8]) { self.bytes = bytes }
+
+  var isAtEnd: Bool { offset == bytes.count }
+
+  mutating func read<Number: FixedWidthInteger>(_: Number.Type) throws -> Number {
+    guard offset + MemoryLayout<Number>.size <= bytes.count else { throw Self.invalid }
+    defer { offset += MemoryLayout<Number>.size }
+    return bytes.withUnsafeBytes { $0.bigEndian(offset) }
+  }
+
+  /// Reads what `BinaryFormat.appendSized` has written.
+  mutating func readSized() throws -> [UInt8]? {
+    let count = Int(try read(Int32.self))
+    guard count != -1 else { return nil }
+    guard count >= 0, offset + count <= bytes.count else { throw Self.invalid }
+    offset += count
+    return Array(bytes[offset - count..<offset])
+  }
+}

@@ -1,0 +1,96 @@
+import FSEncoding
+import FSPrimitives
+
+/// Encodes values so that comparing the bytes gives their order, and equal values have equal bytes. Keys are never decoded.
+///
+/// No encoding is a prefix of another, so components can be concatenated. The first byte is 01 or FE for null, and otherwise
+/// lies between them. Docs/Formats-sql.md has the layout.
+package enum KeyCodec {
+  package static func append(
+    _ value: Datum, isDescending: Bool = false, nullsFirst: Bool = false, to out: inout [UInt8]
+  ) {
+    guard !value.isNull else { return out.append(nullsFirst ? 0x01 : 0xFE) }
+    let start = out.count
+    appendPresent(value, to: &out)
+    if isDescending { invert(&out, from: start) }
+  }
+
+  package static func encode(_ value: Datum) -> [UInt8] {
+    var out: [UInt8] = []
+    append(value, to: &out)
+    return out
+  }
+
+  /// Returns the eight bytes that stand for an encoding in a hash index or an inverted index.
+  package static func hash(_ encoding: [UInt8]) -> [UInt8] {
+    var out: [UInt8] = []
+    out.appendBigEndian(encoding.withBytes { stableHash($0) })
+    return out
+  }
+
+  private static func invert(_ out: inout [UInt8], from start: Int) {
+    for index in start..<out.count { out[index] = ~out[index] }
+  }
+
+  private static func appendPresent(_ value: Datum, to out: inout [UInt8]) {
+    if case .int(let integer) = value { return append(integer, to: &out) }
+    out.append(0x80)
+    switch value {
+    case .bool(let value): out.append(value ? 2 : 1)
+    case .float(let value):
+      let bits = (value.isNaN ? Double.nan : value + 0).bitPattern
+      out.appendBigEndian(bits >> 63 == 0 ? bits | 1 << 63 : ~bits)
+    case .bytes(let bytes): append(bytes, to: &out)
+    case .padded(let bytes): append(bytes.withoutPadding, to: &out)
+    case .numeric(let number): append(number, to: &out)
+    case .interval(let interval): out.appendBigEndian(UInt128(truncatingIfNeeded: interval.span) ^ 1 << 127)
+    case .jsonb(let json): append(json, rank: json.documentRank, to: &out)
+    case .array(let array):
+      for element in array.elements { append(element, to: &out) }
+      out.append(0x01)
+      append(Int64(array.lowerBound), to: &out)
+    case .null, .int, .record: preconditionFailure("records are not stored")
+    }
+  }
+
+  /// The first byte gives the sign and the number of bytes that follow.
+  private static func append(_ value: Int64, to out: inout [UInt8]) {
+    let count = 8 - (value < 0 ? ~value : value).leadingZeroBitCount / 8
+    out.append(UInt8(value < 0 ? 0x7F - count : 0x80 + count))
+    for index in (0..<count).reversed() { out.append(UInt8(truncatingIfNeeded: value >> (8 * index))) }
+  }
+
+  /// 00 becomes 01 02, 01 becomes 01 03, and 01 01 ends the string. There is no zero that the table would escape again.
+  private static func append(_ bytes: [UInt8], to out: inout [UInt8]) {
+    for byte in bytes { if byte <= 1 { out += [1, byte + 2] } else { out.append(byte) } }
+    out += [1, 1]
+  }
+
+  private static func append(_ number: Numeric, to out: inout [UInt8]) {
+    out.append(UInt8(4 * number.kind.rawValue + 2 + (number.isFinite ? number.sign : 0)))
+    guard number.isFinite, !number.isZero else { return }
+    let start = out.count
+    append(Int64(number.integerDigits), to: &out)
+    out += number.magnitude.digits.dropLast(number.magnitude.trailingZeros) + [1]
+    if number.isNegative { invert(&out, from: start) }
+  }
+
+  private static func append(_ json: JSONB, rank: Int, to out: inout [UInt8]) {
+    out.append(UInt8(rank + 2))
+    switch json {
+    case .null: break
+    case .bool(let value): out.append(value ? 2 : 1)
+    case .number(let number): append(number, to: &out)
+    case .string(let text): append(text, to: &out)
+    case .array(let elements):
+      append(Int64(elements.count), to: &out)
+      for element in elements { append(element, rank: element.rank, to: &out) }
+    case .object(let members):
+      append(Int64(members.count), to: &out)
+      for member in members {
+        append(member.key, to: &out)
+        append(member.value, rank: member.value.rank, to: &out)
+      }
+    }
+  }
+}

@@ -1,0 +1,270 @@
+import FSEncoding
+
+/// The text forms of values, which are those of PostgreSQL's input and output functions.
+package enum TextFormat {
+  /// Parses valid UTF-8. The modifier only affects how an interval is read; it is not applied.
+  package static func parse(_ text: [UInt8], as type: SQLType, modifier: Int32 = -1, _ context: any TypeContext) throws
+    -> Datum
+  {
+    switch type {
+    case .text, .varchar, .unknown: return .bytes(text)
+    case .int4, .int8, .int2: return .int(try integer(text, as: type))
+    case .bpchar: return .padded(text)
+    case .bool:
+      guard let value = boolean(String(utf8: text.trimmed)) else { throw SQLError.invalidText(type, text) }
+      return .bool(value)
+    case .name: return .bytes(text.truncated(toBytes: 63))
+    case .byte: return try SingleByte.value(SingleByte.parse(text), context)
+    case .float4, .float8: return .float(try FloatText.parse(text, as: type))
+    case .numeric: return .numeric(try Numeric(text: text))
+    case .bytea: return .bytes(try bytea(text))
+    case .uuid: return .bytes(try uuid(text))
+    case .date, .time, .timestamp, .timestamptz: return .int(try DateTimeParser.parse(text, as: type, context))
+    case .interval:
+      return .interval(try IntervalParser.parse(text, modifier: modifier, style: context.dateTimeStyle.intervals))
+    case .json:
+      _ = try JSONDocument(text, decodesStrings: false)
+      return .bytes(text)
+    case .jsonb: return .jsonb(try JSONB(text: text))
+    case .oid: return .int(try integer(text, as: type))
+    case .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole:
+      if !text.isEmpty, text.allSatisfy(\.isDigit) { return .int(try integer(text, as: .oid)) }
+      if text == [UInt8(ascii: "-")], type != .regoper, type != .regoperator { return .int(0) }
+      return .integer(try context.oid(named: String(utf8: text), as: type))
+    case .void: return .bytes([])
+    case .regconfig: return try textSearchConfiguration(text)
+    case .int2vector, .oidvector:
+      let element = type.element ?? .oid
+      let values = try text.split(whereSeparator: \.isSpace).map { Datum.int(try integer(Array($0), as: element)) }
+      return .array(SQLArray(values, of: element, lowerBound: 0))
+    default:
+      if type.isEnum, let enumeration = type.enumeration { return try enumeration.value(of: text) }
+      guard let element = type.element else { throw SQLError.unsupported("input of type \(type.displayName)") }
+      return .array(try ArrayText.parse(text, of: element) { try parse($0, as: element, modifier: modifier, context) })
+    }
+  }
+
+  /// The value must not be null.
+  package static func format(_ value: Datum, as type: SQLType, _ context: any TypeContext) throws -> [UInt8] {
+    switch value {
+    case .null: preconditionFailure("null has no text form")
+    case .bool(let value): return [UInt8(ascii: value ? "t" : "f")]
+    case .int(let value): return try format(value, as: type, context)
+    case .float(let value): return FloatText.format(value, as: type, extraDigits: context.extraFloatDigits)
+    case .bytes(let bytes) where type == .bytea: return Array("\\x".utf8) + Hex.encode(bytes).utf8
+    case .bytes(let bytes) where type == .byte: return SingleByte.text(bytes.first ?? 0)
+    case .bytes(let bytes) where type == .uuid:
+      return Array([0..<4, 4..<6, 6..<8, 8..<10, 10..<16].map { Hex.encode(bytes[$0]) }.joined(separator: "-").utf8)
+    case .bytes(let bytes), .padded(let bytes): return bytes
+    case .numeric(let number): return number.text
+    case .interval(let interval): return IntervalText.format(interval, style: context.dateTimeStyle.intervals)
+    case .jsonb(let json): return json.text
+    case .array(let array):
+      let texts = try formatAll(array.elements.lazy.map { ($0, array.elementType) }, context)
+      if type == .int2vector || type == .oidvector { return Array(texts.compactMap(\.self).joined(separator: [0x20])) }
+      return try ArrayText.format(texts, lowerBound: array.lowerBound)
+    case .record(let record):
+      return try ArrayText.formatRecord(formatAll(zip(record.values, record.fields.map(\.type)), context))
+    }
+  }
+
+  /// Formats the parts of one value. Throws 54000 as soon as they are too long together.
+  package static func formatAll(_ values: some Sequence<(Datum, SQLType)>, _ context: any TypeContext) throws
+    -> [[UInt8]?]
+  {
+    try StackGuard.check()
+    var total = 0
+    return try values.map { value, type in
+      let text = value.isNull ? nil : try format(value, as: type, context)
+      total += text?.count ?? 0
+      try SQLLimits.checkLength(total)
+      return text
+    }
+  }
+
+  private static func format(_ value: Int64, as type: SQLType, _ context: any TypeContext) throws -> [UInt8] {
+    switch type {
+    case .date, .timestamp, .timestamptz:
+      return DateTimeText.format(value, as: type, in: context.timeZone, style: context.dateTimeStyle.dates)
+    case .time:
+      var out: [UInt8] = []
+      DateTimeText.appendTime(UInt64(value), to: &out)
+      return out
+    case .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole:
+      // The hyphen is the name of an operator.
+      if value == 0 { return Array((type == .regoper || type == .regoperator ? "0" : "-").utf8) }
+      return Array((try context.name(of: OID(value), as: type) ?? String(value)).utf8)
+    default: return try type.enumeration?.label(of: value) ?? Array(String(value).utf8)
+    }
+  }
+
+  /// Accepts any unambiguous prefix of the words for true and false.
+  package static func boolean(_ text: String) -> Bool? {
+    let word = text.asciiLowercased
+    guard !word.isEmpty, word != "o" else { return nil }
+    if ["true", "yes", "on", "1"].contains(where: { $0.hasPrefix(word) }) { return true }
+    return ["false", "no", "off", "0"].contains { $0.hasPrefix(word) } ? false : nil
+  }
+
+  package static func integer(_ text: [UInt8], as type: SQLType) throws -> Int64 {
+    var scanner = TextScanner(text)
+    scanner.skipSpaces()
+    let isNegative = scanner.takeSign()
+    let digits = scanner.take(while: \.isDigit)
+    let magnitude = digits.reduce(Int128(0)) { min($0 * 10 + Int128($1 - 0x30), 1 << 70) }
+    let value = isNegative ? -magnitude : magnitude
+    let bits = type == .int8 ? 63 : type == .int2 ? 15 : 31
+    guard value >= -(1 << bits), value < 1 << (type == .oid ? 32 : bits) else {
+      throw SQLError(
+        .numericValueOutOfRange, "value \"\(String(utf8: text))\" is out of range for type \(type.displayName)")
+    }
+    scanner.skipSpaces()
+    guard !digits.isEmpty, scanner.isAtEnd else { throw SQLError.invalidText(type, text) }
+    return type == .oid ? Int64(UInt32(truncatingIfNeeded: value)) : Int64(value)
+  }
+
+  private static func uuid(_ text: [UInt8]) throws -> [UInt8] {
+    var (scanner, bytes) = (TextScanner(text), [UInt8]())
+    let hasBraces = scanner.take("{")
+    while bytes.count < 16, let high = Hex.value(scanner.next), let low = Hex.value(scanner.peek(1)) {
+      bytes.append(high << 4 | low)
+      scanner.offset += 2
+      if bytes.count % 2 == 0, bytes.count < 16 { _ = scanner.take("-") }
+    }
+    guard bytes.count == 16, !hasBraces || scanner.take("}"), scanner.isAtEnd else {
+      throw SQLError.invalidText(.uuid, text)
+    }
+    return bytes
+  }
+
+  private static func bytea(_ text: [UInt8]) throws -> [UInt8] {
+    text.starts(with: "\\x".utf8) ? try hexadecimal(text.dropFirst(2)) : try unescaped(text)
+  }
+
+  package static func hexadecimal(_ text: ArraySlice<UInt8>) throws -> [UInt8] {
+    let digits = text.filter { !$0.isSpace }
+    if let bad = digits.firstIndex(where: { Hex.value($0) == nil }) {
+      let character = String(utf8: digits[bad..<digits.offset(ofCharacter: 1, from: bad)])
+      throw SQLError(.invalidParameterValue, "invalid hexadecimal digit: \"\(character)\"")
+    }
+    guard let bytes = Hex.decode(digits) else {
+      throw SQLError(.invalidParameterValue, "invalid hexadecimal data: odd number of digits")
+    }
+    return bytes
+  }
+
+  /// Decodes the escape format of `bytea`.
+  package static func unescaped(_ text: [UInt8]) throws -> [UInt8] {
+    var (scanner, bytes) = (TextScanner(text), [UInt8]())
+    while true {
+      bytes += scanner.take { !$0.is("\\") }
+      guard scanner.take("\\") else { return bytes }
+      if scanner.take("\\") {
+        bytes.append(0x5C)
+        continue
+      }
+      let digits = (0..<3).map { scanner.peek($0) &- 0x30 }
+      guard digits[0] < 4, digits[1] < 8, digits[2] < 8 else {
+        throw SQLError(.invalidTextRepresentation, "invalid input syntax for type bytea")
+      }
+      bytes.append(digits[0] << 6 | digits[1] << 3 | digits[2])
+      scanner.offset += 3
+    }
+  }
+
+  private static func textSearchConfiguration(_ name: [UInt8]) throws -> Datum {
+    guard ["simple", "pg_catalog.simple"].contains(String(utf8: name).asciiLowercased) else {
+      throw SQLError.unsupported("the text search configuration \"\(String(utf8: name))\"", hint: "Use 'simple'.")
+    }
+    return .text("simple")
+  }
+}
+
+/// The text forms of arrays and records.
+enum ArrayText {
+  static func parse(_ text: [UInt8], of type: SQLType, element: ([UInt8]) throws -> Datum) throws -> SQLArray {
+    var malformed: SQLError {
+      SQLError(.invalidTextRepresentation, "malformed array literal: \"\(String(utf8: text))\"")
+    }
+    var scanner = TextScanner(Array(text.trimmed))
+    var bounds: (lower: Int, upper: Int)?
+    if scanner.take("[") {
+      func bound() -> Int? { scanner.takeSign() ? scanner.takeNumber().map(-) : scanner.takeNumber() }
+      guard let first = bound(), let found = scanner.take(":") ? bound().map({ (first, $0) }) : (1, first),
+        scanner.take("]"),
+        abs(found.0) < Int32.max, abs(found.1) < Int32.max
+      else { throw malformed }
+      guard !scanner.next.is("[") else { throw SQLError.multidimensionalArray }
+      guard scanner.take("=") else { throw malformed }
+      bounds = found
+    }
+    guard scanner.take("{") else { throw malformed }
+    var items: [[UInt8]?] = []
+    scanner.skipSpaces()
+    if !scanner.take("}") {
+      repeat {
+        scanner.skipSpaces()
+        guard !scanner.next.is("{") else { throw items.isEmpty ? SQLError.multidimensionalArray : malformed }
+        guard let item = item(&scanner) else { throw malformed }
+        items.append(item.isNull ? nil : item.text)
+        try SQLLimits.checkArrayLength(items.count)
+      } while scanner.take(",")
+      guard scanner.take("}") else { throw malformed }
+    }
+    guard scanner.isAtEnd, bounds.map({ $0.upper - $0.lower + 1 }) ?? items.count == items.count else {
+      throw malformed
+    }
+    var array = SQLArray(items.map { $0.map(Datum.bytes) ?? .null }, of: type, lowerBound: bounds?.lower ?? 1)
+    try array.convertElements { try element($0.bytes) }
+    return array
+  }
+
+  private static func item(_ scanner: inout TextScanner) -> (text: [UInt8], isNull: Bool)? {
+    let isQuoted = scanner.take("\"")
+    var (text, literalCount) = ([UInt8](), 0)
+    while !scanner.isAtEnd, !scanner.next.is("\""), isQuoted || !",{}".utf8.contains(scanner.next) {
+      if scanner.take("\\") { literalCount = text.count + 1 }
+      text.append(scanner.next)
+      scanner.offset += 1
+    }
+    guard !isQuoted else {
+      defer { scanner.skipSpaces() }
+      return scanner.take("\"") ? (text, false) : nil
+    }
+    while text.count > literalCount, text.last?.isSpace == true { text.removeLast() }
+    return text.isEmpty ? nil : (text, literalCount == 0 && isNullWord(text))
+  }
+
+  private static func isNullWord(_ text: [UInt8]) -> Bool { text.lazy.map(\.lowercased).elementsEqual("null".utf8) }
+
+  static func format(_ items: [[UInt8]?], lowerBound: Int) throws -> [UInt8] {
+    var out = Array((lowerBound == 1 ? "{" : "[\(lowerBound):\(lowerBound + items.count - 1)]={").utf8)
+    for (position, item) in items.enumerated() {
+      if position > 0 { out.append(",") }
+      guard let item else {
+        out.append("NULL")
+        continue
+      }
+      let needsQuotes = item.isEmpty || isNullWord(item) || item.contains { $0.isSpace || "{},\"\\".utf8.contains($0) }
+      out += needsQuotes ? quoted(item) { _ in 0x5C } : item
+    }
+    return out + "}".utf8
+  }
+
+  static func formatRecord(_ items: [[UInt8]?]) throws -> [UInt8] {
+    let texts = items.map { item -> [UInt8] in
+      guard let item else { return [] }
+      return item.isEmpty || item.contains { $0.isSpace || "(),\"\\".utf8.contains($0) } ? quoted(item) { $0 } : item
+    }
+    return Array("(".utf8) + texts.joined(separator: ",".utf8) + ")".utf8
+  }
+
+  private static func quoted(_ text: [UInt8], escape: (UInt8) -> UInt8) -> [UInt8] {
+    var out: [UInt8] = [0x22]
+    for byte in text {
+      if byte.is("\"") || byte.is("\\") { out.append(escape(byte)) }
+      out.append(byte)
+    }
+    return out + [0x22]
+  }
+}

@@ -1,0 +1,215 @@
+/// A non-negative integer of any size, in base 10^9, which makes decimal scaling and printing cheap.
+package struct Magnitude: Equatable, Sendable {
+  /// The value if it is below 10^18, which needs no allocation. Otherwise 0.
+  private let word: UInt64
+  /// The limbs of a larger value. Otherwise empty.
+  private let large: [UInt32]
+
+  private static let base: UInt64 = 1_000_000_000
+  private static let wordLimit = base * base
+  /// Multiplying or dividing by a number of up to this many limbs is too quick to check for interrupts.
+  private static let uncheckedLimbsMax = 64
+  private static let powersOfTen: [UInt32] = [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000]
+
+  /// The least significant limb comes first. The last limb is not zero.
+  var limbs: [UInt32] {
+    word == 0 ? large : word < Self.base ? [UInt32(word)] : [UInt32(word % Self.base), UInt32(word / Self.base)]
+  }
+
+  private init(limbs: [UInt32]) {
+    var limbs = limbs
+    while limbs.last == 0 { limbs.removeLast() }
+    (word, large) = limbs.count > 2 ? (0, limbs) : (limbs.reversed().reduce(0) { $0 * Self.base + UInt64($1) }, [])
+  }
+
+  init(_ value: UInt128) {
+    guard value >= Self.wordLimit else {
+      (word, large) = (UInt64(value), [])
+      return
+    }
+    var (limbs, rest) = ([UInt32](), value)
+    while rest > 0 {
+      limbs.append(UInt32(rest % UInt128(Self.base)))
+      rest /= UInt128(Self.base)
+    }
+    (word, large) = (0, limbs)
+  }
+
+  /// Reads ASCII digits.
+  init(digits: [UInt8]) {
+    self.init(
+      limbs: stride(from: digits.count, to: 0, by: -9).map { end in
+        digits[max(0, end - 9)..<end].reduce(0) { $0 * 10 + UInt32($1 - 0x30) }
+      })
+  }
+
+  var isZero: Bool { word == 0 && large.isEmpty }
+  /// The memory of the limbs, in bytes.
+  var byteCount: Int { 4 * large.count }
+  var isOdd: Bool { (limbs.first ?? 0) % 2 == 1 }
+
+  /// The number of decimal digits; 0 for zero.
+  var digitCount: Int {
+    var (count, rest) = (9 * max(large.count - 1, 0), large.last.map(UInt64.init) ?? word)
+    while rest > 0 { (count, rest) = (count + 1, rest / 10) }
+    return count
+  }
+
+  /// The ASCII digits; none for zero.
+  var digits: [UInt8] {
+    var out: [UInt8] = []
+    for (position, limb) in limbs.reversed().enumerated() { out.append(number: limb, width: position == 0 ? 1 : 9) }
+    return out
+  }
+
+  /// The number of zeros at the end of the digits.
+  var trailingZeros: Int {
+    guard let index = limbs.firstIndex(where: { $0 != 0 }) else { return 0 }
+    return 9 * index + Self.powersOfTen.count { limbs[index] % $0 == 0 } - 1
+  }
+
+  /// Nil if the value has more than 36 digits.
+  var small: UInt128? {
+    large.isEmpty
+      ? UInt128(word) : large.count > 4 ? nil : large.reversed().reduce(0) { $0 * UInt128(Self.base) + UInt128($1) }
+  }
+
+  func compare(_ other: Magnitude) -> Int {
+    guard large.count == other.large.count else { return large.count - other.large.count }
+    guard !large.isEmpty else { return word < other.word ? -1 : word == other.word ? 0 : 1 }
+    for index in limbs.indices.reversed() where limbs[index] != other.limbs[index] {
+      return limbs[index] < other.limbs[index] ? -1 : 1
+    }
+    return 0
+  }
+
+  static func + (a: Magnitude, b: Magnitude) -> Magnitude {
+    if a.large.isEmpty, b.large.isEmpty { return Magnitude(UInt128(a.word + b.word)) }
+    var (sum, carry) = (a.limbs.count >= b.limbs.count ? a.limbs : b.limbs, UInt32(0))
+    let other = a.limbs.count >= b.limbs.count ? b.limbs : a.limbs
+    for index in sum.indices {
+      let digit = sum[index] + carry + (index < other.count ? other[index] : 0)
+      carry = digit >= base ? 1 : 0
+      sum[index] = digit - carry * UInt32(base)
+    }
+    if carry > 0 { sum.append(carry) }
+    return Magnitude(limbs: sum)
+  }
+
+  /// `a` must not be less than `b`.
+  static func - (a: Magnitude, b: Magnitude) -> Magnitude {
+    if a.large.isEmpty { return Magnitude(UInt128(a.word - b.word)) }
+    var (difference, borrow) = (a.limbs, UInt32(0))
+    for index in difference.indices {
+      let taken = borrow + (index < b.limbs.count ? b.limbs[index] : 0)
+      borrow = difference[index] < taken ? 1 : 0
+      difference[index] = difference[index] + borrow * UInt32(base) - taken
+    }
+    precondition(borrow == 0, "a magnitude is not negative")
+    return Magnitude(limbs: difference)
+  }
+
+  /// For a product of which one factor is short, so that it takes linear time.
+  static func * (a: Magnitude, b: Magnitude) -> Magnitude { a.multiplied(by: b) {} }
+
+  /// Long multiplication, which takes quadratic time.
+  func multiplied(by other: Magnitude, _ checkInterrupt: InterruptCheck) rethrows -> Magnitude {
+    if large.isEmpty, other.large.isEmpty { return Magnitude(UInt128(word) * UInt128(other.word)) }
+    let base = Self.base
+    let first = limbs
+    let second = other.limbs
+    var product = [UInt32](repeating: 0, count: first.count + second.count)
+    for (i, x) in first.enumerated() where x != 0 {
+      if second.count > Self.uncheckedLimbsMax { try checkInterrupt() }
+      var carry: UInt64 = 0
+      for j in second.indices {
+        let digit = UInt64(x) * UInt64(second[j]) + UInt64(product[i + j]) + carry
+        (carry, product[i + j]) = (digit / base, UInt32(digit % base))
+      }
+      product[i + second.count] = UInt32(carry)
+    }
+    return Magnitude(limbs: product)
+  }
+
+  /// Multiplies by 10^places. A negative count divides and truncates.
+  func shifted(by places: Int) -> Magnitude {
+    guard places != 0, !isZero else { return self }
+    guard places > 0 else {
+      return Magnitude(limbs: Array(limbs.dropFirst(-places / 9))).divided(bySmall: Self.powersOfTen[-places % 9])
+        .quotient
+    }
+    let scaled = self * Magnitude(UInt128(Self.powersOfTen[places % 9]))
+    return places < 9 ? scaled : Magnitude(limbs: repeatElement(0, count: places / 9) + scaled.limbs)
+  }
+
+  /// Divides by 10^places, and rounds half up.
+  func rounded(dropping places: Int) -> Magnitude { (shifted(by: 1 - places) + Magnitude(5)).shifted(by: -1) }
+
+  func divided(bySmall divisor: UInt32) -> (quotient: Magnitude, remainder: UInt32) {
+    var (quotient, remainder) = (limbs, UInt64(0))
+    for index in quotient.indices.reversed() {
+      let value = remainder * Self.base + UInt64(quotient[index])
+      (quotient[index], remainder) = (UInt32(value / UInt64(divisor)), value % UInt64(divisor))
+    }
+    return (Magnitude(limbs: quotient), UInt32(remainder))
+  }
+
+  /// Long division (Knuth, The Art of Computer Programming, 4.3.1, algorithm D). The divisor must not be zero.
+  func divided(by divisor: Magnitude, _ checkInterrupt: InterruptCheck) rethrows -> (
+    quotient: Magnitude, remainder: Magnitude
+  ) {
+    guard compare(divisor) >= 0 else { return (Magnitude(0), self) }
+    let n = divisor.limbs.count
+    guard n > 1 else {
+      let (quotient, remainder) = divided(bySmall: divisor.limbs[0])
+      return (quotient, Magnitude(limbs: [remainder]))
+    }
+    let base = Int64(Self.base)
+    let factor = UInt32(base / (Int64(divisor.limbs[n - 1]) + 1))
+    let v = (divisor * Magnitude(limbs: [factor])).limbs.map(Int64.init)
+    var u = (self * Magnitude(limbs: [factor])).limbs.map(Int64.init)
+    u += repeatElement(0, count: limbs.count + 1 - u.count)
+    var quotient = [UInt32](repeating: 0, count: u.count - n)
+    for j in quotient.indices.reversed() {
+      if n > Self.uncheckedLimbsMax { try checkInterrupt() }
+      var (guess, rest) = (u[j + n] * base + u[j + n - 1]).quotientAndRemainder(dividingBy: v[n - 1])
+      while rest < base, guess >= base || guess * v[n - 2] > rest * base + u[j + n - 2] {
+        (guess, rest) = (guess - 1, rest + v[n - 1])
+      }
+      var carry: Int64 = 0
+      for i in 0..<n { (carry, u[i + j]) = (u[i + j] - guess * v[i] + carry).floorDivided(by: base) }
+      u[j + n] += carry
+      if u[j + n] < 0 {
+        (guess, carry) = (guess - 1, 0)
+        for i in 0..<n { (carry, u[i + j]) = (u[i + j] + v[i] + carry).floorDivided(by: base) }
+        u[j + n] += carry
+      }
+      quotient[j] = UInt32(guess)
+    }
+    return (Magnitude(limbs: quotient), Magnitude(limbs: u.map(UInt32.init)).divided(bySmall: factor).quotient)
+  }
+
+  /// The largest integer whose square is not greater, by Newton's method.
+  func squareRoot(_ checkInterrupt: InterruptCheck) rethrows -> Magnitude {
+    guard !isZero else { return self }
+    // The root of the leading half gives an estimate from above that needs only a few steps.
+    let quarter = digitCount / 4
+    var root =
+      quarter < 4
+      ? Magnitude(1).shifted(by: (digitCount + 1) / 2)
+      : try (shifted(by: -2 * quarter).squareRoot(checkInterrupt) + Magnitude(1)).shifted(by: quarter)
+    while true {
+      let next = try (root + divided(by: root, checkInterrupt).quotient).divided(bySmall: 2).quotient
+      guard next.compare(root) < 0 else { return root }
+      root = next
+    }
+  }
+}
+
+extension SignedInteger {
+  /// Divides by a positive number so that the remainder is not negative.
+  package func floorDivided(by divisor: Self) -> (quotient: Self, remainder: Self) {
+    let (quotient, remainder) = quotientAndRemainder(dividingBy: divisor)
+    return remainder < 0 ? (quotient - 1, remainder + divisor) : (quotient, remainder)
+  }
+}

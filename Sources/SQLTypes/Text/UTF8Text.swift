@@ -1,0 +1,172 @@
+import FSEncoding
+
+// Text is held as valid UTF-8 without NUL. A character is a Unicode code point, as in PostgreSQL.
+
+extension String {
+  package init(utf8 bytes: some Sequence<UInt8>) { self.init(decoding: Array(bytes), as: UTF8.self) }
+
+  /// Folds only ASCII letters, as SQL does for keywords and unquoted names.
+  package var asciiLowercased: String { String(utf8: utf8.lazy.map(\.lowercased)) }
+
+  /// Returns the longest prefix of whole characters that has at most this many bytes.
+  package func truncated(toBytes count: Int) -> String { String(utf8: Array(utf8).truncated(toBytes: count)) }
+}
+
+extension UInt8 {
+  package var isDigit: Bool { self &- 0x30 < 10 }
+  package var isLetter: Bool { (self | 0x20) &- 0x61 < 26 }
+  package var isSpace: Bool { self == 0x20 || self &- 9 < 5 }
+  package var lowercased: UInt8 { self &- 0x41 < 26 ? self | 0x20 : self }
+  var uppercased: UInt8 { self &- 0x61 < 26 ? self & ~0x20 : self }
+  /// Whether the byte is a visible ASCII character other than a letter or a digit.
+  package var isPunctuation: Bool { self > 0x20 && self < 0x7F && !isLetter && !isDigit }
+  package var startsCharacter: Bool { self & 0xC0 != 0x80 }
+
+  package static func ~= (pattern: Unicode.Scalar, byte: UInt8) -> Bool { pattern.value == byte }
+
+  package func `is`(_ character: Unicode.Scalar) -> Bool { character.value == self }
+}
+
+extension Sequence<UInt8> {
+  package var characterCount: Int { count(where: \.startsCharacter) }
+}
+
+extension Array where Element == UInt8 {
+  package func compare(_ other: [UInt8]) -> Int { withUnsafeBytes { a in other.withUnsafeBytes { a.order($0) } } }
+
+  package mutating func append(_ text: String) { append(contentsOf: text.utf8) }
+
+  /// Appends a number with leading zeros.
+  package mutating func append(number: some BinaryInteger, width: Int = 1) {
+    let digits = String(number.magnitude)
+    if number < 0 { append("-") }
+    append(contentsOf: repeatElement(0x30, count: Swift.max(0, width - digits.utf8.count)))
+    append(digits)
+  }
+
+  package var withoutPadding: [UInt8] {
+    last == 0x20 ? Array(self[..<(lastIndex { $0 != 0x20 }.map { $0 + 1 } ?? 0)]) : self
+  }
+
+  package var trimmed: ArraySlice<UInt8> {
+    guard let first = firstIndex(where: { !$0.isSpace }), let last = lastIndex(where: { !$0.isSpace }) else {
+      return []
+    }
+    return self[first...last]
+  }
+
+  /// Returns the offset of the character that lies `count` characters after `start`, or the end of the text.
+  package func offset(ofCharacter count: Int, from start: Int = 0) -> Int {
+    var (offset, left) = (start, count)
+    while left > 0, offset < self.count {
+      offset += 1
+      while offset < self.count, !self[offset].startsCharacter { offset += 1 }
+      left -= 1
+    }
+    return offset
+  }
+
+  package func truncated(toBytes limit: Int) -> [UInt8] {
+    guard count > limit else { return self }
+    var end = Swift.max(limit, 0)
+    while end > 0, !self[end].startsCharacter { end -= 1 }
+    return Array(self[..<end])
+  }
+
+  /// Returns the offset of the first occurrence of `needle` at or after `start`.
+  package func find(_ needle: [UInt8], from start: Int = 0) -> Int? {
+    guard start + needle.count <= count else { return nil }
+    guard !needle.isEmpty else { return start }
+    // Knuth, Morris and Pratt (1977), so that no input takes quadratic time.
+    var (fallback, matched) = ([Int](repeating: 0, count: needle.count), 0)
+    for index in needle.indices.dropFirst() {
+      while matched > 0, needle[index] != needle[matched] { matched = fallback[matched - 1] }
+      if needle[index] == needle[matched] { matched += 1 }
+      fallback[index] = matched
+    }
+    matched = 0
+    for index in start..<count {
+      while matched > 0, self[index] != needle[matched] { matched = fallback[matched - 1] }
+      if self[index] == needle[matched] { matched += 1 }
+      if matched == needle.count { return index + 1 - matched }
+    }
+    return nil
+  }
+
+  package var scalars: [Unicode.Scalar] { [Unicode.Scalar](String(utf8: self).unicodeScalars) }
+
+  package init(scalars: some Sequence<Unicode.Scalar>) {
+    self = []
+    for scalar in scalars { UTF8.encode(scalar) { append($0) } }
+  }
+
+  /// Returns the bytes if they are UTF-8 without NUL. Throws 22021 otherwise.
+  package func validatedText() throws -> [UInt8] {
+    if allSatisfy({ $0 &- 1 < 0x7F }) || !contains(0) && String(validating: self, as: UTF8.self) != nil { return self }
+    let repaired = Array(String(utf8: self).utf8)
+    let offset = indices.first { self[$0] == 0 || self[$0] != repaired[$0] } ?? count - 1
+    throw SQLError(
+      .characterNotInRepertoire, "invalid byte sequence for encoding \"UTF8\": 0x\(Hex.encode([self[offset]]))")
+  }
+}
+
+/// A cursor for the parsers of values.
+package struct TextScanner {
+  package let text: [UInt8]
+  package var offset = 0
+
+  package init(_ text: [UInt8]) { self.text = text }
+
+  package var isAtEnd: Bool { offset >= text.count }
+  /// The next byte, or 0 at the end.
+  package var next: UInt8 { peek(0) }
+
+  package func peek(_ distance: Int) -> UInt8 { offset + distance < text.count ? text[offset + distance] : 0 }
+
+  package mutating func take(_ character: Unicode.Scalar) -> Bool {
+    guard next.is(character) else { return false }
+    offset += 1
+    return true
+  }
+
+  package mutating func take(while matches: (UInt8) -> Bool) -> ArraySlice<UInt8> {
+    let start = offset
+    while offset < text.count, matches(text[offset]) { offset += 1 }
+    return text[start..<offset]
+  }
+
+  package mutating func skipSpaces() { _ = take(while: \.isSpace) }
+
+  /// Takes an optional sign, and returns whether it is a minus.
+  mutating func takeSign() -> Bool { !take("+") && take("-") }
+
+  /// Takes digits. Returns nil if there are none, and saturates at 10^18.
+  package mutating func takeNumber() -> Int? {
+    let digits = take(while: \.isDigit)
+    return digits.isEmpty
+      ? nil : digits.reduce(0) { $0 >= 100_000_000_000_000_000 ? 1_000_000_000_000_000_000 : $0 * 10 + Int($1 - 0x30) }
+  }
+}
+
+extension Array where Element == UInt8 {
+  var lowercasedText: [UInt8] {
+    allSatisfy { $0 < 0x80 } ? map(\.lowercased) : [UInt8](scalars: scalars.map(\.lowercased))
+  }
+}
+
+extension Unicode.Scalar {
+  // Like the C library, these use only mappings to a single character.
+  var lowercased: Unicode.Scalar { properties.lowercaseMapping.unicodeScalars.first ?? self }
+  var uppercased: Unicode.Scalar {
+    let mapping = properties.uppercaseMapping.unicodeScalars
+    return mapping.count == 1 ? mapping.first ?? self : self
+  }
+}
+
+/// The names of character encodings.
+package enum EncodingName {
+  /// Whether PostgreSQL accepts this name for UTF-8.
+  @Sendable package static func isUTF8(_ name: String) -> Bool {
+    ["utf8", "unicode"].contains(String(utf8: name.utf8.filter { $0.isLetter || $0.isDigit }).asciiLowercased)
+  }
+}

@@ -1,0 +1,182 @@
+/// Conversions between types, as in PostgreSQL's `pg_cast`.
+package enum Cast {
+  /// Where a cast may be applied. Each context also allows the casts of the earlier ones.
+  package enum Context: Comparable, Sendable { case implicit, assignment, explicit }
+
+  private static let numbers: [SQLType] = [.int2, .int4, .int8, .numeric, .float4, .float8]
+
+  package static func isAllowed(from source: SQLType, to target: SQLType, in context: Context) -> Bool {
+    self.context(from: source, to: target).map { $0 <= context } ?? false
+  }
+
+  /// Returns the first context that allows the cast, or nil if there is no such cast.
+  private static func context(from source: SQLType, to target: SQLType) -> Context? {
+    if source == target || source == .unknown { return .implicit }
+    if let from = numbers.firstIndex(of: source), let to = numbers.firstIndex(of: target) {
+      return from < to ? .implicit : .assignment
+    }
+    if target.isOID, source.isInteger || source == .oid || source.isOID && target == .oid { return .implicit }
+    if source.isOID, target == .int4 || target == .int8 { return .assignment }
+    if let from = source.element, let to = target.element, to.array == target { return context(from: from, to: to) }
+    switch (source, target) {
+    case (.date, .timestamp), (.date, .timestamptz), (.timestamp, .timestamptz), (.time, .interval), (.byte, .text),
+      (.text, .regclass), (.varchar, .regclass), (.regproc, .regprocedure), (.regprocedure, .regproc),
+      (.regoper, .regoperator), (.regoperator, .regoper):
+      return .implicit
+    case (.timestamp, .date), (.timestamp, .time), (.timestamptz, .date), (.timestamptz, .time),
+      (.timestamptz, .timestamp),
+      (.interval, .time), (.json, .jsonb), (.jsonb, .json), (.text, .byte), (.varchar, .byte), (.bpchar, .byte),
+      (.name, .varchar), (.name, .bpchar):
+      return .assignment
+    case (.int4, .bool), (.bool, .int4), (.jsonb, .bool), (.byte, .int4), (.int4, .byte): return .explicit
+    case (.jsonb, _) where target.isNumber: return .explicit
+    default:
+      // Any type can be converted to and from a string through its text form.
+      if target.category == .string { return source.category == .string ? .implicit : .assignment }
+      return source.category == .string ? .explicit : nil
+    }
+  }
+
+  /// Whether every value stays the same, so that an index on the source type can serve the target type.
+  package static func preservesValues(from source: SQLType, to target: SQLType) -> Bool {
+    if source == target || source.isOID && target.isOID { return true }
+    switch (source, target) {
+    case (.int2, .int4), (.int2, .int8), (.int4, .int8), (.float4, .float8), (.varchar, .text), (.text, .varchar),
+      (.name, .text):
+      return true
+    default: return false
+    }
+  }
+
+  /// Whether the result can depend on the session or the time, so that it cannot be computed in advance.
+  package static func isStable(from source: SQLType, to target: SQLType) -> Bool {
+    let (source, target) = (source.element ?? source, target.element ?? target)
+    guard source != target else { return false }
+    if source.isEnum || target.isEnum || source == .timestamptz || target == .timestamptz { return true }
+    guard source.category == .string || target.category == .string else { return false }
+    if [.date, .timestamp, .interval].contains(source) || target == .interval { return true }
+    return source == .record || source.isFloat || source.isOID || target.isOID || target.category == .dateTime
+  }
+
+  /// Converts a value that is not null. The cast must exist.
+  package static func convert(_ value: Datum, from source: SQLType, to target: SQLType, _ context: any TypeContext)
+    throws
+    -> Datum
+  {
+    if preservesValues(from: source, to: target) { return value }
+    if source.category == .string || source == .unknown {
+      let dropsPadding = source == .bpchar && target.category == .string
+      return try TextFormat.parse(dropsPadding ? value.bytes.withoutPadding : value.bytes, as: target, context)
+    }
+    if target.category == .string {
+      let text =
+        source == .bool && target != .name
+        ? Array((value.isTrue ? "true" : "false").utf8) : try TextFormat.format(value, as: source, context)
+      return try TextFormat.parse(text, as: target, context)
+    }
+    switch value {
+    case .bool(let value): return .int(value ? 1 : 0)
+    case .int(let value) where source.category == .dateTime:
+      return try convertTime(value, from: source, to: target, context.timeZone)
+    case .int(let value) where target == .byte:
+      guard let byte = Int8(exactly: value) else { throw SQLError(.numericValueOutOfRange, "\"char\" out of range") }
+      return try SingleByte.value(UInt8(bitPattern: byte), context)
+    case .int(let value): return try convert(value, from: source, to: target)
+    case .float(let value): return try convert(value, from: source, to: target)
+    case .numeric(let number): return try convert(number, to: target)
+    case .interval(let interval): return .int(interval.microseconds.floorDivided(by: Microseconds.day).remainder)
+    case .bytes(let text):
+      return source == .byte ? .integer(Int8(bitPattern: text.first ?? 0)) : .jsonb(try JSONB(text: text))
+    case .jsonb(let json): return try convert(json, to: target)
+    case .array(var array):
+      guard let element = target.element else { preconditionFailure("an array is cast to an array") }
+      try array.convertElements { [source = array.elementType] in try convert($0, from: source, to: element, context) }
+      array.elementType = element
+      if target == .oidvector || target == .int2vector {
+        guard !array.elements.contains(where: \.isNull) else {
+          throw SQLError(.datatypeMismatch, "array is not a valid \(target.name)")
+        }
+        return .array(SQLArray(array.elements, of: element, lowerBound: 0))
+      }
+      return .array(array)
+    case .null, .padded, .record: preconditionFailure("the cast exists")
+    }
+  }
+
+  private static func convert(_ value: Int64, from source: SQLType, to target: SQLType) throws -> Datum {
+    switch target {
+    case .bool: return .bool(value != 0)
+    case .numeric: return .numeric(Numeric(value))
+    case .float4: return .float(Double(Float(value)))
+    case .float8: return .float(Double(value))
+    case .int4 where source.isOID: return .integer(Int32(truncatingIfNeeded: value))
+    case .int2, .int4, .int8: return try .checked(value, as: target)
+    default:
+      guard source != .int8 || OID(exactly: value) != nil else { throw SQLError.outOfRange(.oid) }
+      return .integer(OID(truncatingIfNeeded: value))
+    }
+  }
+
+  private static func convert(_ value: Double, from source: SQLType, to target: SQLType) throws -> Datum {
+    switch target {
+    case .float4:
+      return try .checked(Double(Float(value)), as: .float8, mayBeInfinite: value.isInfinite, mayBeZero: value == 0)
+    case .numeric: return .numeric(try Numeric(text: FloatText.format(value, as: source, extraDigits: 0)))
+    default:
+      guard let integer = Int64(exactly: value.rounded(.toNearestOrEven)) else { throw SQLError.outOfRange(target) }
+      return try .checked(integer, as: target)
+    }
+  }
+
+  package static func convert(_ number: Numeric, to target: SQLType) throws -> Datum {
+    if target == .numeric { return .numeric(number) }
+    if target.isFloat { return .float(try FloatText.parse(number.text, as: target)) }
+    guard number.isFinite else {
+      throw SQLError(
+        .featureNotSupported, "cannot convert \(number.isNaN ? "NaN" : "infinity") to \(target.displayName)")
+    }
+    guard let integer = number.int64 else { throw SQLError.outOfRange(target) }
+    return try .checked(integer, as: target)
+  }
+
+  private static func convert(_ json: JSONB, to target: SQLType) throws -> Datum {
+    switch json {
+    case _ where target == .json: return .bytes(json.text)
+    case .bool(let value) where target == .bool: return .bool(value)
+    case .number(let number) where target != .bool: return try convert(number, to: target)
+    default:
+      let name = json.typeName == "number" ? "numeric" : json.typeName
+      throw SQLError(.invalidParameterValue, "cannot cast jsonb \(name) to type \(target.displayName)")
+    }
+  }
+
+  private static func convertTime(_ value: Int64, from source: SQLType, to target: SQLType, _ zone: SQLTimeZone) throws
+    -> Datum
+  {
+    if source == .time { return .interval(Interval(microseconds: value)) }
+    guard !value.isInfiniteTime else { return target == .time ? .null : .int(value) }
+    if source == .date { return .int(try (target == .timestamp ? .utc : zone).absolute(days: value, time: 0)) }
+    let local = source == .timestamp ? value : zone.local(value)
+    switch target {
+    case .date: return .int(local.floorDivided(by: Microseconds.day).quotient)
+    case .time: return .int(local.floorDivided(by: Microseconds.day).remainder)
+    case .timestamp: return .int(try DateTimeValue.timestamp(Int128(local)))
+    default: return .int(try zone.absolute(local))
+    }
+  }
+}
+
+extension Datum {
+  /// Returns the result of a floating-point operation, rounded to its type. Throws 22003 if it has become infinite or zero
+  /// although the operands do not allow that.
+  package static func checked(_ value: Double, as type: SQLType, mayBeInfinite: Bool, mayBeZero: Bool = true) throws
+    -> Datum
+  {
+    let value = type == .float4 ? Double(Float(value)) : value
+    guard mayBeInfinite || !value.isInfinite else {
+      throw SQLError(.numericValueOutOfRange, "value out of range: overflow")
+    }
+    guard mayBeZero || value != 0 else { throw SQLError(.numericValueOutOfRange, "value out of range: underflow") }
+    return .float(value)
+  }
+}

@@ -1,0 +1,226 @@
+import FSEncoding
+
+/// A value. It does not know its type: several types share each representation.
+///
+/// Equality, order and hashing are those of SQL's sorting and grouping, so null equals null and is the largest value.
+/// Only values of the same representation may be compared.
+package enum Datum: Sendable {
+  case null
+  case bool(Bool)
+  /// An integer or an OID; a date in days since 2000; a time in microseconds; a timestamp in microseconds since 2000.
+  /// Infinite dates and timestamps are `Int64.min` and `Int64.max`.
+  case int(Int64)
+  /// A `real` is stored as the double of the same value.
+  case float(Double)
+  /// UTF-8 text or `json`, or the bytes of a `bytea` or `uuid`.
+  case bytes([UInt8])
+  /// A `character(n)` value, whose trailing spaces are ignored in comparisons.
+  case padded([UInt8])
+  indirect case numeric(Numeric)
+  indirect case interval(Interval)
+  indirect case jsonb(JSONB)
+  indirect case array(SQLArray)
+  indirect case record(Record)
+
+  package static func text(_ text: String) -> Datum { .bytes(Array(text.utf8)) }
+  package static func integer(_ value: some BinaryInteger) -> Datum { .int(Int64(value)) }
+  package static func list(_ elements: [Datum], of type: SQLType) -> Datum { .array(SQLArray(elements, of: type)) }
+
+  /// Returns an integer of the given type. Throws 22003 if it does not fit.
+  package static func checked(_ value: some BinaryInteger, as type: SQLType) throws -> Datum {
+    guard let value = Int64(exactly: value),
+      type == .int8 || (type == .int4 ? Int32(exactly: value) != nil : Int16(exactly: value) != nil)
+    else { throw SQLError.outOfRange(type) }
+    return .int(value)
+  }
+
+  package var isNull: Bool { if case .null = self { true } else { false } }
+  package var isTrue: Bool { if case .bool(true) = self { true } else { false } }
+  package var isFalse: Bool { if case .bool(false) = self { true } else { false } }
+
+  // The binder guarantees the representation of every value, so these accessors trap on any other.
+  package var int: Int64 { if case .int(let value) = self { value } else { mismatch() } }
+  package var index: Int { Int(int) }
+  package var float: Double { if case .float(let value) = self { value } else { mismatch() } }
+  package var numeric: Numeric { if case .numeric(let value) = self { value } else { mismatch() } }
+  package var interval: Interval { if case .interval(let value) = self { value } else { mismatch() } }
+  package var jsonb: JSONB { if case .jsonb(let value) = self { value } else { mismatch() } }
+  package var array: SQLArray { if case .array(let value) = self { value } else { mismatch() } }
+  package var record: Record { if case .record(let value) = self { value } else { mismatch() } }
+  package var string: String { String(utf8: bytes) }
+  package var bytes: [UInt8] {
+    switch self {
+    case .bytes(let bytes), .padded(let bytes): bytes
+    default: mismatch()
+    }
+  }
+
+  private func mismatch() -> Never { preconditionFailure("a value has the representation of its type") }
+
+  /// The approximate memory of the value, in bytes.
+  package var byteCount: Int {
+    switch self {
+    case .null, .bool, .int, .float: 16
+    case .bytes(let bytes), .padded(let bytes): 48 + bytes.count
+    case .numeric(let number): 64 + number.magnitude.byteCount
+    case .interval: 48
+    case .jsonb(let json): 48 + json.byteCount
+    case .array(let array): array.elements.reduce(96) { $0 + $1.byteCount }
+    case .record(let record): record.byteCount
+    }
+  }
+
+  /// Returns a negative number, zero or a positive number.
+  package func compare(_ other: Datum) -> Int {
+    switch (self, other) {
+    case (.int(let a), .int(let b)): a < b ? -1 : a == b ? 0 : 1
+    case (.bytes(let a), .bytes(let b)): a.compare(b)
+    case (.null, .null): 0
+    case (.null, _): 1
+    case (_, .null): -1
+    case (.float(let a), .float(let b)):
+      a < b ? -1 : a == b ? 0 : (a.isNaN ? 1 : 0) - (b.isNaN ? 1 : 0) + (a > b ? 1 : 0)
+    case (.bool(let a), .bool(let b)): (a ? 1 : 0) - (b ? 1 : 0)
+    case (.padded(let a), .padded(let b)): a.withoutPadding.compare(b.withoutPadding)
+    case (.numeric(let a), .numeric(let b)): a.compare(b)
+    case (.interval(let a), .interval(let b)): a.span < b.span ? -1 : a.span == b.span ? 0 : 1
+    case (.jsonb(let a), .jsonb(let b)): a.compareDocuments(b)
+    case (.array(let a), .array(let b)): Datum.compare(a.elements, b.elements).or(a.lowerBound - b.lowerBound)
+    case (.record(let a), .record(let b)): Datum.compare(a.values, b.values)
+    // Only the fields of anonymous records can differ, because their types are not known in advance.
+    default: rank - other.rank
+    }
+  }
+
+  private var rank: Int {
+    switch self {
+    case .null: 0
+    case .bool: 1
+    case .int: 2
+    case .float: 3
+    case .bytes: 4
+    case .padded: 5
+    case .numeric: 6
+    case .interval: 7
+    case .jsonb: 8
+    case .array: 9
+    case .record: 10
+    }
+  }
+
+  private static func compare(_ a: [Datum], _ b: [Datum]) -> Int {
+    for (x, y) in zip(a, b) {
+      let order = x.compare(y)
+      if order != 0 { return order }
+    }
+    return a.count - b.count
+  }
+
+  /// Whether the values are indistinguishable. Equal values need not be: 1.0 equals 1.00.
+  package func isIdentical(to other: Datum) -> Bool {
+    switch (self, other) {
+    case (.float(let a), .float(let b)): a.bitPattern == b.bitPattern
+    case (.padded(let a), .padded(let b)): a == b
+    case (.numeric(let a), .numeric(let b)): a.compare(b) == 0 && a.scale == b.scale
+    case (.interval(let a), .interval(let b)): a == b
+    case (.jsonb(let a), .jsonb(let b)): a.text == b.text
+    case (.array(let a), .array(let b)):
+      self == other && a.elements.elementsEqual(b.elements) { $0.isIdentical(to: $1) }
+    case (.record(let a), .record(let b)): a.values.elementsEqual(b.values) { $0.isIdentical(to: $1) }
+    default: self == other
+    }
+  }
+}
+
+extension Datum: Hashable, Comparable {
+  package static func == (a: Datum, b: Datum) -> Bool { a.compare(b) == 0 }
+  package static func < (a: Datum, b: Datum) -> Bool { a.compare(b) < 0 }
+
+  package func hash(into hasher: inout Hasher) {
+    switch self {
+    case .null: hasher.combine(0)
+    case .bool(let value): hasher.combine(value)
+    case .int(let value): hasher.combine(value)
+    case .float(let value): hasher.combine(value.isNaN ? 1 : value)
+    case .bytes(let bytes): bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
+    case .padded(let bytes): bytes.withoutPadding.withUnsafeBytes { hasher.combine(bytes: $0) }
+    case .numeric(let number):
+      let normalized = number.normalized
+      hasher.combine(normalized.magnitude.limbs)
+      hasher.combine(normalized.scale)
+    case .interval(let value): hasher.combine(value.span)
+    case .jsonb(let json): json.hash(into: &hasher)
+    case .array(let array): hasher.combine(array.elements)
+    case .record(let record): hasher.combine(record.values)
+    }
+  }
+}
+
+/// An array with one dimension, or none if it is empty.
+package struct SQLArray: Sendable {
+  package var elementType: SQLType
+  package var elements: [Datum]
+  /// The subscript of the first element.
+  package var lowerBound: Int
+
+  package init(_ elements: [Datum], of elementType: SQLType, lowerBound: Int = 1) {
+    (self.elements, self.elementType, self.lowerBound) = (elements, elementType, elements.isEmpty ? 1 : lowerBound)
+  }
+
+  package var upperBound: Int { lowerBound + elements.count - 1 }
+
+  /// Converts each element that is not null. Throws 54000 as soon as the results are too large.
+  mutating func convertElements(_ convert: (Datum) throws -> Datum) throws {
+    var bytes = 0
+    elements = try elements.map { element in
+      let converted = element.isNull ? element : try convert(element)
+      bytes += converted.byteCount
+      try SQLLimits.checkArrayMemory(bytes)
+      return converted
+    }
+  }
+
+  /// Returns an array with the same type and lower bound. Throws 54000 if it would be too long.
+  package func with(_ elements: [Datum]) throws -> Datum {
+    try SQLLimits.checkArrayLength(elements.count)
+    guard lowerBound + elements.count <= Int32.max else { throw SQLError.outOfRange(.int4) }
+    return .array(SQLArray(elements, of: elementType, lowerBound: lowerBound))
+  }
+}
+
+/// The name and type of a record's field or a function's result column.
+package struct Field: Hashable, Sendable {
+  package var name: String
+  package var type: SQLType
+
+  package init(_ name: String, _ type: SQLType) { (self.name, self.type) = (name, type) }
+}
+
+/// A row as a single value.
+package struct Record: Sendable {
+  package let fields: [Field]
+  package let values: [Datum]
+  let byteCount: Int
+  private let depth: Int
+
+  /// Throws if the record is too large or too deeply nested, which a recursive query can cause.
+  package init(_ fields: [Field], _ values: [Datum]) throws {
+    func depth(of value: Datum) -> Int {
+      switch value {
+      case .record(let record): record.depth
+      case .array(let array) where array.elementType == .record: array.elements.reduce(0) { max($0, depth(of: $1)) }
+      default: 0
+      }
+    }
+    (self.fields, self.values) = (fields, values)
+    byteCount = values.reduce(96) { $0 + $1.byteCount }
+    self.depth = 1 + values.reduce(0) { max($0, depth(of: $1)) }
+    guard self.depth <= SQLLimits.depthMax else { throw SQLError.tooComplex }
+    try SQLLimits.checkLength(byteCount / 4)
+  }
+}
+
+extension Int {
+  /// Chains comparisons: returns `next` if this one found equality.
+  package func or(_ next: @autoclosure () -> Int) -> Int { self != 0 ? self : next() }
+}

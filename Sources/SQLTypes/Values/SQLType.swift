@@ -1,0 +1,295 @@
+import FSTables
+
+/// The identifier of a type, a table or another object in the catalog.
+package typealias OID = UInt32
+
+/// A data type, identified by the OID that it has in PostgreSQL.
+package struct SQLType: Hashable, Sendable, Codable {
+  package let oid: OID
+  /// Set for an enum type and for its array type, whose OID is the next one.
+  package let enumeration: EnumType?
+
+  private init(_ oid: OID) { (self.oid, enumeration) = (oid, nil) }
+  package init(_ enumeration: EnumType, isArray: Bool = false) {
+    (oid, self.enumeration) = (enumeration.descriptor.oid + (isArray ? 1 : 0), enumeration)
+  }
+
+  /// Returns nil unless this is a supported built-in type.
+  package init?(oid: OID) {
+    guard oid < Self.byOID.count, Self.byOID[Int(oid)] != nil else { return nil }
+    self.init(oid)
+  }
+
+  /// Returns the built-in type with this name in `pg_type`.
+  package init?(name: String) {
+    guard let info = Self.all.first(where: { $0.name == name }) else { return nil }
+    self = info.type
+  }
+
+  /// An enum type is stored as its OID, with `_` before it for an array. It has no labels until the catalog has resolved it.
+  package init(from decoder: any Decoder) throws {
+    let name = try String(from: decoder)
+    if let oid = OID(name.drop { $0 == "_" }), (16_384..<OID.max).contains(oid) {
+      self.init(
+        EnumType(EnumDescriptor(oid: oid, schema: 0, name: name, owner: ""), schemaName: ""), isArray: name.first == "_"
+      )
+      return
+    }
+    guard let type = SQLType(name: name) else {
+      throw SQLError(.dataCorrupted, "unknown type \"\(name)\" in the catalog")
+    }
+    self = type
+  }
+
+  package func encode(to encoder: any Encoder) throws {
+    try (enumeration.map { (isEnum ? "" : "_") + String($0.descriptor.oid) } ?? name).encode(to: encoder)
+  }
+
+  package static func == (a: SQLType, b: SQLType) -> Bool { a.oid == b.oid }
+  package func hash(into hasher: inout Hasher) { hasher.combine(oid) }
+
+  package static let bool = SQLType(16)
+  package static let bytea = SQLType(17)
+  /// The one-byte type `"char"` of the system catalogs.
+  package static let byte = SQLType(18)
+  package static let name = SQLType(19)
+  package static let int8 = SQLType(20)
+  package static let int2 = SQLType(21)
+  static let int2vector = SQLType(22)
+  package static let int4 = SQLType(23)
+  package static let regproc = SQLType(24)
+  package static let text = SQLType(25)
+  package static let oid = SQLType(26)
+  package static let oidvector = SQLType(30)
+  package static let json = SQLType(114)
+  package static let float4 = SQLType(700)
+  package static let float8 = SQLType(701)
+  /// The type of a string literal or a parameter until its context decides.
+  package static let unknown = SQLType(705)
+  package static let bpchar = SQLType(1042)
+  package static let varchar = SQLType(1043)
+  package static let date = SQLType(1082)
+  package static let time = SQLType(1083)
+  package static let timestamp = SQLType(1114)
+  package static let timestamptz = SQLType(1184)
+  package static let interval = SQLType(1186)
+  package static let numeric = SQLType(1700)
+  package static let regprocedure = SQLType(2202)
+  package static let regoper = SQLType(2203)
+  package static let regoperator = SQLType(2204)
+  package static let regclass = SQLType(2205)
+  package static let regtype = SQLType(2206)
+  package static let record = SQLType(2249)
+  package static let void = SQLType(2278)
+  package static let uuid = SQLType(2950)
+  package static let jsonb = SQLType(3802)
+  package static let regnamespace = SQLType(4089)
+  package static let regrole = SQLType(4096)
+  package static let tsvector = SQLType(3614)
+  package static let tsquery = SQLType(3615)
+  package static let regconfig = SQLType(3734)
+  package static let textArray = SQLType(1009)
+
+  // Pseudo-types, which occur only in the signatures of functions.
+  package static let any = SQLType(2276)
+  package static let anyArray = SQLType(2277)
+  package static let anyElement = SQLType(2283)
+  package static let anyNonArray = SQLType(2776)
+  package static let anyEnum = SQLType(3500)
+  package static let anyCompatible = SQLType(5077)
+  package static let anyCompatibleArray = SQLType(5078)
+
+  /// The groups within which types are converted implicitly (`pg_type.typcategory`).
+  package enum Category: String, Sendable {
+    case array = "A"
+    case boolean = "B"
+    case dateTime = "D"
+    case enumeration = "E"
+    case number = "N"
+    case pseudo = "P"
+    case string = "S"
+    case timespan = "T"
+    case user = "U"
+    case unknown = "X"
+    case `internal` = "Z"
+  }
+
+  package final class Info: Sendable {
+    package let type: SQLType
+    let name: String
+    let displayName: String
+    /// The size in PostgreSQL's storage, or a negative number if it varies.
+    let length: Int16
+    let category: Category
+    let isPreferred: Bool
+    let element: SQLType?
+    let array: SQLType?
+
+    fileprivate init(
+      _ type: SQLType, _ name: String, _ displayName: String? = nil, _ length: Int16, _ category: Category,
+      isPreferred: Bool = false, element: SQLType? = nil, array: OID? = nil
+    ) {
+      (self.type, self.name, self.displayName, self.length) = (type, name, displayName ?? name, length)
+      (self.category, self.isPreferred, self.element, self.array) = (
+        category, isPreferred, element, array.map { SQLType($0) }
+      )
+    }
+  }
+
+  private static let base: [Info] = [
+    Info(.bool, "bool", "boolean", 1, .boolean, isPreferred: true, array: 1000),
+    Info(.bytea, "bytea", nil, -1, .user, array: 1001),
+    Info(.byte, "char", "\"char\"", 1, .internal, array: 1002),
+    Info(.name, "name", nil, 64, .string, array: 1003),
+    Info(.int8, "int8", "bigint", 8, .number, array: 1016),
+    Info(.int2, "int2", "smallint", 2, .number, array: 1005),
+    Info(.int2vector, "int2vector", nil, -1, .array, element: .int2),
+    Info(.int4, "int4", "integer", 4, .number, array: 1007),
+    Info(.regproc, "regproc", nil, 4, .number, array: 1008),
+    Info(.text, "text", nil, -1, .string, isPreferred: true, array: 1009),
+    Info(.oid, "oid", nil, 4, .number, isPreferred: true, array: 1028),
+    Info(.oidvector, "oidvector", nil, -1, .array, element: .oid),
+    Info(.json, "json", nil, -1, .user, array: 199),
+    Info(.float4, "float4", "real", 4, .number, array: 1021),
+    Info(.float8, "float8", "double precision", 8, .number, isPreferred: true, array: 1022),
+    Info(.unknown, "unknown", nil, -2, .unknown),
+    Info(.bpchar, "bpchar", "character", -1, .string, array: 1014),
+    Info(.varchar, "varchar", "character varying", -1, .string, array: 1015),
+    Info(.date, "date", nil, 4, .dateTime, array: 1182),
+    Info(.time, "time", "time without time zone", 8, .dateTime, array: 1183),
+    Info(.timestamp, "timestamp", "timestamp without time zone", 8, .dateTime, array: 1115),
+    Info(.timestamptz, "timestamptz", "timestamp with time zone", 8, .dateTime, isPreferred: true, array: 1185),
+    Info(.interval, "interval", nil, 16, .timespan, isPreferred: true, array: 1187),
+    Info(.numeric, "numeric", nil, -1, .number, array: 1231),
+    Info(.regprocedure, "regprocedure", nil, 4, .number, array: 2207),
+    Info(.regoper, "regoper", nil, 4, .number, array: 2208),
+    Info(.regoperator, "regoperator", nil, 4, .number, array: 2209),
+    Info(.regclass, "regclass", nil, 4, .number, array: 2210),
+    Info(.regtype, "regtype", nil, 4, .number, array: 2211),
+    Info(.record, "record", nil, -1, .pseudo, array: 2287),
+    Info(.void, "void", nil, 4, .pseudo),
+    Info(.uuid, "uuid", nil, 16, .user, array: 2951),
+    Info(.jsonb, "jsonb", nil, -1, .user, array: 3807),
+    Info(.regnamespace, "regnamespace", nil, 4, .number, array: 4090),
+    Info(.regrole, "regrole", nil, 4, .number, array: 4097),
+    Info(.tsvector, "tsvector", nil, -1, .user, array: 3643),
+    Info(.tsquery, "tsquery", nil, -1, .user, array: 3645),
+    Info(.regconfig, "regconfig", nil, 4, .user, array: 3735),
+    Info(.anyEnum, "anyenum", nil, 4, .pseudo),
+    Info(.any, "any", "\"any\"", 4, .pseudo),
+    Info(.anyArray, "anyarray", nil, -1, .pseudo),
+    Info(.anyElement, "anyelement", nil, 4, .pseudo),
+    Info(.anyNonArray, "anynonarray", nil, 4, .pseudo),
+    Info(.anyCompatible, "anycompatible", nil, 4, .pseudo),
+    Info(.anyCompatibleArray, "anycompatiblearray", nil, -1, .pseudo),
+  ]
+
+  package static let all: [Info] =
+    base
+    + base.compactMap { info in
+      info.array.map { Info($0, "_" + info.name, info.displayName + "[]", -1, .array, element: info.type) }
+    }
+  private static let byOID: [Info?] = all.reduce(into: Array(repeating: nil, count: 5_079)) {
+    $0[Int($1.type.oid)] = $1
+  }
+
+  private var info: Info {
+    guard let info = Self.byOID[Int(oid)] else { preconditionFailure("every built-in type is in the table") }
+    return info
+  }
+
+  package var isEnum: Bool { enumeration?.descriptor.oid == oid }
+  /// The name in `pg_type`, such as `int4`.
+  package var name: String { enumeration.map { (isEnum ? "" : "_") + $0.descriptor.name } ?? info.name }
+  /// The name in SQL, such as `integer`.
+  package var displayName: String { enumeration.map { $0.displayName + (isEnum ? "" : "[]") } ?? info.displayName }
+  package var length: Int16 { enumeration == nil ? info.length : isEnum ? 4 : -1 }
+  package var category: Category { enumeration == nil ? info.category : isEnum ? .enumeration : .array }
+  package var isPreferred: Bool { enumeration == nil && info.isPreferred }
+  /// Nil unless this is an array type.
+  package var element: SQLType? {
+    guard let enumeration else { return info.element }
+    return isEnum ? nil : SQLType(enumeration)
+  }
+  package var array: SQLType? {
+    guard let enumeration else { return info.array }
+    return isEnum ? SQLType(enumeration, isArray: true) : nil
+  }
+
+  var rangeName: String {
+    self == .timestamp || self == .timestamptz ? "timestamp" : self == .oid ? "OID" : displayName
+  }
+  package var isInteger: Bool { self == .int4 || self == .int8 || self == .int2 }
+  package var isFloat: Bool { self == .float8 || self == .float4 }
+  package var isNumber: Bool { isInteger || isFloat || self == .numeric }
+
+  /// Whether this is `oid` or one of its aliases, which are written as names.
+  package var isOID: Bool {
+    switch self {
+    case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole: true
+    default: false
+    }
+  }
+  /// Whether release 1.0 lacks the type, so that the catalog may name it only from cluster version 2 on.
+  package var requiresSecondVersion: Bool {
+    [.regprocedure, .regoper, .regoperator, .regrole].contains(element ?? self)
+  }
+  package var isPolymorphic: Bool { category == .pseudo && self != .record && self != .void }
+  /// Whether values can be sorted and compared for equality.
+  package var isComparable: Bool {
+    let base = element ?? self
+    return base != .json && base != .void && !base.isTextSearch
+  }
+  package var isTextSearch: Bool { self == .tsvector || self == .tsquery || self == .regconfig }
+
+  package func arrayType(at location: Int? = nil) throws -> SQLType {
+    if let array { return array }
+    if element != nil { throw SQLError.multidimensionalArray.located(at: location ?? -1) }
+    throw SQLError(.undefinedObject, "could not find array type for data type \(displayName)", at: location)
+  }
+
+  /// Returns the name with a type modifier, as `format_type` does. The modifier -1 means none.
+  package func displayName(modifier: Int32) -> String {
+    if let element, element.array == self { return element.displayName(modifier: modifier) + "[]" }
+    guard modifier >= 0 else { return self == .bpchar ? "bpchar" : displayName }
+    switch self {
+    case .bpchar, .varchar: return "\(displayName)(\(modifier - 4))"
+    case .numeric:
+      let (precision, scale) = TypeModifier.numeric(modifier)
+      return "numeric(\(precision),\(scale))"
+    case .time: return "time(\(modifier)) without time zone"
+    case .timestamp: return "timestamp(\(modifier)) without time zone"
+    case .timestamptz: return "timestamp(\(modifier)) with time zone"
+    case .interval:
+      let (fields, precision) = TypeModifier.interval(modifier)
+      return "interval" + fields.suffix + (precision.map { "(\($0))" } ?? "")
+    default: return displayName
+    }
+  }
+}
+
+/// The session's state on which the text form of a value can depend.
+package protocol TypeContext: AnyObject {
+  var timeZone: SQLTimeZone { get }
+  var dateTimeStyle: DateTimeStyle { get }
+  var extraFloatDigits: Int { get }
+  /// The start of the transaction, in microseconds since 2000.
+  var transactionTime: Int64 { get }
+  /// Converts between the name and the OID of an object. The type is an alias of `oid`, such as `regclass`.
+  func oid(named name: String, as type: SQLType) throws -> OID
+  func name(of oid: OID, as type: SQLType) throws -> String?
+  /// Throws 55000 unless the cluster has been finalized at `version` or later.
+  func require(_ version: ClusterVersion, for feature: String) throws
+}
+
+/// Called between the steps of a long computation. Throws if the statement has to stop.
+package typealias InterruptCheck = () throws -> Void
+
+extension OID {
+  /// The OID of the schema `public` that a new database has.
+  package static let publicSchema: OID = 2_200
+}
+
+/// Identifies a column within one statement. Every scan, projection and aggregate has its own, so a reference to an outer
+/// query is simply a column that the inner plan does not produce.
+package typealias ColumnID = Int
