@@ -5,5 +5,6 @@
 //   standard error.
 // - `Cluster` is a blocking API client that reports failures as `CommandError`. `Responses.swift` has the responses that several
 //   commands decode.
+// - `RowPage`, `RowReader` and `RowOutput` read and print the rows of a scan.
 //
 // It does not parse command lines, and does not depend on Node.

@@ -75,7 +75,7 @@ struct VerifyStandby: ParsableCommand {
       while case let rows = (try original.next(), try copy.next()), rows.0 != nil || rows.1 != nil {
         guard rows.0 == rows.1 else {
           let texts = [rows.0, rows.1].map {
-            $0.map { String(decoding: $0.prefix(200), as: UTF8.self) } ?? "no further row"
+            $0.map { String(decoding: $0.text.prefix(200), as: UTF8.self) } ?? "no further row"
           }
           report.differences.append(
             Pretty.printable("\(name): the primary has \(texts[0]), and the standby \(texts[1])"))
@@ -87,33 +87,6 @@ struct VerifyStandby: ParsableCommand {
       report.tables += 1
     }
     return report
-  }
-}
-
-/// Reads the rows of a table at a snapshot, one by one and in key order.
-private struct RowReader {
-  private let cluster: Cluster
-  private let table: String
-  private let snapshot: String
-  private var rows: ArraySlice<[UInt8]> = []
-  private var cursor: String?
-  private var isAtEnd = false
-
-  init(_ cluster: Cluster, _ table: String, at snapshot: String) {
-    (self.cluster, self.table, self.snapshot) = (cluster, table, snapshot)
-  }
-
-  mutating func next() throws(CommandError) -> [UInt8]? {
-    while rows.isEmpty, !isAtEnd {
-      let query = "?limit=1000" + (cursor.map { "&cursor=" + URLText.encoded($0) } ?? "")
-      var request = ClientRequest(.get, URLText.tablePath(table) + "/rows" + query)
-      request.headers = [.storageSchema, Header("fs-read", "snapshot=\(snapshot)")]
-      try cluster.send(request).body.withBytes { (body) throws(CommandError) in
-        let page = try RowPage(body)
-        (rows, cursor, isAtEnd) = (page.rows.map { Array($0.text) }[...], page.cursor, page.cursor == nil)
-      }
-    }
-    return rows.popFirst()
   }
 }
 

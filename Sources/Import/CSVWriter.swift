@@ -1,25 +1,24 @@
 import FSAdmin
 import FSEncoding
-import FSImport
 import FSSchema
 import FSTables
 
 /// Writes rows as CSV that `fscluster import` and PostgreSQL's `COPY` read back unchanged.
 ///
 /// Null is the unquoted null marker, and a value that is spelled like the marker is quoted. Bytes are `\x` and hexadecimal digits.
-struct CSVWriter {
+package struct CSVWriter {
   private let table: TableShape
   private let types: [ColumnType?]
   private let dialect: Dialect
 
-  init(_ table: TableShape, dialect: Dialect) {
+  package init(_ table: TableShape, dialect: Dialect) {
     self.table = table
     self.dialect = dialect
     types = table.columns.map { ColumnType(name: $0.type) }
   }
 
   /// The header line, with its line break.
-  var header: [UInt8] {
+  package var header: [UInt8] {
     var out: [UInt8] = []
     for (index, column) in table.columns.enumerated() {
       if index > 0 { out.append(dialect.delimiter) }
@@ -29,7 +28,7 @@ struct CSVWriter {
   }
 
   /// Appends a row of a scan, which has all columns in the table's order, without a line break.
-  func append(_ row: JSONPart, to out: inout [UInt8]) throws(CommandError) {
+  package func append(_ row: JSONPart, to out: inout [UInt8]) throws(CommandError) {
     let mismatch = CommandError.failed("the server sent a row that does not match the table", next: "Export again.")
     var index = 0
     let invalid = try row.forEachMember { (name, value) throws(CommandError) in

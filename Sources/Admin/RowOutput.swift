@@ -1,25 +1,8 @@
-import ArgumentParser
-import FSAdmin
 import FSEncoding
-import FSImport
-import FSSchema
-import Foundation
-
-/// The options that `get` and `scan` share.
-struct RowOutputOptions: ParsableArguments {
-  @Option(help: ArgumentHelp("The columns to print, separated by commas (default: all).", valueName: "names"))
-  var columns: String?
-  @Flag(help: "Print each row as one line of JSON.") var json = false
-
-  /// Returns the query parameters that select the columns.
-  func parameters() throws(CommandError) -> [String] {
-    guard let columns else { return [] }
-    return try ColumnNames(list: columns, option: "--columns").all.map { "columns=" + URLText.encoded($0) }
-  }
-}
+import Glibc
 
 /// Prints rows to standard output as they arrive: as NDJSON, or as a table for people.
-struct RowOutput {
+package struct RowOutput {
   /// A longer value is printed in full, but does not widen its column.
   private static let widthMax = 40
 
@@ -28,14 +11,14 @@ struct RowOutput {
   /// The width of each column, which only grows. Empty until the header has been printed.
   private var widths: [Int] = []
 
-  init(isJSON: Bool) {
+  package init(isJSON: Bool) {
     self.isJSON = isJSON
     // A closed pipe ends the process quietly, even if the parent process ignores the signal.
     signal(SIGPIPE, SIG_DFL)
   }
 
   /// Prints JSON objects that all have the same members. Throws if the output cannot be written.
-  mutating func print(_ rows: [JSONPart]) throws(CommandError) {
+  package mutating func print(_ rows: [JSONPart]) throws(CommandError) {
     var bytes: [UInt8] = []
     if isJSON {
       for row in rows {
