@@ -15,6 +15,10 @@ let isOptimized = Context.environment["FILESTORE_OPTIMIZED"] != nil
 /// test targets into one program, so leaving out the others is the only way not to compile them.
 let selectedTests = Context.environment["FILESTORE_TEST_TARGETS"]?.split(separator: " ").map(String.init)
 
+/// FILESTORE_PROGRAMS lists the programs to build, separated by spaces. `swift build --product` takes only one, and
+/// building them one after another leaves cores idle.
+let selectedPrograms = Context.environment["FILESTORE_PROGRAMS"]?.split(separator: " ").map(String.init)
+
 let strict: [SwiftSetting] =
   [
     .swiftLanguageMode(.v6),
@@ -52,10 +56,19 @@ func sql(_ name: String, _ dependencies: [Target.Dependency], _ more: [SwiftSett
   target(name, ["FSAPI", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables"] + dependencies, hot + more)
 }
 
+/// Settings for targets off the request path, which are optimized for size (Docs/Decisions/0086).
+let cold: [SwiftSetting] = [.unsafeFlags(["-Osize"], .when(configuration: .release))]
+
+/// Settings for a program that leaves its work on rows and bytes to libraries. It compiles in a third of the time.
+let unoptimized: [SwiftSetting] = [
+  .unsafeFlags(["-Onone", "-assert-config", "Release"], .when(configuration: .release))
+]
+
 func program(
-  _ name: String, _ dependencies: [Target.Dependency], path: String? = nil, exclude: [String] = []
+  _ name: String, _ dependencies: [Target.Dependency], _ more: [SwiftSetting] = [], path: String? = nil,
+  exclude: [String] = []
 ) -> Target {
-  .executableTarget(name: name, dependencies: dependencies, path: path, exclude: exclude, swiftSettings: strict)
+  .executableTarget(name: name, dependencies: dependencies, path: path, exclude: exclude, swiftSettings: strict + more)
 }
 
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
@@ -125,8 +138,8 @@ let package = Package(
     sql("FSSQLPlanner", ["FSSQLFunctions", "FSSQLCatalog"]),
     sql("FSSQLExecutor", ["FSSQLPlanner", "FSCOpenSSL"]),
     sql("FSSQLSession", ["FSSQLExecutor", "FSCPgQuery"]),
-    sql("FSSQLDefinitions", ["FSSQLSession"]),
-    sql("FSSQLSystemCatalog", ["FSSQLSession"]),
+    sql("FSSQLDefinitions", ["FSSQLSession"], cold),
+    sql("FSSQLSystemCatalog", ["FSSQLSession"], cold),
     sql("FSSQL", ["FSSQLDefinitions", "FSSQLSystemCatalog"]),
     target("FSPGWire", ["FSSQL", "FSEncoding", "FSPrimitives"], hot),
 
@@ -166,14 +179,14 @@ let package = Package(
       [
         "FSAdmin", "FileStoreClient", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables", "FSRing", "FSSealing",
         "FSCZstd", "FSCCurl", "FSCExpat",
-      ]),
+      ], cold),
     target("FSImport", ["FSAdmin", "FileStoreClient", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables"]),
     target(
       "FSInspect",
       [
         "FSAdmin", "FSNode", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSPrimitives",
         "FSRing", "FSSealing", "FSVolume", "FSCLinux",
-      ]),
+      ], cold),
 
     // Programs
     program("filestored", ["FSServer", argumentParser]),
@@ -184,7 +197,7 @@ let package = Package(
         "FSEncoding",
         "FSRing", "FSTransport", "FSSealing", "FSPrimitives", "FSVolume", "FSYAML", "FSCBlkid", "FSCLinux", "FSCZlib",
         "FSCOpenSSL", argumentParser,
-      ]),
+      ], unoptimized),
     program(
       "fsbench",
       [
@@ -195,7 +208,8 @@ let package = Package(
       ]),
     program("simulate", ["FSSimulator", argumentParser]),
     program(
-      "ChaosTests", ["FileStoreClient", "FSCheckers", "FSPrimitives", "FSCLinux", argumentParser], path: "ChaosTests",
+      "ChaosTests", ["FileStoreClient", "FSCheckers", "FSPrimitives", "FSCLinux", argumentParser], cold,
+      path: "ChaosTests",
       exclude: ["run"]),
     // Sees only the public API, like an application in another package.
     .executableTarget(
@@ -272,6 +286,18 @@ let package = Package(
 
 if let selectedTests {
   package.targets.removeAll { $0.type == .test && !selectedTests.contains($0.name) }
+}
+if var pending = selectedPrograms {
+  var needed: Set<String> = []
+  while let name = pending.popLast() {
+    guard needed.insert(name).inserted else { continue }
+    guard let target = package.targets.first(where: { $0.name == name }) else {
+      fatalError("no target is named \(name)")
+    }
+    for case .byNameItem(let dependency, _) in target.dependencies { pending.append(dependency) }
+  }
+  package.targets.removeAll { !needed.contains($0.name) }
+  package.products.removeAll { !needed.contains($0.name) }
 }
 if hasThreadsOnly {
   let others = [
