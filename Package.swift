@@ -75,6 +75,23 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
   .testTarget(name: name, dependencies: dependencies, swiftSettings: strict)
 }
 
+/// Returns the names of the targets of this package that `target` lists as dependencies.
+func directDependencies(of target: Target) -> [String] {
+  target.dependencies.compactMap { if case .byNameItem(let name, _) = $0 { name } else { nil } }
+}
+
+/// Returns `names`, and the names of the targets that they depend on directly or indirectly.
+func transitiveClosure(of names: [String], in targets: [Target]) -> Set<String> {
+  var found: Set<String> = []
+  var pending = names
+  while let name = pending.popLast() {
+    guard found.insert(name).inserted else { continue }
+    guard let target = targets.first(where: { $0.name == name }) else { fatalError("no target is named \(name)") }
+    pending += directDependencies(of: target)
+  }
+  return found
+}
+
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
 let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collections")
@@ -287,15 +304,8 @@ let package = Package(
 if let selectedTests {
   package.targets.removeAll { $0.type == .test && !selectedTests.contains($0.name) }
 }
-if var pending = selectedPrograms {
-  var needed: Set<String> = []
-  while let name = pending.popLast() {
-    guard needed.insert(name).inserted else { continue }
-    guard let target = package.targets.first(where: { $0.name == name }) else {
-      fatalError("no target is named \(name)")
-    }
-    for case .byNameItem(let dependency, _) in target.dependencies { pending.append(dependency) }
-  }
+if let selectedPrograms {
+  let needed = transitiveClosure(of: selectedPrograms, in: package.targets)
   package.targets.removeAll { !needed.contains($0.name) }
   package.products.removeAll { !needed.contains($0.name) }
 }
@@ -325,4 +335,12 @@ if isFuzzing {
       path: "Tests/Fuzz", exclude: ["CFuzzer", "Regressions", "Seeds", "run"], swiftSettings: strict,
       linkerSettings: [.unsafeFlags(["-sanitize=address"])]),
   ]
+}
+
+// SwiftPM recompiles a target only when the interface of a direct dependency changes. After a change in an indirect one,
+// the target would keep using the old layout of its types (Docs/Decisions/0086).
+for target in package.targets {
+  let direct = directDependencies(of: target)
+  let indirect = transitiveClosure(of: direct, in: package.targets).subtracting(direct)
+  target.dependencies += indirect.sorted().map { .byName(name: $0) }
 }
