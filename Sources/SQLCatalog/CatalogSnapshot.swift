@@ -83,7 +83,9 @@ package final class StoredCatalog: Sendable {
 
   private init(version: [UInt8]?, _ list: [(row: [UInt8], entry: CatalogEntry)]) {
     let sorted = list.map(\.entry).sorted { $0.oid < $1.oid }
-    var (databases, relations, enums) = ([DatabaseDescriptor.standard], [Relation](), [EnumType]())
+    var databases = [DatabaseDescriptor.standard]
+    var relations = [Relation]()
+    var enums = [EnumType]()
     var schemas = [SchemaDescriptor.system, .standard, .information]
     for case .schema(let schema) in sorted {
       schemas = schemas.filter { $0.oid != schema.oid } + (schema.isDropped ? [] : [schema])
@@ -104,7 +106,10 @@ package final class StoredCatalog: Sendable {
       }
     }
     self.enums = enums
-    (self.version, self.databases, self.schemas, self.relations) = (version, databases, schemas, relations)
+    self.version = version
+    self.databases = databases
+    self.schemas = schemas
+    self.relations = relations
     entries = Dictionary(list.map { ($0.entry.key, $0) }) { first, _ in first }
     byName = Dictionary(relations.map { (QualifiedName(schema: $0.identity.schema, name: Name($0.identity.name)), $0) })
     { first, _ in first }

@@ -9,7 +9,9 @@ package struct NameResolver {
   package let existingSchemas: [SchemaDescriptor]
 
   package init(_ catalog: CatalogSnapshot, database: String, searchPath: [String]) {
-    (self.catalog, self.database, existingSchemas) = (catalog, database, searchPath.compactMap(catalog.schema(named:)))
+    self.catalog = catalog
+    self.database = database
+    existingSchemas = searchPath.compactMap(catalog.schema(named:))
   }
 
   /// `pg_catalog` comes first unless the search path names it.

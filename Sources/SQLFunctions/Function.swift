@@ -40,7 +40,11 @@ package final class Function: Sendable, Equatable {
   package let requiresSecondVersion: Bool
 
   package init(_ name: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Traits, _ body: Body) {
-    (self.name, self.parameters, self.result, self.traits, self.body) = (name, parameters, result, traits, body)
+    self.name = name
+    self.parameters = parameters
+    self.result = result
+    self.traits = traits
+    self.body = body
     comparison = Comparison(rawValue: name)
     requiresSecondVersion = FunctionVersions.requiresSecondVersion(name, parameters)
   }

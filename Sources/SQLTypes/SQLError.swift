@@ -152,7 +152,10 @@ package struct SQLError: Error, Equatable, Sendable {
   package init(
     _ state: SQLState, _ message: String, detail: String? = nil, hint: String? = nil, at location: Int? = nil
   ) {
-    (self.state, self.message, self.detail, self.hint) = (state, message, detail, hint)
+    self.state = state
+    self.message = message
+    self.detail = detail
+    self.hint = hint
     self.location = location.flatMap { $0 < 0 ? nil : $0 }
   }
 

@@ -32,9 +32,12 @@ final class CopyReader {
     _ options: CopyOptions, table: String, columns: [ColumnDescriptor], ids: [ColumnID], _ client: any SessionClient,
     _ session: SessionState
   ) throws {
-    (self.options, self.table, self.columns, self.ids, self.client, self.session) = (
-      options, table, columns, ids, client, session
-    )
+    self.options = options
+    self.table = table
+    self.columns = columns
+    self.ids = ids
+    self.client = client
+    self.session = session
     isNeverNull = try options.columns(columns.map(\.name), forcedBy: "force_not_null")
     isNullIfQuoted = try options.columns(columns.map(\.name), forcedBy: "force_null")
     tokenizer = CSVTokenizer(Self.dialect(of: options))
@@ -42,10 +45,12 @@ final class CopyReader {
   }
 
   func read(wanted: Int) throws -> Batch? {
-    var (rows, bytes) = ([[Datum]](), 0)
+    var rows = [[Datum]]()
+    var bytes = 0
     do {
       while !isFinished, rows.count < wanted, bytes < Self.batchBytesMax {
-        (line, rowBytes) = (line + 1, 0)
+        line = line + 1
+        rowBytes = 0
         guard let fields = try options.format == .binary ? binaryFields() : textFields() else {
           // Anything after the end marker is ignored.
           while hasMoreChunks { hasMoreChunks = try client.receiveCopyData() != nil }

@@ -10,7 +10,9 @@ struct CopyWriter {
   private let session: SessionState
 
   init(_ options: CopyOptions, _ client: any SessionClient, _ session: SessionState) {
-    (self.options, self.client, self.session) = (options, client, session)
+    self.options = options
+    self.client = client
+    self.session = session
   }
 
   /// Returns the number of rows.
@@ -24,7 +26,9 @@ struct CopyWriter {
       try client.sendCopyData(line(columns.map { Array($0.name.utf8) }, isQuoted: columns.map { _ in false }))
     }
     // Drivers expect the binary header in one message with the first row.
-    var (result, count, header) = (started, 0, options.format == .binary ? CopyOptions.binaryHeader : [])
+    var result = started
+    var count = 0
+    var header = options.format == .binary ? CopyOptions.binaryHeader : []
     while let batch = try result.next(Batch.sizeMax) {
       for row in (0..<batch.count).lazy.map(batch.vectors.row) {
         guard options.format == .binary else {

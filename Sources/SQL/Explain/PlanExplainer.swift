@@ -58,10 +58,8 @@ struct PlanExplainer {
       options.showsEstimates ?? options.analyzes ? "  (rows=\(Int(min(plan.estimatedRows ?? 1, 1e15).rounded())))" : ""
     guard let profile else { return estimate }
     guard let actual = profile.measurements[plan.id] else { return estimate + " (never executed)" }
-    let (time, shards) = (
-      options.showsTime ? "time=\(Self.text(actual.time)) " : "",
-      actual.shards.isEmpty ? "" : " shards=\(actual.shards.count)"
-    )
+    let time = options.showsTime ? "time=\(Self.text(actual.time)) " : ""
+    let shards = actual.shards.isEmpty ? "" : " shards=\(actual.shards.count)"
     return estimate + " (actual \(time)rows=\(actual.rows) loops=\(actual.loops)\(shards))"
   }
 
@@ -76,9 +74,11 @@ struct PlanExplainer {
   private mutating func add(_ top: Plan, indent: Int) throws {
     try StackGuard.check()
     try deparser.context.checkInterrupt()
-    var (plan, merged) = (top, [Plan]())
+    var plan = top
+    var merged = [Plan]()
     while plan.isProperty { (merged, plan) = (merged + [plan], plan.inputs[0]) }
-    let (start, inner) = (lines.count, indent == 0 ? 2 : indent + 6)
+    let start = lines.count
+    let inner = indent == 0 ? 2 : indent + 6
     // The inputs come first, because they define the computed columns.
     for input in plan.inputs { try add(input, indent: inner) }
     for node in [plan] + merged.reversed() { try define(node) }
@@ -180,10 +180,9 @@ struct PlanExplainer {
   }
 
   private func describe(_ scan: Scan) throws -> (title: String, details: [String]) {
-    let (access, table) = (
-      scan.access,
+    let access = scan.access
+    let table =
       Quoting.identifier(scan.table.name) + (scan.alias == scan.table.name ? "" : " " + Quoting.identifier(scan.alias))
-    )
     guard let index = access.index ?? (access.isWhole && !access.isBackward ? nil : scan.table.primaryKey) else {
       return ("Seq Scan on \(table)", [])
     }

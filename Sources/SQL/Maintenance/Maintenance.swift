@@ -14,10 +14,8 @@ package final class Maintenance {
   private static let restTime = Nanoseconds.seconds(30)
 
   package init(engine: SQLEngine, host: any SessionHost) {
-    (sweeper, session) = (
-      StorageSweeper(engine: engine, host: host),
-      SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
-    )
+    sweeper = StorageSweeper(engine: engine, host: host)
+    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
   }
 
   /// Returns true if there is more to do later.

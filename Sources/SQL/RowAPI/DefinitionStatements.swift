@@ -59,7 +59,10 @@ struct DefinitionStatements {
   private let schema: String
   private(set) var table: String
 
-  init(schema: String, table: String) { (self.schema, self.table) = (schema, table) }
+  init(schema: String, table: String) {
+    self.schema = schema
+    self.table = table
+  }
 
   var qualifiedName: String { qualified(Quoting.identifier(table)) }
   private func qualified(_ identifier: String) -> String { Quoting.identifier(schema) + "." + identifier }
@@ -142,7 +145,8 @@ struct DefinitionStatements {
   }
 
   private func columnChanges(_ members: inout Members) throws -> String {
-    let (name, type) = (try members.identifier(), try type(&members))
+    let name = try members.identifier()
+    let type = try type(&members)
     let changes = [
       try type.map { "TYPE \($0) USING \(name)::\(try withoutModifier($0))" },
       try defaultValue(&members, type: type).map { $0 == "NULL" ? "DROP DEFAULT" : "SET DEFAULT " + $0 },

@@ -157,7 +157,8 @@ final class FeedTranslator {
     }
     guard versions.contains(where: { $0 != nil }) else { return [] }
     return try sources.reading(database) { transaction in
-      let (view, enums) = (SystemView(session: session, names: session.cachedNames), transaction.catalog.stored.enums)
+      let view = SystemView(session: session, names: session.cachedNames)
+      let enums = transaction.catalog.stored.enums
       let described = versions.map { version in
         version.map { stored -> (table: TableDescriptor, scope: TableScope, json: [UInt8]) in
           let table = stored.resolvingTypes { oid in enums.first { $0.descriptor.oid == oid } }

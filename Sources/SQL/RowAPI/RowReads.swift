@@ -33,7 +33,9 @@ struct RowReads {
   init(_ call: RowCall) { self.call = call }
 
   func run() throws -> Reply {
-    var (operation, snapshot, isFollower) = (call.request.operation, Timestamp?.none, false)
+    var operation = call.request.operation
+    var snapshot = Timestamp?.none
+    var isFollower = false
     if case .snapshot(let timestamp, let read) = operation { (operation, snapshot) = (read, timestamp) }
     if case .follower(let read) = operation { (operation, isFollower) = (read, true) }
     let reads = if case .lookups(let lookups) = operation { lookups } else { [operation] }
@@ -187,7 +189,9 @@ struct RowReads {
     var (entries, rest) =
       range.isEmpty ? ([], nil) : try transaction.storage.execute([.scan(range, limit: limit, .ifSerializable)])[0].page
     let keys = try entries.map { index == nil ? $0.key : try primary.rowKey(in: $0.row) }
-    var (reply, rows, count) = (Reply(outcome: .result), ArraySlice<[UInt8]?>(), 0)
+    var reply = Reply(outcome: .result)
+    var rows = ArraySlice<[UInt8]?>()
+    var count = 0
     if index == nil, call.request.transaction?.lock == nil { rows = entries.map(\.row)[...] }
     query.printer.openList(&reply.body)
     for position in keys.indices {
@@ -236,7 +240,8 @@ struct RowReads {
     if let start = scan.start { range.narrow(from: try key(values(start))) }
     if let end = scan.end { range.narrow(to: try key(values(end))) }
     if let prefix = try scan.prefix.map(values), let last = prefix.last {
-      let (exact, leading) = (try key(prefix), try key(prefix.dropLast()))
+      let exact = try key(prefix)
+      let leading = try key(prefix.dropLast())
       var bounds = (exact, prefixEnd(exact))
       if [.text, .varchar, .bytea].contains(types[prefix.count - 1]) {
         let next =

@@ -35,7 +35,8 @@ struct RowTable {
   private unowned let session: SessionState
 
   init(_ descriptor: TableDescriptor, _ session: SessionState) throws {
-    (self.descriptor, self.session) = (descriptor, session)
+    self.descriptor = descriptor
+    self.session = session
     facade =
       try descriptor.native ?? Table(TableDescription.parse(response: TableDefinitions.describe(descriptor, nil)))
   }
@@ -168,7 +169,8 @@ struct RowTable {
   /// Returns a value of the column's type in the row API, or else its text.
   func value(_ datum: Datum, at position: Int) throws -> Value {
     guard !datum.isNull else { return .null }
-    let (type, shown) = (descriptor.columns[position].type, facade.description.columns[position].type)
+    let type = descriptor.columns[position].type
+    let shown = facade.description.columns[position].type
     guard shown != .json else {
       let json = try JSONWriter.text(datum, of: type, session)
       return Value(json: json) ?? .json(json.map { $0.is("\n") || $0.is("\r") ? UInt8(ascii: " ") : $0 })

@@ -43,7 +43,8 @@ struct RowWrites {
   private var session: SessionState { call.session }
 
   init(_ call: RowCall, _ operation: Operation) throws {
-    (self.call, self.operation) = (call, operation)
+    self.call = call
+    self.operation = operation
     items =
       switch operation {
       case .put(let path, let body, let condition), .patch(let path, let body, let condition):
@@ -174,7 +175,8 @@ struct RowWrites {
 
   /// Returns `batch` or `batchFailed`.
   private func apply(_ steps: [Step]) throws -> CommandResult {
-    var (outcomes, rest) = ([RowOutcome](), steps[...])
+    var outcomes = [RowOutcome]()
+    var rest = steps[...]
     while let first = rest.first {
       var keys: Set<[UInt8]> = []
       let run = Array(
@@ -194,16 +196,19 @@ struct RowWrites {
   /// Returns the outcomes up to the first failure, in which case nothing is written.
   /// Calls `progress` with the step that it is about to process, or with nil for work that concerns them all.
   private func apply(_ steps: [Step], progress: (Step?) -> Void) throws -> [RowOutcome] {
-    let (table, context) = (steps[0].table.descriptor, ExecutionContext(session.statement, parameters: []))
-    let (binder, evaluator) = (Binder(session.statement, names: session.cachedNames), Evaluator(context))
+    let table = steps[0].table.descriptor
+    let context = ExecutionContext(session.statement, parameters: [])
+    let binder = Binder(session.statement, names: session.cachedNames)
+    let evaluator = Evaluator(context)
     let rules = try binder.rules(for: table)
-    let (writer, checker) = (try TableWriter(rules, context), ConstraintChecker(rules, evaluator))
+    let writer = try TableWriter(rules, context)
+    let checker = ConstraintChecker(rules, evaluator)
     let needsVersions = steps.contains { $0.item.condition != .none || $0.item.kind == .check }
     let states = needsVersions ? try session.transaction.storage.inspect(steps.map(\.key), .locked(.update)) : []
     try context.writes.lock(steps.map(\.key))
-    var (outcomes, changes, defaults) = (
-      [RowOutcome](), [(step: Step, change: TableWriter.Change)](), [Int: Expression]()
-    )
+    var outcomes = [RowOutcome]()
+    var changes = [(step: Step, change: TableWriter.Change)]()
+    var defaults = [Int: Expression]()
     for (number, step) in steps.enumerated() {
       progress(step)
       let old = try context.writes[step.key].map { try writer.primary.decode(key: step.key, row: $0) }
@@ -262,7 +267,8 @@ struct RowWrites {
       if case .created = outcome, case .put(let path, _, _) = operation { reply.resource = .row(path) }
       return reply
     }
-    var (rejection, current) = (result.rejection(table: operation.table), Timestamp?.none)
+    var rejection = result.rejection(table: operation.table)
+    var current = Timestamp?.none
     if case .batchFailed(let position, let outcome) = result, items.indices.contains(position) {
       rejection = outcome.rejection(
         table: items[position].table, operation: isSingle ? nil : position, kind: items[position].kind)

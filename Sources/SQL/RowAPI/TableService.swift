@@ -73,7 +73,9 @@ struct RowCall {
 
   /// Throws `not-found` if the database does not exist.
   init(_ request: SQLTableRequest, _ session: SessionState, _ tables: RowTables) throws {
-    (self.request, self.session, self.tables) = (request, session, tables)
+    self.request = request
+    self.session = session
+    self.tables = tables
     guard let name = request.scope.database, name != DatabaseDescriptor.standard.name else {
       database = .standard
       return
@@ -110,7 +112,8 @@ struct RowCall {
   )
     throws -> Result
   {
-    let (start, outer) = (session.host.now, request.transaction)
+    let start = session.host.now
+    let outer = request.transaction
     var isDirectoryCurrent = false
     while true {
       let transaction = SQLTransaction(

@@ -32,7 +32,9 @@ package final class Session {
     processID: Int32, credential: LoginCredential = .token
   ) throws {
     let state = SessionState(engine: engine, host: host, user: user, processID: processID)
-    (self.state, self.client, blocks) = (state, client, TransactionBlocks(state))
+    self.state = state
+    self.client = client
+    blocks = TransactionBlocks(state)
     state.credential = credential
     dispatcher = StatementDispatcher(state, blocks: blocks, client: client)
     tracker = StatementTracker(state, blocks: blocks)
@@ -116,9 +118,11 @@ package final class Session {
 
   /// Rolls back the transaction, because the client is gone.
   package func close() {
-    (portals, recentQueries) = ([:], [])
+    portals = [:]
+    recentQueries = []
     blocks.rollBack()
-    (dispatcher.statements, state.internalStatements) = ([:], [:])
+    dispatcher.statements = [:]
+    state.internalStatements = [:]
     try? state.cursors.close(nil)
     state.advisoryLocks.releaseAll()
   }
@@ -134,7 +138,8 @@ package final class Session {
   /// Runs the statements in a text as one transaction, unless they say otherwise.
   package func query(_ text: [UInt8]) throws {
     state.host.clearCancellation()
-    (dispatcher.statements[""], portals[""]) = (nil, nil)
+    dispatcher.statements[""] = nil
+    portals[""] = nil
     let statements =
       try recentQueries.first { $0.text == text }.map { [$0.statement] } ?? PreparedStatement.parse(text, state)
     if statements.count == 1, text.count <= 512, !recentQueries.contains(where: { $0.statement === statements[0] }) {
@@ -176,7 +181,8 @@ package final class Session {
     portal name: String, statement statementName: String, formats: [Bool], values: [[UInt8]?], resultFormats: [Bool]
   ) throws {
     let statement = try dispatcher.statement(named: statementName)
-    let (types, columnCount) = (statement.parameterTypes ?? [], statement.description??.count ?? 0)
+    let types = statement.parameterTypes ?? []
+    let columnCount = statement.description??.count ?? 0
     guard values.count == types.count, formats.count <= 1 || formats.count == values.count else {
       throw SQLError(
         .protocolViolation,

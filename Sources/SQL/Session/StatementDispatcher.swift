@@ -17,7 +17,9 @@ final class StatementDispatcher {
   var statements: [String: PreparedStatement] = [:]
 
   init(_ session: SessionState, blocks: TransactionBlocks, client: any SessionClient) {
-    (self.session, self.blocks, self.client) = (session, blocks, client)
+    self.session = session
+    self.blocks = blocks
+    self.client = client
   }
 
   func statement(named name: String) throws -> PreparedStatement {
@@ -197,8 +199,12 @@ final class StatementDispatcher {
     case .fetch(let name, let movement, let returnsRows):
       let cursor = try session.cursors.cursor(named: name)
       if returnsRows { try statement.check(cursor.columns) }
-      var (result, rows, count) = (StatementResult(tag: "FETCH"), try cursor.move(movement), 0)
-      (result.columns, result.fetch, result.countsRows) = (cursor.columns, rows, true)
+      var result = StatementResult(tag: "FETCH")
+      var rows = try cursor.move(movement)
+      var count = 0
+      result.columns = cursor.columns
+      result.fetch = rows
+      result.countsRows = true
       guard !returnsRows else { return result }
       while let batch = try rows(Batch.sizeMax) { count += batch.count }
       return StatementResult(tag: "MOVE \(count)")
@@ -256,7 +262,8 @@ final class StatementDispatcher {
   {
     let options = try ExplainOptions(options)
     try session.transaction.confirmCatalog()
-    var (plan, profile) = (try statement.plan(syntax, session), Profile?.none)
+    var plan = try statement.plan(syntax, session)
+    var profile = Profile?.none
     try session.access.authorize(plan, of: statement)
     if options.analyzes {
       plan.needsSnapshot = true
@@ -271,7 +278,8 @@ final class StatementDispatcher {
   private func values(of arguments: [Syntax.Expression], for statement: PreparedStatement, named name: String) throws
     -> [Datum]
   {
-    let (types, binder) = (statement.parameterTypes ?? [], Binder(session.statement, names: session.cachedNames))
+    let types = statement.parameterTypes ?? []
+    let binder = Binder(session.statement, names: session.cachedNames)
     guard arguments.count == types.count else {
       throw SQLError(.syntaxError, "wrong number of parameters for prepared statement \"\(name)\"")
     }

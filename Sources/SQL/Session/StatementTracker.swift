@@ -15,7 +15,9 @@ final class StatementTracker {
   private var published: (settings: Int, status: BlockStatus)?
 
   init(_ session: SessionState, blocks: TransactionBlocks) {
-    (self.session, self.blocks, monitor) = (session, blocks, session.engine.monitor)
+    self.session = session
+    self.blocks = blocks
+    monitor = session.engine.monitor
     activity = SessionActivity(processID: session.processID, startedAt: session.host.wallTime)
     activity.state.withLock { $0.user = session.loginUser }
     registration = monitor.register(activity)
@@ -26,13 +28,18 @@ final class StatementTracker {
   /// Shows the portal's statement as active while `body` runs it, and then records the execution.
   func track(_ portal: Portal, _ body: () throws -> Bool) throws -> Bool {
     guard portal.statement.syntax != nil else { return try body() }
-    let (summary, user) = (portal.statement.summary(monitor.normalizer), session.user)
-    let (start, startedAt) = (session.host.now, session.host.wallTime)
+    let summary = portal.statement.summary(monitor.normalizer)
+    let user = session.user
+    let start = session.host.now
+    let startedAt = session.host.wallTime
     let isResumed = if case .ready = portal.state { false } else { true }
     let transactionStart = transactionStart ?? startedAt
     activity.state.withLock { state in
-      (state.status, state.statement, state.statementStart) = (nil, summary, startedAt)
-      (state.transactionStart, state.changedAt) = (transactionStart, startedAt)
+      state.status = nil
+      state.statement = summary
+      state.statementStart = startedAt
+      state.transactionStart = transactionStart
+      state.changedAt = startedAt
     }
     var sqlState: String?
     defer {
@@ -63,15 +70,20 @@ final class StatementTracker {
   private var transactionStart: Int64? { session.currentTransaction.map { $0.startTime + Microseconds.unixEpoch } }
 
   private func publish(at time: Int64) {
-    let (status, database, user) = (blocks.status, session.database.name, session.loginUser)
+    let status = blocks.status
+    let database = session.database.name
+    let user = session.loginUser
     let transactionStart = status == .idle ? nil : transactionStart
     let application =
       published?.settings == session.settingsVersion
       ? nil : try? session.settings.current.get("application_name").value
     published = (session.settingsVersion, status)
     activity.state.withLock { state in
-      (state.status, state.transactionStart, state.changedAt) = (status, transactionStart, time)
-      (state.database, state.user) = (database, user)
+      state.status = status
+      state.transactionStart = transactionStart
+      state.changedAt = time
+      state.database = database
+      state.user = user
       if let application { state.application = application }
     }
   }

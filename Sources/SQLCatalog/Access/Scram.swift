@@ -12,7 +12,8 @@ package enum Digest {
   }
 
   static func hmac(_ key: [UInt8], _ message: some Sequence<UInt8>) -> [UInt8] {
-    var (message, code) = (Array(message), [UInt8](repeating: 0, count: 32))
+    var message = Array(message)
+    var code = [UInt8](repeating: 0, count: 32)
     HMAC(EVP_sha256(), key, Int32(key.count), &message, message.count, &code, nil)
     return code
   }
@@ -46,10 +47,10 @@ package struct ScramVerifier: Codable, Equatable, Sendable {
     PKCS5_PBKDF2_HMAC(
       password.map(CChar.init(truncatingIfNeeded:)), Int32(password.count), salt, Int32(salt.count), Int32(iterations),
       EVP_sha256(), 32, &salted)
-    (self.iterations, self.salt) = (iterations, salt)
-    (storedKey, serverKey) = (
-      Digest.sha256(Digest.hmac(salted, "Client Key".utf8)), Digest.hmac(salted, "Server Key".utf8)
-    )
+    self.iterations = iterations
+    self.salt = salt
+    storedKey = Digest.sha256(Digest.hmac(salted, "Client Key".utf8))
+    serverKey = Digest.hmac(salted, "Server Key".utf8)
   }
 
   /// Parses `SCRAM-SHA-256$ITERATIONS:SALT$STOREDKEY:SERVERKEY`, whose last three parts are base64.
@@ -60,7 +61,10 @@ package struct ScramVerifier: Codable, Equatable, Sendable {
       case let keys = parts[2...].compactMap({ Array($0.utf8).withBytes(Base64.standard.decode) }), keys.count == 3,
       (1...128).contains(keys[0].count), keys[1].count == 32, keys[2].count == 32
     else { return nil }
-    (iterations, salt, storedKey, serverKey) = (count, keys[0], keys[1], keys[2])
+    iterations = count
+    salt = keys[0]
+    storedKey = keys[1]
+    serverKey = keys[2]
   }
 
   /// The form that `init(text:)` parses.
@@ -72,8 +76,10 @@ package struct ScramVerifier: Codable, Equatable, Sendable {
   /// Creates a verifier that no password matches, so that a missing user looks like any other. The same `secret` and user
   /// give the same salt.
   package init(forMissingUser user: String, secret: [UInt8]) {
-    (iterations, salt) = (Self.standardIterations, Array(Digest.hmac(secret, user.utf8).prefix(16)))
-    (storedKey, serverKey) = ([], [])
+    iterations = Self.standardIterations
+    salt = Array(Digest.hmac(secret, user.utf8).prefix(16))
+    storedKey = []
+    serverKey = []
   }
 
   /// Hashes the password, which takes milliseconds. No password matches a verifier with too many iterations, which
@@ -113,7 +119,8 @@ package struct ScramExchange: Sendable {
       fields[1].starts(with: "r=".utf8), fields[1].count > 2
     else { throw Self.malformed }
     let nonces = Array(fields[1]) + Base64.standard.encode(nonce)
-    (self.verifier, clientFirst) = (verifier, message.dropFirst(3))
+    self.verifier = verifier
+    clientFirst = message.dropFirst(3)
     challenge = nonces + ",\(verifier.challenge)".utf8
     expected = Array("c=".utf8) + Base64.standard.encode(Array(message.prefix(3))) + ",".utf8 + nonces + ",".utf8
   }

@@ -16,23 +16,30 @@ package struct Securable: Sendable {
   package private(set) var publicPrivileges: Privileges = []
 
   package init(database oid: OID, name: String) {
-    (kind, key, database, self.name) = (.database, Self.key(oid, in: oid), oid, name)
+    kind = .database
+    key = Self.key(oid, in: oid)
+    database = oid
+    self.name = name
     publicPrivileges = [.temporary, .connect]
   }
 
   package init(_ database: DatabaseDescriptor) { self.init(database: database.oid, name: database.name) }
 
   package init(_ schema: SchemaDescriptor, in database: DatabaseDescriptor) {
-    (kind, key, self.database, name) = (
-      .schema, Self.key(schema.oid, in: database.oid) + "/schema", database.oid, schema.name
-    )
+    kind = .schema
+    key = Self.key(schema.oid, in: database.oid) + "/schema"
+    self.database = database.oid
+    name = schema.name
     owner = schema.owner
     if schema.isBuiltIn || schema.oid == SchemaDescriptor.standard.oid { publicPrivileges = .usage }
   }
 
   /// A table of the row API is identified by its name, because its id differs on a standby and after a restore.
   package init(nativeTable name: String) {
-    (kind, key, database, self.name) = (.table, "acl/native/" + name, DatabaseDescriptor.standard.oid, name)
+    kind = .table
+    key = "acl/native/" + name
+    database = DatabaseDescriptor.standard.oid
+    self.name = name
   }
 
   /// An index stands for its table.
@@ -50,15 +57,20 @@ package struct Securable: Sendable {
   }
 
   private init(_ kind: SecurableKind, _ oid: OID, _ name: String, owner: String, in database: DatabaseDescriptor) {
-    (self.kind, key, self.database) = (kind, Self.key(oid, in: database.oid) + "/relation", database.oid)
-    (self.name, self.owner) = (name, owner)
+    self.kind = kind
+    key = Self.key(oid, in: database.oid) + "/relation"
+    self.database = database.oid
+    self.name = name
+    self.owner = owner
   }
 
   /// Stands for the future objects of a role, in one schema or in all, as in ALTER DEFAULT PRIVILEGES.
   package init(defaultsOf owner: String, _ kind: SecurableKind, schema: OID?, in database: DatabaseDescriptor) {
     self.kind = kind == .view ? .table : kind
     key = "acl/default/\(database.oid)/\(schema ?? 0)/\(self.kind.rawValue)/\(owner)"
-    (self.database, name, self.owner) = (database.oid, "default privileges of \(owner)", owner)
+    self.database = database.oid
+    name = "default privileges of \(owner)"
+    self.owner = owner
     defaultsSchema = schema ?? 0
   }
 
@@ -111,7 +123,10 @@ package struct AccessList: Codable, Equatable, Sendable {
 
   /// Returns the privileges of an object on which none have been granted or revoked.
   package init(initialFor object: Securable, owner: String) {
-    (kind, database, self.owner, defaultsSchema) = (object.kind, object.database, owner, object.defaultsSchema)
+    kind = object.kind
+    database = object.database
+    self.owner = owner
+    defaultsSchema = object.defaultsSchema
     // The default privileges of one schema are only additions to those of all schemas.
     let own = Item(grantee: owner, grantor: owner, privileges: defaultsSchema ?? 0 == 0 ? kind.privileges : [])
     let everyone = Item(grantee: Item.everyone, grantor: owner, privileges: object.publicPrivileges)
@@ -137,7 +152,8 @@ package struct AccessList: Codable, Equatable, Sendable {
 
   /// Removes the grants that no chain of grant options connects with the owner. Returns whether there were any.
   @discardableResult package mutating func removeAbandoned() -> Bool {
-    var (options, hasGrown) = ([owner: kind.privileges], true)
+    var options = [owner: kind.privileges]
+    var hasGrown = true
     while exchange(&hasGrown, with: false) {
       for item in items {
         let passed = item.grantable.intersection(options[item.grantor] ?? [])

@@ -434,9 +434,11 @@ extension TableDescriptor {
   package static let firstNativeOID: OID = 0x7000_0000
 
   init(native table: Table, _ context: any TypeContext) {
-    let (description, oid) = (table.description, Self.firstNativeOID &+ 3 &* table.id.rawValue)
+    let description = table.description
+    let oid = Self.firstNativeOID &+ 3 &* table.id.rawValue
     let columns = description.columns.map { column in
-      let (type, value) = (SQLType(column.type), Datum(column.defaultValue))
+      let type = SQLType(column.type)
+      let value = Datum(column.defaultValue)
       let text = value.isNull ? nil : try? TextFormat.format(value, as: type, StandardStyleContext(context))
       return ColumnDescriptor(
         id: column.id, name: column.name, type: type, isNotNull: !column.nullable,

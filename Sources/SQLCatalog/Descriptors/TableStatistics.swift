@@ -43,20 +43,20 @@ package struct ColumnStatistics: Codable, Sendable {
         runs.append((value.start, 1))
       }
     }
-    (self.id, nullShare) = (id, sampleRows == 0 ? 0 : 1 - Double(values.count) / Double(sampleRows))
+    self.id = id
+    nullShare = sampleRows == 0 ? 0 : 1 - Double(values.count) / Double(sampleRows)
     // The estimator Duj1 of Haas and Stokes, "Estimating the Number of Classes in a Finite Population" (1998).
-    let (sampled, total, singles) = (
-      Double(values.count), tableRows * (1 - nullShare), Double(runs.count { $0.count == 1 })
-    )
+    let sampled = Double(values.count)
+    let total = tableRows * (1 - nullShare)
+    let singles = Double(runs.count { $0.count == 1 })
     distinctValues =
       values.isEmpty
       ? 0 : min(total, sampled * Double(runs.count) / (sampled - singles + singles * sampled / total)).rounded()
     let threshold = runs.count <= detail && singles == 0 ? 0 : max(2, 1.25 * sampled / max(1, distinctValues))
     let common = runs.indices.filter { Double(runs[$0].count) > threshold }.sorted { runs[$0].count > runs[$1].count }
       .prefix(detail)
-    (commonValues, commonShares) = (
-      common.map { runs[$0].start }, common.map { Double(runs[$0].count) / Double(sampleRows) }
-    )
+    commonValues = common.map { runs[$0].start }
+    commonShares = common.map { Double(runs[$0].count) / Double(sampleRows) }
     let others = runs.indices.filter { !common.contains($0) }.flatMap {
       repeatElement(runs[$0].start, count: runs[$0].count)
     }

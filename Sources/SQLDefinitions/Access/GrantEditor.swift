@@ -100,9 +100,8 @@ struct GrantEditor {
         return (relation.identity.oid, session.securable(relation))
       }
     case .contents(let schemas, let areSequences):
-      let (oids, kinds) = (
-        try schemas.map { try schema($0).oid }, areSequences ? [Syntax.ObjectKind.sequence] : [.table, .view]
-      )
+      let oids = try schemas.map { try schema($0).oid }
+      let kinds = areSequences ? [Syntax.ObjectKind.sequence] : [.table, .view]
       return names.catalog.relations.filter { oids.contains($0.identity.schema) && kinds.contains($0.kind) }.map {
         ($0.identity.oid, session.securable($0))
       }
@@ -140,7 +139,8 @@ struct GrantEditor {
         throw SQLError(.dependentObjectsStillExist, "the objects of role \(role) are required by the database system")
       }
     }
-    let (catalog, policy) = (names.catalog, try session.access.currentPolicy())
+    let catalog = names.catalog
+    let policy = try session.access.currentPolicy()
     let relations = catalog.relations.filter { relation in
       if case .sequence(let sequence) = relation, sequence.column != nil { return false }
       return relation.kind != .index && roles.contains(policy.owner(of: session.securable(relation)))
@@ -170,7 +170,8 @@ struct GrantEditor {
   }
 
   func dropOwned(by roles: [String], cascades: Bool) throws {
-    let (dropper, owned) = (ObjectDropper(SchemaEditor(session), cascades: cascades), try objects(of: roles))
+    let dropper = ObjectDropper(SchemaEditor(session), cascades: cascades)
+    let owned = try objects(of: roles)
     try dropper.remove(owned.filter { $0.object.kind != .schema }.map(\.oid))
     try dropper.drop(.schema, owned.filter { $0.object.kind == .schema }.map(\.object.name), ifExists: true)
     let editor = try PolicyEditor(session)

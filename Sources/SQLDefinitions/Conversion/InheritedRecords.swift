@@ -26,9 +26,8 @@ package struct InheritedRecords {
   /// Copies the records of a native table that the transaction has locked.
   func copy(from native: Table, to table: TableDescriptor, _ editor: SchemaEditor) throws -> ConversionDescriptor {
     let layout = try session.transaction.layout(of: table)
-    var (conversion, next) = (
-      ConversionDescriptor(), RecordPosition?(RecordPosition(shardKey: StateKey.rowPrefix(native.id)))
-    )
+    var conversion = ConversionDescriptor()
+    var next = RecordPosition?(RecordPosition(shardKey: StateKey.rowPrefix(native.id)))
     while let position = next {
       try session.checkInterrupt()
       guard case .records(let page) = try storage.execute([.readRecords(position)])[0] else {

@@ -56,8 +56,10 @@ struct TableConverter {
       editor.names.catalog.relation(named: $0, in: old.schema) == nil ? $0 : nil
     }
     var table = old
-    (table.oid, table.native) = (try editor.allocateOID(count: 3), nil)
-    let (index, constraint) = (table.oid + 1, table.oid + 2)
+    table.oid = try editor.allocateOID(count: 3)
+    table.native = nil
+    let index = table.oid + 1
+    let constraint = table.oid + 2
     table.primaryKey?.name = try editor.claimName(name, of: old, [], "pkey")
     table.primaryKey?.oid = index
     table.primaryKey?.constraint = constraint
@@ -90,8 +92,10 @@ struct TableConverter {
   }
 
   private func copyRows(of old: TableDescriptor, to table: TableDescriptor) throws {
-    let (source, target) = (try transaction.layout(of: old), try transaction.layout(of: table))
-    let (storage, texts) = (transaction.storage, table.columns.indices.filter { table.columns[$0].type == .text })
+    let source = try transaction.layout(of: old)
+    let target = try transaction.layout(of: table)
+    let storage = transaction.storage
+    let texts = table.columns.indices.filter { table.columns[$0].type == .text }
     func naming<Result>(_ row: [Datum], _ body: () throws -> Result) throws -> Result {
       do { return try body() } catch let error as SQLError {
         let key = try table.describeKey(target.keyValues(of: row), in: table.primaryKey, session.statement)

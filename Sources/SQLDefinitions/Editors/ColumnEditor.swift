@@ -181,7 +181,8 @@ struct ColumnEditor {
       guard let sequence = identitySequence(of: column) else {
         return try editor.skip(notIdentity(place), if: ifExists)
       }
-      (table.columns[position].identity, table.columns[position].defaultValue) = (nil, nil)
+      table.columns[position].identity = nil
+      table.columns[position].defaultValue = nil
       try editor.save(.table(table))
       return try ObjectDropper(editor, cascades: false).remove([sequence.identity.oid])
     }
@@ -211,9 +212,11 @@ struct ColumnEditor {
     let old = try editor.lockTable(oid)
     // The pending checks hold values of the old types.
     try editor.transaction.foreignKeys.checkPending()
-    var (table, binder) = (old, Binder(session.statement, names: editor.names))
+    var table = old
+    var binder = Binder(session.statement, names: editor.names)
     let (scope, ids) = binder.scope(for: old)
-    var (values, changed) = (ids.map(binder.reference), [Int]())
+    var values = ids.map(binder.reference)
+    var changed = [Int]()
     for (name, change) in changes {
       let position = try old.position(of: Syntax.Name(name: name))
       guard !changed.contains(position) else {
@@ -285,7 +288,8 @@ struct ColumnEditor {
     guard value.type == .numeric else {
       return value.type == .varchar ? source.modifier <= value.modifier : source.modifier == value.modifier
     }
-    let (old, new) = (TypeModifier.numeric(source.modifier), TypeModifier.numeric(value.modifier))
+    let old = TypeModifier.numeric(source.modifier)
+    let new = TypeModifier.numeric(value.modifier)
     return old.scale == new.scale && old.precision <= new.precision
   }
 
@@ -336,7 +340,8 @@ struct ColumnEditor {
   }
 
   private func addSequence(to position: Int, of table: inout TableDescriptor, identity: Syntax.Identity?) throws {
-    let (column, options) = (table.columns[position], identity?.options ?? [])
+    let column = table.columns[position]
+    let options = identity?.options ?? []
     guard column.type.isInteger else {
       throw SQLError.invalidParameter("identity column type must be smallint, integer, or bigint")
     }

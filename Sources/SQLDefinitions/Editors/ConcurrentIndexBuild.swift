@@ -22,7 +22,8 @@ package struct ConcurrentIndexBuild {
   private static let removed = SQLError(.objectNotInPrerequisiteState, "the index was dropped while it was being built")
 
   package init(_ session: SessionState, database: DatabaseDescriptor) {
-    (self.session, self.database) = (session, database)
+    self.session = session
+    self.database = database
   }
 
   /// The session must have no transaction. The first one records the statement's `text` in the audit log.
@@ -60,7 +61,9 @@ package struct ConcurrentIndexBuild {
       var table = try editor.lockTable(table)
       guard var copy = table.indexes.first(where: { $0.oid == oid }) else { throw Self.removed }
       copy.name = try editor.claimName(nil, of: table, [copy.name], "ccnew")
-      (copy.oid, copy.constraint, copy.isValid) = (try editor.allocateOID(), nil, false)
+      copy.oid = try editor.allocateOID()
+      copy.constraint = nil
+      copy.isValid = false
       try IndexEditor(editor).add(copy, to: &table, fills: false)
       try editor.save(.table(table))
       try report(IndexBuildProgress(table: table.oid, processID: session.processID, isRebuild: true), copy.oid)
@@ -70,7 +73,8 @@ package struct ConcurrentIndexBuild {
 
   /// Progress is not part of the catalog's version.
   private func report(_ progress: IndexBuildProgress?, _ index: OID) throws {
-    let (storage, key) = (session.transaction.storage, try session.transaction.catalogTable().key(.build(index)))
+    let storage = session.transaction.storage
+    let key = try session.transaction.catalogTable().key(.build(index))
     _ = try storage.lock([key], SessionLock(.update))
     try storage.write([(key, progress.map { KeyValueTable.row($0.json) })])
   }

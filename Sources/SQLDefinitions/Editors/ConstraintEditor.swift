@@ -64,7 +64,8 @@ struct ConstraintEditor {
     let binder = Binder(session.statement, names: editor.names)
     let condition = try binder.require(
       binder.bind(syntax, in: binder.scope(for: table).scope, clause: .check), toBe: .bool, in: "CHECK")
-    let (used, stored) = (condition.freeColumns.map { binder.columns[$0].name }, try binder.stored(condition))
+    let used = condition.freeColumns.map { binder.columns[$0].name }
+    let stored = try binder.stored(condition)
     let name = try name(given, in: table, used.count == 1 ? used : [], "check")
     table.checks.append(
       CheckDescriptor(
@@ -85,7 +86,8 @@ struct ConstraintEditor {
       throw SQLError(
         .invalidTableDefinition, "multiple primary keys for table \"\(table.name)\" are not allowed", at: location)
     }
-    var (old, index) = (table, try IndexEditor(editor).define(syntax, on: table, label: "pkey"))
+    var old = table
+    var index = try IndexEditor(editor).define(syntax, on: table, label: "pkey")
     index.constraint = try editor.allocateOID()
     table.primaryKey = index
     for column in index.columns { table.columns[table.position(ofColumn: column.id)].isNotNull = true }
@@ -136,7 +138,8 @@ struct ConstraintEditor {
   /// Both sides must have the same representation, so that a value of one can be looked up in the other's index.
   private func checkTypes(of key: ForeignKeyDescriptor, _ child: TableDescriptor, _ parent: TableDescriptor) throws {
     for (own, other) in zip(key.columns.map(child.column), key.parentColumns.map(parent.column)) {
-      let (from, to) = (own.type, other.type)
+      let from = own.type
+      let to = other.type
       guard
         from.element != nil || !Cast.preservesValues(from: from, to: to) && !Cast.preservesValues(from: to, to: from)
       else { continue }

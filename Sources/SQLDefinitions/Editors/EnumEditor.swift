@@ -89,9 +89,8 @@ struct EnumEditor {
 
   private func insert(_ label: String, at position: Int, into type: inout EnumDescriptor) throws {
     try check(label, in: type)
-    let (before, after) = (
-      type.labels[..<position].last.map { Int128($0.rank) }, type.labels[position...].first.map { Int128($0.rank) }
-    )
+    let before = type.labels[..<position].last.map { Int128($0.rank) }
+    let after = type.labels[position...].first.map { Int128($0.rank) }
     let distance = Int128(EnumDescriptor.rankDistance)
     let lower: Int128 = before ?? (after ?? distance) - 2 * distance
     let upper: Int128 = after ?? lower + 2 * distance

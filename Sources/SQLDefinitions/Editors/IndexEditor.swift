@@ -73,7 +73,8 @@ struct IndexEditor {
 
   /// Throws unless the index's method supports its columns and options.
   static func check(_ rule: IndexRule) throws {
-    let (index, method) = (rule.index, rule.index.method.rawValue)
+    let index = rule.index
+    let method = rule.index.method.rawValue
     guard (rule.keys + rule.predicate).allSatisfy(\.isImmutable) else {
       throw SQLError(.invalidObjectDefinition, "functions in index expression must be marked IMMUTABLE")
     }

@@ -11,7 +11,10 @@ struct ObjectDropper {
   private let cascades: Bool
   private var catalog: CatalogSnapshot { editor.names.catalog }
 
-  init(_ editor: SchemaEditor, cascades: Bool) { (self.editor, self.cascades) = (editor, cascades) }
+  init(_ editor: SchemaEditor, cascades: Bool) {
+    self.editor = editor
+    self.cascades = cascades
+  }
 
   func drop(_ kind: Syntax.ObjectKind, _ list: [Syntax.Name], ifExists: Bool) throws {
     var oids: [OID] = []
@@ -55,7 +58,8 @@ struct ObjectDropper {
 
   /// Removes tables, views, sequences and types.
   func remove(_ roots: [OID]) throws {
-    var (oids, position) = (roots, 0)
+    var oids = roots
+    var position = 0
     while position < oids.count {
       let oid = oids[position]
       try editor.lock([.object(oid)])

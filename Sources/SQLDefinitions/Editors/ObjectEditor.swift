@@ -48,7 +48,8 @@ struct ObjectEditor {
 
   /// An index has the owner of its table, and a table takes its sequences along.
   func setOwner(of object: Syntax.Object, to owner: String) throws {
-    let (session, access) = (editor.session, ObjectAccess(editor.session))
+    let session = editor.session
+    let access = ObjectAccess(editor.session)
     try session.access.requireMembership(in: owner)
     if object.kind == .schema, let schema = try editor.lockSchema(object.name.name, ifExists: false) {
       try access.transfer(session.securable(schema), to: owner)

@@ -62,7 +62,8 @@ extension SchemaEditor {
       }
       sequence.type = type
     }
-    let (top, increment) = (limit(sequence.type), try number("increment", standard: 1, current: sequence.increment))
+    let top = limit(sequence.type)
+    let increment = try number("increment", standard: 1, current: sequence.increment)
     sequence.maximum = try number(
       "maxvalue", standard: increment > 0 ? top : -1, current: sequence.maximum == oldLimit ? top : sequence.maximum)
     sequence.minimum = try number(

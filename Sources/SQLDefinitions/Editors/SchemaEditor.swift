@@ -31,7 +31,8 @@ package struct SchemaEditor {
   /// Returns the command tag.
   package func run(_ definition: Syntax.Definition) throws -> String {
     try begin(definition.tag)
-    let (tables, indexes) = (TableEditor(self), IndexEditor(self))
+    let tables = TableEditor(self)
+    let indexes = IndexEditor(self)
     switch definition {
     case .createTable(let name, let columns, let constraints, let ifNotExists):
       try tables.create(name, columns, constraints, ifNotExists: ifNotExists)
@@ -91,9 +92,8 @@ package struct SchemaEditor {
 
   func require(_ right: Right, to relation: Relation) throws {
     try session.access.authorize(names.usage(ofSchemaOf: relation, in: session.transaction.database))
-    let (object, schema) = (
-      session.securable(relation), names.catalog.schema(relation.identity.schema).map(session.securable)
-    )
+    let object = session.securable(relation)
+    let schema = names.catalog.schema(relation.identity.schema).map(session.securable)
     switch right {
     case .privilege(let privileges): try session.access.authorize([Requirement(object: object, privileges: privileges)])
     case .drop where try session.access.allows({ schema.map($0.owns) ?? false }): break
@@ -211,7 +211,8 @@ package struct SchemaEditor {
   func chooseName(_ table: String, _ columns: [String], _ label: String, isTaken: (String) -> Bool) -> String {
     var attempt = 0
     while true {
-      var (first, second) = (table, columns.joined(separator: "_"))
+      var first = table
+      var second = columns.joined(separator: "_")
       let suffix = "_" + label + (attempt > 0 ? String(attempt) : "")
       while first.utf8.count + second.utf8.count + (second.isEmpty ? 0 : 1) + suffix.utf8.count > 63 {
         if first.utf8.count > second.utf8.count {

@@ -77,7 +77,8 @@ struct TableEditor {
     }
     guard let table = try editor.lockTable(name, ifExists: ifExists) else { return }
     let oid = table.oid
-    let (columns, constraints) = (ColumnEditor(editor), ConstraintEditor(editor))
+    let columns = ColumnEditor(editor)
+    let constraints = ConstraintEditor(editor)
     var types = changes.compactMap { change -> (column: String, change: Syntax.TypeChange)? in
       if case .alterColumn(let name, .setType(let type)) = change { (name, type) } else { nil }
     }

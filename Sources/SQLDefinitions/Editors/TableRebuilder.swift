@@ -13,11 +13,13 @@ struct TableRebuilder {
   private let context: ExecutionContext
 
   init(_ session: SessionState) {
-    (self.session, context) = (session, ExecutionContext(session.statement, parameters: []))
+    self.session = session
+    context = ExecutionContext(session.statement, parameters: [])
   }
 
   private func forEachPage(of table: TableDescriptor, _ body: ([KeyedRow]) throws -> Void) throws {
-    let (storage, layout) = (session.transaction.storage, try session.transaction.layout(of: table))
+    let storage = session.transaction.storage
+    let layout = try session.transaction.layout(of: table)
     // Above read committed, the snapshot is older than the lock, and the commit must fail if the table has changed since.
     try storage.scan(layout.wholeRange, storage.isolation == .readCommitted ? .never : .always, visit: body)
   }
@@ -56,7 +58,9 @@ struct TableRebuilder {
 
   /// Writes the entries that some rows do not have yet.
   func addEntries(to index: IndexDescriptor, of table: TableDescriptor, for rows: [KeyedRow]) throws {
-    let (rules, writes, primary) = (try rules(for: table), context.writes, try session.transaction.layout(of: table))
+    let rules = try rules(for: table)
+    let writes = context.writes
+    let primary = try session.transaction.layout(of: table)
     guard let rule = rules.indexes.first(where: { $0.index.oid == index.oid }) else {
       preconditionFailure("the table has the index")
     }
@@ -97,7 +101,8 @@ struct TableRebuilder {
         || new.columns[position].collation != old.columns[position].collation
     }.map { new.columns[$0].id }
     checked.checks.removeAll { !$0.isValidated || !$0.expression.columns.contains(where: changed.contains) }
-    let (rules, evaluator) = (try rules(for: checked), Evaluator(context))
+    let rules = try rules(for: checked)
+    let evaluator = Evaluator(context)
     var writer = try TableWriter(rules, context)
     writer.checksForeignKeys = false
     context.runsRowByRow = VolatileCalls(in: computed?.list ?? []).dependOnOrder

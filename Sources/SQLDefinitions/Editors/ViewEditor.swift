@@ -94,7 +94,8 @@ struct ViewEditor {
   }
 
   private func dependsOnItself(_ view: ViewDescriptor) -> Bool {
-    var (waiting, seen) = (view.references.map(\.oid), Set<OID>())
+    var waiting = view.references.map(\.oid)
+    var seen = Set<OID>()
     while let oid = waiting.popLast() {
       if seen.insert(oid).inserted, case .view(let other)? = editor.names.catalog.relation(oid) {
         waiting += other.references.map(\.oid)

@@ -57,10 +57,13 @@ package struct TableAnalyzer {
   }
 
   private func statistics(of table: TableDescriptor) throws -> TableStatistics {
-    let (layout, memory) = (try session.transaction.layout(of: table), MemoryReservation(session.memory))
+    let layout = try session.transaction.layout(of: table)
+    let memory = MemoryReservation(session.memory)
     let width = max(1, table.columns.count)
     let size = min(Self.sampleRowsMax, Self.sampleValuesMax / width, session.engine.memory.limit / (1_024 * width) + 1)
-    var (sample, count, random) = ([[Sample]](), 0, SeededRandom(seed: session.host.random()))
+    var sample = [[Sample]]()
+    var count = 0
+    var random = SeededRandom(seed: session.host.random())
     try session.transaction.storage.scan(layout.wholeRange, .never) { rows in
       for row in rows {
         // Reservoir sampling (Vitter's algorithm R).

@@ -16,7 +16,9 @@ private final class Fold<State>: Accumulator {
   init(
     _ state: State, step: @escaping (inout State, Call) throws -> Void, finish: @escaping (State, Call) throws -> Datum
   ) {
-    (self.state, self.step, self.finish) = (state, step, finish)
+    self.state = state
+    self.step = step
+    self.finish = finish
   }
 
   func add(_ call: Call) throws { try step(&state, call) }
@@ -170,7 +172,8 @@ extension FunctionTable {
 
   /// The aggregates that combine partial results. Their arguments are a count and a sum.
   static let combining: FunctionTable = {
-    var (table, parameters) = (FunctionTable(), [SQLType.int8, .numeric])
+    var table = FunctionTable()
+    var parameters = [SQLType.int8, .numeric]
     table.addAggregate("count", parameters, .int8, initial: Int64(0), step: { $0 += $1[0].int }) { count, _ in
       .int(count)
     }
@@ -249,13 +252,15 @@ extension FunctionTable {
     addCollection("percentile_cont", [.float8, .float8], .float8) { rows, _ in
       try percentile(rows) { fraction, values in
         let position = fraction * Double(values.count - 1)
-        let (low, high) = (values[Int(position)], values[Int(position.rounded(.up))])
+        let low = values[Int(position)]
+        let high = values[Int(position.rounded(.up))]
         return position == position.rounded(.down)
           ? low : .float(low.float + (position - position.rounded(.down)) * (high.float - low.float))
       }
     }
     addCollection("mode", [.anyElement], .anyElement) { rows, call in
-      var (best, run) = ((value: Datum.null, count: 0), (value: Datum.null, count: 0))
+      var best = (value: Datum.null, count: 0)
+      var run = (value: Datum.null, count: 0)
       for row in rows where !row[0].isNull {
         try call.context.checkInterruptOccasionally()
         run = row[0] == run.value ? (run.value, run.count + 1) : (row[0], 1)
@@ -282,7 +287,8 @@ package enum WindowFunction: String, CaseIterable, Sendable {
 extension FunctionTable {
   mutating func addWindowFunctions() {
     for function in WindowFunction.allCases {
-      let (name, body) = (function.rawValue, Function.Body.window(function))
+      let name = function.rawValue
+      let body = Function.Body.window(function)
       switch function {
       case .rowNumber, .rank, .denseRank: add(name, [], .int8, body: body)
       case .percentRank, .cumulativeDistribution: add(name, [], .float8, body: body)

@@ -66,7 +66,8 @@ extension FunctionTable {
     add(">>", [type, .int4], type) { .int($0[0].int >> ($0[1].int & mask)) }
     guard type != .int2 else { return }
     @Sendable func gcd(_ call: Call) -> UInt128 {
-      var (a, b) = (call[0].int.magnitude, call[1].int.magnitude)
+      var a = call[0].int.magnitude
+      var b = call[1].int.magnitude
       while b != 0 { (a, b) = (b, a % b) }
       return UInt128(a)
     }
@@ -81,11 +82,13 @@ extension FunctionTable {
     add("+", pair, type) { try .checked($0[0].float + $0[1].float, as: type, mayBeInfinite: hasInfinity($0)) }
     add("-", pair, type) { try .checked($0[0].float - $0[1].float, as: type, mayBeInfinite: hasInfinity($0)) }
     add("*", pair, type) { call in
-      let (a, b) = (call[0].float, call[1].float)
+      let a = call[0].float
+      let b = call[1].float
       return try .checked(a * b, as: type, mayBeInfinite: hasInfinity(call), mayBeZero: a == 0 || b == 0)
     }
     add("/", pair, type) { call in
-      let (a, b) = (call[0].float, call[1].float)
+      let a = call[0].float
+      let b = call[1].float
       guard b != 0 || a.isNaN else { throw SQLError.divisionByZero }
       return try .checked(a / b, as: type, mayBeInfinite: a.isInfinite, mayBeZero: a == 0 || b.isInfinite)
     }
@@ -108,13 +111,19 @@ extension FunctionTable {
       return .numeric(product)
     }
     add("width_bucket", [.float8, .float8, .float8, .int4], .int4) { call in
-      let (value, low, high, count) = (call[0].float, call[1].float, call[2].float, call[3].index)
+      let value = call[0].float
+      let low = call[1].float
+      let high = call[2].float
+      let count = call[3].index
       guard count > 0, !value.isNaN, low.isFinite, high.isFinite, low != high else { throw Self.invalidBuckets }
       let share = (value - low) / (high - low)
       return try .checked(share < 0 ? 0 : share < 1 ? Int(Double(count) * share) + 1 : count + 1, as: .int4)
     }
     add("width_bucket", [.numeric, .numeric, .numeric, .int4], .int4) { call in
-      let (value, low, high, count) = (call[0].numeric, call[1].numeric, call[2].numeric, call[3].int)
+      let value = call[0].numeric
+      let low = call[1].numeric
+      let high = call[2].numeric
+      let count = call[3].int
       guard count > 0, !value.isNaN, low.isFinite, high.isFinite, low.compare(high) != 0 else {
         throw Self.invalidBuckets
       }
@@ -180,7 +189,8 @@ extension FunctionTable {
     add("ln", [.float8], .float8) { .float(log(try positive($0[0]))) }
     add("log log10", [.float8], .float8) { .float(log10(try positive($0[0]))) }
     add("^ power pow", [.float8, .float8], .float8) { call in
-      let (base, exponent) = (call[0].float, call[1].float)
+      let base = call[0].float
+      let exponent = call[1].float
       if base == 0, exponent < 0 { throw Numeric.zeroToNegativePower }
       if base < 0, !exponent.isNaN, exponent.rounded(.down) != exponent { throw Numeric.complexPower }
       let isInfinite = base.isInfinite || exponent.isInfinite

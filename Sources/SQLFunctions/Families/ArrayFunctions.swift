@@ -30,7 +30,8 @@ extension FunctionTable {
   }
 
   private mutating func addArrayEditing() {
-    let (array, element) = (SQLType.anyCompatibleArray, SQLType.anyCompatible)
+    let array = SQLType.anyCompatibleArray
+    let element = SQLType.anyCompatible
     @Sendable func existing(_ call: Call, _ position: Int) -> SQLArray {
       call[position].isNull ? SQLArray([], of: call.resultType.element ?? .text) : call[position].array
     }
@@ -41,7 +42,8 @@ extension FunctionTable {
       try existing($0, 1).with([$0[0]] + existing($0, 1).elements)
     }
     add("|| array_cat", [array, array], array, .acceptsNull) { call in
-      let (first, second) = (existing(call, 0), existing(call, 1))
+      let first = existing(call, 0)
+      let second = existing(call, 1)
       return first.elements.isEmpty && !call[1].isNull
         ? call[1] : call[0].isNull ? .null : try first.with(first.elements + second.elements)
     }
@@ -133,7 +135,8 @@ extension FunctionTable {
   private mutating func addArrayText() {
     add("array_to_string", [.anyArray, .text, .text], .text, [.stable, .acceptsNull], optional: 1) { call in
       guard !call[0].isNull, !call[1].isNull else { return .null }
-      let (array, null) = (call[0].array, call.optional(2).flatMap { $0.isNull ? nil : $0.bytes })
+      let array = call[0].array
+      let null = call.optional(2).flatMap { $0.isNull ? nil : $0.bytes }
       let texts = try TextFormat.formatAll(array.elements.lazy.map { ($0, array.elementType) }, call.context)
       return try .joining(texts.compactMap { $0 ?? null }, separator: call[1].bytes)
     }

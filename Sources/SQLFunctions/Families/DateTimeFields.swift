@@ -138,7 +138,8 @@ enum DateTimeFields {
   /// Subtracts two local times field by field, borrowing days from the month of the earlier one.
   static func age(_ a: Int64, since b: Int64) throws -> Interval {
     guard a >= b else { return try age(b, since: a).negated() }
-    let (later, earlier) = (DateTimeValue.split(a), DateTimeValue.split(b))
+    let later = DateTimeValue.split(a)
+    let earlier = DateTimeValue.split(b)
     let (borrowed, time) = (later.time - earlier.time).floorDivided(by: Microseconds.day)
     var days = later.date.day - earlier.date.day + Int(borrowed)
     var months = (later.date.year - earlier.date.year) * 12 + later.date.month - earlier.date.month

@@ -209,7 +209,8 @@ extension FunctionTable {
         ? call[0] : .int(try call.context.timeZone.absolute(days: call[0].int, time: call[1].int))
     }
     add("make_interval", [.int4] + fields, .interval, optional: 7) { call in
-      let (parts, seconds) = ((0..<6).map { Int128(call.optional($0)?.int ?? 0) }, call.optional(6)?.float ?? 0)
+      let parts = (0..<6).map { Int128(call.optional($0)?.int ?? 0) }
+      let seconds = call.optional(6)?.float ?? 0
       guard abs(seconds) < 1e13 else { throw SQLError.outOfRange(.interval) }
       let time =
         (parts[4] * 60 + parts[5]) * Int128(Microseconds.minute) + Int128((seconds * 1e6).rounded(.toNearestOrEven))

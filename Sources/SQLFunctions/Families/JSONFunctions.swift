@@ -85,7 +85,8 @@ extension FunctionTable {
   }
 
   private mutating func addNavigation<Node: JSONNode & SendableMetatype>(_: Node.Type) {
-    let (type, prefix) = (Node.type, Node.type.name)
+    let type = Node.type
+    let prefix = Node.type.name
     for (mark, suffix, result) in [("", "", type), (">", "_text", SQLType.text)] {
       @Sendable func output(_ node: Node?) -> Datum { (result == .text ? node?.unquoted : node?.datum) ?? .null }
       add("->" + mark, [type, .text], result) { output(try Node($0[0])[key: $0[1].bytes]) }
@@ -176,7 +177,8 @@ extension FunctionTable {
 
   private mutating func addModification() {
     add("|| jsonb_concat", [.jsonb, .jsonb], .jsonb) { call in
-      let (a, b) = (call[0].jsonb, call[1].jsonb)
+      let a = call[0].jsonb
+      let b = call[1].jsonb
       if let first = a.members, let second = b.members { return try JSONB(members: first + second).checked() }
       return try JSONB.array((a.elements ?? [a]) + (b.elements ?? [b])).checked()
     }

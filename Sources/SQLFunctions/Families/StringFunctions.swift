@@ -49,7 +49,8 @@ extension FunctionTable {
   private mutating func addSlicing(_ type: SQLType) {
     @Sendable func slice(_ bytes: [UInt8], from start: Int, count: Int?) throws -> [UInt8] {
       guard count ?? 0 >= 0 else { throw SQLError(.substringError, "negative substring length not allowed") }
-      let (skipped, end) = (max(start - 1, 0), count.map { max(start - 1 + $0, 0) } ?? bytes.count)
+      let skipped = max(start - 1, 0)
+      let end = count.map { max(start - 1 + $0, 0) } ?? bytes.count
       guard type == .text else { return Array(bytes.prefix(end).dropFirst(skipped)) }
       let first = bytes.offset(ofCharacter: skipped)
       return Array(bytes[first..<bytes.offset(ofCharacter: end - skipped, from: first)])
@@ -58,7 +59,9 @@ extension FunctionTable {
       .bytes(try slice($0[0].bytes, from: $0[1].index, count: $0.optional(2)?.index))
     }
     add("overlay", [type, type, .int4, .int4], type, optional: 1) { call in
-      let (text, new, start) = (call[0].bytes, call[1].bytes, call[2].index)
+      let text = call[0].bytes
+      let new = call[1].bytes
+      let start = call[2].index
       let end = try Datum.checked(
         start + (call.optional(3)?.index ?? (type == .text ? new.characterCount : new.count)), as: .int4)
       return try .checked(slice(text, from: 1, count: start - 1) + new + slice(text, from: end.index, count: nil))
@@ -68,11 +71,13 @@ extension FunctionTable {
 
   private mutating func addSubstrings() {
     add("left", [.text, .int4], .text) { call in
-      let (text, count) = (call[0].bytes, call[1].index)
+      let text = call[0].bytes
+      let count = call[1].index
       return .bytes(Array(text[..<text.offset(ofCharacter: count < 0 ? text.characterCount + count : count)]))
     }
     add("right", [.text, .int4], .text) { call in
-      let (text, count) = (call[0].bytes, call[1].index)
+      let text = call[0].bytes
+      let count = call[1].index
       return .bytes(Array(text[text.offset(ofCharacter: count < 0 ? -count : text.characterCount - count)...]))
     }
     add("split_part", [.text, .text, .int4], .text) { call in
@@ -136,7 +141,8 @@ extension FunctionTable {
     }
     for name in ["lpad", "rpad"] {
       add(name, [.text, .int4, .text], .text, optional: 1) { call in
-        let (length, fill) = (max(call[1].index, 0), call.optional(2)?.bytes.scalars ?? [" "])
+        let length = max(call[1].index, 0)
+        let fill = call.optional(2)?.bytes.scalars ?? [" "]
         try SQLLimits.checkLength(length)
         let text = call[0].bytes.scalars.prefix(length)
         let padding = fill.isEmpty ? [] : (0..<length - text.count).map { fill[$0 % fill.count] }
@@ -201,7 +207,8 @@ extension FunctionTable {
 
   private mutating func addEncodings() {
     @Sendable func digest(_ algorithm: String, _ value: Datum) throws -> [UInt8] {
-      var (out, count) = ([UInt8](repeating: 0, count: 64), 0)
+      var out = [UInt8](repeating: 0, count: 64)
+      var count = 0
       guard EVP_Q_digest(nil, algorithm, nil, value.bytes, value.bytes.count, &out, &count) == 1 else {
         throw SQLError(.internalError, "could not compute \(algorithm) hash")
       }
@@ -277,7 +284,8 @@ extension Datum {
 extension Array where Element == UInt8 {
   /// An empty separator gives the whole text.
   func components(separatedBy separator: [UInt8]) throws -> [[UInt8]] {
-    var (parts, start) = ([[UInt8]](), 0)
+    var parts = [[UInt8]]()
+    var start = 0
     while !separator.isEmpty, let end = find(separator, from: start) {
       parts.append(Array(self[start..<end]))
       start = end + separator.count

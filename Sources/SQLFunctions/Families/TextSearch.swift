@@ -24,7 +24,9 @@ package enum TextSearch {
   static func vector(of text: [UInt8], _ context: any FunctionContext) throws -> Datum {
     var positions: [[UInt8]: [Int]] = [:]
     for (index, word) in try words(in: text, context).enumerated() {
-      let (count, last, position) = (positions[word]?.count ?? 0, positions[word]?.last, min(index + 1, positionMax))
+      let count = positions[word]?.count ?? 0
+      let last = positions[word]?.last
+      let position = min(index + 1, positionMax)
       if count < positionsPerWordMax, last != position { positions[word, default: []].append(position) }
     }
     let entries = positions.sorted { $0.key.compare($1.key) < 0 }.map { word, list in

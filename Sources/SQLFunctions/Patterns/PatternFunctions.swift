@@ -53,7 +53,8 @@ extension FunctionTable {
       return ranges.map { $0.map { .bytes(Array(call[0].bytes[$0])) } ?? .null }
     }
     @Sendable func split(_ call: Call) throws -> [Datum] {
-      var (parts, start) = ([Datum](), 0)
+      var parts = [Datum]()
+      var start = 0
       let text = call[0].bytes
       for match in try call.matches(flags: 2, countMax: .max)
       where match.range.lowerBound < text.count && match.range.upperBound > start {
@@ -164,7 +165,8 @@ enum Like {
   static func matches(_ text: [UInt8], _ pattern: [UInt8], isText: Bool, _ context: any FunctionContext) throws -> Bool
   {
     func following(_ offset: Int) -> Int { isText ? text.offset(ofCharacter: 1, from: offset) : offset + 1 }
-    var (t, p) = (0, 0)
+    var t = 0
+    var p = 0
     var retry: (text: Int, pattern: Int)?
     while t < text.count {
       let isEscaped = p < pattern.count && pattern[p].is("\\")

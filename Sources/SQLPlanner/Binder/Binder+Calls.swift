@@ -257,7 +257,10 @@ struct Projector {
   private let depth: Int
   private(set) var projections: [Projection] = []
 
-  init(_ binder: Binder, depth: Int) { (self.binder, self.depth) = (binder, depth) }
+  init(_ binder: Binder, depth: Int) {
+    self.binder = binder
+    self.depth = depth
+  }
 
   mutating func column(for value: Expression) -> ColumnID {
     if let column = value.column, binder.columns[column].depth == depth { return column }

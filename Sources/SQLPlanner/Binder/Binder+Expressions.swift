@@ -287,9 +287,11 @@ extension Binder {
     func usesColumn(_ item: Expression) -> Bool {
       item.constant == nil && item.freeColumns.contains { columns[$0].depth == scope.depth }
     }
-    let (symbol, fixed) = (isNegated ? "<>" : "=", list.filter { !usesColumn($0) })
+    let symbol = isNegated ? "<>" : "="
+    let fixed = list.filter { !usesColumn($0) }
     let (type, mismatch) = SQLType.common(([value] + fixed).lazy.map(\.type))
-    var (tests, rest) = ([Expression](), list)
+    var tests = [Expression]()
+    var rest = list
     if fixed.count > 1, mismatch == nil, type != .record, let arrayType = type.array,
       ([value] + fixed).allSatisfy({ Cast.isAllowed(from: $0.type, to: type, in: .implicit) })
     {
@@ -322,7 +324,8 @@ extension Binder {
     guard value?.isVolatile != true || branches.count == 1 else {
       throw SQLError.unsupported("a volatile operand of CASE", hint: "Compute it in a subquery in FROM.")
     }
-    var (conditions, results) = ([Expression](), [Expression]())
+    var conditions = [Expression]()
+    var results = [Expression]()
     for branch in branches {
       let condition = try bind(branch.condition, in: scope)
       conditions.append(
@@ -393,7 +396,8 @@ extension Binder {
   private func element(of syntax: Syntax.Expression, _ index: Syntax.Expression, in scope: Scope) throws -> Expression {
     let value = try container(syntax, in: scope, allowsName: true)
     if value.type == .name {
-      let (text, one) = (try require(value, toBe: .text, in: "a subscript"), Expression(.int(1), type: .int4))
+      let text = try require(value, toBe: .text, in: "a subscript")
+      let one = Expression(.int(1), type: .int4)
       let letter = try call("substr", [text, call("+", [arraySubscript(index, in: scope), one]), one])
       return try require(letter, toBe: .byte, in: "a subscript")
     }

@@ -215,13 +215,15 @@ extension Binder {
     var left = try bind(join.left, in: scope, lateral: lateral)
     var right = try bind(join.right, in: scope, lateral: lateral.extended(with: left.ranges, visible: left.visible))
     try Scope.checkAliases(left.ranges, right.ranges)
-    let (keepsLeft, keepsRight) = (join.kind == .left || join.kind == .full, join.kind == .right || join.kind == .full)
+    let keepsLeft = join.kind == .left || join.kind == .full
+    let keepsRight = join.kind == .right || join.kind == .full
     guard !keepsRight || right.plan.freeColumns.isDisjoint(with: left.plan.outputColumns) else {
       throw SQLError(
         .invalidColumnReference, "invalid reference to FROM-clause entry",
         detail: "The combining JOIN type must be INNER or LEFT for a LATERAL reference.")
     }
-    var (conditions, visible) = ([Expression](), left.visible + right.visible)
+    var conditions = [Expression]()
+    var visible = left.visible + right.visible
     switch join.condition {
     case .none: break
     case .on(let syntax):
@@ -263,7 +265,8 @@ extension Binder {
   private func merge(_ names: [String], _ left: [Output], _ right: [Output], kind: JoinKind) throws -> (
     [Expression], [Output]
   ) {
-    var (conditions, merged) = ([Expression](), [Output]())
+    var conditions = [Expression]()
+    var merged = [Output]()
     for name in names {
       let pair = try [(left, "left"), (right, "right")].map { columns, side in
         guard let value = try Scope.find(name, in: columns, at: -1) else {

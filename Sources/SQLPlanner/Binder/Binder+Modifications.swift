@@ -16,7 +16,8 @@ extension Binder {
     guard let scan = target.ranges[0].scan else { preconditionFailure("the target is a table") }
     var change = Modification(rules: try rules(for: table, columns: scan.columns))
     let input: Plan
-    var (privileges, used) = (Privileges.insert, [Expression]())
+    var privileges = Privileges.insert
+    var used = [Expression]()
     if case .insert(let names, let source, let overriding, let onConflict) = syntax.action {
       (input, change.values) = try insertion(into: table, names, source, overriding, in: outer)
       scope.add(target.ranges, visible: target.visible)
@@ -29,7 +30,9 @@ extension Binder {
       scope.add(source.ranges, visible: source.visible)
       let conditions = try bindCondition(syntax.condition, in: scope, clause: .condition)
       if case .update(let assignments) = syntax.action { change.values = try bind(assignments, to: scan, in: scope) }
-      (change.source, change.recheck, change.mayRepeatRows) = (scan, conditions, !syntax.from.isEmpty)
+      change.source = scan
+      change.recheck = conditions
+      change.mayRepeatRows = !syntax.from.isEmpty
       input = source.plan.filtered(by: conditions)
       privileges = if case .update = syntax.action { .update } else { .delete }
       used = conditions
@@ -108,7 +111,8 @@ extension Binder {
       }
       return column.identity != nil && overriding == .userValue ? nil : try assign(value, to: column)
     }
-    var (plan, values) = (Plan.unit, [Expression?]())
+    var plan = Plan.unit
+    var values = [Expression?]()
     if let source, source.isPlain, case .values(let syntax) = source.body {
       let rows = try bind(rows: syntax, in: Scope(parent: scope))
       try checkWidth(rows[0].count)
@@ -164,7 +168,8 @@ extension Binder {
   private func bind(_ syntax: Syntax.OnConflict, _ scan: Scan, _ target: Scope.Range, in outer: Scope) throws
     -> Modification.OnConflict
   {
-    let (table, scope) = (scan.table, Scope(parent: outer))
+    let table = scan.table
+    let scope = Scope(parent: outer)
     let excluded = newColumns(of: table, alias: "excluded", depth: scope.depth)
     var conflict = Modification.OnConflict(
       arbiters: try arbiters(syntax, of: scan, target).map(\.oid), excluded: excluded)
@@ -179,7 +184,8 @@ extension Binder {
   }
 
   private func arbiters(_ syntax: Syntax.OnConflict, of scan: Scan, _ target: Scope.Range) throws -> [IndexDescriptor] {
-    let (table, unique) = (scan.table, scan.indexes.map(\.index).filter(\.isUnique))
+    let table = scan.table
+    let unique = scan.indexes.map(\.index).filter(\.isUnique)
     if let name = syntax.constraint {
       guard let index = unique.first(where: { $0.name == name && $0.constraint != nil }) else {
         throw SQLError(.undefinedObject, "constraint \"\(name)\" for table \"\(table.name)\" does not exist")
@@ -217,11 +223,13 @@ extension Binder {
 
   /// Returns the new value of each of the table's columns.
   private func bind(_ assignments: [Syntax.Assignment], to scan: Scan, in scope: Scope) throws -> [Expression] {
-    var (values, assigned) = (scan.columns.map(reference), [Int: Bool]())
+    var values = scan.columns.map(reference)
+    var assigned = [Int: Bool]()
     for assignment in assignments {
       for (name, value) in zip(assignment.columns, try sources(of: assignment, in: scope)) {
         let position = try scan.table.position(of: name)
-        let (column, isElement) = (scan.table.columns[position], assignment.index != nil)
+        let column = scan.table.columns[position]
+        let isElement = assignment.index != nil
         guard assigned.updateValue(isElement, forKey: position).map({ $0 && isElement }) ?? true else {
           throw SQLError(.syntaxError, "multiple assignments to same column \"\(name.name)\"")
         }

@@ -67,7 +67,9 @@ extension Binder {
     guard left.outputs.count == right.outputs.count else {
       throw SQLError(.syntaxError, "each \(kind.rawValue) query must have the same number of columns")
     }
-    var (left, right, outputs) = (left, right, [ColumnID]())
+    var left = left
+    var right = right
+    var outputs = [ColumnID]()
     for position in left.outputs.indices {
       let (values, type, modifier) = try unify(
         [left.outputs[position].value, right.outputs[position].value], in: kind.rawValue)
@@ -76,7 +78,8 @@ extension Binder {
       outputs.append(newColumn(left.outputs[position].name, type: type, modifier: modifier, depth: depth))
       inheritCollation(of: outputs[position], from: values)
     }
-    let (first, second) = (try materialize(left), try materialize(right))
+    let first = try materialize(left)
+    let second = try materialize(right)
     let plan = Plan(
       .setOperation(kind, isAll: isAll, SetColumns(output: outputs, left: first.columns, right: second.columns)),
       first.plan, second.plan)

@@ -174,7 +174,8 @@ extension Binder {
 extension Plan {
   /// Visits every node, also those of subqueries and common tables. A node that is shared is visited once.
   package func forEachNested(_ visit: (Plan) -> Void) {
-    var (waiting, seen) = ([self], Set<ObjectIdentifier>())
+    var waiting = [self]
+    var seen = Set<ObjectIdentifier>()
     while let plan = waiting.popLast() {
       plan.forEach { node in
         visit(node)

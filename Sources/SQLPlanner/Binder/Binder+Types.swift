@@ -170,7 +170,10 @@ private final class NamingContext: TypeContext {
   private let context: any PlanningContext
   private let names: NameResolver
 
-  init(context: any PlanningContext, names: NameResolver) { (self.context, self.names) = (context, names) }
+  init(context: any PlanningContext, names: NameResolver) {
+    self.context = context
+    self.names = names
+  }
 
   var timeZone: SQLTimeZone { context.timeZone }
   var dateTimeStyle: DateTimeStyle { context.dateTimeStyle }

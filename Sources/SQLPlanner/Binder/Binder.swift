@@ -61,7 +61,9 @@ package final class Binder {
   private static let unchargedBytesMax = 64 << 10
 
   package init(_ context: any PlanningContext, names: NameResolver, parameterTypes: [SQLType]? = nil) {
-    (self.context, resolver, self.parameterTypes) = (context, names, parameterTypes)
+    self.context = context
+    resolver = names
+    self.parameterTypes = parameterTypes
   }
 
   package var names: NameResolver {
@@ -245,7 +247,8 @@ package final class Binder {
   /// Returns a scope with the columns of one row of a table.
   package func scope(for table: TableDescriptor, columns ids: [ColumnID]? = nil) -> (scope: Scope, columns: [ColumnID])
   {
-    let (scope, ids) = (Scope(), ids ?? newColumns(of: table, alias: table.name, depth: 0))
+    let scope = Scope()
+    let ids = ids ?? newColumns(of: table, alias: table.name, depth: 0)
     scope.add(
       Scope.Range(
         alias: table.name, columns: zip(table.columns, ids).map { Output(name: $0.name, value: reference($1)) }))

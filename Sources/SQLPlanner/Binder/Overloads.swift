@@ -83,7 +83,8 @@ extension Overloads.Candidate {
 
   /// Returns the types that `anyelement` and `anycompatible` stand for, or nil if the arguments are inconsistent.
   private func elementTypes(_ arguments: [SQLType]) -> (exact: SQLType?, compatible: SQLType)? {
-    var (exact, compatible) = (Set<SQLType>(), [SQLType]())
+    var exact = Set<SQLType>()
+    var compatible = [SQLType]()
     for (argument, parameter) in zip(arguments, parameters) where argument != .unknown {
       switch parameter {
       case .anyNonArray where argument.element != nil: return nil

@@ -88,7 +88,8 @@ package final class Scope {
   var currentQuery: NamedQuery?
 
   package init(parent: Scope? = nil, level: Level? = nil) {
-    (self.parent, self.level) = (parent, level ?? Level(depth: parent.map { $0.level.depth + 1 } ?? 0))
+    self.parent = parent
+    self.level = level ?? Level(depth: parent.map { $0.level.depth + 1 } ?? 0)
   }
 
   var depth: Int { level.depth }

@@ -14,7 +14,9 @@ struct SelectBinder {
   private var outputCount = 0
 
   init(_ binder: Binder, _ query: Syntax.Query, in parent: Scope) {
-    (self.binder, self.query, scope) = (binder, query, Scope(parent: parent))
+    self.binder = binder
+    self.query = query
+    scope = Scope(parent: parent)
   }
 
   mutating func bind(_ select: Syntax.Select) throws -> BoundQuery {
@@ -147,7 +149,8 @@ struct SelectBinder {
       return try binder.comparable(binder.bind(syntax, in: scope, clause: .groupBy))
     }
     items[position].value = try binder.comparable(items[position].value)
-    let (value, used) = (items[position].value, items[position].value.freeColumns)
+    let value = items[position].value
+    let used = items[position].value.freeColumns
     guard !scope.level.aggregates.contains(where: { used.contains($0.column) }) else {
       throw SQLError(.groupingError, "aggregate functions are not allowed in GROUP BY", at: value.location)
     }
@@ -172,7 +175,9 @@ struct SelectBinder {
       else { return nil }
       return (key, scan.columns + (range.presence.map { [$0] } ?? []))
     }
-    let (binder, depth, computed) = (binder, scope.depth, Set(scope.level.aggregates.map(\.column) + windowColumns))
+    let binder = binder
+    let depth = scope.depth
+    let computed = Set(scope.level.aggregates.map(\.column) + windowColumns)
     func rewrite(_ expression: Expression) throws -> Expression {
       try expression.replacing { node in
         if let key = grouped.first(where: { $0.value == node }) { return binder.reference(key.column, replacing: node) }
@@ -246,7 +251,8 @@ struct SelectBinder {
   private mutating func addOrder(_ order: [(item: Int, order: SortOrder)], distinct: [Int]?, isDistinctOn: Bool) throws
     -> [ColumnID]
   {
-    var (projector, columns) = (Projector(binder, depth: scope.depth), [Int: ColumnID]())
+    var projector = Projector(binder, depth: scope.depth)
+    var columns = [Int: ColumnID]()
     for position in (order.map(\.item) + (distinct ?? [])).sorted() where columns[position] == nil {
       let value = try binder.comparable(items[position].value)
       let column = projector.column(for: value)

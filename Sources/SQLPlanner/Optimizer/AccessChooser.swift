@@ -19,7 +19,9 @@ struct AccessChooser {
   private var restrictions: [Restriction] = []
 
   init(_ scan: Scan, conditions: [Expression], _ estimator: Estimator) {
-    (self.scan, self.conditions, self.estimator) = (scan, conditions, estimator)
+    self.scan = scan
+    self.conditions = conditions
+    self.estimator = estimator
     for condition in conditions where condition.arguments.count == 2 { add(condition) }
   }
 
@@ -28,7 +30,8 @@ struct AccessChooser {
   }
 
   private mutating func add(_ condition: Expression) {
-    let (left, right) = (condition.arguments[0], condition.arguments[1])
+    let left = condition.arguments[0]
+    let right = condition.arguments[1]
     switch condition.operation {
     case .arrayComparison(let function, isAll: false) where function.comparison == .equal:
       guard isFixed(right) else { return }
@@ -117,8 +120,10 @@ struct AccessChooser {
         if !access.conditions.contains(match.source) { access.conditions.append(match.source) }
         return Access.Bound(value: match.value, isInclusive: match.comparison == inclusive)
       }
-      let (lower, upper) = (bound(.greater, .greaterOrEqual), bound(.less, .lessOrEqual))
-      (access.lower, access.upper) = (lower, upper)
+      let lower = bound(.greater, .greaterOrEqual)
+      let upper = bound(.less, .lessOrEqual)
+      access.lower = lower
+      access.upper = upper
       return access
     }
     access.isPoint = rule.index.isUnique
@@ -127,7 +132,8 @@ struct AccessChooser {
 
   private func search(for key: Expression, in condition: Expression) -> (String, Expression)? {
     guard let symbol = condition.function?.name, condition.arguments.count == 2 else { return nil }
-    let (left, right) = (condition.arguments[0], condition.arguments[1])
+    let left = condition.arguments[0]
+    let right = condition.arguments[1]
     if left == key, IndexMethod.invertedOperators.contains(symbol), isFixed(right) { return (symbol, right) }
     guard right == key, let commuted = ["<@": "@>", "&&": "&&", "@@": "@@"][symbol], isFixed(left) else { return nil }
     return (commuted, left)

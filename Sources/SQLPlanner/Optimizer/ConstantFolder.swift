@@ -61,7 +61,8 @@ struct ConstantFolder {
 
   /// Compares a date column with midnight as dates, so that its index and its statistics apply.
   private static func comparingDates(_ comparison: Expression) -> Expression? {
-    let (left, right) = (comparison.arguments[0], comparison.arguments[1])
+    let left = comparison.arguments[0]
+    let right = comparison.arguments[1]
     guard case .cast = left.operation, left.type == .timestamp, left.arguments[0].type == .date,
       left.arguments[0].column != nil,
       case .int(let time)? = right.constant, time % Microseconds.day == 0
@@ -92,7 +93,8 @@ struct ConstantFolder {
   }
 
   private func foldConditional(_ expression: Expression) throws -> Expression {
-    var (kept, otherwise) = ([Expression](), expression.arguments[expression.arguments.count - 1])
+    var kept = [Expression]()
+    var otherwise = expression.arguments[expression.arguments.count - 1]
     for position in stride(from: 0, to: expression.arguments.count - 1, by: 2) {
       let condition = try simplify(expression.arguments[position])
       if condition.constant?.isTrue == true {

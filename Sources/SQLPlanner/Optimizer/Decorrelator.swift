@@ -67,7 +67,8 @@ struct Decorrelator {
   }
 
   private func joinExisting(_ condition: Expression, to input: inout Plan) -> Bool {
-    let (test, outer) = (condition.operation == .not ? condition.arguments[0] : condition, Set(input.outputColumns))
+    let test = condition.operation == .not ? condition.arguments[0] : condition
+    let outer = Set(input.outputColumns)
     guard let subquery = movable(test),
       subquery.kind == .exists || subquery.kind == .any && condition.operation != .not,
       let (plan, correlated) = separate(subquery.plan, from: outer), !correlated.isEmpty
@@ -101,9 +102,9 @@ struct Decorrelator {
 
   /// Returns the expression that replaces the subquery.
   private func joinAggregate(_ subquery: Subquery, to input: inout Plan) -> Expression? {
-    var (top, value, outer) = (
-      subquery.plan, Expression(.column(subquery.columns[0]), type: .unknown), Set(input.outputColumns)
-    )
+    var top = subquery.plan
+    var value = Expression(.column(subquery.columns[0]), type: .unknown)
+    var outer = Set(input.outputColumns)
     while case .project(let projections) = top.operation, !projections.contains(where: \.value.hasSubquery) {
       guard let inlined = value.inlining(projections) else { return nil }
       value = inlined

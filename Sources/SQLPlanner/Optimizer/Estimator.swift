@@ -67,7 +67,8 @@ struct Estimator {
   // MARK: - Conditions
 
   func selectivity(of conditions: [Expression]) -> Double {
-    var (result, bounds) = (1.0, [(column: ColumnID, isUpper: Bool, share: Double)]())
+    var result = 1.0
+    var bounds = [(column: ColumnID, isUpper: Bool, share: Double)]()
     for condition in conditions {
       let share = selectivity(of: condition)
       guard let (target, comparison, value) = comparison(in: condition), comparison != .equal, comparison != .notEqual,
@@ -90,7 +91,8 @@ struct Estimator {
   /// Returns a comparison with its column on the left, if it has one.
   private func comparison(in condition: Expression) -> (Expression, Comparison, Expression)? {
     guard let comparison = condition.function?.comparison else { return nil }
-    let (left, right) = (condition.arguments[0], condition.arguments[1])
+    let left = condition.arguments[0]
+    let right = condition.arguments[1]
     return source(of: left) == nil && source(of: right) != nil
       ? (right, comparison.commuted, left) : (left, comparison, right)
   }

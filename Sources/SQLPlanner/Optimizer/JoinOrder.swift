@@ -31,7 +31,10 @@ struct JoinOrder {
   }
 
   private func order(from start: Int) -> (order: [Int], cost: Double) {
-    var (order, joined, rows, cost) = ([start], Set([start]), inputs[start].rows, inputs[start].cost)
+    var order = [start]
+    var joined = Set([start])
+    var rows = inputs[start].rows
+    var cost = inputs[start].cost
     var open = conditions
     while order.count < inputs.count {
       var linking = inputs.map { _ in [Condition]() }
@@ -58,9 +61,8 @@ struct JoinOrder {
   private func join(_ input: Int, to rows: Double, by conditions: [Condition]) -> (
     rows: Double, cost: Double, priority: Double
   ) {
-    var (join, reading) = (
-      Join(kind: .inner, conditions: conditions.filter(\.sides.isEmpty).map(\.value)), inputs[input].cost
-    )
+    var join = Join(kind: .inner, conditions: conditions.filter(\.sides.isEmpty).map(\.value))
+    var reading = inputs[input].cost
     for condition in conditions where !condition.sides.isEmpty {
       join.keys.append((condition.sides[0].value, condition.sides[1].value))
       if let lookup = condition.sides.first(where: { $0.input == input })?.lookupCost {

@@ -59,7 +59,9 @@ package final class Optimizer {
   }
 
   private init(columns: [ColumnInfo], _ memory: MemoryReservation, _ context: any PlanningContext) {
-    (self.columns, self.context, folder) = (columns, context, ConstantFolder(context, charging: memory))
+    self.columns = columns
+    self.context = context
+    folder = ConstantFolder(context, charging: memory)
   }
 
   /// Returns whether a plan reads no row, or one by its primary key. If that row is changed without any further condition, the scan
@@ -186,7 +188,8 @@ package final class Optimizer {
     if conditions.contains(where: { $0.constant != nil }) {
       return Plan(.values(try optimize(original).outputColumns, rows: []))
     }
-    var (pushed, kept) = ([Expression](), conditions)
+    var pushed = [Expression]()
+    var kept = conditions
     func push(if isSafe: (Set<ColumnID>) -> Bool) {
       let movable = conditions.map { !$0.isVolatile && isSafe($0.freeColumns) }
       (pushed, kept) = (
@@ -243,7 +246,8 @@ package final class Optimizer {
     _ projections: [Projection], _ input: Plan, _ conditions: [Expression], order: [SortColumn], isLimited: Bool
   ) throws -> Plan {
     let renamed = Self.renames(projections)
-    var (pushed, kept) = ([Expression](), [Expression]())
+    var pushed = [Expression]()
+    var kept = [Expression]()
     for condition in conditions {
       let rewritten = condition.replacing { $0.column.flatMap { renamed[$0] }.map(reference) }
       if !condition.isVolatile, rewritten.freeColumns.isDisjoint(with: projections.map(\.column)) {
@@ -297,16 +301,16 @@ package final class Optimizer {
 
   private func optimizeOuterJoin(_ join: Join, _ plan: Plan, _ conditions: [Expression], isLimited: Bool) throws -> Plan
   {
-    let (left, right) = (Set(plan.inputs[0].outputColumns), Set(plan.inputs[1].outputColumns))
+    let left = Set(plan.inputs[0].outputColumns)
+    let right = Set(plan.inputs[1].outputColumns)
     func divide(_ list: [Expression], avoiding other: Set<ColumnID>) -> (pushed: [Expression], kept: [Expression]) {
       func isMovable(_ condition: Expression) -> Bool {
         join.kind != .full && !condition.isVolatile && condition.freeColumns.isDisjoint(with: other)
       }
       return (list.filter(isMovable), list.filter { !isMovable($0) })
     }
-    let (above, within) = (
-      divide(conditions, avoiding: right), divide(join.conditions.flatMap(\.factoredConjuncts), avoiding: left)
-    )
+    let above = divide(conditions, avoiding: right)
+    let within = divide(join.conditions.flatMap(\.factoredConjuncts), avoiding: left)
     let inputs = (try optimize(plan.inputs[0], above.pushed), try optimize(plan.inputs[1], within.pushed))
     return makeJoin(join.kind, JoinInput(inputs.0), JoinInput(inputs.1), within.kept, isLimited: isLimited).plan
       .filtered(by: Self.cheapestFirst(above.kept))
@@ -324,7 +328,8 @@ package final class Optimizer {
 
   /// Joins the inputs of adjacent inner joins one at a time.
   private func optimizeInnerJoins(_ plan: Plan, _ outer: [Expression]) throws -> Plan {
-    var (leaves, all) = ([Plan](), [Expression]())
+    var leaves = [Plan]()
+    var all = [Expression]()
     func flatten(_ plan: Plan) throws {
       try StackGuard.check()
       guard case .join(let join) = plan.operation, join.kind == .inner else { return leaves.append(plan) }
@@ -425,7 +430,8 @@ package final class Optimizer {
       let equals = FunctionTable.standard.named("=").first,
       let value = projections.reversed().reduce(Optional(key), { $0?.inlining($1) })
     else { return nil }
-    let (column, list) = (columns.count, Expression(.column(columns.count), type: arrayType))
+    let column = columns.count
+    let list = Expression(.column(columns.count), type: arrayType)
     let condition = Expression(.arrayComparison(equals, isAll: false), [value, list], type: .bool)
     estimator.listLengths[column] = count
     let (chosen, cost) = AccessChooser(scan, conditions: [condition] + conditions, estimator).choose(

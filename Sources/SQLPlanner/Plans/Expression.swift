@@ -60,7 +60,10 @@ package struct Expression: Equatable {
   let size: Int
 
   init(_ operation: Operation, _ arguments: [Expression] = [], type: SQLType, modifier: Int32 = -1) {
-    (self.operation, self.arguments, self.type, self.modifier) = (operation, arguments, type, modifier)
+    self.operation = operation
+    self.arguments = arguments
+    self.type = type
+    self.modifier = modifier
     size = min(arguments.reduce(1) { $0 + $1.size }, 1 << 40)
     let subqueryHeight: Int32 = if case .subquery(let subquery) = operation { subquery.height } else { 0 }
     height = 1 + arguments.reduce(subqueryHeight) { max($0, $1.height) }
@@ -108,7 +111,8 @@ package struct Expression: Equatable {
 
   func with(_ arguments: [Expression]) -> Expression {
     var copy = Expression(operation, arguments, type: type, modifier: modifier)
-    (copy.fields, copy.location) = (fields, location)
+    copy.fields = fields
+    copy.location = location
     copy.collation = collation
     return copy
   }
@@ -139,7 +143,8 @@ package struct Expression: Equatable {
 
   /// The columns that must be available to evaluate the expression.
   package var freeColumns: Set<ColumnID> {
-    var (used, bound) = (Set<ColumnID>(), Set<ColumnID>())
+    var used = Set<ColumnID>()
+    var bound = Set<ColumnID>()
     forEach { node in
       if let id = node.column { used.insert(id) }
       guard let subquery = node.subquery else { return }
@@ -221,8 +226,11 @@ package final class Subquery: Equatable {
   package var usesPerRow = 1
 
   init(_ kind: Kind, _ plan: Plan, columns: [ColumnID]) {
-    (self.kind, self.plan, self.columns) = (kind, plan, columns)
-    (outerColumns, isVolatile) = (plan.freeColumns.sorted(), plan.isVolatile)
+    self.kind = kind
+    self.plan = plan
+    self.columns = columns
+    outerColumns = plan.freeColumns.sorted()
+    isVolatile = plan.isVolatile
     height = plan.height
   }
 

@@ -45,7 +45,10 @@ package struct Plan {
   package var estimatedRows: Double?
   package var id = 0
 
-  init(_ operation: Operation, _ inputs: Plan...) { (self.operation, self.inputs) = (operation, inputs) }
+  init(_ operation: Operation, _ inputs: Plan...) {
+    self.operation = operation
+    self.inputs = inputs
+  }
 
   /// One row without columns.
   static var unit: Plan { Plan(.values([], rows: [[]])) }
@@ -128,7 +131,8 @@ package struct Plan {
 
   /// The expressions of this node. Those of a scan's access are also in the filter above it.
   package var expressions: [Expression] {
-    var (copy, found) = (self, [Expression]())
+    var copy = self
+    var found = [Expression]()
     try? copy.updateExpressions { expression in
       found.append(expression)
       return expression
@@ -138,7 +142,9 @@ package struct Plan {
 
   /// The table that the plan reads, its conditions, and its projections from the bottom up. Nil if the plan does more than that.
   package var tableScan: (scan: Scan, conditions: [Expression], projections: [[Projection]])? {
-    var (base, conditions, projections) = (self, [Expression](), [[Projection]]())
+    var base = self
+    var conditions = [Expression]()
+    var projections = [[Projection]]()
     while case .project(let own) = base.operation { (base, projections) = (base.inputs[0], [own] + projections) }
     if case .filter(let own) = base.operation { (base, conditions) = (base.inputs[0], own) }
     guard case .scan(let scan) = base.operation else { return nil }
@@ -153,7 +159,8 @@ package struct Plan {
 
   /// The columns of enclosing queries that the plan uses.
   package var freeColumns: Set<ColumnID> {
-    var (used, bound) = (Set<ColumnID>(), Set<ColumnID>())
+    var used = Set<ColumnID>()
+    var bound = Set<ColumnID>()
     forEach { node in
       used.formUnion(node.usedColumns)
       for expression in node.expressions { used.formUnion(expression.freeColumns) }
@@ -341,7 +348,10 @@ package final class CommonTable {
   var references = 0
 
   init(_ name: String, _ plan: Plan, columns: [ColumnID]) {
-    (self.name, self.plan, self.columns, outerColumns) = (name, plan, columns, plan.freeColumns.sorted())
+    self.name = name
+    self.plan = plan
+    self.columns = columns
+    outerColumns = plan.freeColumns.sorted()
     height = plan.height
   }
 }

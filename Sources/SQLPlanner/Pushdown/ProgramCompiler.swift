@@ -21,7 +21,10 @@ struct ProgramCompiler {
     "+": .add, "-": .subtract, "*": .multiply, "/": .divide, "%": .remainder,
   ]
 
-  init(_ scan: Scan) { (self.scan, columns) = (scan, scan.outputColumns) }
+  init(_ scan: Scan) {
+    self.scan = scan
+    columns = scan.outputColumns
+  }
 
   /// Adds a condition that rows must satisfy. Returns false, and changes nothing, if shards cannot evaluate it.
   mutating func require(_ condition: Expression) -> Bool {
@@ -111,7 +114,8 @@ struct ProgramCompiler {
   }
 
   private mutating func call(_ function: Function, _ first: Expression, _ second: Expression) -> Operand? {
-    let (type, encoding) = (function.result, first.type.scanEncoding)
+    let type = function.result
+    let encoding = first.type.scanEncoding
     guard encoding != .opaque, encoding == second.type.scanEncoding, let left = compile(first),
       let right = compile(second)
     else { return nil }

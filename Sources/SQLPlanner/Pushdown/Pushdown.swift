@@ -15,9 +15,10 @@ package final class Pushdown {
   package let template: ScanProgram
 
   init(_ compiler: ProgramCompiler, conditions: [Expression], aggregation: PartialAggregation? = nil) {
-    (self.conditions, self.aggregation, constants, template) = (
-      conditions, aggregation, compiler.constants, compiler.program
-    )
+    self.conditions = conditions
+    self.aggregation = aggregation
+    constants = compiler.constants
+    template = compiler.program
   }
 }
 
@@ -69,11 +70,12 @@ struct PushdownPlanner {
 
     var compiler = ProgramCompiler(scan)
     let pushed = conditions.filter { compiler.require($0) }
-    let (keyValues, arguments) = (Array(values[..<keys.count]), Array(values[keys.count...]))
-    let (registers, kept) = (
-      arguments.compactMap { compiler.value(of: $0) }, conditions.filter { !pushed.contains($0) }
-    )
-    let (used, columns) = (Set((keyValues + kept).flatMap(\.freeColumns)), scan.outputColumns)
+    let keyValues = Array(values[..<keys.count])
+    let arguments = Array(values[keys.count...])
+    let registers = arguments.compactMap { compiler.value(of: $0) }
+    let kept = conditions.filter { !pushed.contains($0) }
+    let used = Set((keyValues + kept).flatMap(\.freeColumns))
+    let columns = scan.outputColumns
     let carried = columns.indices.filter { used.contains(columns[$0]) }
     let groups = carried.reduce(1.0) { $0 * (estimator.distinctValues(of: reference(columns[$1])) ?? 1) }
     guard registers.count == calls.count, groups < Double(ScanResult.countMax) else { return nil }

@@ -106,7 +106,8 @@ package struct AccessPolicy: Sendable {
 
   /// Returns a role and those of which it is a member, also indirectly. With `onlyInherited`, stops at roles with NOINHERIT.
   package func roles(of name: String, onlyInherited: Bool) -> Set<String> {
-    var (found, waiting) = (Set<String>(), [name])
+    var found = Set<String>()
+    var waiting = [name]
     while let next = waiting.popLast() {
       guard let role = role(named: next), found.insert(next).inserted, role.inherits || !onlyInherited else { continue }
       waiting += role.memberships.map(\.role)

@@ -29,7 +29,8 @@ struct PolicyChange {
   /// Called before the commit. Throws 40001 if another transaction has changed an entry that this one has written or relied on.
   func write(_ session: SessionState) throws {
     guard let edited, !keys.isEmpty else { return }
-    let (table, storage) = (try ServiceTable(creating: AccessPolicy.tableName, session), session.transaction.storage)
+    let table = try ServiceTable(creating: AccessPolicy.tableName, session)
+    let storage = session.transaction.storage
     storage.beginStatement()
     if try table.lock([AccessPolicy.versionKey], in: storage)[0] != base.version,
       try conflicts(with: session.access.read())
@@ -78,7 +79,8 @@ package struct PolicyEditor {
     self.session = session
     guard session.transaction.policyChange.keys.isEmpty else { return }
     let latest = try session.access.read()
-    (session.transaction.policyChange.base, session.transaction.policyChange.edited) = (latest, latest)
+    session.transaction.policyChange.base = latest
+    session.transaction.policyChange.edited = latest
   }
 
   /// Makes the commit wait for the nodes' leases. A statement does so even if it changes nothing, because it may repeat one
@@ -87,7 +89,8 @@ package struct PolicyEditor {
 
   /// A nil entry is a deletion.
   package func write(_ key: String, _ entry: AccessPolicy.Entry?, isRestrictive: Bool) throws {
-    let (transaction, json) = (session.transaction, entry?.json)
+    let transaction = session.transaction
+    let json = entry?.json
     if isRestrictive { restrict() }
     guard json != policy.entries[Name(key)]?.json else { return }
     guard json?.count ?? 0 <= KeyValueTable.valueBytesMax else {
@@ -132,7 +135,8 @@ package struct ObjectAccess {
 
   /// Applies the owner's default privileges, and records the owner if the object has no descriptor for that.
   package func created(_ object: Securable, schema: OID? = nil, owner: String) throws {
-    let (policy, database) = (try session.access.currentPolicy(), session.transaction.database)
+    let policy = try session.access.currentPolicy()
+    let database = session.transaction.database
     let sources = ([nil] + (schema.map { [$0] } ?? [])).map {
       Securable(defaultsOf: owner, object.kind, schema: $0, in: database)
     }

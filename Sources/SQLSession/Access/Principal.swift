@@ -19,8 +19,11 @@ package final class Principal {
   private static let nativeTablesMax = 1_000
 
   package init(_ name: String, in policy: AccessPolicy) {
-    (self.name, self.policy, role) = (name, policy, policy.role(named: name))
-    (isSuperuser, inherited) = (role?.isSuperuser ?? false, policy.roles(of: name, onlyInherited: true))
+    self.name = name
+    self.policy = policy
+    role = policy.role(named: name)
+    isSuperuser = role?.isSuperuser ?? false
+    inherited = policy.roles(of: name, onlyInherited: true)
   }
 
   /// The roles whose privileges it has, apart from its own, sorted by name.

@@ -199,7 +199,8 @@ package final class SessionAccess {
   }
 
   private func denial(_ requirement: Requirement) -> SQLError {
-    let (object, role) = (requirement.object, requirement.role ?? session.user)
+    let object = requirement.object
+    let role = requirement.role ?? session.user
     return SQLError(
       .insufficientPrivilege, "permission denied for \(object.description)",
       hint:

@@ -59,7 +59,8 @@ package struct AuditLog {
     guard try wasAuditing || session.access.policy().isAuditing else { return result }
     var record = AuditRecord(event, action, by: session)
     (record.object, record.statement) = (object, statement())
-    let (table, transaction) = (try ServiceTable(creating: Self.tableName, session), session.transaction)
+    let table = try ServiceTable(creating: Self.tableName, session)
+    let transaction = session.transaction
     transaction.auditRecordCount += 1
     if transaction.storage.beginTimestamp == nil { try transaction.storage.execute([]) }
     let key =
@@ -91,7 +92,8 @@ package struct AuditLog {
     var head = try table.lock([Self.headKey], in: storage)[0].map(Head.init(json:)) ?? Head()
     storage.beginStatement()
     let (pending, hasMore) = try pendingRecords(in: table, storage)
-    var (records, writes) = (pending.map(\.record), pending.map { (key: $0.key, value: [UInt8]?.none) })
+    var records = pending.map(\.record)
+    var writes = pending.map { (key: $0.key, value: [UInt8]?.none) }
     for origin in Set(queued.map(\.origin)).sorted() where !hasMore {
       let key = "queue/\(origin)"
       let appended = try table.lock([key], in: storage)[0].map(UInt64.init(json:)) ?? 0
@@ -113,7 +115,8 @@ package struct AuditLog {
   private func pendingRecords(in table: ServiceTable, _ storage: StorageTransaction) throws -> (
     [(key: String, record: AuditRecord)], hasMore: Bool
   ) {
-    var (rows, rest) = ([KeyedRow](), Optional(table.range("pending/")))
+    var rows = [KeyedRow]()
+    var rest = Optional(table.range("pending/"))
     while let range = rest, rows.count < Self.pendingMax {
       let page = try storage.execute([.scan(range, limit: Batch.sizeMax, .never)])[0].page
       (rows, rest) = (rows + page.rows, page.rest)

@@ -37,8 +37,11 @@ package struct AuditRecord: Codable, Sendable {
   package init(_ event: Event, _ action: String, user: String, node: String, time: Int64) {
     var text: [UInt8] = []
     DateTime(microseconds: time).appendText(to: &text)
-    (self.time, self.node, self.event) = (String(utf8: text), node, event)
-    (self.user, self.action) = (user.truncated(toBytes: 256), action.truncated(toBytes: 1_024))
+    self.time = String(utf8: text)
+    self.node = node
+    self.event = event
+    self.user = user.truncated(toBytes: 256)
+    self.action = action.truncated(toBytes: 1_024)
   }
 
   /// Returns the record that precedes this one if some records were discarded.
@@ -50,7 +53,8 @@ package struct AuditRecord: Codable, Sendable {
 
   init(_ event: Event, _ action: String, by session: SessionState) {
     self.init(event, action, user: session.loginUser, node: session.engine.audit.node, time: session.host.wallTime)
-    (role, database) = (session.user == session.loginUser ? nil : session.user, session.database.name)
+    role = session.user == session.loginUser ? nil : session.user
+    database = session.database.name
   }
 }
 
@@ -62,7 +66,9 @@ package struct QueuedAuditRecord: Codable, Sendable {
   package var record: AuditRecord
 
   package init(_ record: AuditRecord, origin: UInt64, number: UInt64) {
-    (self.record, self.origin, self.number) = (record, origin, number)
+    self.record = record
+    self.origin = origin
+    self.number = number
   }
 
   /// Returns nil unless the bytes are a result of `line`.
@@ -79,7 +85,8 @@ package struct AuditSink: Sendable {
   let add: @Sendable (AuditRecord) -> Void
 
   package init(node: String = "", add: @escaping @Sendable (AuditRecord) -> Void = { _ in }) {
-    (self.node, self.add) = (node, add)
+    self.node = node
+    self.add = add
   }
 }
 
@@ -92,7 +99,8 @@ extension AuditRecord {
     ]
     let text = Array(source)
     let statements = Tokens(text).list.split { $0.kind == PG_QUERY__TOKEN__ASCII_59 }
-    var (output, previous) = ([UInt8](), (range: 0..<0, kind: PG_QUERY__TOKEN__NUL))
+    var output = [UInt8]()
+    var previous = (range: 0..<0, kind: PG_QUERY__TOKEN__NUL)
     for token in statements.first ?? [] where output.count < AuditRecord.textBytesMax {
       if !output.isEmpty, previous.range.upperBound < token.range.lowerBound { output.append(" ") }
       let isHidden = constants.contains(token.kind) && (hidesConstants || previous.kind == PG_QUERY__TOKEN__PASSWORD)

@@ -89,7 +89,8 @@ package final class ForeignKeyChecks {
         )
       }
       let positions = key.parentColumns.map(table.position)
-      var (deleted, updated) = (event(.deleted, key.options.onDelete), event(.updated, key.options.onUpdate))
+      var deleted = event(.deleted, key.options.onDelete)
+      var updated = event(.updated, key.options.onUpdate)
       for change in changes {
         guard let row = change.old?.values, case let old = positions.map({ row[$0] }), !old.contains(where: \.isNull)
         else { continue }
@@ -197,7 +198,8 @@ package final class ForeignKeyChecks {
       lockedParents.insert(parent)
     }
     guard let (child, key) = find() else { return }
-    let (reference, locks) = (try Reference(key, of: child, session), !lockedParents.contains(parent))
+    let reference = try Reference(key, of: child, session)
+    let locks = !lockedParents.contains(parent)
     guard event.kind == .referenced else { return try reference.handleRemoval(event, locks: locks) }
     for values in event.values.chunks(ofCount: Batch.sizeMax) {
       let missing = try reference.missingParents(among: values, locks: locks)

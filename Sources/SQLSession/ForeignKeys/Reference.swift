@@ -24,7 +24,10 @@ package struct Reference {
       let index = parent.allIndexes.first(where: { $0.oid == key.parentIndex }),
       index.columns.map(\.id).sorted() == key.parentColumns.sorted()
     else { throw SQLError.invalidCatalog }
-    (self.key, self.child, self.parent, self.session) = (key, child, parent, session)
+    self.key = key
+    self.child = child
+    self.parent = parent
+    self.session = session
     (layout, order) = (
       try session.transaction.layout(of: parent, index: index),
       index.columns.compactMap { key.parentColumns.firstIndex(of: $0.id) }
@@ -35,7 +38,8 @@ package struct Reference {
 
   /// Returns the values that the referenced table does not have now. With `locks`, the others cannot be removed any more.
   package func missingParents(among list: [[Datum]], locks: Bool) throws -> [[Datum]] {
-    let (storage, keys) = (session.transaction.storage, list.map(parentKey))
+    let storage = session.transaction.storage
+    let keys = list.map(parentKey)
     let distinct = Set(keys.compactMap(\.self)).sorted { $0.compare($1) < 0 }
     #if PLANTED_BUGS
       let locks = locks && !PlantedBug.referenceNotLocked.isPlanted
@@ -106,7 +110,8 @@ package struct Reference {
     let text =
       "\(start) unnest(\(types.indices.map { "$\($0 + 1)" }.joined(separator: ", "))) k(\(types.indices.map { "v\($0)" }.joined(separator: ", "))) "
       + "WHERE " + conditions.joined(separator: " AND ") + suffix
-    let (statement, transaction) = (try statement(text, types.map { try $0.arrayType() }), session.transaction)
+    let statement = try statement(text, types.map { try $0.arrayType() })
+    let transaction = session.transaction
     return try transaction.storage.withNewSnapshots {
       transaction.storage.beginStatement()
       guard let syntax = statement.syntax else { preconditionFailure("the text is a statement") }

@@ -98,7 +98,8 @@ package struct ClusterActivity {
 
   package init(_ session: SessionState) throws {
     let report = try ClusterReport(.activity, session)
-    (sessions, transactions) = (report.records("sessions"), report.records("transactions"))
+    sessions = report.records("sessions")
+    transactions = report.records("transactions")
     lockWaits = report.records("lock_waits")
     for transaction in transactions { transactionsByID[transaction.text("id") ?? ""] = transaction }
     for wait in lockWaits {

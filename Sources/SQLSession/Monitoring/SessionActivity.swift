@@ -22,7 +22,8 @@ package final class SessionActivity: Sendable {
   package let state: Mutex<State>
 
   package init(processID: Int32, startedAt: Int64) {
-    (self.processID, self.startedAt) = (processID, startedAt)
+    self.processID = processID
+    self.startedAt = startedAt
     state = Mutex(State(changedAt: startedAt))
   }
 

@@ -48,10 +48,13 @@ package final class StatementNormalizer: Sendable {
   /// Returns the text with its numbers and strings emptied. Texts with the same shape have the same normalized text. Returns nil
   /// if the shape is long, or if the text has a comment, an escape or a dollar-quoted string.
   private static func shape(of text: UnsafeRawBufferPointer) -> [UInt8]? {
-    var (shape, index, isInWord) = ([UInt8](), 0, false)
+    var shape = [UInt8]()
+    var index = 0
+    var isInWord = false
     shape.reserveCapacity(min(text.count, shapeBytesMax))
     while index < text.count {
-      let (byte, next) = (text[index], index + 1 < text.count ? text[index + 1] : 0)
+      let byte = text[index]
+      let next = index + 1 < text.count ? text[index + 1] : 0
       index += 1
       switch byte {
       case "'", "\"":
@@ -61,7 +64,8 @@ package final class StatementNormalizer: Sendable {
         shape.append(byte)
         if byte.is("\"") { shape += text[index..<end] }
         shape.append(byte)
-        (index, isInWord) = (end + 1, false)
+        index = end + 1
+        isInWord = false
       case "-" where next.is("-"), "/" where next.is("*"), "$" where !next.isDigit: return nil
       case _ where byte.isDigit && !isInWord:
         while index < text.count, text[index].isDigit { index += 1 }
@@ -83,7 +87,8 @@ package final class StatementNormalizer: Sendable {
     guard !tokens.isEmpty || text.isEmpty else { return Array("<unknown>".utf8) }
     let parameters = tokens.filter { $0.kind == PG_QUERY__TOKEN__PARAM }
     var number = parameters.compactMap { UInt16(String(utf8: text[$0.range].dropFirst())) }.max().map(Int.init) ?? 0
-    var (out, isAfterSign) = ([UInt8](), false)
+    var out = [UInt8]()
+    var isAfterSign = false
     for (index, token) in tokens.enumerated() {
       let isAfterSpace = index > 0 && tokens[index - 1].range.upperBound < token.range.lowerBound
       if isAfterSpace, !isAfterSign { out.append(UInt8(ascii: " ")) }

@@ -131,7 +131,8 @@ struct DurationHistogram {
 
   /// The upper bound of the bucket that has the 99th percentile. It is at most 25 % too high.
   var percentile99: Nanoseconds {
-    var (bucket, allowedAbove) = (counts.count - 1, counts.reduce(0, +) / 100)
+    var bucket = counts.count - 1
+    var allowedAbove = counts.reduce(0, +) / 100
     while bucket > 0, counts[bucket] <= allowedAbove {
       allowedAbove -= counts[bucket]
       bucket -= 1

@@ -22,7 +22,8 @@ package final class CachedQuery: ResultCollector {
   /// Returns nil if the statement must not use the cache. A serializable transaction has to make its reads in order to validate
   /// them.
   package init?(_ statement: PreparedStatement, _ plan: StatementPlan, parameters: [Datum], _ session: SessionState) {
-    let (transaction, settings) = (session.transaction, session.settings.current)
+    let transaction = session.transaction
+    let settings = session.settings.current
     guard plan.isCacheable, settings.usesResultCache, !transaction.storage.hasWritten,
       transaction.droppedNative.isEmpty,
       transaction.storage.isolation != .serializable,
@@ -41,7 +42,10 @@ package final class CachedQuery: ResultCollector {
         + [settings.dateTimeStyle.dates.name, settings.dateTimeStyle.intervals.rawValue] + settings.searchPath).map {
           Name($0)
         })
-    (self.session, cache, storage, byteCount) = (session, session.engine.resultCache, transaction.storage, size)
+    self.session = session
+    cache = session.engine.resultCache
+    storage = transaction.storage
+    byteCount = size
   }
 
   /// Returns the result if the cache has it for the statement's snapshot. Otherwise the query must be executed next.

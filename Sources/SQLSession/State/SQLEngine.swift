@@ -39,10 +39,14 @@ package final class SQLEngine: Sendable {
   ) {
     self.builtIns = builtIns
     staleStatistics = StaleStatistics(isEnabled: autoAnalyze)
-    (self.audit, self.monitor) = (audit, monitor)
-    (self.spillDirectory, spillSpace) = (spillDirectory, budget.spillSpace)
-    (serverVersion, self.nonce) = ("\(Self.postgresVersion.text) (FileStore \(version))", Int64(nonce))
-    (memory, resultCache) = (budget.memory, ResultCache(capacity: resultCacheBytes))
+    self.audit = audit
+    self.monitor = monitor
+    self.spillDirectory = spillDirectory
+    spillSpace = budget.spillSpace
+    serverVersion = "\(Self.postgresVersion.text) (FileStore \(version))"
+    self.nonce = Int64(nonce)
+    memory = budget.memory
+    resultCache = ResultCache(capacity: resultCacheBytes)
   }
 
   /// The memory that statements hold now, in bytes.

@@ -71,8 +71,10 @@ package final class SQLTransaction {
     _ session: SessionState, database: DatabaseDescriptor, isolation: Isolation? = nil,
     within outer: TransactionID? = nil
   ) {
-    (self.session, self.database) = (session, database)
-    (initialSettings, initialSettingsVersion) = (session.settings.committed, session.settingsVersion)
+    self.session = session
+    self.database = database
+    initialSettings = session.settings.committed
+    initialSettingsVersion = session.settingsVersion
     storage = StorageTransaction(
       .main, isolation: isolation ?? session.settings.current.isolation, within: outer, session)
     startTime = session.timer.startTime
@@ -94,7 +96,8 @@ package final class SQLTransaction {
       guard level != storage.isolation else { return }
       // Preparing a statement may have begun a transaction, which has only read the catalog.
       storage.rollBack()
-      (storage, isCatalogChecked) = (StorageTransaction(.main, isolation: level, session), false)
+      storage = StorageTransaction(.main, isolation: level, session)
+      isCatalogChecked = false
       return
     }
     guard let isOn = TextFormat.boolean(value) else { throw invalid }
@@ -200,7 +203,8 @@ package final class SQLTransaction {
     if !isCatalogChecked {
       storage.expect(table.key(.version), row: stored.version, session.statement.readsLatest ? .latest : .snapshot)
     }
-    (isCatalogChecked, hasCheckedVersion) = (true, true)
+    isCatalogChecked = true
+    hasCheckedVersion = true
   }
 
   /// Makes the checks that `prepare` has arranged, unless a request already has. Throws `StaleCatalog`.
@@ -237,9 +241,9 @@ package final class SQLTransaction {
     let isSealed = loaded.version == DatabaseOccupancy.sealedVersion
     guard !isSealed || readsDroppedDatabase else { throw SQLError.dropped(database) }
     // Other sessions would take a sealed catalog in the cache for a current one.
-    (stored, isCatalogChecked, needsReload) = (
-      changesCatalog || isSealed ? loaded : session.engine.publish(loaded, of: database), true, false
-    )
+    stored = changesCatalog || isSealed ? loaded : session.engine.publish(loaded, of: database)
+    isCatalogChecked = true
+    needsReload = false
   }
 
   /// Locks the descriptors of some tables, which are then current in `catalog`. A table may turn out to have been dropped.
@@ -257,7 +261,8 @@ package final class SQLTransaction {
     guard value?.count ?? 0 <= KeyValueTable.valueBytesMax else {
       throw SQLError(.programLimitExceeded, "the definition is too large")
     }
-    (changesCatalog, needsReload) = (true, true)
+    changesCatalog = true
+    needsReload = true
     try storage.write([(try catalogTable().key(key), value.map(KeyValueTable.row))])
   }
 
@@ -342,7 +347,9 @@ package final class SQLTransaction {
     )
     convertedNative = savepoints[position].convertedNative
     session.settingsVersion += 1
-    (lockedTables, pendingLocks, needsReload) = ([:], [], changesCatalog)
+    lockedTables = [:]
+    pendingLocks = []
+    needsReload = changesCatalog
     policyChange = savepoints[position].policyChange
     foreignKeys.restore(savepoints[position].foreignKeys)
     session.cursors.rollBack(to: savepoints[position].number)

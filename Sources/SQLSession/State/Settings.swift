@@ -12,7 +12,9 @@ package struct Settings {
     let normalize: (@Sendable (String) throws -> String?)?
 
     init(_ name: String, _ initial: String, _ normalize: (@Sendable (String) throws -> String?)? = nil) {
-      (self.name, self.initial, self.normalize) = (name, initial, normalize)
+      self.name = name
+      self.initial = initial
+      self.normalize = normalize
     }
 
     /// A parameter that PostgreSQL can change, but of which only one value is supported.
@@ -171,7 +173,8 @@ package struct Settings {
   ]
 
   private static func milliseconds(_ value: String) -> Double? {
-    let (number, unit) = (value.prefix { !$0.isLetter && $0 != " " }, value.drop { !$0.isLetter })
+    let number = value.prefix { !$0.isLetter && $0 != " " }
+    let unit = value.drop { !$0.isLetter }
     guard let count = Double(number),
       let size = unit.isEmpty ? 1 : units.first(where: { $0.name == unit })?.milliseconds
     else { return nil }
@@ -190,7 +193,8 @@ package struct Settings {
   ]
 
   private static func kilobytes(_ value: String) -> Int? {
-    let (number, unit) = (value.prefix(while: \.isNumber), value.drop { $0.isNumber || $0 == " " })
+    let number = value.prefix(while: \.isNumber)
+    let unit = value.drop { $0.isNumber || $0 == " " }
     guard let count = Int32(number),
       let size = unit.isEmpty ? 1 : memoryUnits.first(where: { $0.name == unit })?.kilobytes
     else { return nil }
@@ -236,7 +240,8 @@ package struct Settings {
 
   /// Returns the canonical name and the value.
   package func get(_ name: String) throws -> (name: String, value: String) {
-    let (key, definition) = (name.asciiLowercased, Self.byName[name.asciiLowercased])
+    let key = name.asciiLowercased
+    let definition = Self.byName[name.asciiLowercased]
     guard let value = values[key] ?? definition?.initial else { throw Self.unknown(name) }
     return (definition?.name ?? key, value)
   }

@@ -34,10 +34,8 @@ package final class StaleStatistics: Sendable {
       if state.changedRows.count > Self.tablesMax { state.changedRows = [:] }
       for (oid, rows) in changes {
         let table = Table(database: database, oid: oid)
-        let (total, threshold) = (
-          state.changedRows[table, default: 0] + rows,
-          Self.changedRowsMin + Self.changedShare * (catalog.statistics(of: oid)?.rows ?? 0)
-        )
+        let total = state.changedRows[table, default: 0] + rows
+        let threshold = Self.changedRowsMin + Self.changedShare * (catalog.statistics(of: oid)?.rows ?? 0)
         state.changedRows[table] = Double(total) > threshold ? nil : total
         if Double(total) > threshold, !state.stale.contains(table) { state.stale.append(table) }
       }

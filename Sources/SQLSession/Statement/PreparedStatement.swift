@@ -33,7 +33,11 @@ package final class PreparedStatement {
   private init(
     _ syntax: Syntax.Statement?, text: [UInt8], position: Int, source: ArraySlice<UInt8>, _ memory: MemoryReservation
   ) {
-    (self.syntax, self.text, self.position, self.source, self.memory) = (syntax, text, position, source, memory)
+    self.syntax = syntax
+    self.text = text
+    self.position = position
+    self.source = source
+    self.memory = memory
   }
 
   /// Returns the whole text of this statement without its constants and comments, so that it can be logged.
@@ -60,7 +64,8 @@ package final class PreparedStatement {
 
   /// Returns one element for each statement in the text, or one without syntax if there is none.
   package static func parse(_ text: [UInt8], _ session: SessionState) throws -> [PreparedStatement] {
-    let (retained, parsing) = (MemoryReservation(session.memory), MemoryReservation(session.memory))
+    let retained = MemoryReservation(session.memory)
+    let parsing = MemoryReservation(session.memory)
     let size = min(text.count, SQLLimits.queryBytesMax)
     try retained.add(1_024 + size * retainedBytesPerByte)
     try parsing.add(size * parsingBytesPerByte)
@@ -157,9 +162,10 @@ package final class Portal {
   )
     throws
   {
-    (self.statement, self.parameters, self.formats, memory) = (
-      statement, parameters, formats, MemoryReservation(session.memory)
-    )
+    self.statement = statement
+    self.parameters = parameters
+    self.formats = formats
+    memory = MemoryReservation(session.memory)
     savepoint = session.cursors.latestSavepoint
     try memory.add(parameters.reduce(512 + name.utf8.count + formats.count) { $0 + $1.byteCount })
   }
@@ -186,7 +192,8 @@ package struct StatementResult {
   package init(tag: String) { self.tag = tag }
 
   package init(tag: String, columns: [String], rows: [[String]]) {
-    (self.tag, self.columns) = (tag, columns.map { ResultColumn(name: $0, type: .text) })
+    self.tag = tag
+    self.columns = columns.map { ResultColumn(name: $0, type: .text) }
     pending = Batch(columns: Array(columns.indices), rows: rows.map { $0.map(Datum.text) })
   }
 

@@ -80,7 +80,8 @@ extension Parser {
       throw SQLError(.syntaxError, "conflicting or redundant options")
     }
     return try elements.compactMap { element in
-      let (name, arguments) = (string(element.defname) ?? "", items(element.arg))
+      let name = string(element.defname) ?? ""
+      let arguments = items(element.arg)
       if name == "addroleto" { return .inRoles(roles(arguments)) }
       if name.hasSuffix("members") { return .members(roles(arguments), areAdministrators: name == "adminmembers") }
       let value = try arguments.first.map(word)

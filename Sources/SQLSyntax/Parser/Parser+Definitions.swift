@@ -51,7 +51,8 @@ extension Parser {
       return .createEnum(
         try name(words(create.n_type_name, create.type_name)), labels: try words(create.n_vals, create.vals))
     case PG_QUERY__NODE__NODE_ALTER_ENUM_STMT:
-      let (alter, label) = (node.alter_enum_stmt.pointee, string(node.alter_enum_stmt.pointee.new_val) ?? "")
+      let alter = node.alter_enum_stmt.pointee
+      let label = string(node.alter_enum_stmt.pointee.new_val) ?? ""
       // The parse tree does not distinguish an empty label from an absent one.
       guard alter.new_val_is_after != 0 || string(alter.old_val) != nil || string(alter.new_val_neighbor) != nil else {
         throw unsupported("renaming an empty enum label, or adding a label before it")
@@ -125,7 +126,8 @@ extension Parser {
   }
 
   private static func rename(_ rename: PgQuery__RenameStmt) throws -> Syntax.Definition {
-    let (old, new) = (string(rename.subname) ?? "", string(rename.newname) ?? "")
+    let old = string(rename.subname) ?? ""
+    let new = string(rename.newname) ?? ""
     var target: Syntax.Object
     switch rename.rename_type {
     case PG_QUERY__OBJECT_TYPE__OBJECT_SCHEMA: target = Syntax.Object(kind: .schema, name: Syntax.Name(name: old))
@@ -166,7 +168,8 @@ extension Parser {
 
   /// `source` is the text of the statement.
   static func createView(_ view: PgQuery__ViewStmt, source: ArraySlice<UInt8>) throws -> Syntax.Definition {
-    let (text, tokens) = (Array(source), Tokens(Array(source)))
+    let text = Array(source)
+    let tokens = Tokens(Array(source))
     guard view.n_options == 0, view.with_check_option == PG_QUERY__VIEW_CHECK_OPTION__NO_CHECK_OPTION,
       let keyword = tokens.first(PG_QUERY__TOKEN__VIEW), tokens.list[keyword - 1].kind != PG_QUERY__TOKEN__RECURSIVE,
       let start = tokens.first(PG_QUERY__TOKEN__AS, from: tokens.end(ofNameAt: keyword + 1)),

@@ -26,7 +26,8 @@ extension Parser {
       return (.parameter(Int(node.param_ref.pointee.number)), node.param_ref.pointee.location)
     case PG_QUERY__NODE__NODE_COLUMN_REF:
       let fields = nodes(node.column_ref.pointee.n_fields, node.column_ref.pointee.fields)
-      let (names, isStar) = (try fields.map(word), fields.last?.pointee.node_case == PG_QUERY__NODE__NODE_A_STAR)
+      let names = try fields.map(word)
+      let isStar = fields.last?.pointee.node_case == PG_QUERY__NODE__NODE_A_STAR
       return (isStar ? .star(names.dropLast()) : .column(names), node.column_ref.pointee.location)
     case PG_QUERY__NODE__NODE_SET_TO_DEFAULT: return (.defaultValue, node.set_to_default.pointee.location)
     case PG_QUERY__NODE__NODE_A_EXPR: return (try operation(node.a_expr.pointee), node.a_expr.pointee.location)
@@ -43,7 +44,8 @@ extension Parser {
       )
     case PG_QUERY__NODE__NODE_BOOLEAN_TEST:
       // The constants are IS TRUE, IS NOT TRUE, IS FALSE and so on, from 1.
-      let (test, values) = (node.boolean_test.pointee, [true, false, nil] as [Bool?])
+      let test = node.boolean_test.pointee
+      let values = [true, false, nil] as [Bool?]
       let number = Int(test.booltesttype.rawValue) - 1
       return (.isTruth(try expression(test.arg), values[number / 2], isNegated: number % 2 == 1), test.location)
     case PG_QUERY__NODE__NODE_CASE_EXPR:

@@ -51,7 +51,8 @@ extension Parser {
         "COPY with a file or a program on the server", hint: "Use STDIN or STDOUT, or psql's \\copy.")
     }
     guard copy.where_clause == nil else { throw unsupported("COPY … WHERE") }
-    let (options, columns) = (try options(copy.n_options, copy.options), try words(copy.n_attlist, copy.attlist))
+    let options = try options(copy.n_options, copy.options)
+    let columns = try words(copy.n_attlist, copy.attlist)
     guard let relation = copy.relation else {
       return Syntax.Copy(direction: .to(try statement(copy.query)), options: options)
     }
@@ -89,7 +90,8 @@ extension Parser {
   }
 
   private static func set(_ set: PgQuery__VariableSetStmt) throws -> Syntax.Statement {
-    let (name, isLocal) = (string(set.name), set.is_local != 0)
+    let name = string(set.name)
+    let isLocal = set.is_local != 0
     switch set.kind {
     case PG_QUERY__VARIABLE_SET_KIND__VAR_SET_VALUE:
       return .set(name: name, values: try nodes(set.n_args, set.args).map(settingValue), isLocal: isLocal, tag: "SET")

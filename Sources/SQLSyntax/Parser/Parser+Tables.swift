@@ -58,7 +58,8 @@ extension Parser {
     guard string(create.access_method) ?? "heap" == "heap" else { throw unsupported("a table access method") }
     let name = try newTableName(create.relation, onCommit: create.oncommit)
     try checkStorageParameters(create.n_options, create.options, tablespace: create.tablespacename)
-    var (columns, constraints) = ([Syntax.Column](), [Syntax.Constraint]())
+    var columns = [Syntax.Column]()
+    var constraints = [Syntax.Constraint]()
     for element in nodes(create.n_table_elts, create.table_elts) {
       switch element.pointee.node_case {
       case PG_QUERY__NODE__NODE_COLUMN_DEF:
@@ -189,7 +190,8 @@ extension Parser {
   }
 
   static func tableChange(_ change: PgQuery__AlterTableCmd) throws -> Syntax.TableChange {
-    let (name, isOptional) = (string(change.name) ?? "", change.missing_ok != 0)
+    let name = string(change.name) ?? ""
+    let isOptional = change.missing_ok != 0
     let cascades = change.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE
     switch change.subtype {
     case PG_QUERY__ALTER_TABLE_TYPE__AT_AddColumn:

@@ -97,7 +97,10 @@ package enum Syntax {
     package var kind: Kind
     package var location: Int
 
-    package init(_ kind: Kind, at location: Int = -1) { (self.kind, self.location) = (kind, location) }
+    package init(_ kind: Kind, at location: Int = -1) {
+      self.kind = kind
+      self.location = location
+    }
   }
 
   package struct Call: Sendable {
@@ -169,8 +172,13 @@ package enum Syntax {
       with: With? = nil, _ body: Body, order: [SortKey] = [], limit: Expression? = nil, offset: Expression? = nil,
       includesTies: Bool = false, locking: [Locking] = []
     ) {
-      (self.with, self.body, self.order, self.limit, self.offset) = (with, body, order, limit, offset)
-      (self.includesTies, self.locking) = (includesTies, locking)
+      self.with = with
+      self.body = body
+      self.order = order
+      self.limit = limit
+      self.offset = offset
+      self.includesTies = includesTies
+      self.locking = locking
     }
 
     /// Whether the query has no clause besides its body.

@@ -91,13 +91,11 @@ extension Securable {
     let (found, state): (Securable?, SQLState)
     switch kind {
     case .database:
-      (found, state) = (
-        try session.databases().first { matches($0.oid, $0.name) }.map(Securable.init), .invalidCatalogName
-      )
+      found = try session.databases().first { matches($0.oid, $0.name) }.map(Securable.init)
+      state = .invalidCatalogName
     case .schema:
-      (found, state) = (
-        names.catalog.stored.schemas.first { matches($0.oid, $0.name) }.map(session.securable), .invalidSchemaName
-      )
+      found = names.catalog.stored.schemas.first { matches($0.oid, $0.name) }.map(session.securable)
+      state = .invalidSchemaName
     case .table, .view, .sequence:
       let relation =
         try type == .oid ? names.catalog.relation(OID(value.int)) : names.relation(Syntax.Name(text: value.string))

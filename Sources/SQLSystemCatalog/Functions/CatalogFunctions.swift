@@ -149,7 +149,8 @@ extension FunctionTable {
       return .text("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO \(name) DO INSTEAD \(try view.definition(stored))")
     }
     add("pg_get_expr", [.text, .oid, .bool], .text, .stable, optional: 1) { call in
-      let (view, stored) = (try call.view(), StoredExpression(text: call[0].string))
+      let view = try call.view()
+      let stored = StoredExpression(text: call[0].string)
       guard let table = view.catalog.table(OID(call[1].int)) else { return .null }
       return .text(try view.printer.display(stored, in: table, isPretty: call.optional(2)?.isTrue ?? false))
     }

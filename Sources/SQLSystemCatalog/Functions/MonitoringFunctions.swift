@@ -24,7 +24,8 @@ extension FunctionTable {
 
   /// Returns whether the session was found. Throws 42501 if the caller may not signal it.
   private static func signal(_ kind: DiagnosticRequest.Kind, _ call: Call) throws -> Datum {
-    let (session, processID) = (call.session, call[0].int)
+    let session = call.session
+    let processID = call[0].int
     guard let target = try ClusterActivity(session).sessions.first(where: { $0.integer("pid") == processID }) else {
       session.notify("PID \(processID) is not a FileStore backend process", .warning, severity: .warning)
       return .bool(false)

@@ -57,7 +57,8 @@ extension SystemTable {
   }
 
   @Sendable private static func sessions(_ session: SessionState, _ columns: [Field]) throws -> [Row] {
-    let (activity, databases) = (try ClusterActivity(session), try session.databases())
+    let activity = try ClusterActivity(session)
+    let databases = try session.databases()
     return activity.sessions.filter { session.access.canSee(rowOf: $0.text("usename")) }.map { record in
       var row = record.row(columns)
       row["datid"] = databases.first { $0.name == record.text("datname") }.map { .integer($0.oid) } ?? .null

@@ -162,7 +162,8 @@ package struct SystemView {
         text.replaceSubrange(range, with: replacement.utf8)
       }
     }
-    let (query, columns) = (String(utf8: text), view.columns.map(\.name))
+    let query = String(utf8: text)
+    let columns = view.columns.map(\.name)
     guard try Binder(session.statement, names: names).query(of: view, depth: 0).outputs.map(\.name) != columns else {
       return " \(query);"
     }
@@ -177,7 +178,8 @@ package struct SystemView {
       return catalog.type(reference.oid).map { names.displayName($0, modifier: -1) }
     }
     guard let relation = catalog.relation(reference.oid) else { return nil }
-    let (current, alias) = (relation.columns, reference.hasAlias ? "" : " " + Quoting.identifier(name))
+    let current = relation.columns
+    let alias = reference.hasAlias ? "" : " " + Quoting.identifier(name)
     let changed = current.filter { column in !old.contains { $0.id == column.id && $0.name == column.name } }
     // A new or renamed column matters only if the query could refer to it.
     let words = view.text.asciiLowercased

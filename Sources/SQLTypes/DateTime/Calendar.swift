@@ -32,7 +32,11 @@ package struct CivilDate {
   /// The days from 1970-01-01 to 2000-01-01.
   private static var daysSince1970: Int64 { 10_957 }
 
-  package init(year: Int, month: Int, day: Int) { (self.year, self.month, self.day) = (year, month, day) }
+  package init(year: Int, month: Int, day: Int) {
+    self.year = year
+    self.month = month
+    self.day = day
+  }
 
   package init(days: Int64) {
     let date = GregorianCalendar.date(days: days + Self.daysSince1970)

@@ -6,14 +6,20 @@ package struct Interval: Equatable, Sendable {
 
   package static let zero = Interval(microseconds: 0)
 
-  package init(microseconds: Int64) { (months, days, self.microseconds) = (0, 0, microseconds) }
+  package init(microseconds: Int64) {
+    months = 0
+    days = 0
+    self.microseconds = microseconds
+  }
 
   /// Throws 22008 if a field does not fit.
   package init(months: Int128, days: Int128, microseconds: Int128) throws {
     guard let months = Int32(exactly: months), let days = Int32(exactly: days),
       let microseconds = Int64(exactly: microseconds)
     else { throw SQLError.outOfRange(.interval) }
-    (self.months, self.days, self.microseconds) = (months, days, microseconds)
+    self.months = months
+    self.days = days
+    self.microseconds = microseconds
   }
 
   /// The length in microseconds, with months of 30 days. Intervals are compared by it.
@@ -34,7 +40,8 @@ package struct Interval: Equatable, Sendable {
       return Int128(value)
     }
     func toMicroseconds(_ value: Double) -> Double { (value * 1e6).rounded(.toNearestOrEven) / 1e6 }
-    let (months, days) = (scale(Double(self.months)), scale(Double(self.days)))
+    let months = scale(Double(self.months))
+    let days = scale(Double(self.days))
     let carriedDays = toMicroseconds((months - months.rounded(.towardZero)) * 30)
     let dayFraction = days - days.rounded(.towardZero) + carriedDays - carriedDays.rounded(.towardZero)
     var seconds = toMicroseconds(dayFraction * 86_400)
@@ -47,7 +54,9 @@ package struct Interval: Equatable, Sendable {
 
   /// Converts whole days of time to days, or groups of 30 days to months, or both, and gives the fields the same sign.
   package func justified(hours: Bool, days justifiesDays: Bool) throws -> Interval {
-    var (months, days, time) = (Int128(months), Int128(days), Int128(microseconds))
+    var months = Int128(months)
+    var days = Int128(days)
+    var time = Int128(microseconds)
     let day = Int128(Microseconds.day)
     if hours && justifiesDays {
       (months, days, time) = (span / (30 * day), span % (30 * day) / day, span % day)
@@ -62,7 +71,9 @@ package struct Interval: Equatable, Sendable {
   /// Drops the fields below those of a type modifier, and rounds the seconds.
   package func fitted(to modifier: Int32) throws -> Interval {
     let (fields, precision) = TypeModifier.interval(modifier)
-    var (months, days, time) = (months, days, microseconds)
+    var months = months
+    var days = days
+    var time = microseconds
     switch fields.smallest {
     case "year": (months, days, time) = (months / 12 * 12, 0, 0)
     case "month": (days, time) = (0, 0)

@@ -110,7 +110,9 @@ package enum BinaryFormat {
       let time = try reader.read(Int64.self)
       return .int(time.isInfiniteTime ? time : try DateTimeValue.timestamp(Int128(time)))
     case .interval:
-      let (time, days, months) = (try reader.read(Int64.self), try reader.read(Int32.self), try reader.read(Int32.self))
+      let time = try reader.read(Int64.self)
+      let days = try reader.read(Int32.self)
+      let months = try reader.read(Int32.self)
       return .interval(try Interval(months: Int128(months), days: Int128(days), microseconds: Int128(time)))
     case .numeric: return .numeric(try numeric(from: &reader))
     case .record: throw SQLError.unsupported("input of anonymous composite types")
@@ -121,8 +123,10 @@ package enum BinaryFormat {
   }
 
   private static func numeric(from reader: inout BinaryReader) throws -> Numeric {
-    let (count, weight) = (Int(try reader.read(UInt16.self)), Int(try reader.read(Int16.self)))
-    let (sign, scale) = (try reader.read(UInt16.self), Int(try reader.read(UInt16.self)))
+    let count = Int(try reader.read(UInt16.self))
+    let weight = Int(try reader.read(Int16.self))
+    let sign = try reader.read(UInt16.self)
+    let scale = Int(try reader.read(UInt16.self))
     var digits: [UInt8] = []
     for _ in 0..<count {
       let digit = try reader.read(UInt16.self)
@@ -148,7 +152,8 @@ package enum BinaryFormat {
     }
     guard dimensions != 0 else { return SQLArray([], of: type) }
     guard dimensions == 1 else { throw dimensions > 1 ? SQLError.multidimensionalArray : BinaryReader.invalid }
-    let (count, lowerBound) = (Int(try reader.read(Int32.self)), Int(try reader.read(Int32.self)))
+    let count = Int(try reader.read(Int32.self))
+    let lowerBound = Int(try reader.read(Int32.self))
     guard count >= 0, lowerBound + count <= Int32.max else { throw BinaryReader.invalid }
     try SQLLimits.checkArrayLength(count)
     var size = 0

@@ -68,7 +68,8 @@ package enum FloatText {
     let whole = scanner.take(while: \.isDigit)
     let all = Array(whole + (scanner.take(".") ? scanner.take(while: \.isDigit) : []))
     let exponent = scanner.take("e") ? (scanner.takeSign() ? -1 : 1) * (scanner.takeNumber() ?? 0) : 0
-    let (first, last) = (all.firstIndex { $0 != 0x30 } ?? 0, all.lastIndex { $0 != 0x30 } ?? 0)
+    let first = all.firstIndex { $0 != 0x30 } ?? 0
+    let last = all.lastIndex { $0 != 0x30 } ?? 0
     return (Array(all[first...last]), exponent + whole.count - 1 - first)
   }
 

@@ -124,7 +124,8 @@ package enum TextFormat {
   }
 
   private static func uuid(_ text: [UInt8]) throws -> [UInt8] {
-    var (scanner, bytes) = (TextScanner(text), [UInt8]())
+    var scanner = TextScanner(text)
+    var bytes = [UInt8]()
     let hasBraces = scanner.take("{")
     while bytes.count < 16, let high = Hex.value(scanner.next), let low = Hex.value(scanner.peek(1)) {
       bytes.append(high << 4 | low)
@@ -155,7 +156,8 @@ package enum TextFormat {
 
   /// Decodes the escape format of `bytea`.
   package static func unescaped(_ text: [UInt8]) throws -> [UInt8] {
-    var (scanner, bytes) = (TextScanner(text), [UInt8]())
+    var scanner = TextScanner(text)
+    var bytes = [UInt8]()
     while true {
       bytes += scanner.take { !$0.is("\\") }
       guard scanner.take("\\") else { return bytes }
@@ -221,7 +223,8 @@ enum ArrayText {
 
   private static func item(_ scanner: inout TextScanner) -> (text: [UInt8], isNull: Bool)? {
     let isQuoted = scanner.take("\"")
-    var (text, literalCount) = ([UInt8](), 0)
+    var text = [UInt8]()
+    var literalCount = 0
     while !scanner.isAtEnd, !scanner.next.is("\""), isQuoted || !",{}".utf8.contains(scanner.next) {
       if scanner.take("\\") { literalCount = text.count + 1 }
       text.append(scanner.next)

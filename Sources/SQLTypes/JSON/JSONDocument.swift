@@ -15,7 +15,10 @@ package struct JSONDocument {
   package let content: Content
   package let text: ArraySlice<UInt8>
 
-  private init(_ content: Content, _ text: ArraySlice<UInt8>) { (self.content, self.text) = (content, text) }
+  private init(_ content: Content, _ text: ArraySlice<UInt8>) {
+    self.content = content
+    self.text = text
+  }
 
   /// Throws 22P02 if the text is not JSON (RFC 8259). Unless `decodesStrings`, escapes need not be valid characters.
   package init(_ text: [UInt8], decodesStrings: Bool = true) throws {

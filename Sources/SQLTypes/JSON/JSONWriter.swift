@@ -6,7 +6,8 @@ package struct JSONWriter {
   private var out: [UInt8] = []
 
   package init(_ context: any TypeContext, isBinary: Bool = false) {
-    (self.context, self.isBinary) = (context, isBinary)
+    self.context = context
+    self.isBinary = isBinary
   }
 
   package static func text(_ value: Datum, of type: SQLType, _ context: any TypeContext) throws -> [UInt8] {

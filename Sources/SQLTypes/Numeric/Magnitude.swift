@@ -24,15 +24,18 @@ package struct Magnitude: Equatable, Sendable {
 
   init(_ value: UInt128) {
     guard value >= Self.wordLimit else {
-      (word, large) = (UInt64(value), [])
+      word = UInt64(value)
+      large = []
       return
     }
-    var (limbs, rest) = ([UInt32](), value)
+    var limbs = [UInt32]()
+    var rest = value
     while rest > 0 {
       limbs.append(UInt32(rest % UInt128(Self.base)))
       rest /= UInt128(Self.base)
     }
-    (word, large) = (0, limbs)
+    word = 0
+    large = limbs
   }
 
   /// Reads ASCII digits.
@@ -50,7 +53,8 @@ package struct Magnitude: Equatable, Sendable {
 
   /// The number of decimal digits; 0 for zero.
   var digitCount: Int {
-    var (count, rest) = (9 * max(large.count - 1, 0), large.last.map(UInt64.init) ?? word)
+    var count = 9 * max(large.count - 1, 0)
+    var rest = large.last.map(UInt64.init) ?? word
     while rest > 0 { (count, rest) = (count + 1, rest / 10) }
     return count
   }
@@ -85,7 +89,8 @@ package struct Magnitude: Equatable, Sendable {
 
   static func + (a: Magnitude, b: Magnitude) -> Magnitude {
     if a.large.isEmpty, b.large.isEmpty { return Magnitude(UInt128(a.word + b.word)) }
-    var (sum, carry) = (a.limbs.count >= b.limbs.count ? a.limbs : b.limbs, UInt32(0))
+    var sum = a.limbs.count >= b.limbs.count ? a.limbs : b.limbs
+    var carry = UInt32(0)
     let other = a.limbs.count >= b.limbs.count ? b.limbs : a.limbs
     for index in sum.indices {
       let digit = sum[index] + carry + (index < other.count ? other[index] : 0)
@@ -99,7 +104,8 @@ package struct Magnitude: Equatable, Sendable {
   /// `a` must not be less than `b`.
   static func - (a: Magnitude, b: Magnitude) -> Magnitude {
     if a.large.isEmpty { return Magnitude(UInt128(a.word - b.word)) }
-    var (difference, borrow) = (a.limbs, UInt32(0))
+    var difference = a.limbs
+    var borrow = UInt32(0)
     for index in difference.indices {
       let taken = borrow + (index < b.limbs.count ? b.limbs[index] : 0)
       borrow = difference[index] < taken ? 1 : 0
@@ -146,7 +152,8 @@ package struct Magnitude: Equatable, Sendable {
   func rounded(dropping places: Int) -> Magnitude { (shifted(by: 1 - places) + Magnitude(5)).shifted(by: -1) }
 
   func divided(bySmall divisor: UInt32) -> (quotient: Magnitude, remainder: UInt32) {
-    var (quotient, remainder) = (limbs, UInt64(0))
+    var quotient = limbs
+    var remainder = UInt64(0)
     for index in quotient.indices.reversed() {
       let value = remainder * Self.base + UInt64(quotient[index])
       (quotient[index], remainder) = (UInt32(value / UInt64(divisor)), value % UInt64(divisor))
@@ -174,13 +181,15 @@ package struct Magnitude: Equatable, Sendable {
       if n > Self.uncheckedLimbsMax { try checkInterrupt() }
       var (guess, rest) = (u[j + n] * base + u[j + n - 1]).quotientAndRemainder(dividingBy: v[n - 1])
       while rest < base, guess >= base || guess * v[n - 2] > rest * base + u[j + n - 2] {
-        (guess, rest) = (guess - 1, rest + v[n - 1])
+        guess = guess - 1
+        rest = rest + v[n - 1]
       }
       var carry: Int64 = 0
       for i in 0..<n { (carry, u[i + j]) = (u[i + j] - guess * v[i] + carry).floorDivided(by: base) }
       u[j + n] += carry
       if u[j + n] < 0 {
-        (guess, carry) = (guess - 1, 0)
+        guess = guess - 1
+        carry = 0
         for i in 0..<n { (carry, u[i + j]) = (u[i + j] + v[i] + carry).floorDivided(by: base) }
         u[j + n] += carry
       }

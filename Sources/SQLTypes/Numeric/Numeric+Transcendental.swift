@@ -42,7 +42,9 @@ extension Numeric {
     let halvings = abs(estimate) > 0.01 ? Int(log2(abs(estimate) * 100)) + 1 : 0
     let working = places + max(0, Int(estimate * Self.logOfE)) + halvings + Self.guardDigits
     let x = try divided(by: Numeric(1 << halvings), places: working)
-    var (sum, term, count) = (Numeric.one + x, x, 1)
+    var sum = Numeric.one + x
+    var term = x
+    var count = 1
     while !term.isZero {
       try checkInterrupt()
       count += 1
@@ -78,14 +80,16 @@ extension Numeric {
   /// Takes square roots until the value is close to 1, and sums the series of 2 artanh((x - 1) / (x + 1)).
   private func logarithm(places: Int, _ checkInterrupt: InterruptCheck) throws -> Numeric {
     let working = max(places, 0) + Self.guardDigits
-    var (x, factor) = (self, 2)
+    var x = self
+    var factor = 2
     while (x - .one).absolute.compare(Numeric(1, scale: 2)) > 0 {
       x = try x.squareRoot(places: working + max(0, -x.integerDigits), checkInterrupt)
       factor *= 2
     }
     var power = try (x - .one).divided(by: x + .one, places: working, checkInterrupt)
     let square = try power.multiplied(by: power, checkInterrupt).rounded(to: working)
-    var (sum, divisor) = (power, 1)
+    var sum = power
+    var divisor = 1
     while !power.isZero {
       try checkInterrupt()
       power = try power.multiplied(by: square, checkInterrupt).rounded(to: working)
@@ -142,7 +146,9 @@ extension Numeric {
     guard weight + 2 >= -Double(places) else { return Numeric(0, scale: places) }
     let digits = max(Int(weight) + places, 0) + Self.guardDigits
     func shortened(_ value: Numeric) -> Numeric { value.rounded(to: min(value.scale, digits - value.integerDigits)) }
-    var (result, square, rest) = (Numeric.one, self, abs(count))
+    var result = Numeric.one
+    var square = self
+    var rest = abs(count)
     while rest > 0 {
       if rest % 2 == 1 { result = shortened(try result.multiplied(by: square, checkInterrupt)) }
       rest /= 2

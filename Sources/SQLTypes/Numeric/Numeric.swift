@@ -20,7 +20,8 @@ package struct Numeric: Sendable {
   /// A negative scale is converted to trailing zeros.
   package init(_ magnitude: Magnitude, isNegative: Bool, scale: Int) {
     self.magnitude = scale < 0 ? magnitude.shifted(by: -scale) : magnitude
-    (self.isNegative, self.scale) = (isNegative && !magnitude.isZero, max(scale, 0))
+    self.isNegative = isNegative && !magnitude.isZero
+    self.scale = max(scale, 0)
   }
 
   package init(_ value: some BinaryInteger, scale: Int = 0) {
@@ -148,7 +149,8 @@ package struct Numeric: Sendable {
 
   /// Rounds to the scale of `numeric(precision, scale)`. Throws 22003 if the result has too many digits.
   package func fitted(precision: Int, scale: Int) throws -> Numeric {
-    let (result, digits) = (rounded(to: scale), precision - scale)
+    let result = rounded(to: scale)
+    let digits = precision - scale
     guard !isNaN, !result.isZero, !isFinite || result.integerDigits > digits else { return result }
     let limit =
       isFinite
@@ -189,7 +191,8 @@ package struct Numeric: Sendable {
 
   /// The scale that gives a quotient at least 16 significant digits.
   func divisionScale(_ divisor: Numeric) -> Int {
-    let (a, b) = (leadingDigit, divisor.leadingDigit)
+    let a = leadingDigit
+    let b = divisor.leadingDigit
     let weight = a.weight - b.weight - (a.value <= b.value ? 1 : 0)
     return min(max(16 - 4 * weight, scale, divisor.scale, 0), 1000)
   }

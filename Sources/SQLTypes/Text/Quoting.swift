@@ -35,7 +35,8 @@ package enum Quoting {
 
   /// Splits a list of optionally quoted names, and folds the unquoted ones. Returns nil if the syntax is wrong.
   package static func identifiers(in text: String, separator: Unicode.Scalar) -> [String]? {
-    var (scanner, names) = (TextScanner(Array(Array(text.utf8).trimmed)), [String]())
+    var scanner = TextScanner(Array(Array(text.utf8).trimmed))
+    var names = [String]()
     guard !scanner.isAtEnd else { return [] }
     repeat {
       scanner.skipSpaces()

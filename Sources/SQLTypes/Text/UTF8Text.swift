@@ -57,7 +57,8 @@ extension Array where Element == UInt8 {
 
   /// Returns the offset of the character that lies `count` characters after `start`, or the end of the text.
   package func offset(ofCharacter count: Int, from start: Int = 0) -> Int {
-    var (offset, left) = (start, count)
+    var offset = start
+    var left = count
     while left > 0, offset < self.count {
       offset += 1
       while offset < self.count, !self[offset].startsCharacter { offset += 1 }
@@ -78,7 +79,8 @@ extension Array where Element == UInt8 {
     guard start + needle.count <= count else { return nil }
     guard !needle.isEmpty else { return start }
     // Knuth, Morris and Pratt (1977), so that no input takes quadratic time.
-    var (fallback, matched) = ([Int](repeating: 0, count: needle.count), 0)
+    var fallback = [Int](repeating: 0, count: needle.count)
+    var matched = 0
     for index in needle.indices.dropFirst() {
       while matched > 0, needle[index] != needle[matched] { matched = fallback[matched - 1] }
       if needle[index] == needle[matched] { matched += 1 }

@@ -50,7 +50,8 @@ package enum Cast {
 
   /// Whether the result can depend on the session or the time, so that it cannot be computed in advance.
   package static func isStable(from source: SQLType, to target: SQLType) -> Bool {
-    let (source, target) = (source.element ?? source, target.element ?? target)
+    let source = source.element ?? source
+    let target = target.element ?? target
     guard source != target else { return false }
     if source.isEnum || target.isEnum || source == .timestamptz || target == .timestamptz { return true }
     guard source.category == .string || target.category == .string else { return false }

@@ -164,7 +164,9 @@ package struct SQLArray: Sendable {
   package var lowerBound: Int
 
   package init(_ elements: [Datum], of elementType: SQLType, lowerBound: Int = 1) {
-    (self.elements, self.elementType, self.lowerBound) = (elements, elementType, elements.isEmpty ? 1 : lowerBound)
+    self.elements = elements
+    self.elementType = elementType
+    self.lowerBound = elements.isEmpty ? 1 : lowerBound
   }
 
   package var upperBound: Int { lowerBound + elements.count - 1 }
@@ -193,7 +195,10 @@ package struct Field: Hashable, Sendable {
   package var name: String
   package var type: SQLType
 
-  package init(_ name: String, _ type: SQLType) { (self.name, self.type) = (name, type) }
+  package init(_ name: String, _ type: SQLType) {
+    self.name = name
+    self.type = type
+  }
 }
 
 /// A row as a single value.
@@ -212,7 +217,8 @@ package struct Record: Sendable {
       default: 0
       }
     }
-    (self.fields, self.values) = (fields, values)
+    self.fields = fields
+    self.values = values
     byteCount = values.reduce(96) { $0 + $1.byteCount }
     self.depth = 1 + values.reduce(0) { max($0, depth(of: $1)) }
     guard self.depth <= SQLLimits.depthMax else { throw SQLError.tooComplex }

@@ -47,7 +47,8 @@ package final class EnumType: Sendable {
   private let labels: [Int64: [UInt8]]
 
   package init(_ descriptor: EnumDescriptor, schemaName: String) {
-    (self.descriptor, self.schemaName) = (descriptor, schemaName)
+    self.descriptor = descriptor
+    self.schemaName = schemaName
     ranks = Dictionary(descriptor.labels.map { (Array($0.name.utf8), $0.rank) }) { first, _ in first }
     labels = Dictionary(descriptor.labels.map { ($0.rank, Array($0.name.utf8)) }) { first, _ in first }
   }

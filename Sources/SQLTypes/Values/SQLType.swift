@@ -9,9 +9,13 @@ package struct SQLType: Hashable, Sendable, Codable {
   /// Set for an enum type and for its array type, whose OID is the next one.
   package let enumeration: EnumType?
 
-  private init(_ oid: OID) { (self.oid, enumeration) = (oid, nil) }
+  private init(_ oid: OID) {
+    self.oid = oid
+    enumeration = nil
+  }
   package init(_ enumeration: EnumType, isArray: Bool = false) {
-    (oid, self.enumeration) = (enumeration.descriptor.oid + (isArray ? 1 : 0), enumeration)
+    oid = enumeration.descriptor.oid + (isArray ? 1 : 0)
+    self.enumeration = enumeration
   }
 
   /// Returns nil unless this is a supported built-in type.
@@ -129,10 +133,14 @@ package struct SQLType: Hashable, Sendable, Codable {
       _ type: SQLType, _ name: String, _ displayName: String? = nil, _ length: Int16, _ category: Category,
       isPreferred: Bool = false, element: SQLType? = nil, array: OID? = nil
     ) {
-      (self.type, self.name, self.displayName, self.length) = (type, name, displayName ?? name, length)
-      (self.category, self.isPreferred, self.element, self.array) = (
-        category, isPreferred, element, array.map { SQLType($0) }
-      )
+      self.type = type
+      self.name = name
+      self.displayName = displayName ?? name
+      self.length = length
+      self.category = category
+      self.isPreferred = isPreferred
+      self.element = element
+      self.array = array.map { SQLType($0) }
     }
   }
 
