@@ -75,8 +75,8 @@ package final class Function: Sendable, Equatable {
 }
 
 /// The arguments of one call.
-package struct Call {
-  package var values: [Datum]
+@usableFromInline package struct Call {
+  @usableFromInline package var values: [Datum]
   package let types: [SQLType]
   package let resultType: SQLType
   package let context: any FunctionContext
@@ -103,7 +103,7 @@ package struct Call {
   /// The characters that have a case, and that regular expressions treat as letters.
   var letters: Letters { collationLetters ?? context.letters }
 
-  package subscript(position: Int) -> Datum { values[position] }
+  @inlinable package subscript(position: Int) -> Datum { values[position] }
 
   /// Returns nil if an optional argument was omitted.
   package func optional(_ position: Int) -> Datum? { position < values.count ? values[position] : nil }

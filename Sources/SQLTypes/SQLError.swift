@@ -120,7 +120,7 @@ package struct SQLState: Hashable, Sendable {
 
 /// An error or a notice, with the fields of PostgreSQL's ErrorResponse message. The message follows PostgreSQL's style: it
 /// starts in lower case and has no final period, while the detail and the hint are sentences.
-package struct SQLError: Error, Equatable, Sendable {
+@usableFromInline package struct SQLError: Error, Equatable, Sendable {
   package enum Severity: String, Sendable {
     case notice = "NOTICE"
     case warning = "WARNING"
@@ -170,7 +170,7 @@ package struct SQLError: Error, Equatable, Sendable {
     SQLError(.invalidTextRepresentation, "invalid input syntax for type \(type.displayName): \"\(String(utf8: text))\"")
   }
 
-  package static func outOfRange(_ type: SQLType) -> SQLError {
+  @usableFromInline package static func outOfRange(_ type: SQLType) -> SQLError {
     SQLError(
       type.category == .number ? .numericValueOutOfRange : .datetimeFieldOverflow, "\(type.rangeName) out of range")
   }

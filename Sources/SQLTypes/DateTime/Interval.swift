@@ -1,5 +1,5 @@
 /// A length of time. Months and days are kept apart from the rest, because their lengths vary.
-package struct Interval: Equatable, Sendable {
+@usableFromInline package struct Interval: Equatable, Sendable {
   package let months: Int32
   package let days: Int32
   package let microseconds: Int64

@@ -1,6 +1,6 @@
 /// A `jsonb` value.
-package enum JSONB: Sendable {
-  package typealias Member = (key: [UInt8], value: JSONB)
+@usableFromInline package enum JSONB: Sendable {
+  @usableFromInline package typealias Member = (key: [UInt8], value: JSONB)
 
   case null
   case bool(Bool)

@@ -1,7 +1,7 @@
 /// A decimal number of arbitrary precision: ±magnitude × 10^-scale, an infinity, or NaN.
 ///
 /// The scale is the number of digits that are printed after the point. Operations choose it as PostgreSQL 15 does.
-package struct Numeric: Sendable {
+@usableFromInline package struct Numeric: Sendable {
   enum Kind: Int, Sendable { case negativeInfinity, finite, infinity, nan }
 
   private(set) var kind = Kind.finite
@@ -24,8 +24,12 @@ package struct Numeric: Sendable {
     self.scale = max(scale, 0)
   }
 
-  package init(_ value: some BinaryInteger, scale: Int = 0) {
-    self.init(Magnitude(UInt128(value.magnitude)), isNegative: value < 0, scale: scale)
+  @inlinable package init(_ value: some BinaryInteger, scale: Int = 0) {
+    self.init(absoluteValue: UInt128(value.magnitude), isNegative: value < 0, scale: scale)
+  }
+
+  @usableFromInline init(absoluteValue: UInt128, isNegative: Bool, scale: Int) {
+    self.init(Magnitude(absoluteValue), isNegative: isNegative, scale: scale)
   }
 
   init(kind: Kind) {

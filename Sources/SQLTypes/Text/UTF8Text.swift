@@ -3,9 +3,12 @@ import FSEncoding
 // Text is held as valid UTF-8 without NUL. A character is a Unicode code point, as in PostgreSQL.
 
 extension String {
-  package init(utf8 bytes: some Sequence<UInt8>) { self.init(decoding: Array(bytes), as: UTF8.self) }
+  @inlinable package init(utf8 bytes: some Sequence<UInt8>) { self.init(decoding: Array(bytes), as: UTF8.self) }
 
   /// Folds only ASCII letters, as SQL does for keywords and unquoted names.
+  package init(utf8 bytes: [UInt8]) { self.init(decoding: bytes, as: UTF8.self) }
+  package init(utf8 bytes: ArraySlice<UInt8>) { self.init(decoding: bytes, as: UTF8.self) }
+
   package var asciiLowercased: String { String(utf8: utf8.lazy.map(\.lowercased)) }
 
   /// Returns the longest prefix of whole characters that has at most this many bytes.
@@ -13,31 +16,31 @@ extension String {
 }
 
 extension UInt8 {
-  package var isDigit: Bool { self &- 0x30 < 10 }
-  package var isLetter: Bool { (self | 0x20) &- 0x61 < 26 }
-  package var isSpace: Bool { self == 0x20 || self &- 9 < 5 }
-  package var lowercased: UInt8 { self &- 0x41 < 26 ? self | 0x20 : self }
+  @inlinable package var isDigit: Bool { self &- 0x30 < 10 }
+  @inlinable package var isLetter: Bool { (self | 0x20) &- 0x61 < 26 }
+  @inlinable package var isSpace: Bool { self == 0x20 || self &- 9 < 5 }
+  @inlinable package var lowercased: UInt8 { self &- 0x41 < 26 ? self | 0x20 : self }
   var uppercased: UInt8 { self &- 0x61 < 26 ? self & ~0x20 : self }
   /// Whether the byte is a visible ASCII character other than a letter or a digit.
   package var isPunctuation: Bool { self > 0x20 && self < 0x7F && !isLetter && !isDigit }
-  package var startsCharacter: Bool { self & 0xC0 != 0x80 }
+  @inlinable package var startsCharacter: Bool { self & 0xC0 != 0x80 }
 
-  package static func ~= (pattern: Unicode.Scalar, byte: UInt8) -> Bool { pattern.value == byte }
+  @inlinable package static func ~= (pattern: Unicode.Scalar, byte: UInt8) -> Bool { pattern.value == byte }
 
-  package func `is`(_ character: Unicode.Scalar) -> Bool { character.value == self }
+  @inlinable package func `is`(_ character: Unicode.Scalar) -> Bool { character.value == self }
 }
 
 extension Sequence<UInt8> {
-  package var characterCount: Int { count(where: \.startsCharacter) }
+  @inlinable package var characterCount: Int { count(where: \.startsCharacter) }
 }
 
 extension Array where Element == UInt8 {
   package func compare(_ other: [UInt8]) -> Int { withUnsafeBytes { a in other.withUnsafeBytes { a.order($0) } } }
 
-  package mutating func append(_ text: String) { append(contentsOf: text.utf8) }
+  @usableFromInline package mutating func append(_ text: String) { append(contentsOf: text.utf8) }
 
   /// Appends a number with leading zeros.
-  package mutating func append(number: some BinaryInteger, width: Int = 1) {
+  @inlinable package mutating func append(number: some BinaryInteger, width: Int = 1) {
     let digits = String(number.magnitude)
     if number < 0 { append("-") }
     append(contentsOf: repeatElement(0x30, count: Swift.max(0, width - digits.utf8.count)))
@@ -97,7 +100,7 @@ extension Array where Element == UInt8 {
 
   package var scalars: [Unicode.Scalar] { [Unicode.Scalar](String(utf8: self).unicodeScalars) }
 
-  package init(scalars: some Sequence<Unicode.Scalar>) {
+  @inlinable package init(scalars: some Sequence<Unicode.Scalar>) {
     self = []
     for scalar in scalars { UTF8.encode(scalar) { append($0) } }
   }

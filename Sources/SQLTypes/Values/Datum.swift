@@ -4,7 +4,7 @@ import FSEncoding
 ///
 /// Equality, order and hashing are those of SQL's sorting and grouping, so null equals null and is the largest value.
 /// Only values of the same representation may be compared.
-package enum Datum: Sendable {
+@usableFromInline package enum Datum: Sendable {
   case null
   case bool(Bool)
   /// An integer or an OID; a date in days since 2000; a time in microseconds; a timestamp in microseconds since 2000.
@@ -23,39 +23,39 @@ package enum Datum: Sendable {
   indirect case record(Record)
 
   package static func text(_ text: String) -> Datum { .bytes(Array(text.utf8)) }
-  package static func integer(_ value: some BinaryInteger) -> Datum { .int(Int64(value)) }
+  @inlinable package static func integer(_ value: some BinaryInteger) -> Datum { .int(Int64(value)) }
   package static func list(_ elements: [Datum], of type: SQLType) -> Datum { .array(SQLArray(elements, of: type)) }
 
   /// Returns an integer of the given type. Throws 22003 if it does not fit.
-  package static func checked(_ value: some BinaryInteger, as type: SQLType) throws -> Datum {
+  @inlinable package static func checked(_ value: some BinaryInteger, as type: SQLType) throws -> Datum {
     guard let value = Int64(exactly: value),
       type == .int8 || (type == .int4 ? Int32(exactly: value) != nil : Int16(exactly: value) != nil)
     else { throw SQLError.outOfRange(type) }
     return .int(value)
   }
 
-  package var isNull: Bool { if case .null = self { true } else { false } }
-  package var isTrue: Bool { if case .bool(true) = self { true } else { false } }
-  package var isFalse: Bool { if case .bool(false) = self { true } else { false } }
+  @inlinable package var isNull: Bool { if case .null = self { true } else { false } }
+  @inlinable package var isTrue: Bool { if case .bool(true) = self { true } else { false } }
+  @inlinable package var isFalse: Bool { if case .bool(false) = self { true } else { false } }
 
   // The binder guarantees the representation of every value, so these accessors trap on any other.
-  package var int: Int64 { if case .int(let value) = self { value } else { mismatch() } }
-  package var index: Int { Int(int) }
-  package var float: Double { if case .float(let value) = self { value } else { mismatch() } }
+  @inlinable package var int: Int64 { if case .int(let value) = self { value } else { mismatch() } }
+  @inlinable package var index: Int { Int(int) }
+  @inlinable package var float: Double { if case .float(let value) = self { value } else { mismatch() } }
   package var numeric: Numeric { if case .numeric(let value) = self { value } else { mismatch() } }
   package var interval: Interval { if case .interval(let value) = self { value } else { mismatch() } }
   package var jsonb: JSONB { if case .jsonb(let value) = self { value } else { mismatch() } }
   package var array: SQLArray { if case .array(let value) = self { value } else { mismatch() } }
   package var record: Record { if case .record(let value) = self { value } else { mismatch() } }
   package var string: String { String(utf8: bytes) }
-  package var bytes: [UInt8] {
+  @inlinable package var bytes: [UInt8] {
     switch self {
     case .bytes(let bytes), .padded(let bytes): bytes
     default: mismatch()
     }
   }
 
-  private func mismatch() -> Never { preconditionFailure("a value has the representation of its type") }
+  @usableFromInline func mismatch() -> Never { preconditionFailure("a value has the representation of its type") }
 
   /// The approximate memory of the value, in bytes.
   package var byteCount: Int {
@@ -71,7 +71,7 @@ package enum Datum: Sendable {
   }
 
   /// Returns a negative number, zero or a positive number.
-  package func compare(_ other: Datum) -> Int {
+  @usableFromInline package func compare(_ other: Datum) -> Int {
     switch (self, other) {
     case (.int(let a), .int(let b)): a < b ? -1 : a == b ? 0 : 1
     case (.bytes(let a), .bytes(let b)): a.compare(b)
@@ -133,10 +133,10 @@ package enum Datum: Sendable {
 }
 
 extension Datum: Hashable, Comparable {
-  package static func == (a: Datum, b: Datum) -> Bool { a.compare(b) == 0 }
-  package static func < (a: Datum, b: Datum) -> Bool { a.compare(b) < 0 }
+  @inlinable package static func == (a: Datum, b: Datum) -> Bool { a.compare(b) == 0 }
+  @inlinable package static func < (a: Datum, b: Datum) -> Bool { a.compare(b) < 0 }
 
-  package func hash(into hasher: inout Hasher) {
+  @usableFromInline package func hash(into hasher: inout Hasher) {
     switch self {
     case .null: hasher.combine(0)
     case .bool(let value): hasher.combine(value)
@@ -157,7 +157,7 @@ extension Datum: Hashable, Comparable {
 }
 
 /// An array with one dimension, or none if it is empty.
-package struct SQLArray: Sendable {
+@usableFromInline package struct SQLArray: Sendable {
   package var elementType: SQLType
   package var elements: [Datum]
   /// The subscript of the first element.
@@ -202,7 +202,7 @@ package struct Field: Hashable, Sendable {
 }
 
 /// A row as a single value.
-package struct Record: Sendable {
+@usableFromInline package struct Record: Sendable {
   package let fields: [Field]
   package let values: [Datum]
   let byteCount: Int
@@ -228,5 +228,5 @@ package struct Record: Sendable {
 
 extension Int {
   /// Chains comparisons: returns `next` if this one found equality.
-  package func or(_ next: @autoclosure () -> Int) -> Int { self != 0 ? self : next() }
+  @inlinable package func or(_ next: @autoclosure () -> Int) -> Int { self != 0 ? self : next() }
 }

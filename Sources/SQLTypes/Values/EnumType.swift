@@ -39,7 +39,7 @@ package struct EnumDescriptor: Codable, Sendable {
 }
 
 /// An enum type in one version of the catalog.
-package final class EnumType: Sendable {
+@usableFromInline package final class EnumType: Sendable {
   package let descriptor: EnumDescriptor
   package let schemaName: String
   // These are never iterated.

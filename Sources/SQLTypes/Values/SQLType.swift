@@ -1,15 +1,15 @@
 import FSTables
 
 /// The identifier of a type, a table or another object in the catalog.
-package typealias OID = UInt32
+@usableFromInline package typealias OID = UInt32
 
 /// A data type, identified by the OID that it has in PostgreSQL.
-package struct SQLType: Hashable, Sendable, Codable {
-  package let oid: OID
+@usableFromInline package struct SQLType: Hashable, Sendable, Codable {
+  @usableFromInline package let oid: OID
   /// Set for an enum type and for its array type, whose OID is the next one.
-  package let enumeration: EnumType?
+  @usableFromInline package let enumeration: EnumType?
 
-  private init(_ oid: OID) {
+  @inlinable init(_ oid: OID) {
     self.oid = oid
     enumeration = nil
   }
@@ -31,7 +31,7 @@ package struct SQLType: Hashable, Sendable, Codable {
   }
 
   /// An enum type is stored as its OID, with `_` before it for an array. It has no labels until the catalog has resolved it.
-  package init(from decoder: any Decoder) throws {
+  @usableFromInline package init(from decoder: any Decoder) throws {
     let name = try String(from: decoder)
     if let oid = OID(name.drop { $0 == "_" }), (16_384..<OID.max).contains(oid) {
       self.init(
@@ -45,63 +45,63 @@ package struct SQLType: Hashable, Sendable, Codable {
     self = type
   }
 
-  package func encode(to encoder: any Encoder) throws {
+  @usableFromInline package func encode(to encoder: any Encoder) throws {
     try (enumeration.map { (isEnum ? "" : "_") + String($0.descriptor.oid) } ?? name).encode(to: encoder)
   }
 
-  package static func == (a: SQLType, b: SQLType) -> Bool { a.oid == b.oid }
-  package func hash(into hasher: inout Hasher) { hasher.combine(oid) }
+  @inlinable package static func == (a: SQLType, b: SQLType) -> Bool { a.oid == b.oid }
+  @usableFromInline package func hash(into hasher: inout Hasher) { hasher.combine(oid) }
 
-  package static let bool = SQLType(16)
-  package static let bytea = SQLType(17)
+  @inlinable package static var bool: SQLType { SQLType(16) }
+  @inlinable package static var bytea: SQLType { SQLType(17) }
   /// The one-byte type `"char"` of the system catalogs.
-  package static let byte = SQLType(18)
-  package static let name = SQLType(19)
-  package static let int8 = SQLType(20)
-  package static let int2 = SQLType(21)
+  @inlinable package static var byte: SQLType { SQLType(18) }
+  @inlinable package static var name: SQLType { SQLType(19) }
+  @inlinable package static var int8: SQLType { SQLType(20) }
+  @inlinable package static var int2: SQLType { SQLType(21) }
   static let int2vector = SQLType(22)
-  package static let int4 = SQLType(23)
-  package static let regproc = SQLType(24)
-  package static let text = SQLType(25)
-  package static let oid = SQLType(26)
-  package static let oidvector = SQLType(30)
-  package static let json = SQLType(114)
-  package static let float4 = SQLType(700)
-  package static let float8 = SQLType(701)
+  @inlinable package static var int4: SQLType { SQLType(23) }
+  @inlinable package static var regproc: SQLType { SQLType(24) }
+  @inlinable package static var text: SQLType { SQLType(25) }
+  @inlinable package static var oid: SQLType { SQLType(26) }
+  @inlinable package static var oidvector: SQLType { SQLType(30) }
+  @inlinable package static var json: SQLType { SQLType(114) }
+  @inlinable package static var float4: SQLType { SQLType(700) }
+  @inlinable package static var float8: SQLType { SQLType(701) }
   /// The type of a string literal or a parameter until its context decides.
-  package static let unknown = SQLType(705)
-  package static let bpchar = SQLType(1042)
-  package static let varchar = SQLType(1043)
-  package static let date = SQLType(1082)
-  package static let time = SQLType(1083)
-  package static let timestamp = SQLType(1114)
-  package static let timestamptz = SQLType(1184)
-  package static let interval = SQLType(1186)
-  package static let numeric = SQLType(1700)
-  package static let regprocedure = SQLType(2202)
-  package static let regoper = SQLType(2203)
-  package static let regoperator = SQLType(2204)
-  package static let regclass = SQLType(2205)
-  package static let regtype = SQLType(2206)
-  package static let record = SQLType(2249)
-  package static let void = SQLType(2278)
-  package static let uuid = SQLType(2950)
-  package static let jsonb = SQLType(3802)
-  package static let regnamespace = SQLType(4089)
-  package static let regrole = SQLType(4096)
-  package static let tsvector = SQLType(3614)
-  package static let tsquery = SQLType(3615)
-  package static let regconfig = SQLType(3734)
-  package static let textArray = SQLType(1009)
+  @inlinable package static var unknown: SQLType { SQLType(705) }
+  @inlinable package static var bpchar: SQLType { SQLType(1042) }
+  @inlinable package static var varchar: SQLType { SQLType(1043) }
+  @inlinable package static var date: SQLType { SQLType(1082) }
+  @inlinable package static var time: SQLType { SQLType(1083) }
+  @inlinable package static var timestamp: SQLType { SQLType(1114) }
+  @inlinable package static var timestamptz: SQLType { SQLType(1184) }
+  @inlinable package static var interval: SQLType { SQLType(1186) }
+  @inlinable package static var numeric: SQLType { SQLType(1700) }
+  @inlinable package static var regprocedure: SQLType { SQLType(2202) }
+  @inlinable package static var regoper: SQLType { SQLType(2203) }
+  @inlinable package static var regoperator: SQLType { SQLType(2204) }
+  @inlinable package static var regclass: SQLType { SQLType(2205) }
+  @inlinable package static var regtype: SQLType { SQLType(2206) }
+  @inlinable package static var record: SQLType { SQLType(2249) }
+  @inlinable package static var void: SQLType { SQLType(2278) }
+  @inlinable package static var uuid: SQLType { SQLType(2950) }
+  @inlinable package static var jsonb: SQLType { SQLType(3802) }
+  @inlinable package static var regnamespace: SQLType { SQLType(4089) }
+  @inlinable package static var regrole: SQLType { SQLType(4096) }
+  @inlinable package static var tsvector: SQLType { SQLType(3614) }
+  @inlinable package static var tsquery: SQLType { SQLType(3615) }
+  @inlinable package static var regconfig: SQLType { SQLType(3734) }
+  @inlinable package static var textArray: SQLType { SQLType(1009) }
 
   // Pseudo-types, which occur only in the signatures of functions.
-  package static let any = SQLType(2276)
-  package static let anyArray = SQLType(2277)
-  package static let anyElement = SQLType(2283)
-  package static let anyNonArray = SQLType(2776)
-  package static let anyEnum = SQLType(3500)
-  package static let anyCompatible = SQLType(5077)
-  package static let anyCompatibleArray = SQLType(5078)
+  @inlinable package static var any: SQLType { SQLType(2276) }
+  @inlinable package static var anyArray: SQLType { SQLType(2277) }
+  @inlinable package static var anyElement: SQLType { SQLType(2283) }
+  @inlinable package static var anyNonArray: SQLType { SQLType(2776) }
+  @inlinable package static var anyEnum: SQLType { SQLType(3500) }
+  @inlinable package static var anyCompatible: SQLType { SQLType(5077) }
+  @inlinable package static var anyCompatibleArray: SQLType { SQLType(5078) }
 
   /// The groups within which types are converted implicitly (`pg_type.typcategory`).
   package enum Category: String, Sendable {
@@ -227,8 +227,8 @@ package struct SQLType: Hashable, Sendable, Codable {
   var rangeName: String {
     self == .timestamp || self == .timestamptz ? "timestamp" : self == .oid ? "OID" : displayName
   }
-  package var isInteger: Bool { self == .int4 || self == .int8 || self == .int2 }
-  package var isFloat: Bool { self == .float8 || self == .float4 }
+  @inlinable package var isInteger: Bool { self == .int4 || self == .int8 || self == .int2 }
+  @inlinable package var isFloat: Bool { self == .float8 || self == .float4 }
   package var isNumber: Bool { isInteger || isFloat || self == .numeric }
 
   /// Whether this is `oid` or one of its aliases, which are written as names.
