@@ -2,29 +2,35 @@
 //
 // # The path of a statement
 //
-//     text ─► Syntax/ ─► Binder/ ─► Planner/ ─► Executor/ ─► Storage/ ─► SessionHost ─► the node
-//             parse      names      indexes     batches      keys, rows
-//                        and types  and joins   of vectors   and locks
+//     text ─► SQLSyntax ─► SQLPlanner ─► SQLExecutor ─► SQLSession ─► SessionHost ─► the node
+//             parse        names, types, batches of     the transaction
+//                          indexes, joins  rows, keys     and its catalog
 //
-// - Types/: values, their text and binary forms, and casts.
-// - DateTime/: the calendar, time zones, and the input and output of dates, times and intervals.
-// - Templates/: the templates of `to_char`, `to_date`, `to_timestamp` and `to_number`.
-// - Functions/: the table of functions, operators and aggregates.
-// - Builtins/: the names that PostgreSQL has built in, and which of them FileStore implements.
-// - Catalog/: the definitions of objects, name resolution and sequences.
-// - SystemCatalog/: the tables of `pg_catalog` and `information_schema`.
-// - Schema/: CREATE, ALTER, DROP and TRUNCATE.
-// - Access/: roles, privileges, passwords and tokens.
-// - Audit/: the audit log.
-// - Constraints/: NOT NULL, CHECK and foreign keys.
-// - Statistics/: ANALYZE, and what the planner learns from it.
-// - Pushdown/: the filters and partial aggregates that shards compute.
-// - ResultCache/: the results of recent queries, and their validation.
-// - Spill/: temporary files for rows that do not fit in memory.
-// - RowAPI/: the row API and change feeds for these tables. `TableService` is its entry point.
-// - Monitoring/: statement statistics, slow statements and sessions, and the system tables that gather them from all nodes.
+// # Modules
+//
+// Each module may import only those below it (Docs/Decisions/0079), and opens with an overview.
+//
+//     SQL                                   the entry points
+//     SQLDefinitions    SQLSystemCatalog    CREATE, ALTER and GRANT; system tables and system functions
+//     SQLSession                            sessions, transactions and statements' contexts
+//     SQLExecutor                           runs plans
+//     SQLPlanner                            makes plans
+//     SQLFunctions      SQLCatalog          functions and operators; the definitions of objects
+//                       SQLSyntax           the parser
+//     SQLTypes                              values, errors and limits
+//
+// # This module
+//
+// It has the objects that the server and the simulator create, and decides which component runs a statement.
+//
+// - Session/: `Session` has a method for each message of PostgreSQL's protocol. It keeps the portals, and gives each
+//   statement a context. `StatementDispatcher` starts a statement, plans it again if the catalog has changed, and retries it
+//   after a conflict if it is the whole transaction. `TransactionBlocks` runs BEGIN, COMMIT and the savepoints.
 // - Copy/: the formats of COPY.
-// - Session/: transaction blocks, prepared statements, portals and settings. `Session` is the entry point.
+// - Explain/: plans as text.
+// - RowAPI/: the row API and change feeds for these tables. `TableService` is its entry point.
+// - Access/: `AccessService` serves the calls of the HTTP API about roles and tokens.
+// - Maintenance/: removes unused storage, and refreshes statistics.
 //
 // # Threads
 //

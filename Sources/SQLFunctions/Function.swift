@@ -143,7 +143,7 @@ package enum Comparison: String, CaseIterable, Sendable {
   }
 }
 
-/// All functions by name. Each file of this folder adds one family.
+/// All functions by name. Each family of functions has a file that adds it.
 package struct FunctionTable: Sendable {
   /// Iterated only if followed by a sort.
   package private(set) var functions: [String: [Function]] = [:]

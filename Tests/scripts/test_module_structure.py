@@ -11,7 +11,7 @@ EXTENDED_ELSEWHERE = {
     "Simulator.Simulation": "The faults, the workloads and the checks all act on one simulated world.",
     "Schema.Table": "It is an immutable descriptor. Each format adds its stateless codec beside the format's definition.",
 }
-EXTENDED_ELSEWHERE_MAX = 7
+EXTENDED_ELSEWHERE_MAX = 3
 SQL_MODULE_LINES_MAX = 12_000
 # A SQL statement passes through types with these names, in modules that need not import each other.
 UNIQUE_NAMES = ["Transaction", "StatementRunner", "Catalog"]

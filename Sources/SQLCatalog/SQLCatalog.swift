@@ -1,0 +1,22 @@
+// SQLCatalog: the definitions of databases, tables and other objects, and the resolution of names.
+//
+//     rows of a CatalogTable ─► StoredCatalog ─► CatalogSnapshot ─► NameResolver
+//     one JSON descriptor       one version,     adds system tables  adds a session's
+//     for each object           decoded          and native tables   search path
+//
+// Each database keeps its descriptors in one key-value table. Every transaction that changes a descriptor also rewrites the row
+// `CatalogKey.version`, so a single read shows whether a `StoredCatalog` is current. A `StoredCatalog` is immutable, and the
+// sessions of a lane share it. A plan is valid for as long as its snapshot `isSame` as the transaction's.
+//
+// This module only describes objects. SQLSession reads and locks the rows, and SQLDefinitions changes them.
+//
+// - Descriptors/: the stored form of each kind of object (Docs/Formats-sql.md), and statistics.
+// - Access/: roles, password verifiers, and the privileges on one object.
+// - Builtins/: everything that PostgreSQL 15 has built in, generated from a real server. It lets an error distinguish a name that
+//   FileStore does not implement from one that does not exist (Docs/Decisions/0075).
+//
+// # Invariants
+//
+// 1. Descriptors refer to each other by OID and to columns by id, so a rename changes only one descriptor.
+// 2. A descriptor that has been decoded is consistent. Otherwise decoding throws XX001.
+// 3. The property names of descriptors are a stored format. A new property is optional, and waits for a cluster version.

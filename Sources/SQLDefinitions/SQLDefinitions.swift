@@ -1,0 +1,24 @@
+// SQLDefinitions: the statements that change the catalog or the access policy, such as CREATE, ALTER, DROP, GRANT and ANALYZE.
+//
+// A schema change is an ordinary transaction (Docs/Decisions/0056). `SchemaEditor` has the steps that all of them share:
+//
+// 1. Lock the name of a new object, or the descriptor of an existing one. Writers of a table hold a shared lock on its
+//    descriptor, so this waits for them.
+// 2. Check the user's rights, and the objects that depend on this one.
+// 3. If the rows or an index have to change, fill a new stored table (`TableRebuilder`).
+// 4. Write the new descriptor. The commit also changes the catalog's version, which invalidates all cached plans.
+//
+// A stored table is created outside the transaction, and belongs to the catalog only once its claim has committed. A rollback
+// therefore needs no undo: `StorageSweeper` later removes every stored table without a claim.
+//
+// `ConcurrentIndexBuild` is the exception. It runs many short transactions, so that writers can continue.
+//
+// - Editors/: one editor for each kind of object, and LOCK TABLE.
+// - Access/: roles and privileges.
+// - Conversion/: turns a table of the row API into a table of SQL.
+// - Statistics/: ANALYZE.
+//
+// # Invariants
+//
+// 1. A descriptor is locked before it is written.
+// 2. Nothing that release 1.0 cannot read is written before the cluster has been finalized at version 2.

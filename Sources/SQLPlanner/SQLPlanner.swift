@@ -1,0 +1,30 @@
+// SQLPlanner: turns a syntax tree into a plan.
+//
+//     Syntax.Statement ─► Binder ─► StatementPlan ─► Optimizer ─► StatementPlan
+//                                   as it was written             with indexes, an order of joins and pushdown
+//
+// # Binding
+//
+// `Binder` resolves names with a `NameResolver`, gives every expression a type, chooses among the signatures of functions
+// (`Overloads`), and expands views. It also collects the privileges that the statement needs and the tables that it changes, but
+// checks neither: the session does that for every execution, so a plan can be reused under another role.
+//
+// Each column that a scan, a projection or an aggregate produces gets a `ColumnID` that is unique in the statement. An expression
+// refers to columns only by these ids. It therefore stays valid when the optimizer moves it, and a subquery's reference to an
+// outer query needs no special form.
+//
+// # Optimizing
+//
+// `Optimizer` turns subqueries into joins (`Decorrelator`), removes unused columns, folds constants, and pushes conditions toward
+// the scans. It then chooses an index for each scan (`AccessChooser`) and an order for the joins (`JoinOrder`), by the costs that
+// `Estimator` derives from statistics. Last, `PushdownPlanner` compiles the filters and aggregates that shards can compute.
+//
+// - Plans/: `Plan`, `Expression`, and their form as SQL text.
+// - Binder/, Optimizer/ and Pushdown/: the steps above.
+//
+// # Invariants
+//
+// 1. Planning reads no rows and takes no locks. A `PlanningContext` gives access to neither.
+// 2. A plan does not depend on the values of its parameters. If it depends on the session in any way other than by the catalog,
+//    the search path and the date style, it `hasSessionValues` and is not cached.
+// 3. The executor does not change a plan.

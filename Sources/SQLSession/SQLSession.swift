@@ -1,0 +1,35 @@
+// SQLSession: the state of sessions, transactions and statements, and the rules that connect them.
+//
+// # Four lifetimes
+//
+//     SQLEngine              a lane         the cached catalogs and policy, the result cache, memory
+//     └ SessionState         a connection   the user, settings, cursors, advisory locks, sequences' last values
+//       ├ SQLTransaction     a transaction  its catalog, its locks on descriptors, savepoints, deferred checks
+//       └ StatementContext   a statement    how it reads, the role as which it acts, its counters
+//
+// Statements nest: the action of a foreign key is a statement inside the one that deleted the row. Their contexts are therefore
+// on a `StatementStack`. A context is also all that functions, the planner and the executor get, each by its own protocol.
+//
+// # Keeping plans valid without extra requests
+//
+// A statement is planned with the engine's cached catalog, which may be out of date. `SQLTransaction.prepare` arranges for the
+// statement's first request to also compare the catalog's version, and to lock the descriptors of the tables that it changes. If
+// either has changed, the request fails with `StaleCatalog` before it has any effect. The catalog is then loaded, and the
+// statement is planned again.
+//
+// - State/: the engine, the session, the transaction, settings, cursors and advisory locks.
+// - Statement/: prepared statements, portals, contexts and the timer.
+// - Access/: the access policy, and the checks of privileges.
+// - Audit/: the audit log.
+// - ForeignKeys/: the checks and actions of foreign keys.
+// - Sequences/: `nextval` and its relatives.
+// - ResultCache/: the results of recent queries, and their validation.
+// - Monitoring/: statement statistics, slow statements, sessions' activity and spans.
+//
+// `SessionHost` is the only way to the node. `BuiltInCatalog` is the only way to the modules above.
+//
+// # Invariants
+//
+// 1. A session and everything below it in the diagram is used by one thread at a time.
+// 2. A session has at most one `SQLTransaction`. Work that must commit on its own uses `autonomously`.
+// 3. A nested statement shares the deadline of the client's statement, and has its own copy of the rest of the context.

@@ -1,0 +1,21 @@
+// SQLSystemCatalog: the tables of `pg_catalog` and `information_schema`, and the functions that inspect or change a session.
+//
+// FileStore stores none of PostgreSQL's system tables. A `SystemTable` has PostgreSQL's columns and a function that computes its
+// rows when a statement reads it, from the descriptors in the transaction's catalog (Docs/Decisions/0076). A `SystemView` gives
+// that function the catalog as the session sees it, and writes definitions as text.
+//
+// The system functions, such as `nextval`, `set_config` and `pg_get_indexdef`, differ from those of SQLFunctions in that they use
+// `Call.session`.
+//
+// The binder and the executor need these tables and functions, but are in lower modules. They reach them through the protocol
+// `BuiltInCatalog`, which `SystemCatalog` implements, and which the creator of an `SQLEngine` passes in.
+//
+// - Tables/: the rows of each family of system tables.
+// - Functions/: the system functions.
+// - Builtins/: which of PostgreSQL's built-in objects FileStore implements, and types such as `regprocedure`.
+//
+// # Invariants
+//
+// 1. A table of PostgreSQL has all of its columns in their order, or does not exist here.
+// 2. The OID of a system table never changes, because stored views refer to it.
+// 3. `pg_proc`, `pg_operator` and `pg_cast` are derived from the tables that the binder uses, so they list what works.

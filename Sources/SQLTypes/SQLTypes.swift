@@ -1,0 +1,30 @@
+// SQLTypes: the values of SQL, their formats, and the errors and limits that all modules of SQL share.
+//
+// # Values and types
+//
+// A `Datum` is a value without its type, and an `SQLType` says what it means. Many types share one representation: `.int` holds
+// an integer, a date as days, or a timestamp as microseconds. Comparing and hashing need only the `Datum`. Printing and
+// converting need the type too, and often a `TypeContext`, which supplies the session's time zone and date style.
+//
+//     text form   ◄─ TextFormat ───►┐         ┌─► KeyCodec ─► bytes that sort as the values do
+//                                   ├─ Datum ─┤
+//     binary form ◄─ BinaryFormat ─►┘         └─► Cast ─► a Datum of another type
+//
+// - Values/: `Datum`, `SQLType`, casts, and type modifiers such as the length of a `varchar`.
+// - Formats/: the text and binary forms, keys, and the values of the row API.
+// - Numeric/: decimals of arbitrary precision, with PostgreSQL's rules for the scale of a result.
+// - DateTime/: the calendar, time zones, and the input and output of dates, times and intervals.
+// - JSON/: `JSONDocument` keeps the text of a `json` value, and `JSONB` is the normalized tree of a `jsonb` value.
+// - Text/: UTF-8, collations and quoting.
+// - Limits/: the accounting of memory, and the guard against deep recursion.
+//
+// # Inlining
+//
+// Other modules call the accessors of `Datum` and `SQLType` for every value, so these are `@inlinable`, as are the generic
+// functions on hot paths. Changing one of them recompiles all of SQL.
+//
+// # Invariants
+//
+// 1. Text is valid UTF-8 without NUL.
+// 2. A `Datum` has the representation of its type. The binder guarantees this, and the accessors trap otherwise.
+// 3. Values that compare as equal have equal hashes and equal keys, even if they print differently, as 1.0 and 1.00 do.
