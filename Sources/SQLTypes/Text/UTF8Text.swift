@@ -6,8 +6,6 @@ extension String {
   @inlinable package init(utf8 bytes: some Sequence<UInt8>) { self.init(decoding: Array(bytes), as: UTF8.self) }
 
   /// Folds only ASCII letters, as SQL does for keywords and unquoted names.
-  package init(utf8 bytes: [UInt8]) { self.init(decoding: bytes, as: UTF8.self) }
-  package init(utf8 bytes: ArraySlice<UInt8>) { self.init(decoding: bytes, as: UTF8.self) }
 
   package var asciiLowercased: String { String(utf8: utf8.lazy.map(\.lowercased)) }
 
