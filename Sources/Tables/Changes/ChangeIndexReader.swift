@@ -70,7 +70,7 @@ struct ChangeIndexReader {
           return response
         }
         response.first = response.first ?? timestamp
-        count = count + 1
+        count += 1
         last = timestamp
         isOn = try cursor.next()
       }
@@ -114,7 +114,7 @@ struct ChangeIndexReader {
         if !key.dropLast().elementsEqual(position) {
           if let change = current.take() { response.changes.append(change) }
           position = Array(key.dropLast())
-          count = count + 1
+          count += 1
           guard count < request.entriesMax, bytes < request.bytesMax else {
             response.next = position
             return response

@@ -20,8 +20,8 @@ struct IdempotencyReader {
           page.next = RecordPosition(shardKey: position.shardKey, record: Array(key))
           return page
         }
-        count = count + 1
-        bytes = bytes + key.count + value.count
+        count += 1
+        bytes += key.count + value.count
         if let record = IdempotencyRecord(value), record.until > applied.totals.idempotency.clock {
           let result = RecordedResult(
             key: Array(key), sequence: record.sequence, fingerprint: record.fingerprint,

@@ -80,8 +80,8 @@ struct Snapshot {
         visit(cursor.key(), cursor.value())
         last.removeAll(keepingCapacity: true)
         last.append(contentsOf: cursor.key())
-        count = count + 1
-        bytes = bytes + last.count + cursor.value().count
+        count += 1
+        bytes += last.count + cursor.value().count
         isOn = range.isDescending ? try cursor.previous() : try cursor.next()
       }
     } catch {

@@ -97,8 +97,8 @@ struct VersionWriter {
     try area.stageMetadata(new.key) { $0.append(contentsOf: new.value) }
     guard let closed = try chunk(covering: version), var chunk = closed.value.withBytes({ HistoryChunk($0) })
     else { return area.history.count(new.hash, bytes: new.byteCount) }
-    chunk.records = chunk.records + 1
-    chunk.bytes = chunk.bytes + UInt64(new.byteCount)
+    chunk.records += 1
+    chunk.bytes += UInt64(new.byteCount)
     chunk.hash &+= new.hash
     area.history.records += 1
     area.history.bytes += UInt64(new.byteCount)

@@ -51,7 +51,7 @@ struct TransactionEntryWriter {
         record.clock + UInt64(retention) <= area.totals.history.clock
       else { break }
       try set(entry.key, to: nil)
-      count = count + 1
+      count += 1
       horizon = begin
     }
     if count > 0 { try raiseRecordHorizon(to: horizon) }

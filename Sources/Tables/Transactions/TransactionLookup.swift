@@ -94,7 +94,7 @@ struct TransactionLookup {
         if range.contains(row) {
           bytes += try visit(row, cursor)
           last = row
-          count = count + 1
+          count += 1
         }
         isOn = range.isDescending ? try cursor.previous() : try cursor.next()
       }
