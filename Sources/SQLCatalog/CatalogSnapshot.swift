@@ -5,7 +5,7 @@ import FSSchema
 import FSTables
 
 /// A table, a view, an index or a sequence. They share one namespace in each schema.
-package enum Relation: Sendable {
+package indirect enum Relation: Sendable {
   case table(TableDescriptor)
   case index(IndexDescriptor, of: TableDescriptor)
   case sequence(SequenceDescriptor)

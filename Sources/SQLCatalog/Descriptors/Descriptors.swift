@@ -511,7 +511,7 @@ package struct SequenceDescriptor: Codable, Sendable {
 }
 
 /// One row of a database's catalog. It is stored as a JSON object whose only member names the kind.
-package enum CatalogEntry: Sendable {
+package indirect enum CatalogEntry: Sendable {
   case database(DatabaseDescriptor)
   case schema(SchemaDescriptor)
   case table(TableDescriptor)

@@ -6,9 +6,10 @@ import FSSQLTypes
 /// A tree of relational operations. The binder builds it, and the optimizer rewrites it and chooses how to access tables and
 /// how to join them.
 package struct Plan {
+  /// Large payloads are indirect, so that copying a plan retains few references (Docs/Decisions/0086).
   package enum Operation {
     case values([ColumnID], rows: [[Expression]])
-    case scan(Scan)
+    indirect case scan(Scan)
     /// Reads a system table or a sequence. The columns are those at `positions` in the relation, and then `tableoid`.
     case catalogScan(Relation, [ColumnID], positions: [Int])
     /// Calls functions side by side. Each has one or more columns.
@@ -36,7 +37,7 @@ package struct Plan {
     case commonTable(CommonTable, [ColumnID])
     /// Locks rows. If one has changed since the snapshot, its new version must satisfy the conditions.
     case lock([(scan: Scan, lock: RowLock)], recheck: [Expression])
-    case modify(Modification)
+    indirect case modify(Modification)
   }
 
   package var operation: Operation

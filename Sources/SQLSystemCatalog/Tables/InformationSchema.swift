@@ -243,7 +243,7 @@ private struct InformationSchema {
   // MARK: - Constraints
 
   private struct Constraint {
-    enum Kind {
+    indirect enum Kind {
       case key(IndexDescriptor)
       case check(CheckDescriptor)
       /// The standard treats NOT NULL as a check.
