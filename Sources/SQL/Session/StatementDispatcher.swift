@@ -200,7 +200,7 @@ final class StatementDispatcher {
       let cursor = try session.cursors.cursor(named: name)
       if returnsRows { try statement.check(cursor.columns) }
       var result = StatementResult(tag: "FETCH")
-      var rows = try cursor.move(movement)
+      let rows = try cursor.move(movement)
       var count = 0
       result.columns = cursor.columns
       result.fetch = rows

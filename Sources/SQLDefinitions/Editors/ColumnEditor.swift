@@ -213,7 +213,7 @@ struct ColumnEditor {
     // The pending checks hold values of the old types.
     try editor.transaction.foreignKeys.checkPending()
     var table = old
-    var binder = Binder(session.statement, names: editor.names)
+    let binder = Binder(session.statement, names: editor.names)
     let (scope, ids) = binder.scope(for: old)
     var values = ids.map(binder.reference)
     var changed = [Int]()

@@ -86,7 +86,7 @@ struct ConstraintEditor {
       throw SQLError(
         .invalidTableDefinition, "multiple primary keys for table \"\(table.name)\" are not allowed", at: location)
     }
-    var old = table
+    let old = table
     var index = try IndexEditor(editor).define(syntax, on: table, label: "pkey")
     index.constraint = try editor.allocateOID()
     table.primaryKey = index

@@ -104,7 +104,7 @@ struct Decorrelator {
   private func joinAggregate(_ subquery: Subquery, to input: inout Plan) -> Expression? {
     var top = subquery.plan
     var value = Expression(.column(subquery.columns[0]), type: .unknown)
-    var outer = Set(input.outputColumns)
+    let outer = Set(input.outputColumns)
     while case .project(let projections) = top.operation, !projections.contains(where: \.value.hasSubquery) {
       guard let inlined = value.inlining(projections) else { return nil }
       value = inlined
