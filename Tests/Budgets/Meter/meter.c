@@ -4,8 +4,17 @@
 #include <errno.h>
 #include <stddef.h>
 
+// The package also builds without valgrind, but then nothing can be counted.
+#if __has_include(<valgrind/callgrind.h>)
+#include <valgrind/callgrind.h>
+#else
+#define CALLGRIND_START_INSTRUMENTATION
+#endif
+
 static int is_counting;
 static uint64_t allocations;
+
+void fs_budget_instrument(void) { CALLGRIND_START_INSTRUMENTATION; }
 
 // In C and in a target of its own, so that no optimiser makes a second copy under another name.
 __attribute__((noinline)) void fs_budget_counted(void (*work)(void *context), void *context) {

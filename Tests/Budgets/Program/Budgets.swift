@@ -43,6 +43,7 @@ struct Budgets: ParsableCommand {
     _ = Unmanaged.passRetained(hot as AnyObject)
     let count = operations ?? entry.operations
     for _ in 0..<entry.warmUp { hot.operate(Meter(isCounting: false)) }
+    fs_budget_instrument()
     for _ in 0..<count { hot.operate(Meter(isCounting: true)) }
     print(
       "{\"path\":\"\(entry.name)\",\"unit\":\"\(entry.unit)\",\"units\":\(count * hot.units),"

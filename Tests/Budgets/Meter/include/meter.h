@@ -2,6 +2,9 @@
 #pragma once
 #include <stdint.h>
 
+/// Starts callgrind's instrumentation. Until then, the program runs many times faster.
+void fs_budget_instrument(void);
+
 /// Calls `work(context)`. callgrind counts from the entry of this function to its return (--toggle-collect=fs_budget_counted);
 /// allocations are counted here instead, because callgrind counts calls even while collection is off.
 void fs_budget_counted(void (*work)(void *context), void *context);
