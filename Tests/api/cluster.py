@@ -1,6 +1,7 @@
 """A cluster of three real nodes for one test run, with a client that records every error code it sees."""
 
 import base64
+import functools
 import json
 import os
 import random
@@ -16,23 +17,35 @@ FSCLUSTER = os.environ["FSCLUSTER"]
 
 
 def free_ports(count):
-    """Returns consecutive ports that are currently unused. The choice is random, so that concurrent runs rarely collide."""
+    """Returns up to 10 consecutive unused ports. No other call returns them while this process lives, even if nothing listens."""
     candidates = range(21100, 32000, 10)
+    assert count <= candidates.step, count
     for first in random.sample(candidates, len(candidates)):
-        sockets = []
-        try:
-            for port in range(first, first + count):
-                one = socket.socket()
-                sockets.append(one)
-                one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                one.bind(("127.0.0.1", port))
-            return list(range(first, first + count))
-        except OSError:
-            continue
-        finally:
-            for one in sockets:
-                one.close()
+        ports = list(range(first, first + count))
+        with socket.socket(socket.AF_UNIX) as reservation:
+            try:
+                # A name in the abstract namespace has one owner, and disappears with it.
+                reservation.bind(f"\0filestore-test-ports-{first}")
+                for port in ports:
+                    socket.create_server(("127.0.0.1", port)).close()
+            except OSError:
+                continue
+            reservation.detach()
+            return ports
     raise RuntimeError("no free ports")
+
+
+@functools.cache
+def note_code(code):
+    """Records an error code in the file FS_CODES, if that is set. All processes of a run append to it."""
+    if path := os.environ.get("FS_CODES"):
+        with open(path, "a") as file:
+            file.write(code + "\n")
+
+
+def seen_codes():
+    with open(os.environ["FS_CODES"]) as file:
+        return set(file.read().split())
 
 
 def encode(data):
@@ -54,8 +67,6 @@ class Response:
 
 class Cluster:
     """Three nodes on 127.0.0.1, or one for each of `ports`, created by `fscluster init` and run by `filestored`."""
-
-    seen_codes = {}
 
     def __init__(self, name="api", ports=None):
         self.directory = tempfile.mkdtemp(prefix="filestore-api-")
@@ -302,7 +313,7 @@ class Cluster:
         assert problem["retry"] in ("never", "later", "elsewhere", "unknown"), problem
         if problem["code"] == "overloaded":
             assert "retry-after" in response.headers, response.headers
-        self.seen_codes.setdefault(problem["code"], (response.status, problem["retry"]))
+        note_code(problem["code"])
 
     def http1(self, node, path, method="GET"):
         """Sends a request over HTTP/1.1, as a probe does. Returns the status and body."""

@@ -1,6 +1,7 @@
 """Small dedicated file systems for node data, which tests can fill or break."""
 
 import contextlib
+import ctypes
 import fcntl
 import functools
 import os
@@ -14,12 +15,25 @@ import time
 # Anything that the ext4 journal has not written yet is lost.
 SHUTDOWN = 0x8004587D
 WITHOUT_FLUSH = struct.pack("I", 2)
+CLONE_NEWNS = 0x20000
+
+
+@functools.cache
+def use_private_mounts():
+    """Hides later mounts from all but this process and its later children.
+
+    A concurrent test that creates a mount namespace would otherwise get copies of them, which keep a broken file system in use.
+    """
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS) != 0:
+        raise OSError(ctypes.get_errno(), "cannot create a mount namespace")
+    run("mount", "--make-rprivate", "/")
 
 
 class Disk:
-    """An ext4 file system in a file, mounted at `path`."""
+    """An ext4 file system in a file, mounted at `path`. Processes that were started earlier may not see it."""
 
     def __init__(self, path, mebibytes):
+        use_private_mounts()
         self.path, self.image = path, path + ".img"
         with open(self.image, "wb") as file:
             file.truncate(mebibytes << 20)

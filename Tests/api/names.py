@@ -9,8 +9,6 @@ import tempfile
 
 from cluster import FILESTORED, FSCLUSTER, Cluster, free_ports
 
-NAME_SERVER = "127.77.53.53"
-
 
 def ip(number):
     """Returns a loopback address. These all rank equally, so the resolver keeps the order of the hosts file."""
@@ -24,13 +22,15 @@ class NamedCluster(Cluster):
         self.directory = tempfile.mkdtemp(prefix="filestore-api-")
         self.path = os.path.join(self.directory, "cluster")
         self.port = free_ports(1)[0]
+        # The port is reserved, so no other cluster has this name server.
+        self.name_server = f"127.78.{self.port >> 8}.{self.port & 255}"
         self.processes, self.settings = {}, {}
         # Where each node listens, and what each name resolves to.
         self.ips = {node: ip(node) for node in (1, 2, 3)}
         self.hosts = {}
         self.set_hosts({f"n{node}.test": [address] for node, address in self.ips.items()})
         # If the name server is silent, a lookup blocks for 150 s.
-        self._write("resolv.conf", f"nameserver {NAME_SERVER}\noptions timeout:30 attempts:5\n")
+        self._write("resolv.conf", f"nameserver {self.name_server}\noptions timeout:30 attempts:5\n")
         self._write("nsswitch.conf", "hosts: files dns\n")
         nodes = [word for node in self.ips for word in ("--node", f"n{node}.test:{self.port}")]
         subprocess.run([FSCLUSTER, "init", "--name", "names", *nodes, self.path], check=True, stdout=subprocess.DEVNULL)
@@ -72,7 +72,7 @@ class NamedCluster(Cluster):
     def silent_name_server(self):
         """Yields a socket that receives the queries for unknown names. Otherwise those lookups fail at once."""
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as server:
-            server.bind((NAME_SERVER, 53))
+            server.bind((self.name_server, 53))
             server.settimeout(60)
             yield server
 

@@ -1,5 +1,6 @@
 """An S3 server for tests. WEED names the program; otherwise it is taken from PATH, or installed from conda-forge with micromamba."""
 
+import fcntl
 import json
 import os
 import pathlib
@@ -19,10 +20,13 @@ ACCESS_KEY, SECRET_KEY = "tester", "se/cr+et:key"
 def program():
     if found := os.environ.get("WEED") or shutil.which("weed"):
         return found
-    if not (PREFIX / "bin/weed").exists():
-        if not shutil.which("micromamba"):
-            raise unittest.SkipTest("SeaweedFS is missing: set WEED, or install micromamba")
-        subprocess.run(["micromamba", "create", "-qy", "-p", PREFIX, "-c", "conda-forge", "seaweedfs=4.18"], check=True)
+    PREFIX.parent.mkdir(exist_ok=True)
+    with open(PREFIX.with_suffix(".lock"), "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (PREFIX / "bin/weed").exists():
+            if not shutil.which("micromamba"):
+                raise unittest.SkipTest("SeaweedFS is missing: set WEED, or install micromamba")
+            subprocess.run(["micromamba", "create", "-qy", "-p", PREFIX, "-c", "conda-forge", "seaweedfs=4.18"], check=True)
     return PREFIX / "bin/weed"
 
 

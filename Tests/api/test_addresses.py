@@ -10,10 +10,10 @@ import unittest
 
 import yaml
 
+import marks
 from cluster import FILESTORED, FSCLUSTER, Cluster, free_ports
 from names import NamedCluster, ip
 
-slow = unittest.skipUnless(os.environ.get("FS_FULL"), "only with --full")
 needs_root = unittest.skipUnless(os.geteuid() == 0, "SKIPPED: a name server on port 53 needs root")
 TABLE = {"name": "t", "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]}
 
@@ -55,7 +55,7 @@ class PeerNames(Case):
         cluster.move(2, ip(12))
         self.wait_connected(1, 2, 3)
 
-    @slow
+    @marks.full
     def test_an_ip_address_that_passes_to_another_node_is_looked_up_again(self):
         cluster = self.cluster
         cluster.start()
@@ -72,7 +72,7 @@ class PeerNames(Case):
         cluster.set_hosts({"n2.test": [ip(3)], "n3.test": [ip(2)]})
         self.wait_connected(1, 2, 3)
 
-    @slow
+    @marks.full
     def test_every_address_of_a_name_is_tried(self):
         cluster = self.cluster
         self.listen_on_ips()
@@ -83,7 +83,7 @@ class PeerNames(Case):
             self.create_table()
             self.wait_connected(1, 2, 3)
 
-    @slow
+    @marks.full
     def test_nodes_start_before_their_names_resolve(self):
         cluster = self.cluster
         hosts = dict(cluster.hosts)
@@ -101,7 +101,7 @@ class PeerNames(Case):
         self.wait_connected(1, 2, 3)
         cluster.wait(lambda: b"cannot resolve" not in cluster.call("GET", "/v1/cluster").body, "the problem is gone")
 
-    @slow
+    @marks.full
     @needs_root
     def test_a_silent_name_server_delays_nothing_else(self):
         cluster = self.cluster
@@ -117,7 +117,7 @@ class PeerNames(Case):
                 cluster.move(node, ip(10 + node))
                 self.wait_connected(1, 2)
 
-    @slow
+    @marks.full
     @needs_root
     def test_the_last_known_address_is_used_while_the_name_server_is_silent(self):
         cluster = self.cluster
@@ -133,7 +133,7 @@ class PeerNames(Case):
             self.wait_connected(1, 2, 3)
 
 
-@slow
+@marks.full
 class ClientNames(Case):
     """Every node's certificate includes `localhost`, so that name stands in for a Kubernetes Service."""
 
@@ -250,7 +250,7 @@ class ChangedAddresses(Case):
             self.wait_connected(1, 2, 3)
             self.wait_published(1, 2, 3)
 
-    @slow
+    @marks.full
     def test_every_port_changes_while_the_cluster_is_down(self):
         cluster = self.cluster
         self.fscluster("start")
@@ -272,7 +272,7 @@ class ChangedAddresses(Case):
         cluster.wait(lambda: self.fscluster("status"), "the cluster is healthy")
         self.assertIn(self.address(4), pathlib.Path(cluster.path, "cluster.yaml").read_text())
 
-    @slow
+    @marks.full
     def test_status_finds_nodes_that_a_supervisor_started_on_new_ports(self):
         cluster = self.cluster
         with socket.create_server(("127.0.0.1", cluster.ports[0])):
@@ -282,7 +282,7 @@ class ChangedAddresses(Case):
         cluster.start()
         cluster.wait(lambda: self.address(3) in self.fscluster("status"), "the cluster is healthy")
 
-    @slow
+    @marks.full
     def test_a_replaced_or_removed_node_does_not_change_its_record(self):
         cluster = self.cluster
         cluster.start()
@@ -311,7 +311,7 @@ class ChangedAddresses(Case):
         cluster.wait(lambda: cluster.metric(3, "filestore_uptime_seconds") > 3, "the removed node has had time to write")
         self.assertEqual(self.record(3), {**rebuilt, "state": "removed"})
 
-    @slow
+    @marks.full
     def test_nodes_join_with_separate_addresses(self):
         cluster = self.cluster
         cluster.start()

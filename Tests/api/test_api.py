@@ -15,20 +15,7 @@ import time
 import unittest
 
 import frames
-from cluster import Cluster
-
-# All documented error codes, and the reasons why clients of this version cannot trigger some of them.
-CODES = """invalid-json invalid-key invalid-row invalid-argument unknown-column type-mismatch unauthenticated forbidden not-found
-table-not-found row-not-found node-not-found job-not-found transaction-not-found method-not-allowed snapshot-too-old too-large
-unsupported-type idempotency-mismatch table-exists node-in-use conflict serialization-failure deadlock transaction-expired
-transaction-finished transaction-busy read-only-transaction savepoint-not-found cursor-too-old subscription-not-found subscription-exists
-condition-failed wrong-node stale-route overloaded internal not-supported no-quorum not-ready disk-full draining outcome-unknown
-deadline-exceeded standby""".split()
-NOT_MET = {
-    "internal": "always a bug",
-    **dict.fromkeys(("cursor-too-old", "subscription-not-found", "subscription-exists"), "test_changes.py has them"),
-    "stale-route": "nodes route again by themselves",
-}
+from cluster import Cluster, note_code
 
 TABLE = {"name": "t", "columns": [
     {"name": "k", "type": "text"}, {"name": "n", "type": "int64", "nullable": True}, {"name": "s", "type": "text", "nullable": True},
@@ -1057,7 +1044,7 @@ class B1_Failures(Case):
             problem = json.loads(connection.read_until(frames.DATA, 17)[3])
             connection.close()
             self.assertEqual((problem["status"], problem["code"], problem["retry"]), (429, "overloaded", "later"))
-            cluster.seen_codes.setdefault("overloaded", (429, "later"))
+            note_code("overloaded")
         finally:
             load.kill()
             load.wait()
@@ -1105,7 +1092,7 @@ class B1_Failures(Case):
                 response += part
             problem = json.loads(response.split(b"\r\n\r\n", 1)[1])
             self.assertEqual((problem["status"], problem["code"], problem["retry"]), (503, "draining", "elsewhere"))
-            Cluster.seen_codes.setdefault("draining", (503, "elsewhere"))
+            note_code("draining")
         finally:
             for one in others:
                 cluster.resume(one)
@@ -1137,17 +1124,6 @@ class B2_Full(Case):
         cluster.start(node)
         cluster.wait_equal(contacted, 120)
         self.assertGreater(cluster.metric(node, "filestore_snapshots_installed_total"), 0)
-
-
-class Z_Codes(Case):
-    @unittest.skipUnless(os.environ.get("FS_FULL"), "only with --full")
-    def test_every_error_code_was_seen(self):
-        missing = [code for code in CODES if code not in Cluster.seen_codes and code not in NOT_MET]
-        self.assertEqual(missing, [])
-
-    def test_no_undocumented_error_code_was_seen(self):
-        unknown = [code for code in Cluster.seen_codes if code not in CODES]
-        self.assertEqual(unknown, [])
 
 
 if __name__ == "__main__":

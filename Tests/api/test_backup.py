@@ -16,11 +16,11 @@ import threading
 import unittest
 import urllib.parse
 
+import marks
 from client import A, B, C, CUTS, NODES, Database, Problem, retrying
 from cluster import FSCLUSTER, Cluster, free_ports
 from seaweedfs import SeaweedFS
 
-FULL = bool(os.environ.get("FS_FULL"))
 TYPES = ("bool", "int64", "float64", "decimal", "text", "bytes", "timestamp", "uuid", "json")
 # As JSON text, so that Python converts nothing.
 VALUES = {
@@ -391,7 +391,7 @@ class Backups(BackupCase):
         self.fails(1, "cannot access the backups: PUT http://127.0.0.1", *self.creating())
 
 
-@unittest.skipUnless(FULL, "needs --full")
+@marks.full
 class WithConversion(BackupCase):
     def test_the_timestamp_of_a_conversion_has_only_the_new_table(self):
         table = self.database.create("t", CUTS)
@@ -408,7 +408,7 @@ class WithConversion(BackupCase):
         self.assertEqual(self.values(self.target, "t"), {A: 4, B: 4})
 
 
-@unittest.skipUnless(FULL, "needs --full")
+@marks.full
 class WithSQL(BackupCase):
     def test_tables_keep_their_indexes_and_sequences(self):
         def sql(cluster, statement):
@@ -425,7 +425,7 @@ class WithSQL(BackupCase):
         self.assertGreater(sql(self.target, "insert into t (name) values ('c') returning id")[0][0], 2)
 
 
-@unittest.skipUnless(FULL, "needs --full")
+@marks.full
 class WithReplacedStorage(BackupCase):
     def test_a_full_backup_survives_truncations_rewrites_and_drops(self):
         def sql(cluster, statement, database="filestore"):
@@ -451,7 +451,7 @@ class WithReplacedStorage(BackupCase):
         self.database.wait(lambda: not any(name.endswith((".dropped", ".trial")) for name in self.database.stored_tables()), "the storage is removed")
 
 
-@unittest.skipUnless(FULL, "needs --full")
+@marks.full
 class WithAccessControl(BackupCase):
     def test_roles_privileges_and_the_audit_log_are_restored(self):
         def sql(cluster, statement):
@@ -471,7 +471,7 @@ class WithAccessControl(BackupCase):
         self.assertIn("grant select on t to ada", self.fscluster("audit", "list", "--json", "--directory", self.target).stdout)
 
 
-@unittest.skipUnless(FULL, "needs --full")
+@marks.full
 class UnderLoad(BackupCase):
     ACCOUNTS = range(0, 300, 10)
 

@@ -16,10 +16,10 @@ import tempfile
 import time
 import unittest
 
+import marks
 from cluster import FILESTORED, FSCLUSTER, Cluster, encode, free_ports
 from ledger import Ledger
 
-only_with_full = unittest.skipUnless(os.environ.get("FS_FULL"), "only with --full")
 TABLE = {"name": "t", "columns": [{"name": "k", "type": "text"}, {"name": "r", "type": "int64"}], "primary_key": ["k"]}
 FAILURES = "filestore_certificate_reload_failures_total"
 
@@ -219,7 +219,7 @@ class CertificateRenewal(CertificateTest):
         self.assertIn(b"DNS:lb.example.com", openssl("x509", "-in", made / "n1/node.pem", "-noout", "-ext", "subjectAltName"))
         self.assertIn("Omit the port", self.fscluster("certs", "renew", "--host", "lb:7101", code=2).stderr)
 
-    @only_with_full
+    @marks.full
     def test_expired_certificates_can_be_replaced_on_running_and_stopped_nodes(self):
         cluster = self.cluster
         cluster.move(2)
@@ -246,7 +246,7 @@ class CertificateRenewal(CertificateTest):
         self.addCleanup(other.destroy, keep=False)
         self.assertIn("the request is for cluster", self.fscluster("certs", "sign", request, directory=other.root, code=2).stderr)
 
-    @only_with_full
+    @marks.full
     def test_restart_stops_no_node_that_could_not_start_again(self):
         self.addCleanup(self.fscluster, "stop", "--force")
         self.fscluster("start")
@@ -262,7 +262,7 @@ class CertificateRenewal(CertificateTest):
         self.fscluster("restart", "n2")
 
 
-@only_with_full
+@marks.full
 class CertificateReloading(CertificateTest):
     """One node is enough here, because reloading needs no quorum."""
 
@@ -431,7 +431,7 @@ class CertificateReloading(CertificateTest):
         self.assertEqual(put(update), 403, "an update cannot be replayed, even after the files have returned to their old state")
 
 
-@only_with_full
+@marks.full
 class CertificateRotation(CertificateTest):
     def test_no_request_fails_during_a_renewal_and_a_rotation(self):
         cluster = self.cluster
@@ -581,7 +581,7 @@ class CertificateRotation(CertificateTest):
         self.assertEqual(openssl("pkey", "-in", key, "-pubout"), openssl("x509", "-in", self.root / "ca/nodes.pem", "-noout", "-pubkey"))
 
 
-@only_with_full
+@marks.full
 class CertificatesOfOwnAuthority(CertificateTest):
     """A hierarchy made by the openssl program: an RSA root, and below it an intermediate CA."""
 

@@ -5,7 +5,6 @@ import datetime
 import http.client
 import itertools
 import json
-import os
 import random
 import ssl
 import subprocess
@@ -13,6 +12,7 @@ import threading
 import time
 import unittest
 
+import marks
 from client import A, B, C, CUTS, NODES, Database, Problem, TransactionCase, retrying
 from cluster import FSCLUSTER
 
@@ -149,7 +149,7 @@ class Changes(TransactionCase):
         self.assertIn("--snapshot", self.fscluster("watch", "early", "--after", "1").stderr)
 
 
-@unittest.skipUnless(os.environ.get("FS_FULL"), "runs with --full")
+@marks.full
 class ChangesUnderFaults(unittest.TestCase):
     """Two consumers copy a table during transfers, splits, merges and kills. One disconnects at random and resumes from its last
     checkpoint. The other is one `fscluster watch` process."""

@@ -12,10 +12,10 @@ import tempfile
 import time
 import unittest
 
+import marks
 from cluster import FILESTORED, FSCLUSTER, Cluster, free_ports
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-FULL = unittest.skipUnless(os.environ.get("FS_FULL"), "only with --full")
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("FS_")}
 
 
@@ -109,7 +109,7 @@ class Init(CommandTest):
         self.fscluster("stop")
         self.fscluster(*probe, code=1)
 
-    @FULL
+    @marks.full
     def test_one_node_grows_to_three(self):
         self.start(1)
         self.write_a_row()
@@ -126,7 +126,7 @@ class Init(CommandTest):
         self.fscluster("put", "t", '{"k":3}')
         self.assertEqual(len(self.json_lines("scan", "t")), 3)
 
-    @FULL
+    @marks.full
     def test_two_nodes_need_each_other(self):
         created, ports = self.start(2)
         self.assertIn("either node is down", created.stderr)
@@ -139,7 +139,7 @@ class Init(CommandTest):
         probe = [FSCLUSTER, "ready", f"https://127.0.0.1:{ports[0]}", "--ca", self.place / "filestore/ca/nodes.pem"]
         self.wait(lambda: b"is not ready" in subprocess.run(probe, capture_output=True).stderr, "n1 is not ready")
 
-    @FULL
+    @marks.full
     def test_five_nodes_keep_three_replicas_unless_a_table_wants_more(self):
         self.start(5)
         self.write_a_row()
@@ -330,7 +330,7 @@ class Data(CommandTest):
         self.assertEqual(scan.wait(60), 1)
         self.assertIn(f"stopped with {count:_} rows printed".replace("_", " "), scan.stderr.read().decode())
 
-    @FULL
+    @marks.full
     def test_scans_and_conditional_writes_survive_the_loss_of_their_node(self):
         cluster = self.cluster
         self.fill("failover", 2500)

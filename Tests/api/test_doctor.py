@@ -15,6 +15,7 @@ import time
 import unittest
 import xml.etree.ElementTree
 
+import marks
 import postgres
 from client import A, B, CUTS, NODES, Database, Problem, TransactionCase, retrying
 from cluster import FSCLUSTER
@@ -100,6 +101,7 @@ class Case(TransactionCase):
 
 
 class Doctor(Case):
+    @marks.alone
     def test_a_healthy_cluster_has_no_findings_until_its_latency_leaves_the_baseline(self):
         self.assertEqual(self.fscluster("doctor").stdout, "No problems detected. Examined n1, n2, n3.\n")
         self.table.call("POST", "/v1/snapshots", {"keep": "1h"})
@@ -128,6 +130,7 @@ class Doctor(Case):
             [finding] = self.finds(["slow-disk"])
             self.assertEqual((finding["nodes"], finding["severity"]), (["n3"], "critical"))
 
+    @marks.alone
     def test_a_partition_differs_from_a_node_that_is_down_even_without_a_quorum(self):
         self.inject(3, drop_from="n1,n2")
         [finding] = self.until(lambda found: [one["nodes"] for one in found] == [["n3", "n1", "n2"]])

@@ -9,6 +9,7 @@ import subprocess
 import time
 import unittest
 
+import marks
 from cluster import Cluster
 
 ROWS = "/v1/tables/t/rows"
@@ -17,6 +18,7 @@ LARGE = json.dumps({"v": "x" * 1_000_000})
 SECONDS = float(os.environ.get("FS_FAIRNESS_SECONDS", 1))
 
 
+@marks.alone
 class Fairness(unittest.TestCase):
     @classmethod
     def setUpClass(cls):

@@ -9,6 +9,7 @@ import threading
 import time
 import unittest
 
+import marks
 from cluster import FILESTORED, Cluster
 from ledger import Ledger
 
@@ -101,6 +102,7 @@ class M1_Defaults(MemoryCase):
 
 
 @unittest.skipUnless(os.environ.get("FS_LONG"), "--long")
+@marks.alone
 class M2_Limited(MemoryCase):
     last_success = 0
 

@@ -8,6 +8,7 @@ import unittest
 
 import yaml
 
+import marks
 from bridge import Bridge
 from cluster import Cluster
 from pypi import programs
@@ -52,7 +53,7 @@ class O1_OpenAPI(unittest.TestCase):
     def test_each_operation_succeeds_with_its_examples(self):
         self.passes(programs() / "python", HERE / "walk.py", self.bridge.url, self.cluster.token)
 
-    @unittest.skipUnless(os.environ.get("FS_FULL"), "only with --full")
+    @marks.full
     def test_responses_to_generated_requests_match_the_description(self):
         report = self.passes(
             programs() / "schemathesis", "--config-file", HERE / "schemathesis.toml", "run", f"{self.bridge.url}/v1/openapi.json",

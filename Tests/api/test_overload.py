@@ -6,6 +6,7 @@ import subprocess
 import unittest
 
 import frames
+import marks
 from cluster import FSCLUSTER, Cluster
 
 ROW = "/v1/tables/t/rows/a"
@@ -13,6 +14,7 @@ JSON = ("content-type", "application/json")
 LONG_TIMEOUT = {"fs-timeout-ms": "30000"}
 
 
+@marks.alone
 class Overload(unittest.TestCase):
     @classmethod
     def setUpClass(cls):

@@ -3,18 +3,17 @@
 import concurrent.futures
 import contextlib
 import json
-import os
 import subprocess
 import time
 import unittest
 
 import psycopg
 
+import marks
 import postgres
 from client import Database
 from cluster import FSCLUSTER
 
-slow = unittest.skipUnless(os.environ.get("FS_FULL"), "only with --full")
 # A result of 40 MB, which does not fit in the buffers of the sockets.
 LARGE_RESULT = "select repeat('x', 10000) from generate_series(1, 4000)"
 
@@ -104,7 +103,7 @@ class PausedClients(Case):
                      "the query runs")
         return paused
 
-    @slow
+    @marks.full
     def test_a_client_may_pause_for_longer_than_one_of_http(self):
         paused = self.start_large_result()
         time.sleep(70)

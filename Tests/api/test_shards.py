@@ -9,6 +9,7 @@ import threading
 import time
 import unittest
 
+import marks
 from cluster import FSCLUSTER, Cluster
 
 NODES = (1, 2, 3)
@@ -134,6 +135,7 @@ class S1_Shards(unittest.TestCase):
             lambda: self.expect(421, "GET", f"{PATH}/80", headers=direct, code="wrong-node").json["leader"] == "n2", "n1 names n2")
         self.assertEqual(self.get(f"{PATH}/80", direct, node=2), ROWS[20])
 
+    @marks.full
     def test_fsbench_compares_routed_requests_with_forwarded_ones(self):
         place = ["--endpoint", self.cluster.url(1, ""), "--ca", f"{self.cluster.path}/ca/nodes.pem", "--token", self.cluster.token]
         size = ["--shapes", "1x2", "--seconds", "0.1", "--rounds", "1", "--moves", "1"]

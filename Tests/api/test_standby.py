@@ -10,15 +10,14 @@ import random
 import re
 import subprocess
 import threading
-import unittest
 
 import psycopg
 
+import marks
 import postgres
 from client import A, B, C, CUTS, NODES, Database, Problem, TransactionCase, retrying
 from cluster import FSCLUSTER
 
-FULL = bool(os.environ.get("FS_FULL"))
 GUIDE = pathlib.Path(__file__).resolve().parents[2] / "Docs/Operating/Standby.md"
 
 
@@ -107,7 +106,7 @@ class Guide(Case):
         self.assertEqual([one["name"] for one in self.west.client.call("GET", "/v1/tables").json["tables"]], ["orders"])
 
 
-@unittest.skipUnless(FULL, "only with --full")
+@marks.full
 class Standby(Case):
     def test_sql_continues_after_a_promotion(self):
         self.passes(self.west, *self.link_options(self.east))
@@ -138,7 +137,7 @@ class Standby(Case):
         self.assertEqual(retrying(self.copy.using(once).put, A, 4).headers["fs-replayed"], "true")
         self.assertEqual((self.copy.get(A), "orders" in self.west.stored_tables()), (5, False))
 
-    @unittest.skipUnless(FULL, "needs --full")
+    @marks.full
     def test_grants_and_revocations_reach_the_standby(self):
         self.passes(self.west, *self.link_options(self.east))
         token = self.west.cluster.make_token("ada")
@@ -369,7 +368,7 @@ class Bank:
         return acknowledged - set(dict(retrying(site.client.on("receipts").scan)))
 
 
-@unittest.skipUnless(FULL, "only with --full")
+@marks.full
 class UnderLoad(Case):
     settings = {"FILESTORED_FAULTS": "on", "FILESTORED_CHANGE_RETENTION_SIZE": "256KiB"}
 

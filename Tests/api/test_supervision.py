@@ -19,13 +19,13 @@ import time
 import unittest
 
 import frames
+import marks
 from cluster import FILESTORED, FSCLUSTER, Cluster
 from disk import Disk
 from notify import NotifySocket
 
 TABLE = {"name": "t", "columns": [{"name": "k", "type": "text"}, {"name": "v", "type": "text"}], "primary_key": ["k"]}
 ROW = "/v1/tables/t/rows/a"
-slow = unittest.skipUnless(os.environ.get("FS_FULL"), "only with --full")
 as_root = unittest.skipUnless(os.geteuid() == 0, "needs root")
 
 
@@ -189,7 +189,7 @@ class V1_Limits(Case):
         connection.send(connection.headers(3, "GET", ROW))
         self.assertEqual(json.loads(connection.read_until(frames.DATA, 3)[3])["v"], "x", "it has left the reserve")
 
-    @slow
+    @marks.full
     def test_1100_clients_lock_out_neither_probes_nor_peers_nor_operators(self):
         cluster = self.cluster
         cluster.settings[1] = {"FILESTORED_CONNECTIONS": "1024"}
@@ -208,7 +208,7 @@ class V1_Limits(Case):
                 done = self.operate(*command)
                 self.assertEqual(done.returncode, 0, f"{command}: {done.stdout}{done.stderr}")
 
-    @slow
+    @marks.full
     def test_unfinished_uploads_cannot_hold_the_whole_reserve(self):
         self.cluster.settings[1] = {"FILESTORED_CONNECTIONS": "16"}
         self.start_with_table()
@@ -222,7 +222,7 @@ class V1_Limits(Case):
         probe = ("--fail", "--max-time", "5", "--cacert", self.authority, self.cluster.url(1, "/healthz"))
         self.assertTrue(any(self.cluster.curl(*probe).returncode == 0 for _ in range(3)))
 
-    @slow
+    @marks.full
     def test_silent_connections_give_way_to_clients(self):
         self.cluster.settings[1] = {"FILESTORED_CONNECTIONS": "1024"}
         self.start_with_table()
@@ -230,7 +230,7 @@ class V1_Limits(Case):
             self.check_probes()
             self.cluster.wait(lambda: self.client()[1].status == 200, "a client is served", seconds=8)
 
-    @slow
+    @marks.full
     def test_a_low_open_file_limit(self):
         self.start_with_table()
         self.cluster.stop(1)
@@ -247,7 +247,7 @@ class V1_Limits(Case):
             client.close()
         self.check_recovers("descriptors")
 
-    @slow
+    @marks.full
     def test_descriptors_run_out_after_startup(self):
         self.start_with_table()
         for _ in range(20):
@@ -270,7 +270,7 @@ class V1_Limits(Case):
         connection.send(*(connection.headers(1 + 2 * n, "GET", "/v1/tables/t/rows/large") for n in range(streams)))
         return connection
 
-    @slow
+    @marks.full
     def test_connection_memory(self):
         self.cluster.settings[1] = {"FILESTORED_CONNECTIONS": "16"}
         self.start_with_table()
@@ -283,7 +283,7 @@ class V1_Limits(Case):
             connection.close()
         self.check_recovers("connection-memory")
 
-    @slow
+    @marks.full
     def test_watches(self):
         self.start_with_table()
         connections = [self.http2() for _ in range(8)]
@@ -294,7 +294,7 @@ class V1_Limits(Case):
             one.close()
         self.check_recovers("watches")
 
-    @slow
+    @marks.full
     def test_backpressure_is_reported_only_if_it_lasts(self):
         self.start_with_table()
         # Unfinished uploads hold all the memory for request bodies.
@@ -357,14 +357,14 @@ class V2_Draining(Case):
         cluster.resume(holder)
         self.assertEqual(cluster.processes[node].wait(60), 0)
 
-    @slow
+    @marks.full
     def test_a_drain_ends_without_a_quorum(self):
         self.start_alone()
         self.hold_request(1)
         self.cluster.stop(1)
         self.assertIn("requests cannot finish without a quorum", self.log())
 
-    @slow
+    @marks.full
     def test_a_node_that_is_elected_while_draining_does_not_wait_for_the_timeout(self):
         cluster = self.cluster
         self.start_with_table()
@@ -379,7 +379,7 @@ class V2_Draining(Case):
         cluster.stop(1)
         self.assertNotIn("drain timed out", self.log())
 
-    @slow
+    @marks.full
     def test_the_loss_and_the_return_of_the_quorum_are_logged_once(self):
         cluster = self.cluster
         self.start_with_table()
@@ -453,7 +453,7 @@ class V3_Containers(Case):
         self.start_alone()
         self.rotate_log(f"{self.cluster.path}/n1/out")
 
-    @slow
+    @marks.full
     @as_root
     def test_as_the_first_process_of_a_container(self):
         # The shell leaves a child to the node, which has to reap it.
@@ -470,7 +470,7 @@ class V3_Containers(Case):
         os.kill(node, signal.SIGTERM)
         self.assertEqual(parent.wait(60), 0)
 
-    @slow
+    @marks.full
     @as_root
     def test_a_data_directory_that_is_a_mount_point(self):
         cluster, data = self.cluster, f"{self.cluster.path}/n1/data"

@@ -7,6 +7,7 @@ import threading
 import time
 import unittest
 
+import marks
 from client import A, B, C, CUTS, LEVELS, NODES, READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE, Database, Problem, TransactionCase, retrying
 
 INITIAL = [(A, 10), (B, 20)]
@@ -781,6 +782,7 @@ class T7_BadInput(Case):
         self.assertEqual(transaction.status(), {"state": "active"})
 
 
+@marks.alone
 class T8_Timeouts(TransactionCase):
     """A transaction has the timeouts of its coordinator."""
 

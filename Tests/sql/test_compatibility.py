@@ -6,6 +6,7 @@ import unittest
 from pathlib import Path
 
 import differential
+import marks
 import mutations
 import postgres
 import reference
@@ -17,6 +18,7 @@ from connection import Connection
 SCRIPTS = sorted((Path(__file__).parents[1] / "SQLTests/Scripts").glob("*.sql"))
 
 
+@marks.full
 class Scripts(unittest.TestCase):
     def test_scripts(self):
         """The scripts query the catalog, so they need servers without the tables of other tests."""
@@ -25,12 +27,20 @@ class Scripts(unittest.TestCase):
 
 
 class Compatibility(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.database = Database(cls.addClassCleanup)
-        cls.server = postgres.connection_string(cls.database.cluster)
-        cls.reference = reference.start(cls.addClassCleanup)
+    """Each test has its own servers, so that the tests can run side by side."""
 
+    def setUp(self):
+        self.database = Database(self.addCleanup)
+        self.server = postgres.connection_string(self.database.cluster)
+        self.reference = reference.start(self.addCleanup)
+
+    def compare(self, seed, count):
+        return differential.compare(self.server, self.reference, seed, count, [("split", self.split)])
+
+    def test_a_thousand_random_statements(self):
+        self.assertEqual(len(self.compare(seed=0, count=1000)), 0)
+
+    @marks.full
     @unittest.skipUnless(os.environ.get("SQLLOGICTEST"), "SQLLOGICTEST is not set")
     def test_sqllogictest(self):
         counts = collections.Counter()
@@ -38,12 +48,14 @@ class Compatibility(unittest.TestCase):
             sqllogictest.run_file(path, Connection(self.server), Connection(self.reference), counts)
         self.assertTrue(sqllogictest.is_acceptable(counts), counts)
 
+    @marks.full
     def test_random_statements(self):
         problems = []
         for seed in range(1, 11 if os.environ.get("FS_LONG") else 2):
-            problems += differential.compare(self.server, self.reference, seed, 10_000, [("split", self.split)])
+            problems += self.compare(seed, 10_000)
         self.assertEqual(len(problems), 0)
 
+    @marks.full
     def test_damaged_statements_get_ordinary_errors(self):
         self.assertEqual(mutations.run(self.server, seed=1, count=100_000 if os.environ.get("FS_LONG") else 10_000), [])
 

@@ -1,0 +1,23 @@
+"""Decorators for test classes and methods, which tell runner.py when to run them."""
+
+
+def _mark(name):
+    def decorator(target):
+        target.marks = getattr(target, "marks", frozenset()) | {name}
+        return target
+
+    return decorator
+
+
+# The default run leaves the test out.
+full = _mark("full")
+# No other test runs at the same time, because this one measures the machine or saturates it.
+alone = _mark("alone")
+# The test examines what the others have recorded. It runs after them, and also with --additional.
+last = _mark("last")
+
+
+def of(test):
+    """Returns the names of the marks on a test's method and class."""
+    method = getattr(test, test.id().rpartition(".")[2])
+    return getattr(test, "marks", frozenset()) | getattr(method, "marks", frozenset())
