@@ -15,6 +15,7 @@ import time
 import unittest
 
 import frames
+import marks
 from cluster import Cluster, note_code
 
 TABLE = {"name": "t", "columns": [
@@ -114,6 +115,7 @@ class A1_Tables(Case):
             self.expect(404, "table-not-found", "PUT", "/v1/tables/again/rows/a", {}, node=node % 3 + 1)
         self.assertEqual(etags, sorted(set(etags)))
 
+    @marks.alone
     def test_many_tables_come_and_go_at_once(self):
         table = {"columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]}
         wrong = []
@@ -314,6 +316,7 @@ class A2_Rows(Case):
         self.assertEqual([failed.json[field] for field in ("operation", "table", "key")], [1, "t", "b2"])
         self.assertEqual(self.call("GET", "/v1/tables/t/rows/b1").status, 200)
 
+    @marks.alone
     def test_a_batch_at_the_limits_is_all_or_nothing(self):
         keys = [f"large{number:05}" for number in range(10_000)]
         puts = [{"op": "put", "table": "t", "key": key, "row": {"r": 1, "s": "x" * 1500}} for key in keys]

@@ -17,6 +17,7 @@ import asyncpg
 import psycopg
 from psycopg.types.json import Json, Jsonb
 
+import marks
 import postgres
 from client import NODES, Database, Problem
 from cluster import FSCLUSTER
@@ -485,6 +486,7 @@ class OverHTTP(SQLCase):
                          (["integer", "text[]", "jsonb", "date"], [[1, ['a"', None], "x", None]]))
         self.assertEqual(self.problem(self.call, insert, 1, None, None, None), ("conflict", "23505"))
 
+    @marks.alone
     def test_a_large_result_is_streamed(self):
         statement = "select g, repeat('x', 100) from generate_series(1, 20000) g"
         self.assertEqual([row[0] for row in self.call(statement).json["rows"]], list(range(1, 20001)))
