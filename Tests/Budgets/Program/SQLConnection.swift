@@ -2,6 +2,11 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSQL
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLSystemCatalog
+import FSSQLTypes
 
 /// An SQL session on the leader of a `Trio`. The nodes run on the session's thread while it waits for a reply.
 final class SQLConnection {
@@ -14,7 +19,8 @@ final class SQLConnection {
     let host = TrioHost()
     let client = client
     let engine = SQLEngine(
-      version: "0", budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 0, nonce: 1, autoAnalyze: false)
+      version: "0", builtIns: SystemCatalog(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 0, nonce: 1,
+      autoAnalyze: false)
     self.host = host
     session = mustSucceed("a session opens") {
       try Session(
