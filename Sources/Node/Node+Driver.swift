@@ -46,7 +46,9 @@ extension Node {
   package var isOpen: Bool { lane.isOpen }
   /// Whether `.closeRequested` has finished: the log is sealed, and everything that fit into it is durable.
   package var isClosed: Bool { lane.isClosed }
-  package var transactionActivity: TransactionActivity { TransactionActivity(of: transactions, lane) }
+  package var transactionActivity: TransactionActivity {
+    TransactionActivity(of: transactions, sessions: sessions, lane)
+  }
   package var statistics: NodeStatistics { lane.statistics }
   /// The nodes and their addresses, as of this node's applied state.
   package var nodeDirectory: NodeDirectory { peerSet.nodeDirectory }

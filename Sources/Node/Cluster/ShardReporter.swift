@@ -90,7 +90,9 @@ final class ShardReporter {
       report.splitKey = sharedShards.tableToDetach(from: replica, bytes: report.bytes).map(StateKey.rowPrefix) ?? []
       return report
     }
-    var key = report.bytes >= lane.settings.placement.splitBytes ? middleKey(of: replica).map(table.splitKey) : nil
+    var key =
+      report.bytes >= lane.settings.placement.splitBytes
+      ? middleKey(of: replica).map { ShardSpan.splitKey(near: $0, of: table) } : nil
     if key == nil, report.load >= lane.settings.placement.splitLoad, let sample = replica.place.sample, sample.isFull {
       key = sample.splitKey
       report.hasHotKey = key == nil

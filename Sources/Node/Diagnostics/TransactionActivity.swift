@@ -32,8 +32,8 @@ package struct TransactionActivity {
   /// Each list ends after this many elements.
   private static let countMax = 10_000
 
-  init(of source: Transactions, _ lane: Lane) {
-    let owners = source.sessions.owners
+  init(of source: Transactions, sessions: SessionService, _ lane: Lane) {
+    let owners = sessions.owners
     transactions = source.coordinator.transactions.prefix(Self.countMax).map {
       Active(
         id: $0.id, session: owners[$0.id], user: $0.user, isolation: $0.isolation,
