@@ -330,7 +330,7 @@ if isFuzzing {
       dependencies: [
         "CFuzzer", "FSAdmin", "FSImport", "FSServer", "FSNode", "FSAPI", "FSJournal", "FSRaft", "FSStore", "FSTables",
         "FSSchema",
-        "FSEncoding", "FSTransport", "FSPrimitives", "FSSQL", "FSPGWire", "TestSQL",
+        "FSEncoding", "FSTransport", "FSPrimitives", "FSSQLTypes", "FSPGWire", "TestSQL",
       ],
       path: "Tests/Fuzz", exclude: ["CFuzzer", "Regressions", "Seeds", "run"], swiftSettings: strict,
       linkerSettings: [.unsafeFlags(["-sanitize=address"])]),
