@@ -4,7 +4,7 @@ import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLTypes
 
-/// What a running plan needs of its statement: the rows of the transaction, and room for intermediate results.
+/// What a running plan needs of its statement: the rows of the transaction, and space for intermediate results.
 ///
 /// The executor knows nothing else about sessions. Roles, settings and foreign keys are behind these members.
 package protocol ExecutionEnvironment: FunctionContext {

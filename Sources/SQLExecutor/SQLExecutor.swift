@@ -16,12 +16,13 @@
 //
 // A modification runs to its end before it returns a row. `TableWriter` computes each row's key and index entries, locks them,
 // checks uniqueness, and collects the writes in a `WriteSet`. `StorageTransaction` then defers them until the next request that
-// needs an answer, so that a short transaction sends few requests.
+// needs a reply, so that a short transaction sends few requests.
 //
 // # The environment
 //
 // The executor reaches its statement only through `ExecutionEnvironment`, and the node only through `StorageSession`. It knows
-// nothing of roles, settings or cursors. Foreign keys run further statements, so it only reports the rows that it has changed.
+// nothing of roles, settings or cursors. Foreign keys run further statements, so the executor only reports the rows that it has
+// changed, and calls `checkForeignKeys` after the last one.
 //
 // - Operators/: the operators, and the evaluation of expressions.
 // - Storage/: the layout of rows and index entries (Docs/Formats-sql.md), writes, and the node's transaction.

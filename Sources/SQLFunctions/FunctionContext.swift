@@ -2,7 +2,8 @@ import FSSQLTypes
 
 /// All that a function can use apart from its arguments: the settings, the clock, memory, and the check for interruptions.
 ///
-/// It gives no access to the transaction, the catalog or the node.
+/// It gives no access to rows or locks. Only the lookups of names and of the cluster version in `TypeContext` can send a
+/// request to the node.
 package protocol FunctionContext: TypeContext {
   /// The letters of the database on which the session is working.
   var letters: Letters { get }

@@ -18,6 +18,7 @@
 //
 // # Invariants
 //
-// 1. A function without the traits `stable` and `volatile` depends only on its arguments. Indexes store such results.
+// 1. A function without the traits `stable` and `volatile` depends only on its arguments and the database's locale. Indexes
+//    store such results.
 // 2. A body whose time grows faster than its input checks for interruptions, and one whose result can be much larger than its
 //    input checks `SQLLimits` first.

@@ -24,7 +24,7 @@
 //
 // # Invariants
 //
-// 1. Planning reads no rows and takes no locks. A `PlanningContext` gives access to neither.
+// 1. Planning takes no locks, and reads only the catalog and the access policy. A `PlanningContext` gives no access to rows.
 // 2. A plan does not depend on the values of its parameters. If it depends on the session in any way other than by the catalog,
 //    the search path and the date style, it `hasSessionValues` and is not cached.
 // 3. The executor does not change a plan.

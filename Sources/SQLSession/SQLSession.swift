@@ -9,6 +9,7 @@
 //
 // Statements nest: the action of a foreign key is a statement inside the one that deleted the row. Their contexts are therefore
 // on a `StatementStack`. A context is also all that functions, the planner and the executor get, each by its own protocol.
+// Only the system functions also get the session. Services without a `Session`, such as the row API, use the bottom context.
 //
 // # Keeping plans valid without extra requests
 //

@@ -7,8 +7,8 @@
 // The system functions, such as `nextval`, `set_config` and `pg_get_indexdef`, differ from those of SQLFunctions in that they use
 // `Call.session`.
 //
-// The binder and the executor need these tables and functions, but are in lower modules. They reach them through the protocol
-// `BuiltInCatalog`, which `SystemCatalog` implements, and which the creator of an `SQLEngine` passes in.
+// The binder and the executor need these tables and functions, but are in lower modules. Their `StatementContext` gets both
+// from the protocol `BuiltInCatalog`, which `SystemCatalog` implements, and which the creator of an `SQLEngine` passes in.
 //
 // - Tables/: the rows of each family of system tables.
 // - Functions/: the system functions.

@@ -20,8 +20,9 @@
 //
 // # Inlining
 //
-// Other modules call the accessors of `Datum` and `SQLType` for every value, so these are `@inlinable`, as are the generic
-// functions on hot paths. Changing one of them recompiles all of SQL.
+// Other modules test and unwrap a `Datum` and compare an `SQLType` for every value, so the most frequent accessors are
+// `@inlinable`. Changing one of them recompiles all of SQL. A generic function that is not `@inlinable` runs unspecialized when
+// another module calls it.
 //
 // # Invariants
 //

@@ -271,7 +271,7 @@ extension FunctionTable {
   }
 }
 
-/// The functions that can be used only with OVER. `WindowOperator` computes them.
+/// The functions that can be used only with OVER. `WindowEvaluation` computes them.
 package enum WindowFunction: String, CaseIterable, Sendable {
   case rowNumber = "row_number"
   case rank

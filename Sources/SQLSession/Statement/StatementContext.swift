@@ -14,7 +14,8 @@ import FSTables
 ///     binder and optimizer   `PlanningContext`        also names and the table of functions
 ///     executor               `ExecutionEnvironment`   also the transaction's rows
 ///
-/// A suspended portal or a cursor keeps its context after the context has left the `StatementStack`.
+/// A suspended portal or a cursor keeps its context after the context has left the `StatementStack`. Requests and checks of
+/// privileges then use the stack's current context. The session must outlive every use of a context.
 package final class StatementContext {
   /// How a statement reads rows by their keys.
   enum ReadMode {

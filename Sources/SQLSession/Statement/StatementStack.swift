@@ -2,9 +2,11 @@
 ///
 ///     current ─► the DELETE that a foreign key cascades     `Reference`
 ///                the client's DELETE                        `Session`
-///                the work between statements                never removed
+///                the work outside statements                never removed
 ///
-/// A statement starts with a copy of what it inherits from the enclosing one, so it cannot disturb that statement's state.
+/// The bottom context serves Bind and Sync, and all the work of a service that has no `Session`.
+///
+/// A statement starts with a copy of what it inherits from the enclosing one. Only `shardsRead` is copied back at its end.
 package final class StatementStack {
   private(set) var current: StatementContext
 

@@ -6,7 +6,6 @@ extension String {
   @inlinable package init(utf8 bytes: some Sequence<UInt8>) { self.init(decoding: Array(bytes), as: UTF8.self) }
 
   /// Folds only ASCII letters, as SQL does for keywords and unquoted names.
-
   package var asciiLowercased: String { String(utf8: utf8.lazy.map(\.lowercased)) }
 
   /// Returns the longest prefix of whole characters that has at most this many bytes.
