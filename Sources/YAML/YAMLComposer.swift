@@ -20,10 +20,15 @@ final class YAMLComposer {
     var anchor: String?
   }
 
+  /// Bounds the recursion, because libyaml 0.2.5 has no limit of its own. Configuration files have two levels.
+  private static let depthMax = 64
+
   // libyaml keeps pointers to both, so they must not move.
   private let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
   private let input: UnsafeMutableBufferPointer<UInt8>
   private var anchors: [String: YAMLNode] = [:]
+  /// The number of collections that have started and not ended.
+  private var depth = 0
 
   init(_ text: String) {
     input = .allocate(capacity: text.utf8.count)
@@ -59,9 +64,9 @@ final class YAMLComposer {
       guard let node = anchors[name] else { throw YAMLError(line: event.line, problem: "found undefined alias") }
       return node
     case .scalar(let text, let style): content = .scalar(text, style)
-    case .sequenceStart: content = .sequence(try children())
+    case .sequenceStart: content = .sequence(try children(of: event))
     case .mappingStart:
-      let nodes = try children()
+      let nodes = try children(of: event)
       let entries = stride(from: 0, to: nodes.count, by: 2).map { (key: nodes[$0], value: nodes[$0 + 1]) }
       try Self.checkAreUnique(entries.map(\.key))
       content = .mapping(entries)
@@ -72,8 +77,13 @@ final class YAMLComposer {
     return node
   }
 
-  /// Returns the nodes up to the end of the current collection. In a mapping, keys and values alternate.
-  private func children() throws(YAMLError) -> [YAMLNode] {
+  /// Returns the nodes up to the end of the collection that begins with `start`. In a mapping, keys and values alternate.
+  private func children(of start: Event) throws(YAMLError) -> [YAMLNode] {
+    guard depth < Self.depthMax else {
+      throw YAMLError(line: start.line, problem: "collections are nested more than \(Self.depthMax) levels deep")
+    }
+    depth += 1
+    defer { depth -= 1 }
     var nodes: [YAMLNode] = []
     while true {
       let event = try nextEvent()

@@ -20,6 +20,12 @@ import Testing
     #expect(error?.description == message)
   }
 
+  @Test func deepNestingIsAnErrorInsteadOfAStackOverflow() {
+    let text = String(repeating: "- ", count: 200_000) + "a"
+    let error = #expect(throws: YAMLError.self) { try YAMLNode.parse(text) }
+    #expect(error?.description == "line 1: collections are nested more than 64 levels deep")
+  }
+
   @Test func scalarsKeepTheirText() throws {
     let mapping = try YAMLMapping("a: 007\nb: \"x\\0y\"\nc: ~\nd: 'null'\ne:\nf: [1]\n")
     #expect(try ["a", "b", "c", "d", "e", "absent"].map(mapping.string) == ["007", "x\0y", nil, "null", nil, nil])
