@@ -14,4 +14,14 @@ package struct RowPage {
     self.rows = rows
     cursor = members.first { $0.name == "cursor" }?.value.string
   }
+
+  /// The rows as NDJSON: each row's text, followed by a line feed.
+  package var jsonLines: [UInt8] {
+    var out: [UInt8] = []
+    for row in rows {
+      out.append(contentsOf: row.text)
+      out.append(UInt8(ascii: "\n"))
+    }
+    return out
+  }
 }

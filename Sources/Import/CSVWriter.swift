@@ -27,8 +27,18 @@ package struct CSVWriter {
     return out + [ASCII.lineFeed]
   }
 
+  /// Returns one line for each row of a page, with its line break.
+  package func lines(of page: RowPage) throws(CommandError) -> [UInt8] {
+    var out: [UInt8] = []
+    for row in page.rows {
+      try append(row, to: &out)
+      out.append(ASCII.lineFeed)
+    }
+    return out
+  }
+
   /// Appends a row of a scan, which has all columns in the table's order, without a line break.
-  package func append(_ row: JSONPart, to out: inout [UInt8]) throws(CommandError) {
+  private func append(_ row: JSONPart, to out: inout [UInt8]) throws(CommandError) {
     let mismatch = CommandError.failed("the server sent a row that does not match the table", next: "Export again.")
     var index = 0
     let invalid = try row.forEachMember { (name, value) throws(CommandError) in

@@ -81,10 +81,7 @@ struct Export: ParsableCommand {
       var lines: [UInt8] = []
       try fetchPage(cursor, of: snapshot, from: cluster).withBytes { (body) throws(CommandError) in
         let page = try RowPage(body)
-        for row in page.rows {
-          if let writer { try writer.append(row, to: &lines) } else { lines.append(contentsOf: row.text) }
-          lines.append(ASCII.lineFeed)
-        }
+        lines = if let writer { try writer.lines(of: page) } else { page.jsonLines }
         count += page.rows.count
         cursor = page.cursor
       }
