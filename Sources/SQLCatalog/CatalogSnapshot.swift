@@ -62,6 +62,8 @@ package indirect enum Relation: Sendable {
 
 /// The decoded objects of one version of a database's catalog. It is immutable, and shared by the sessions of a node.
 package final class StoredCatalog: Sendable {
+  package typealias DecodedRow = (row: [UInt8], entry: CatalogEntry)
+
   private struct QualifiedName: Hashable {
     var schema: OID
     var name: Name
@@ -75,13 +77,13 @@ package final class StoredCatalog: Sendable {
   package let relations: [Relation]
   package let enums: [EnumType]
   // These are never iterated.
-  private let entries: [CatalogKey: (row: [UInt8], entry: CatalogEntry)]
+  private let entries: [CatalogKey: DecodedRow]
   private let byName: [QualifiedName: Relation]
   private let byOID: [OID: Relation]
 
   package static let empty = StoredCatalog(version: nil, [])
 
-  private init(version: [UInt8]?, _ list: [(row: [UInt8], entry: CatalogEntry)]) {
+  package init(version: [UInt8]?, _ list: [DecodedRow]) {
     let sorted = list.map(\.entry).sorted { $0.oid < $1.oid }
     var databases = [DatabaseDescriptor.standard]
     var relations = [Relation]()
@@ -116,16 +118,11 @@ package final class StoredCatalog: Sendable {
     byOID = Dictionary(relations.map { ($0.identity.oid, $0) }) { first, _ in first }
   }
 
-  /// Decodes the rows of `table.objects`. Entries that `previous` has already decoded are reused. Throws XX001.
-  package convenience init(version: [UInt8]?, rows: [KeyedRow], of table: CatalogTable, reusing previous: StoredCatalog)
-    throws
-  {
-    let list = try rows.map { row -> (row: [UInt8], entry: CatalogEntry) in
-      guard let (key, value) = table.decode(row) else { throw SQLError.invalidCatalog }
-      let known = previous.entries[key].flatMap { $0.row == row.row ? $0.entry : nil }
-      return (row.row, try known ?? CatalogEntry(json: value))
-    }
-    self.init(version: version, list)
+  /// Decodes a row of `table.objects` for a newer catalog, unless this catalog has the same row. Throws XX001.
+  package func decode(_ row: KeyedRow, of table: CatalogTable) throws -> DecodedRow {
+    guard let (key, value) = table.decode(row) else { throw SQLError.invalidCatalog }
+    if let known = entries[key], known.row == row.row { return known }
+    return (row.row, try CatalogEntry(json: value))
   }
 
   /// The stored row of an object.

@@ -193,9 +193,9 @@ package final class StorageTransaction {
   /// Reads a catalog at the transaction's snapshot. Entries that `previous` has already decoded are reused.
   package func loadCatalog(_ table: CatalogTable, reusing previous: StoredCatalog) throws -> StoredCatalog {
     let version = try execute([.scan(KeyRange(only: table.key(.version)), limit: 1, .never)])[0].page.rows.first?.row
-    var rows: [KeyedRow] = []
-    try scan(table.objects, .never) { rows += $0 }
-    return try StoredCatalog(version: version, rows: rows, of: table, reusing: previous)
+    var decoded: [StoredCatalog.DecodedRow] = []
+    try scan(table.objects, .never) { page in decoded += try page.map { try previous.decode($0, of: table) } }
+    return StoredCatalog(version: version, decoded)
   }
 
   /// Writes rows that are locked for update.
@@ -263,35 +263,5 @@ extension SessionResult {
 
   package var page: (rows: [KeyedRow], rest: KeyRange?) {
     if case .page(let rows, let rest) = self { (rows, rest) } else { preconditionFailure("the call returns a page") }
-  }
-}
-
-extension SQLError {
-  /// Translates an error of the node. Only a commit can have an unknown outcome.
-  package init(_ problem: Problem) {
-    let (state, message): (SQLState, String) =
-      switch problem.code {
-      case .outcomeUnknown: (.statementCompletionUnknown, "the outcome of the commit is unknown")
-      case .serializationFailure, .conflict:
-        (.serializationFailure, "could not serialize access due to concurrent update")
-      case .tableNotFound: (.serializationFailure, "a table was dropped or rewritten concurrently")
-      case .deadlock: (.deadlockDetected, "deadlock detected")
-      case .transactionExpired, .transactionNotFound, .transactionFinished:
-        (.serializationFailure, "the transaction was aborted")
-      case .noQuorum, .notReady, .deadlineExceeded, .wrongNode: (.serializationFailure, "a shard is unavailable")
-      case .snapshotTooOld: (.snapshotTooOld, "snapshot too old")
-      case .standby: (.readOnlyTransaction, "cannot write to a standby cluster")
-      case .diskFull: (.diskFull, "the disk is full")
-      case .overloaded: (.insufficientResources, "the node is overloaded")
-      case .tooLarge: (.programLimitExceeded, "a limit was exceeded")
-      case .draining: (.adminShutdown, "terminating connection because the node is shutting down")
-      default: (.internalError, problem.code.title)
-      }
-    self.init(state, message, detail: problem.detail)
-    cause = problem
-    if state == .statementCompletionUnknown {
-      hint = "Check whether the changes are present before running the transaction again."
-    }
-    if state == .adminShutdown { severity = .fatal }
   }
 }
