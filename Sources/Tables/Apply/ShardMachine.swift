@@ -14,9 +14,9 @@ import FSStore
 ///
 /// The machine dispatches and commits. Each feature is a component in its own folder, which stages a command through a
 /// `StagingArea` or executes a read through a `ShardView`. Tables.swift lists them.
-package final class ShardMachine {
+@usableFromInline package final class ShardMachine {
   package let shard: ShardID
-  let state: AppliedState
+  @usableFromInline let state: AppliedState
   /// Whether the oracle has marked the entry of the next command. The caller sets it for each entry.
   @exclusivity(unchecked) package var isFenced = false
   /// The newest cluster version that the system shard's machine supports. Later commands are unknown to it.
@@ -26,11 +26,11 @@ package final class ShardMachine {
   @exclusivity(unchecked) var changeTimes: ChangeTimes?
 
   /// The shard's tables as of the last applied command.
-  package var catalog: Catalog { state.catalog }
-  package var totals: ShardTotals { state.totals }
+  @inlinable package var catalog: Catalog { state.catalog }
+  @inlinable package var totals: ShardTotals { state.totals }
   package var span: ShardSpan { state.span }
   /// Whether this is the shard of a colocation group. A table that it lacks may be in another shard.
-  package var isShared: Bool { state.isShared }
+  @inlinable package var isShared: Bool { state.isShared }
   /// Whether this is a user shard that no longer accepts commands.
   package var isClosed: Bool { state.isClosed }
   /// Incremented by every command that changes the tree.
@@ -297,12 +297,12 @@ package final class ShardMachine {
 
 /// The part of a shard's replicated state that is kept in memory, as of the last applied command. Components read it, and
 /// only `ShardMachine` changes it.
-final class AppliedState {
+@usableFromInline final class AppliedState {
   let shard: ShardID
   /// Whether this is the shard of a colocation group.
-  let isShared: Bool
-  @exclusivity(unchecked) fileprivate(set) var catalog: Catalog
-  @exclusivity(unchecked) fileprivate(set) var totals: ShardTotals
+  @usableFromInline let isShared: Bool
+  @usableFromInline @exclusivity(unchecked) fileprivate(set) var catalog: Catalog
+  @usableFromInline @exclusivity(unchecked) fileprivate(set) var totals: ShardTotals
   @exclusivity(unchecked) fileprivate(set) var span: ShardSpan
   /// Incremented by every command that changes the tree.
   @exclusivity(unchecked) fileprivate(set) var changes: UInt64 = 0

@@ -6,7 +6,7 @@ import FSStore
 /// The in-memory catalog. In the system shard it mirrors the system tables and describes the whole cluster; in a user
 /// shard it contains only that shard's tables. It is a value type: `ShardMachine` updates it while applying commands,
 /// and other components take copies.
-package struct Catalog: Sendable {
+@usableFromInline package struct Catalog: Sendable {
   /// Copy-on-write storage, so that copying a catalog costs one reference. It is mutated only when uniquely referenced.
   private final class Parts: @unchecked Sendable {
     @exclusivity(unchecked) var byID: [Table]

@@ -93,7 +93,7 @@ package func entryHash(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointe
 }
 
 /// Totals over the whole shard, updated by every change. The node saves them with the applied index.
-package struct ShardTotals: Equatable, Sendable {
+@usableFromInline package struct ShardTotals: Equatable, Sendable {
   /// Sum modulo 2^64 of `entryHash` over all entries: independent of the order of changes, equal on equal replicas.
   package var stateHash: UInt64 = 0
   /// The number of live rows in all tables, including system tables.
