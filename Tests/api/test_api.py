@@ -922,15 +922,22 @@ class B1_Failures(Case):
         cluster.wait_ready()
 
     def test_a_paused_leader_leaves_the_outcome_unknown(self):
-        leader = cluster.leader_of("t")
-        node = cluster.follower("t")
-        cluster.pause(leader)
-        try:
-            late = self.call("PUT", "/v1/tables/t/rows/late", {"r": 1}, {"fs-timeout-ms": "100"}, node=node)
-            self.assertEqual((late.status, late.code, late.json["retry"]), (504, "deadline-exceeded", "unknown"))
-        finally:
-            cluster.resume(leader)
-        cluster.wait_equal(node)
+        # The deadline can pass before the node has forwarded the write, which is then certain not to be executed.
+        for attempt in range(10):
+            path = f"/v1/tables/t/rows/late-{attempt}"
+            leader = cluster.leader_of("t")
+            node = cluster.follower("t")
+            cluster.pause(leader)
+            try:
+                late = self.call("PUT", path, {"r": 1}, {"fs-timeout-ms": "100"}, node=node)
+                self.assertEqual((late.status, late.code), (504, "deadline-exceeded"))
+            finally:
+                cluster.resume(leader)
+            cluster.wait_equal(node)
+            if late.json["retry"] != "later":
+                break
+            self.assertEqual(self.call("GET", path, node=node).status, 404)
+        self.assertEqual(late.json["retry"], "unknown")
 
     def test_a_write_whose_leader_dies_reports_an_unknown_outcome(self):
         leader = cluster.leader_of("t")
