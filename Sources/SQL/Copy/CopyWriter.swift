@@ -33,7 +33,7 @@ struct CopyWriter {
       for row in (0..<batch.count).lazy.map(batch.vectors.row) {
         guard options.format == .binary else {
           try client.sendCopyData(
-            line(TextFormat.formatAll(row, session) { columns[$0].type }, isQuoted: isQuoted))
+            line(TextFormat.formatAll(row, as: columns.map(\.type), session), isQuoted: isQuoted))
           continue
         }
         header.appendBigEndian(Int16(columns.count))

@@ -137,7 +137,7 @@ extension FunctionTable {
       guard !call[0].isNull, !call[1].isNull else { return .null }
       let array = call[0].array
       let null = call.optional(2).flatMap { $0.isNull ? nil : $0.bytes }
-      let texts = try TextFormat.formatAll(array.elements, call.context) { _ in array.elementType }
+      let texts = try TextFormat.formatElements(of: array, call.context)
       return try .joining(texts.compactMap { $0 ?? null }, separator: call[1].bytes)
     }
     @Sendable func split(_ call: Call) throws -> [Datum] {

@@ -193,7 +193,7 @@ extension FunctionTable {
     }
     let traits: Function.Traits = [.stable, .acceptsNull, .variadic]
     @Sendable func texts(_ call: Call) throws -> [[UInt8]?] {
-      try TextFormat.formatAll(call.values, call.context) { call.types[$0] }
+      try TextFormat.formatAll(call.values, as: call.types, call.context)
     }
     add("concat", [.any], .text, traits) { try .joining(texts($0).compactMap(\.self), separator: []) }
     add("concat_ws", [.text, .any], .text, traits) {

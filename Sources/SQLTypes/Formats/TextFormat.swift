@@ -60,24 +60,32 @@ package enum TextFormat {
     case .interval(let interval): return IntervalText.format(interval, style: context.dateTimeStyle.intervals)
     case .jsonb(let json): return json.text
     case .array(let array):
-      let texts = try formatAll(array.elements, context) { _ in array.elementType }
+      let texts = try formatElements(of: array, context)
       if type == .int2vector || type == .oidvector { return Array(texts.compactMap(\.self).joined(separator: [0x20])) }
       return try ArrayText.format(texts, lowerBound: array.lowerBound)
     case .record(let record):
-      return try ArrayText.formatRecord(formatAll(record.values, context) { record.fields[$0].type })
+      return try ArrayText.formatRecord(formatAll(record.values, as: record.fields.map(\.type), context))
     }
   }
 
-  /// Formats the parts of one value. `type` returns the type of the part at a position. Throws 54000 as soon as the parts are
-  /// too long together.
-  package static func formatAll(_ values: [Datum], _ context: any TypeContext, type: (Int) -> SQLType) throws
+  /// Formats the parts of one value. A null gives nil. Throws 54000 as soon as the parts are too long together.
+  package static func formatAll(_ values: [Datum], as types: [SQLType], _ context: any TypeContext) throws -> [[UInt8]?]
+  {
+    try formatParts(zip(values, types), context)
+  }
+
+  /// Like `formatAll`, for the elements of an array.
+  package static func formatElements(of array: SQLArray, _ context: any TypeContext) throws -> [[UInt8]?] {
+    try formatParts(array.elements.lazy.map { ($0, array.elementType) }, context)
+  }
+
+  private static func formatParts(_ values: some Sequence<(Datum, SQLType)>, _ context: any TypeContext) throws
     -> [[UInt8]?]
   {
     try StackGuard.check()
     var total = 0
-    return try values.indices.map { position in
-      let value = values[position]
-      let text = value.isNull ? nil : try format(value, as: type(position), context)
+    return try values.map { value, type in
+      let text = value.isNull ? nil : try format(value, as: type, context)
       total += text?.count ?? 0
       try SQLLimits.checkLength(total)
       return text
