@@ -6,5 +6,6 @@
 // - `Cluster` is a blocking API client that reports failures as `CommandError`. `Responses.swift` has the responses that several
 //   commands decode.
 // - `RowPage`, `RowReader` and `RowOutput` read and print the rows of a scan.
+// - `Files` and `String+Formatting.swift` supply what FoundationEssentials lacks. No module of `fscluster` imports Foundation.
 //
 // It does not parse command lines, and does not depend on Node.

@@ -1,5 +1,5 @@
 import FileStoreClient
-import Foundation
+import FoundationEssentials
 
 import struct FSTables.ClusterVersion
 import struct FSTables.VersionRange

@@ -1,5 +1,5 @@
 import FileStoreClient
-import Foundation
+import FoundationEssentials
 
 /// A client that reports failures as `CommandError`.
 package struct Cluster {

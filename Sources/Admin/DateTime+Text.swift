@@ -1,6 +1,6 @@
 import FSEncoding
 import FSSchema
-import Foundation
+import FoundationEssentials
 
 extension DateTime {
   package static var now: DateTime { DateTime(microseconds: Int64(Date().timeIntervalSince1970 * 1e6)) }

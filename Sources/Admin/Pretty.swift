@@ -1,5 +1,3 @@
-import Foundation
-
 /// Formats numbers, durations and tables for people.
 package enum Pretty {
   /// Formats `1234567` as `1 234 567`.
@@ -26,12 +24,12 @@ package enum Pretty {
       value /= 1024
       unit += 1
     }
-    return unit == 0 ? "\(number) B" : String(format: "%.1f %@", value, units[unit])
+    return unit == 0 ? "\(number) B" : String(printf: "%.1f ", value) + units[unit]
   }
 
   /// Formats `75` as `1 min 15 s`.
   package static func seconds(_ seconds: Double) -> String {
-    if seconds < 60 { return String(format: seconds < 10 ? "%.1f s" : "%.0f s", seconds) }
+    if seconds < 60 { return String(printf: seconds < 10 ? "%.1f s" : "%.0f s", seconds) }
     let whole = Int(seconds.rounded())
     if whole < 3600 { return "\(whole / 60) min \(whole % 60) s" }
     return "\(whole / 3600) h \(whole % 3600 / 60) min"
@@ -40,7 +38,7 @@ package enum Pretty {
   /// Replaces control characters with `\xNN`, so that a table name cannot break a line or send commands to the terminal.
   package static func printable(_ text: String) -> String {
     text.unicodeScalars.map {
-      $0.properties.generalCategory == .control ? String(format: "\\x%02X", $0.value) : String($0)
+      $0.properties.generalCategory == .control ? String(printf: "\\x%02X", $0.value) : String($0)
     }.joined()
   }
 

@@ -1,7 +1,7 @@
 import FSSchema
 import FSTables
 import FileStoreClient
-import Foundation
+import FoundationEssentials
 
 /// `GET /v1/shards`, sorted by table and then by key.
 package struct ShardList: Decodable {

@@ -1,6 +1,7 @@
+import FSAdmin
 import FSEncoding
 import FSSealing
-import Foundation
+import FoundationEssentials
 
 /// The backups at one location.
 package final class BackupArchive {
@@ -87,7 +88,7 @@ package final class BackupArchive {
     _ content: [UInt8], records: Int, table: String?, timestamps: ClosedRange<UInt64>, to manifest: inout Manifest
   ) throws(BackupError) {
     // A resumed backup gets other names than the process that it replaces, whose last write may still arrive.
-    let name = "\(manifest.id).\(String(format: "%06ld", manifest.files.count))-\(Hex.encode(randomBytes(4))).data"
+    let name = "\(manifest.id).\(String(printf: "%06ld", manifest.files.count))-\(Hex.encode(randomBytes(4))).data"
     let file = try write(name, content)
     manifest.files.append(
       .init(

@@ -2,7 +2,7 @@ import FSAdmin
 import FSEncoding
 import FSSealing
 import FileStoreClient
-import Foundation
+import FoundationEssentials
 
 /// Runs `backup create`: locks the destination, cleans up after earlier runs, and decides which backups to take.
 package final class BackupWriter {

@@ -2,7 +2,6 @@ import FSAdmin
 import FSEncoding
 import FSSchema
 import FileStoreClient
-import Foundation
 
 /// A row of `fs_tables`.
 struct CatalogTable {

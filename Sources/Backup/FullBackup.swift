@@ -2,7 +2,7 @@ import FSAdmin
 import FSEncoding
 import FSSchema
 import FileStoreClient
-import Foundation
+import Glibc
 
 /// Copies all tables at one pinned snapshot.
 ///

@@ -3,7 +3,6 @@ import FSEncoding
 import FSSchema
 import FSSealing
 import FileStoreClient
-import Foundation
 
 /// A table in the target cluster that exists while a restore is incomplete, and holds its progress in one row.
 ///

@@ -1,7 +1,7 @@
 import FSAdmin
 import FSEncoding
 import FSTables
-import Foundation
+import Glibc
 
 /// The files that an import writes: rejected rows, acknowledged keys, and the state for `--resume`.
 package struct ImportOutputs {

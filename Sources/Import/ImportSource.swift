@@ -1,5 +1,5 @@
 import FSAdmin
-import Foundation
+import Glibc
 
 /// The input of an import: an open file or pipe, positioned after its header.
 package final class ImportSource {

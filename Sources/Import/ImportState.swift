@@ -1,7 +1,7 @@
 import FSAdmin
 import FSSchema
 import FSTables
-import Foundation
+import FoundationEssentials
 
 /// The contents of `FILE.fsimport`: how far an import got. The file is replaced about once a second and when the import ends.
 package struct ImportState: Equatable, Codable {
@@ -47,10 +47,6 @@ package struct ImportState: Equatable, Codable {
   }
 
   package func write(_ path: String) throws(CommandError) {
-    do {
-      try Data(Console.json(self).utf8 + [ASCII.lineFeed]).write(to: URL(fileURLWithPath: path), options: .atomic)
-    } catch {
-      throw .failed("cannot write \(path): \(error.localizedDescription)")
-    }
+    try Files.replace(path, with: Console.json(self) + "\n")
   }
 }

@@ -3,7 +3,6 @@ import FSEncoding
 import FSPrimitives
 import FSTables
 import FileStoreClient
-import Foundation
 
 /// The client interface that an import needs. Tests substitute a fake server.
 package protocol ImportClient {

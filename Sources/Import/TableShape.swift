@@ -1,7 +1,7 @@
 import FSAdmin
 import FSSchema
 import FSTables
-import Foundation
+import FoundationEssentials
 
 /// The part of a table description that import and export need. Other fields are ignored, so that the tables of a newer
 /// server can be imported too.

@@ -7,7 +7,6 @@ import FSRaft
 import FSSealing
 import FSStore
 import FSVolume
-import Foundation
 
 /// The result of `inspect`.
 package struct InspectReport: Codable {

@@ -7,7 +7,8 @@ import FSRing
 import FSSealing
 import FSStore
 import FSVolume
-import Foundation
+import FoundationEssentials
+import Glibc
 
 import struct FSTables.VersionRange
 

@@ -100,6 +100,16 @@ func makeTable(_ columns: String...) throws -> Table {
     _ = try parser(table, .csv, header: ["K", "ab", "a_b"])
   }
 
+  /// Selecting a zone changes the environment of the process, so Tests/api/test_import.py tests the offsets.
+  @Test func onlyZoneFilesAreNamedZones() {
+    for name in ["Europe/Berlin", "America/Argentina/Salta", "Etc/GMT+2"] { #expect(ProcessTimeZone.exists(name)) }
+    for name in [
+      "CET", "America/Argentina", "Europe//Berlin", "Europe/../UTC", "right/Europe/Berlin", "/etc/localtime",
+    ] {
+      #expect(!ProcessTimeZone.exists(name))
+    }
+  }
+
   @Test func timeZoneAbbreviationsAreRejected() throws {
     for name in ["IST", "Europe/Nowhere", "+5", ""] { #expect(throws: CommandError.self) { try SourceTimeZone(name) } }
     let options = ConversionOptions(timeZone: try SourceTimeZone("+05:30"))

@@ -1,7 +1,7 @@
+import FSAdmin
 import FSEncoding
 import FSSchema
 import FSSealing
-import Foundation
 
 /// The name of one backup, such as `00000012-3fa9c1d2`. The names of its files start with it.
 ///
@@ -21,7 +21,7 @@ package struct BackupID: Hashable, Comparable, Codable, CustomStringConvertible 
     guard fileName.hasPrefix(description + ".") else { return nil }
   }
 
-  package var description: String { String(format: "%08ld-", sequence) + random }
+  package var description: String { String(printf: "%08ld-", sequence) + random }
   var manifestName: String { "\(self).manifest" }
   var pendingName: String { "\(self).pending" }
 

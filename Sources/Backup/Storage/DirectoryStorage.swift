@@ -1,5 +1,6 @@
 import FSRing
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// Backups in a directory. The lock is `flock` on the file `lock`, so it ends with its process.
 package final class DirectoryStorage: BackupStorage {

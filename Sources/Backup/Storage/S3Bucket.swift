@@ -1,5 +1,4 @@
 import FSEncoding
-import Foundation
 
 /// The address of a prefix in an S3 bucket and the credentials for it, from `s3://bucket/prefix` and the `AWS_*` variables.
 package struct S3Bucket {

@@ -1,7 +1,8 @@
+import FSAdmin
 import FSCCurl
 import FSEncoding
 import FSSealing
-import Foundation
+import Glibc
 
 /// Sends blocking S3 requests with libcurl, which signs them (AWS Signature Version 4) and reuses the connection.
 final class S3Client {
@@ -99,7 +100,7 @@ final class S3Client {
       let line = String(decoding: UnsafeRawBufferPointer(start: start, count: count), as: UTF8.self)
       guard let context, let colon = line.firstIndex(of: ":") else { return count }
       Unmanaged<Response>.fromOpaque(context).takeUnretainedValue().headers[line[..<colon].lowercased()] =
-        line[colon...].dropFirst().trimmingCharacters(in: .whitespacesAndNewlines)
+        line[colon...].dropFirst().trimmed
       return count
     }
   }

@@ -1,7 +1,8 @@
 import FSAdmin
 import FSEncoding
 import FSSealing
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// Backups under a prefix of an S3 bucket.
 ///

@@ -1,4 +1,4 @@
-import Foundation
+import FSAdmin
 
 /// A number as a file spells it, `[+-]digits[.digits][e[+-]digits]`. It borrows its bytes.
 struct NumberText {
@@ -85,7 +85,7 @@ struct NumberText {
     if hasDigits(of: value.description) { return true }
     // No float64 has more than 767 significant digits.
     let count = Int32(clamping: normalized.digits.count)
-    return count <= 767 && hasDigits(of: String(format: "%.\(max(count - 1, 0))e", value))
+    return count <= 767 && hasDigits(of: String(printf: "%.\(max(count - 1, 0))e", value))
   }
 
   /// Any decimal number of up to 15 digits survives a round trip through a normal float64 (C's `DBL_DIG`).

@@ -1,7 +1,6 @@
 import FSAdmin
 import FSSchema
 import FSTables
-import Foundation
 
 /// A date and time as databases write them: `YYYY-MM-DD[( |T)HH:MM[:SS[.fraction]][ ][Z|UTC|±HH[:MM[:SS]]]]`.
 struct TimeText {
@@ -91,9 +90,12 @@ private struct Cursor {
 /// The time zone of times that do not name one.
 package enum SourceTimeZone {
   case fixed(seconds: Int)
-  case named(TimeZone)
+  /// The zone that `ProcessTimeZone` has selected.
+  case named
 
   /// Accepts `UTC`, an offset such as `+05:30`, or an IANA name. Abbreviations such as `IST` are ambiguous and are rejected.
+  ///
+  /// An IANA name becomes the time zone of the whole process, so call this once, before any thread starts.
   package init(_ name: String) throws(CommandError) {
     let offset = Array(name.utf8).withBytes { text in
       var cursor = Cursor(text: text)
@@ -101,11 +103,13 @@ package enum SourceTimeZone {
     }
     if let offset {
       self = .fixed(seconds: offset)
-    } else if name.contains("/"), let zone = TimeZone(identifier: name) {
-      self = .named(zone)
+    } else if ProcessTimeZone.exists(name) {
+      ProcessTimeZone.select(name)
+      self = .named
     } else {
-      throw .usage(
-        "unknown time zone `\(name)`", next: "Use UTC, an offset such as +05:30, or a name such as Europe/Berlin.")
+      var hint = "Use UTC, an offset such as +05:30, or a name such as Europe/Berlin."
+      if !ProcessTimeZone.isDatabaseInstalled { hint += " Names need the package tzdata, which is not installed." }
+      throw .usage("unknown time zone `\(name)`", next: hint)
     }
   }
 
@@ -113,11 +117,11 @@ package enum SourceTimeZone {
   func offsets(at time: TimeText) -> [Int] {
     switch self {
     case .fixed(let seconds): return [seconds]
-    case .named(let zone):
+    case .named:
       let local = Int(time.local / 1_000_000) - (time.local % 1_000_000 < 0 ? 1 : 0)
-      func offset(at seconds: Int) -> Int { zone.secondsFromGMT(for: Date(timeIntervalSince1970: Double(seconds))) }
-      let (before, after) = (offset(at: local - 86_400), offset(at: local + 86_400))
-      return (before == after ? [before] : [before, after]).filter { offset(at: local - $0) == $0 }
+      let before = ProcessTimeZone.offset(at: local - 86_400)
+      let after = ProcessTimeZone.offset(at: local + 86_400)
+      return (before == after ? [before] : [before, after]).filter { ProcessTimeZone.offset(at: local - $0) == $0 }
     }
   }
 }

@@ -1,7 +1,6 @@
 import FSEncoding
 import FSSchema
 import FSTables
-import Foundation
 
 /// How a file spells binary values.
 package enum BytesEncoding: String, CaseIterable {

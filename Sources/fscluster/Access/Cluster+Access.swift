@@ -1,6 +1,5 @@
 import FSAdmin
 import FileStoreClient
-import Foundation
 
 /// A role, as `fscluster users` and `fscluster roles` list it.
 struct RoleInfo: Codable, Equatable {

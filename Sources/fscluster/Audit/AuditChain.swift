@@ -1,6 +1,6 @@
 import FSEncoding
 import FSSealing
-import Foundation
+import FoundationEssentials
 
 /// A position in the audit log. Its hash depends on all records up to that position.
 struct AuditCheckpoint: Codable, Equatable {

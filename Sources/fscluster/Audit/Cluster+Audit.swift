@@ -1,7 +1,7 @@
 import FSAdmin
 import FSEncoding
 import FSRing
-import Foundation
+import FoundationEssentials
 
 /// The result of verifying the audit log.
 struct AuditVerification: Encodable, Equatable {

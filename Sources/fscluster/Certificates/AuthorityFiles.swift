@@ -2,7 +2,8 @@ import FSAdmin
 import FSEncoding
 import FSRing
 import FSTransport
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// The files of one of a cluster's two CAs. Each step of a rotation can be repeated after a crash.
 ///

@@ -1,7 +1,7 @@
 import FSAdmin
 import FSPrimitives
 import FSTransport
-import Foundation
+import FoundationEssentials
 
 /// Gives nodes new certificates and the directory's CA files.
 ///
@@ -131,5 +131,5 @@ struct CertificateInstaller {
 
 extension Certificate {
   /// The expiry in ISO 8601.
-  var expiryDate: String { ISO8601DateFormatter().string(from: Date(timeIntervalSince1970: Double(expires))) }
+  var expiryDate: String { Date(timeIntervalSince1970: Double(expires)).ISO8601Format() }
 }

@@ -2,7 +2,7 @@ import FSAdmin
 import FSRing
 import FSTransport
 import FSYAML
-import Foundation
+import FoundationEssentials
 
 /// The certificate, key and CA files that a node's `config.yaml` names.
 struct NodeCertificateFiles {

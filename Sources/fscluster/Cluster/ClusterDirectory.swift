@@ -1,7 +1,8 @@
 import FSAdmin
 import FSPrimitives
 import FSRing
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// The directory of a cluster that has nodes on this machine.
 ///

@@ -1,5 +1,6 @@
 import FSAdmin
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// Finds a node's process through its pid file and `/proc`, starts it, and waits for it to exit.
 struct NodeProcess {
@@ -11,7 +12,7 @@ struct NodeProcess {
   /// only if that process was started with this node's configuration file.
   func running() -> Int32? {
     guard let text = try? String(contentsOfFile: pidFile, encoding: .utf8),
-      let pid = Int32(text.trimmingCharacters(in: .whitespacesAndNewlines)), pid > 1, runs(pid)
+      let pid = Int32(text.trimmed), pid > 1, runs(pid)
     else { return nil }
     return pid
   }
@@ -54,10 +55,10 @@ struct NodeProcess {
     setCloseOnExec()
     let pid = try spawn(program, ["filestored", "--config", configuration], &actions, &attributes)
     do {
-      try Data("\(pid)\n".utf8).write(to: URL(fileURLWithPath: pidFile), options: .atomic)
+      try Files.replace(pidFile, with: "\(pid)\n")
     } catch {
       kill(pid, SIGTERM)
-      throw .failed("cannot write \(pidFile): \(error.localizedDescription)")
+      throw error
     }
     return pid
   }
@@ -66,7 +67,7 @@ struct NodeProcess {
   func checkStart(of node: String, program: String) throws(CommandError) {
     var ends: [Int32] = [0, 0]
     guard pipe(&ends) == 0 else { throw .failed("cannot check \(node): \(String(cString: strerror(errno)))") }
-    let errors = FileHandle(fileDescriptor: ends[0], closeOnDealloc: true)
+    defer { close(ends[0]) }
     var actions = posix_spawn_file_actions_t()
     var attributes = posix_spawnattr_t()
     posix_spawn_file_actions_init(&actions)
@@ -82,12 +83,12 @@ struct NodeProcess {
       posix_spawn_file_actions_adddup2(&actions, ends[1], 2)
       pid = try spawn(program, ["filestored", "--check", "--config", configuration], &actions, &attributes)
     }
-    let output = String(decoding: errors.readDataToEndOfFile(), as: UTF8.self)
+    let output = String(decoding: Files.readToEnd(ends[0]), as: UTF8.self)
     var status: Int32 = 0
     guard waitpid(pid, &status, 0) != pid || status != 0 else { return }
     throw .usage(
       "\(node) could not start again, so no node was restarted",
-      next: output.trimmingCharacters(in: .whitespacesAndNewlines))
+      next: output.trimmed)
   }
 
   /// Prevents the node from inheriting this command's descriptors, such as a pipe that the caller reads until EOF.

@@ -2,7 +2,7 @@ import ArgumentParser
 import FSAdmin
 import FSRing
 import FSSchema
-import Foundation
+import FoundationEssentials
 
 /// `fscluster audit`: reads, verifies, enables and disables the audit log (Docs/Operating/Audit.md).
 struct AuditCommand: ParsableCommand {

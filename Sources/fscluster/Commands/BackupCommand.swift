@@ -1,7 +1,7 @@
 import ArgumentParser
 import FSAdmin
 import FSBackup
-import Foundation
+import FoundationEssentials
 
 /// `fscluster backup`: creates and maintains backups.
 struct BackupCommand: ParsableCommand {

@@ -3,7 +3,7 @@ import FSAdmin
 import FSBackup
 import FSRing
 import FSSealing
-import Foundation
+import FoundationEssentials
 
 /// The arguments that locate and unlock backups.
 struct BackupOptions: ParsableArguments {

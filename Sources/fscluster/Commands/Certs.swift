@@ -3,7 +3,6 @@ import FSAdmin
 import FSPrimitives
 import FSTransport
 import FileStoreClient
-import Foundation
 
 /// `fscluster certs`: shows and renews certificates, and rotates the CAs (Docs/Operating/Certificates.md).
 struct Certs: ParsableCommand {

@@ -5,7 +5,6 @@ import FSImport
 import FSSchema
 import FSTables
 import FileStoreClient
-import Foundation
 
 /// `fscluster export TABLE FILE|-`: writes all rows of a table to a file, in key order.
 struct Export: ParsableCommand {

@@ -5,7 +5,7 @@ import FSImport
 import FSSchema
 import FSTables
 import FileStoreClient
-import Foundation
+import FoundationEssentials
 
 /// `fscluster import TABLE FILE|-`: loads the rows of a file into a table.
 struct Import: ParsableCommand {

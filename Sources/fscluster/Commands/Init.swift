@@ -4,7 +4,8 @@ import FSEncoding
 import FSPrimitives
 import FSRaft
 import FSTransport
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// `fscluster init`: creates a local cluster: CAs, certificates, and each node's configuration and data directory.
 struct Init: ParsableCommand {

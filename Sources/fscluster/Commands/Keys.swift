@@ -3,7 +3,7 @@ import FSAdmin
 import FSPrimitives
 import FSSealing
 import FSVolume
-import Foundation
+import FoundationEssentials
 
 /// `fscluster keys`: manages the encryption keys of nodes.
 struct Keys: ParsableCommand {

@@ -2,7 +2,8 @@ import ArgumentParser
 import FSAdmin
 import FSEncoding
 import FSTransport
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// `fscluster kubernetes`: creates the credentials of a cluster in Kubernetes, and runs inside its pods
 /// (Docs/Decisions/0046).

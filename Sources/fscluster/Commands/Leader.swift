@@ -1,7 +1,7 @@
 import ArgumentParser
 import FSAdmin
 import FileStoreClient
-import Foundation
+import Glibc
 
 /// `fscluster leader [SHARD] [--to NODE]`: shows a shard's leader, or transfers leadership to another node.
 struct Leader: ParsableCommand {

@@ -1,6 +1,6 @@
 import ArgumentParser
 import FSAdmin
-import Foundation
+import Glibc
 
 /// `fscluster members`: shows the members and any membership change in progress. `--cancel` cancels that change.
 struct MembersCommand: ParsableCommand {

@@ -1,7 +1,7 @@
 import ArgumentParser
 import FSAdmin
 import FileStoreClient
-import Foundation
+import Glibc
 
 /// `fscluster recover`: restores service on the surviving nodes after a quorum is permanently lost.
 struct Recover: ParsableCommand {

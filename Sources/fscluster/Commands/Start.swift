@@ -3,7 +3,8 @@ import FSAdmin
 import FSRing
 import FSTransport
 import FileStoreClient
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// `fscluster start [NODE…]`: starts local nodes and waits until they are ready.
 struct Start: ParsableCommand {

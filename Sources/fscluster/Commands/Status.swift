@@ -3,7 +3,7 @@ import FSAdmin
 import FSEncoding
 import FSTables
 import FileStoreClient
-import Foundation
+import Glibc
 
 /// `fscluster status`: shows the cluster's problems, health and nodes.
 struct Status: ParsableCommand {

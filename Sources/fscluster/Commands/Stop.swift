@@ -1,7 +1,7 @@
 import ArgumentParser
 import FSAdmin
 import FileStoreClient
-import Foundation
+import Glibc
 
 /// `fscluster stop [NODE…]`: stops local nodes.
 struct Stop: ParsableCommand {

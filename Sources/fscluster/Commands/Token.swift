@@ -4,7 +4,7 @@ import FSEncoding
 import FSSealing
 import FSTransport
 import FileStoreClient
-import Foundation
+import FoundationEssentials
 
 /// `fscluster token`: issues a token for a client (`--user`) or a new node (`--join`), lists tokens
 /// (`--list`), or revokes one (`--revoke`).
@@ -98,7 +98,7 @@ struct Token: ParsableCommand {
     Console.out(
       Console.json(
         Issued(
-          token: token, user: user, serial: claims.serial, expires: ISO8601DateFormatter().string(from: date))))
+          token: token, user: user, serial: claims.serial, expires: date.ISO8601Format())))
   }
 
   private struct Revocation: Codable {

@@ -2,7 +2,6 @@ import ArgumentParser
 import FSAdmin
 import FSSchema
 import FileStoreClient
-import Foundation
 
 /// `fscluster watch [TABLE]`: prints a change feed.
 struct WatchCommand: ParsableCommand {
@@ -69,7 +68,7 @@ struct WatchCommand: ParsableCommand {
       }
       var failure = Cluster.error(problem)
       if problem.status == 404 { failure.outcome = .notFound }
-      failure.next = failure.next?.replacingOccurrences(of: "`snapshot=true`", with: "--snapshot")
+      failure.next = failure.next?.replacing("`snapshot=true`", with: "--snapshot")
       throw failure
     }
   }

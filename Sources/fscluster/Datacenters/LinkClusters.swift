@@ -2,7 +2,7 @@ import ArgumentParser
 import FSAdmin
 import FSTransport
 import FileStoreClient
-import Foundation
+import Glibc
 
 /// `fscluster dc link`: makes an empty cluster, or a primary that was replaced, the standby of another.
 struct LinkClusters: ParsableCommand {

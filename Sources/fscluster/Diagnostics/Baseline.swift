@@ -1,4 +1,4 @@
-import Foundation
+import Glibc
 
 /// Detects that the latest values of a latency series are far above the earlier ones.
 ///

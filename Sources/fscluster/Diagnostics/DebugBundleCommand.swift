@@ -3,7 +3,7 @@ import FSAdmin
 import FSCZlib
 import FSEncoding
 import FileStoreClient
-import Foundation
+import Glibc
 
 /// `fscluster debug-bundle`: saves the state of a cluster in one archive, for a bug report.
 struct DebugBundleCommand: ParsableCommand {

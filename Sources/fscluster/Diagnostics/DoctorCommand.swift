@@ -1,6 +1,6 @@
 import ArgumentParser
 import FSAdmin
-import Foundation
+import Glibc
 
 /// `fscluster doctor`: surveys the nodes twice, and prints the `Diagnosis`.
 struct DoctorCommand: ParsableCommand {
@@ -31,7 +31,7 @@ struct DoctorCommand: ParsableCommand {
 struct DoctorOptions: ParsableArguments {
   private static let standard = Diagnosis.Thresholds()
   /// The time between the two surveys, in which the nodes sample keys.
-  private static let pauseSeconds = 2.0
+  private static let pauseSeconds: UInt32 = 2
 
   @Option(help: ArgumentHelp("Report a row with this many requests per second.", valueName: "n"))
   var hotKeyRate = standard.hotKeyRate
@@ -48,7 +48,7 @@ struct DoctorOptions: ParsableArguments {
       hotKeyRate: hotKeyRate, snapshotAgeSeconds: try Self.seconds(snapshotAge, "--snapshot-age"),
       standbyLagSeconds: try Self.seconds(standbyLag, "--standby-lag"))
     let before = try surveyor.survey()
-    Thread.sleep(forTimeInterval: Self.pauseSeconds)
+    sleep(Self.pauseSeconds)
     return Diagnosis(before: before, after: try surveyor.survey(query: query), thresholds: thresholds)
   }
 

@@ -1,5 +1,4 @@
 import FSAdmin
-import Foundation
 
 /// The response of `POST /v1/profile`.
 struct Profile: Decodable {
@@ -97,13 +96,13 @@ struct FlameGraph {
     let y = bottom - (box.depth + 1) * Self.rowHeight
     let fitting = Int((width - 4) / Self.characterWidth)
     let label = fitting < 3 ? "" : box.name.count <= fitting ? box.name : box.name.prefix(fitting - 1) + "…"
-    let share = String(format: "%.1f %%", Double(box.samples) * 100 / Double(total))
+    let share = String(printf: "%.1f %%", Double(box.samples) * 100 / Double(total))
     // A function has the same colour everywhere.
     let hash = box.name.utf8.reduce(0) { ($0 * 31 + Int($1)) % 9973 }
     return "<g><title>\(Self.escaped(box.name)) (\(Pretty.count(box.samples, "sample")), \(share))</title>"
-      + String(format: #"<rect x="%.1f" y="%ld" width="%.1f" height="%ld" "#, x, y, width, Self.rowHeight - 1)
+      + String(printf: #"<rect x="%.1f" y="%ld" width="%.1f" height="%ld" "#, x, y, width, Self.rowHeight - 1)
       + #"fill="hsl(\#(5 + hash % 45),90%,\#(62 + hash % 13)%)"/>"#
-      + String(format: #"<text x="%.1f" y="%ld">"#, x + 2, y + 12) + "\(Self.escaped(label))</text></g>\n"
+      + String(printf: #"<text x="%.1f" y="%ld">"#, x + 2, y + 12) + "\(Self.escaped(label))</text></g>\n"
   }
 
   private static func escaped(_ text: String) -> String {

@@ -1,5 +1,5 @@
 import FSAdmin
-import Foundation
+import FoundationEssentials
 
 /// `GET /v1/diagnostics` on one node. Docs/API.md describes the members.
 struct NodeDiagnostics: Decodable {
@@ -147,7 +147,7 @@ extension Pretty {
   /// Formats `1500` as `1.5 ms`.
   static func microseconds(_ time: UInt64) -> String {
     if time >= 1_000_000 { return seconds(Double(time) / 1e6) }
-    return String(format: time < 10_000 ? "%.1f ms" : "%.0f ms", Double(time) / 1000)
+    return String(printf: time < 10_000 ? "%.1f ms" : "%.0f ms", Double(time) / 1000)
   }
 
   static func milliseconds(_ time: UInt64) -> String { microseconds(time * 1000) }

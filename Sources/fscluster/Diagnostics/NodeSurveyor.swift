@@ -1,6 +1,6 @@
 import FSAdmin
 import FileStoreClient
-import Foundation
+import FoundationEssentials
 
 /// What the nodes of a cluster reported at about the same time.
 struct Survey {

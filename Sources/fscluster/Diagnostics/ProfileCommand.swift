@@ -1,7 +1,8 @@
 import ArgumentParser
 import FSAdmin
 import FileStoreClient
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// `fscluster profile NODE`: saves a flame graph of a running node.
 struct ProfileCommand: ParsableCommand {

@@ -2,7 +2,7 @@ import ArgumentParser
 import FSAdmin
 import FSEncoding
 import FileStoreClient
-import Foundation
+import Glibc
 
 /// `fscluster top`: a view of the cluster's load that refreshes until it is interrupted.
 struct TopCommand: ParsableCommand {
@@ -25,7 +25,7 @@ struct TopCommand: ParsableCommand {
     let surveyor = try NodeSurveyor(connection.clientConfiguration())
     // The first survey makes the nodes start to sample their requests.
     _ = try surveyor.survey()
-    Thread.sleep(forTimeInterval: 1)
+    sleep(1)
     while true {
       do throws(CommandError) {
         let survey = try surveyor.survey()
@@ -37,7 +37,7 @@ struct TopCommand: ParsableCommand {
       }
       if once { return }
       try Console.checkOutput()
-      Thread.sleep(forTimeInterval: Double(interval))
+      sleep(UInt32(interval))
     }
   }
 

@@ -2,7 +2,7 @@ import FSAdmin
 import FSCLinux
 import FSRing
 import FileStoreClient
-import Foundation
+import Glibc
 
 /// Keeps a snapshot pinned exactly as long as this process needs it.
 ///
@@ -16,7 +16,9 @@ final class SnapshotLease: Sendable {
   private let snapshot: String
   private let seconds: UInt64
   private let stop: WakeUp
-  private let stopped = DispatchSemaphore(value: 0)
+  private let stopped = Condition()
+  /// Whether the second thread has finished. It is protected by `stopped`.
+  private nonisolated(unsafe) var isStopped = false
 
   private init(snapshot: String, seconds: UInt64, stop: consuming WakeUp) {
     self.snapshot = snapshot
@@ -44,11 +46,13 @@ final class SnapshotLease: Sendable {
       guard signals >= 0, let stop = try? WakeUp() else { throw .failed("too many open files") }
       let snapshot = try PinnedSnapshot.pin(cluster, for: "\(seconds)s").snapshot
       let lease = SnapshotLease(snapshot: snapshot, seconds: seconds, stop: stop)
-      Thread.detachNewThread { lease.maintain(try? Cluster(configuration), signals: signals, onFailure: onFailure) }
+      defer { lease.send(.delete, to: cluster) }
+      do {
+        try DetachedThread.start { lease.maintain(try? Cluster(configuration), signals: signals, onFailure: onFailure) }
+      } catch { throw .failed("\(error)") }
       defer {
         lease.stop.wake()
-        lease.stopped.wait()
-        lease.send(.delete, to: cluster)
+        lease.stopped.wait(until: { lease.isStopped }, then: {})
       }
       return try body(snapshot)
     } catch {
@@ -71,7 +75,7 @@ final class SnapshotLease: Sendable {
   }
 
   private func maintain(_ cluster: Cluster?, signals: Int32, onFailure: () -> Void) {
-    defer { stopped.signal() }
+    defer { stopped.signal { isStopped = true } }
     while true {
       var requests = [signals, stop.descriptor].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
       // Several renewals in a row can fail before the lease expires.

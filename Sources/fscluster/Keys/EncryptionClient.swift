@@ -1,6 +1,6 @@
 import FSAdmin
 import FileStoreClient
-import Foundation
+import Glibc
 
 /// Calls `/v1/encryption` on one node.
 struct EncryptionClient {

@@ -1,5 +1,5 @@
 import FSAdmin
-import Foundation
+import FoundationEssentials
 
 /// The response of `GET /v1/encryption`.
 struct EncryptionStatus: Codable, Equatable {

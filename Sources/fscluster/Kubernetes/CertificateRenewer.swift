@@ -1,5 +1,5 @@
 import FSAdmin
-import Foundation
+import FoundationEssentials
 
 /// Renews the pod's certificate when the Secret changes, and after a third of its lifetime. filestored reloads the
 /// files by itself.

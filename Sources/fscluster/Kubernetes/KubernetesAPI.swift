@@ -1,6 +1,6 @@
 import FSAdmin
 import FileStoreClient
-import Foundation
+import FoundationEssentials
 
 /// The calls that a pod makes to the Kubernetes API server, with its service account. Deploy/kubernetes/rbac.yaml
 /// allows exactly these.

@@ -1,7 +1,7 @@
 import FSAdmin
 import FSPrimitives
 import FSTransport
-import Foundation
+import FoundationEssentials
 
 // A FileStore pod has three containers (Deploy/kubernetes, Docs/Decisions/0046):
 //

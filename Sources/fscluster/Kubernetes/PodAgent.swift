@@ -1,7 +1,7 @@
 import FSAdmin
 import FSPrimitives
 import FileStoreClient
-import Foundation
+import Glibc
 
 /// The sidecar: renews the pod's certificate, takes the steps of `MembershipPlanner`, and reports the pod as ready once
 /// its node has joined and caught up.

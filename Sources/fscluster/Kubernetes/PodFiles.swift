@@ -2,7 +2,7 @@ import FSAdmin
 import FSPrimitives
 import FSRing
 import FSTransport
-import Foundation
+import Glibc
 
 /// The files that the containers of a pod share in memory. They are rewritten whenever the pod starts.
 ///

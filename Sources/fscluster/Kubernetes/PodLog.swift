@@ -1,5 +1,5 @@
 import FSAdmin
-import Foundation
+import FoundationEssentials
 
 /// Writes JSON lines to standard error. The pod's commands poll, so a message is omitted if it repeats the previous
 /// message on the same topic.

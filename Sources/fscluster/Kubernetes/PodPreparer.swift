@@ -2,7 +2,7 @@ import FSAdmin
 import FSPrimitives
 import FSRaft
 import FSRing
-import Foundation
+import Glibc
 
 /// The init container: makes sure that the volume holds a node, and writes the files that filestored needs.
 ///

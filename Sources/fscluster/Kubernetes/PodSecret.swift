@@ -4,7 +4,6 @@ import FSPrimitives
 import FSRing
 import FSTransport
 import FileStoreClient
-import Foundation
 
 /// One version of the mounted Secret.
 struct PodSecret {

@@ -2,7 +2,7 @@ import FSAdmin
 import FSPrimitives
 import FSRaft
 import FSRing
-import Foundation
+import FoundationEssentials
 
 /// The node that a pod's volume holds.
 struct PodNode: Codable, Equatable {

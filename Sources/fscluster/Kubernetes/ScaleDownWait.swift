@@ -1,5 +1,5 @@
 import FSAdmin
-import Foundation
+import Glibc
 
 /// The preStop hook: keeps the node running while the agents move its replicas away, if its pod is being scaled away.
 /// For a restart, an eviction or the deletion of the StatefulSet, it returns at once.

@@ -1,6 +1,6 @@
 import ArgumentParser
 import FSAdmin
-import Foundation
+import Glibc
 
 /// How long a command waits for a membership change or a job to finish.
 struct WaitOptions: ParsableArguments {

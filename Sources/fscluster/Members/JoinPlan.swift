@@ -1,7 +1,7 @@
 import FSAdmin
 import FSPrimitives
 import FSRing
-import Foundation
+import Glibc
 
 /// The name and address of a node that will join on this machine, validated before anything is changed.
 ///

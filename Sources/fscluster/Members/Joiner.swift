@@ -1,7 +1,7 @@
 import FSAdmin
 import FSPrimitives
 import FSRing
-import Foundation
+import Glibc
 
 /// Prepares a new local node to become a member. Every step is idempotent.
 ///

@@ -1,7 +1,7 @@
 import FSAdmin
 import FSPrimitives
 import FileStoreClient
-import Foundation
+import Glibc
 
 /// Reads and changes the membership of a cluster.
 ///

@@ -2,7 +2,8 @@ import FSAdmin
 import FSPrimitives
 import FSRing
 import FSTransport
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// Creates the directory of a joining node, or its missing parts. A new node directory or data directory appears
 /// atomically: it is built under a temporary name and then renamed.
@@ -39,7 +40,7 @@ struct NodeMaker {
   static func incarnation(in path: String) throws(CommandError) -> Incarnation {
     let mark = path + "/joining"
     let text = try? String(contentsOfFile: mark, encoding: .utf8)
-    guard let text, let incarnation = Incarnation(digits: text.trimmingCharacters(in: .whitespacesAndNewlines)) else {
+    guard let text, let incarnation = Incarnation(digits: text.trimmed) else {
       throw .failed("\(mark) does not contain a valid incarnation", next: "Move \(path) away and retry.")
     }
     return incarnation

@@ -1,5 +1,4 @@
 import FSAdmin
-import Foundation
 
 /// Finishes the removal of a node that has no replicas left: removes it from the node directory, and stops its process
 /// if it is local. Its files are not deleted.

@@ -3,7 +3,8 @@ import FSPrimitives
 import FSRing
 import FSTransport
 import FileStoreClient
-import Foundation
+import FoundationEssentials
+import Glibc
 
 import struct FSTables.VersionRange
 

@@ -1,6 +1,6 @@
 import FSAdmin
 import FSEncoding
-import Foundation
+import Glibc
 
 /// Reads the JSON documents that `put` and `tables create` take.
 enum RowInput {

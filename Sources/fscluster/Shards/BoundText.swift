@@ -1,7 +1,8 @@
+import FSAdmin
 import FSEncoding
 import FSSchema
 import FSTables
-import Foundation
+import FoundationEssentials
 
 /// Formats a shard boundary like a key in a URL path. `Table.appendPath` accepts only whole keys, but a boundary may
 /// end anywhere. From a decimal or a truncated fixed-width value onward, the encoding (Docs/Formats-tables.md) is shown
@@ -51,6 +52,6 @@ enum BoundText {
   private static func time(microseconds: Int64) -> String {
     let (seconds, fraction) = microseconds.quotientAndRemainder(dividingBy: 1_000_000)
     let whole = Date(timeIntervalSince1970: Double(fraction < 0 ? seconds - 1 : seconds)).ISO8601Format()
-    return String(whole.dropLast()) + String(format: ".%06ldZ", fraction < 0 ? fraction + 1_000_000 : fraction)
+    return String(whole.dropLast()) + String(printf: ".%06ldZ", fraction < 0 ? fraction + 1_000_000 : fraction)
   }
 }

@@ -1,7 +1,7 @@
 import ArgumentParser
 import FSAdmin
 import FileStoreClient
-import Foundation
+import Glibc
 
 // Starting, listing and waiting for jobs. The leader drives a job, independently of the command that started it.
 

@@ -1,6 +1,6 @@
 import FSAdmin
 import FileStoreClient
-import Foundation
+import FoundationEssentials
 
 /// The environment variables that locate a cluster. An empty variable counts as unset.
 ///

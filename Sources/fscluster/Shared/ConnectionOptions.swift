@@ -1,7 +1,7 @@
 import ArgumentParser
 import FSAdmin
 import FileStoreClient
-import Foundation
+import FoundationEssentials
 
 /// The options that locate a cluster. In order of precedence: `--directory`, `--endpoints` with `--ca` and an identity,
 /// `FS_ENDPOINTS`, `FS_DIRECTORY`, and the directory `./filestore`.

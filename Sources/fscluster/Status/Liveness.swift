@@ -2,7 +2,7 @@ import FSAdmin
 import FSCLinux
 import FSPrimitives
 import FSRing
-import Foundation
+import Glibc
 
 /// The result of opening a TCP connection to a node's address from this machine.
 enum PortProbe: Equatable {
