@@ -35,30 +35,14 @@ package enum Files {
     }
   }
 
-  /// Replaces symbolic links in `path` with their targets, as Foundation's `NSString.resolvingSymlinksInPath` does on Linux.
-  ///
-  /// The file need not exist. The first component of a relative path is kept, and so is a link whose target is not found.
-  /// A relative target is looked up in the working directory, not in the directory of the link.
-  package static func resolvingLinks(in path: String) -> String {
-    let isAbsolute = path.hasPrefix("/")
-    var names = path.split(separator: "/")[...]
-    var resolved = isAbsolute ? "/" : String(names.popFirst() ?? "")
-    for name in names where name != "." {
-      if name == "..", isAbsolute {
-        resolved = "/" + resolved.split(separator: "/").dropLast().joined(separator: "/")
-      } else {
-        resolved += resolved == "/" ? name : "/" + name
-        resolved = target(of: resolved) ?? resolved
-      }
+  /// Returns the absolute path of the file to which a symbolic link leads. Returns `path` itself if it is not a link, or if the
+  /// link leads nowhere.
+  package static func resolvingLink(_ path: String) -> String {
+    var status = stat()
+    guard lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFLNK, let target = realpath(path, nil) else {
+      return path
     }
-    return resolved
-  }
-
-  private static func target(of link: String) -> String? {
-    guard let target = try? FileManager.default.destinationOfSymbolicLink(atPath: link),
-      let absolute = realpath(target, nil)
-    else { return nil }
-    defer { free(absolute) }
-    return String(cString: absolute)
+    defer { free(target) }
+    return String(cString: target)
   }
 }

@@ -34,13 +34,12 @@ import Testing
         try FileManager.default.createSymbolicLink(
           atPath: "\(directory)/\(link)", withDestinationPath: directory + target)
       }
-      let expected = [
-        "link": "file", "folder/./new": "new", "a/../file": "file", "dangling": "dangling", "loop": "loop",
-      ]
+      // A relative target belongs to the directory of its link, not to the working directory.
+      try FileManager.default.createSymbolicLink(atPath: "\(directory)/relative", withDestinationPath: "file")
+      let expected = ["link": "file", "relative": "file", "new": "new", "dangling": "dangling", "loop": "loop"]
       for (name, resolved) in expected {
-        #expect(Files.resolvingLinks(in: "\(directory)/\(name)") == "\(directory)/\(resolved)")
+        #expect(Files.resolvingLink("\(directory)/\(name)") == "\(directory)/\(resolved)")
       }
-      #expect(Files.resolvingLinks(in: "new//rows.csv") == "new/rows.csv")
     }
   }
 }

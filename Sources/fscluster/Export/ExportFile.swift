@@ -23,7 +23,7 @@ struct ExportFile: Sendable {
       (file, destination) = (try OutputFile(name, flags: 0), nil)
     } else {
       // Replace the target of a symbolic link, not the link.
-      let path = Files.resolvingLinks(in: name)
+      let path = Files.resolvingLink(name)
       (file, destination) = (try OutputFile(path + ".partial", flags: 0), path)
       guard flock(file.descriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
         throw .usage("another export is writing \(name)")
