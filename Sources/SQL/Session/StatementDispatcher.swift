@@ -221,10 +221,7 @@ final class StatementDispatcher {
     _ syntax: Syntax.Statement, of statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int?
   ) throws -> StatementResult {
     var plan = try statement.plan(syntax, session)
-    if rowsWanted == nil {
-      plan.needsSnapshot = true
-      plan.outputs += plan.plan.lockedKeyColumns
-    }
+    if rowsWanted == nil { plan = plan.atSnapshot(adding: plan.plan.lockedKeyColumns) }
     try session.access.authorize(plan, of: statement)
     if plan.readsSystemTables { try session.perform(.refreshDirectory) }
     try session.transaction.prepare(for: plan)
@@ -266,7 +263,7 @@ final class StatementDispatcher {
     var profile = Profile?.none
     try session.access.authorize(plan, of: statement)
     if options.analyzes {
-      plan.needsSnapshot = true
+      plan = plan.atSnapshot()
       try session.transaction.prepare(for: plan)
       profile = try Profile(running: plan, parameters: parameters, session.statement)
       try session.transaction.checkPreconditions()

@@ -2,30 +2,8 @@ import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
 
-// The definitions of objects. They are stored as JSON, so renaming a property changes the format (Docs/Formats-sql.md).
-
-package struct DatabaseDescriptor: Codable, Hashable, Sendable {
-  package var oid: OID
-  package var name: String
-  /// Part of the names of the database's stored tables. Nil for the default database, whose catalog records it.
-  package var token: String?
-  /// Nil for the default locale. Needs cluster version 2.
-  package var customLocale: DatabaseLocale?
-
-  package init(oid: OID, name: String, token: String? = nil, customLocale: DatabaseLocale? = nil) {
-    self.oid = oid
-    self.name = name
-    self.token = token
-    self.customLocale = customLocale
-  }
-
-  /// The default database, which always exists. Its catalog also lists the other databases.
-  package static let standard = DatabaseDescriptor(oid: 5, name: "filestore")
-
-  package var locale: DatabaseLocale { customLocale ?? DatabaseLocale() }
-  package var catalogName: String { StorageName.prefix + (token.map { $0 + "." } ?? "") + "catalog" }
-  package var colocationGroup: String { StorageName.prefix + (token ?? name) }
-}
+// The definitions of objects. They are stored as JSON, so renaming a property changes the format (Docs/Formats-sql.md). The same
+// holds for the `Fields` of the descriptors that have files of their own.
 
 package struct SchemaDescriptor: Codable, Sendable {
   package var oid: OID
@@ -102,74 +80,6 @@ package struct ColumnDescriptor: Codable, Sendable {
   }
 }
 
-package struct IndexDescriptor: Codable, Sendable {
-  package struct Column: Codable, Sendable {
-    /// 0 for an expression.
-    package var id: UInt16
-    package var isDescending = false
-    package var nullsFirst = false
-    package var expression: StoredExpression?
-    /// The name of an operator class other than the default one. It does not change the entries.
-    package var operatorClass: String?
-    /// The collation that was named for the key. It does not change the entries either. Needs cluster version 2.
-    package var collation: Collation?
-
-    package init(
-      id: UInt16, isDescending: Bool = false, nullsFirst: Bool = false, expression: StoredExpression? = nil,
-      operatorClass: String? = nil, collation: Collation? = nil
-    ) {
-      self.id = id
-      self.isDescending = isDescending
-      self.nullsFirst = nullsFirst
-      self.expression = expression
-      self.operatorClass = operatorClass
-      self.collation = collation
-    }
-  }
-
-  package var oid: OID
-  package var name: String
-  package var columns: [Column]
-  package var isUnique: Bool
-  package var nullsAreDistinct = true
-  package var method = IndexMethod.btree
-  /// The ids of the columns of INCLUDE.
-  package var included: [UInt16] = []
-  /// The condition of a partial index.
-  package var predicate: StoredExpression?
-  /// The OID of the PRIMARY KEY or UNIQUE constraint that the index implements.
-  package var constraint: OID?
-  /// The name of the stored table with the entries. Nil for a primary key, whose entries are the rows.
-  package var storage: String?
-  /// False during a concurrent build. Writers maintain the index, but readers do not use it.
-  package var isValid = true
-  package var comment: String?
-  package var constraintComment: String?
-
-  package init(
-    oid: OID, name: String, columns: [Column], isUnique: Bool, nullsAreDistinct: Bool = true,
-    method: IndexMethod = .btree, included: [UInt16] = [], predicate: StoredExpression? = nil, constraint: OID? = nil,
-    storage: String? = nil, isValid: Bool = true, comment: String? = nil, constraintComment: String? = nil
-  ) {
-    self.oid = oid
-    self.name = name
-    self.columns = columns
-    self.isUnique = isUnique
-    self.nullsAreDistinct = nullsAreDistinct
-    self.method = method
-    self.included = included
-    self.predicate = predicate
-    self.constraint = constraint
-    self.storage = storage
-    self.isValid = isValid
-    self.comment = comment
-    self.constraintComment = constraintComment
-  }
-
-  package var expressions: [StoredExpression] { columns.compactMap(\.expression) + (predicate.map { [$0] } ?? []) }
-  package var usedColumns: [UInt16] { columns.map(\.id).filter { $0 != 0 } + included + expressions.flatMap(\.columns) }
-}
-
 package struct CheckDescriptor: Codable, Sendable {
   package var oid: OID
   package var name: String
@@ -218,115 +128,6 @@ package struct ForeignKeyDescriptor: Codable, Sendable {
     self.options = options
     self.isValidated = isValidated
     self.comment = comment
-  }
-}
-
-package struct TableDescriptor: Codable, Sendable {
-  package var oid: OID
-  package var schema: OID
-  package var name: String
-  package var owner: String
-  package var columns: [ColumnDescriptor]
-  /// The highest id that a column has ever had.
-  package var lastColumn: UInt16
-  /// The name of the stored table with the rows.
-  package var storage: String
-  package var primaryKey: IndexDescriptor?
-  /// The secondary indexes.
-  package var indexes: [IndexDescriptor] = []
-  /// Sorted by name, which is the order in which they are checked.
-  package var checks: [CheckDescriptor] = []
-  package var foreignKeys: [ForeignKeyDescriptor] = []
-  /// The tables that have a foreign key to this one.
-  package var referencedBy: [OID] = []
-  package var comment: String?
-  /// Increases when writers must notice a change elsewhere: a new foreign key to the table, or a change of a column's enum type.
-  package var revision: UInt32 = 0
-  /// Set for a table that was created through the row API, and has been converted.
-  package var conversion: ConversionDescriptor?
-  /// Set for a table that was created through the row API. It has no entry in the catalog.
-  package var native: Table?
-
-  package init(
-    oid: OID, schema: OID, name: String, owner: String, columns: [ColumnDescriptor], lastColumn: UInt16,
-    storage: String, primaryKey: IndexDescriptor? = nil, indexes: [IndexDescriptor] = [],
-    checks: [CheckDescriptor] = [], foreignKeys: [ForeignKeyDescriptor] = [], referencedBy: [OID] = [],
-    comment: String? = nil, revision: UInt32 = 0, conversion: ConversionDescriptor? = nil, native: Table? = nil
-  ) {
-    self.oid = oid
-    self.schema = schema
-    self.name = name
-    self.owner = owner
-    self.columns = columns
-    self.lastColumn = lastColumn
-    self.storage = storage
-    self.primaryKey = primaryKey
-    self.indexes = indexes
-    self.checks = checks
-    self.foreignKeys = foreignKeys
-    self.referencedBy = referencedBy
-    self.comment = comment
-    self.revision = revision
-    self.conversion = conversion
-    self.native = native
-  }
-
-  private enum CodingKeys: CodingKey {
-    case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys, referencedBy,
-      comment, revision, conversion
-  }
-
-  package var allIndexes: [IndexDescriptor] { (primaryKey.map { [$0] } ?? []) + indexes }
-  package var constraintNames: [String] {
-    allIndexes.filter { $0.constraint != nil }.map(\.name) + checks.map(\.name) + foreignKeys.map(\.name)
-  }
-
-  package func position(ofColumn id: UInt16) -> Int {
-    guard let position = columns.firstIndex(where: { $0.id == id }) else {
-      preconditionFailure("an index or a constraint has columns of its table")
-    }
-    return position
-  }
-
-  package func column(_ id: UInt16) -> ColumnDescriptor { columns[position(ofColumn: id)] }
-
-  /// Throws 42703 if there is no such column.
-  package func position(of name: Syntax.Name) throws -> Int {
-    guard let position = columns.firstIndex(where: { $0.name == name.name }) else {
-      throw SQLError(
-        .undefinedColumn, "column \"\(name.name)\" of relation \"\(self.name)\" does not exist", at: name.location)
-    }
-    return position
-  }
-
-  /// Changes the secondary index or the primary key with this OID.
-  package mutating func updateIndex(_ oid: OID, _ change: (inout IndexDescriptor) throws -> Void) rethrows {
-    if let position = indexes.firstIndex(where: { $0.oid == oid }) {
-      try change(&indexes[position])
-    } else if var key = primaryKey, key.oid == oid {
-      try change(&key)
-      primaryKey = key
-    }
-  }
-
-  /// Whether a decoded descriptor has the properties on which the executor relies.
-  var isConsistent: Bool {
-    let ids = columns.map(\.id)
-    return zip([0] + ids, ids).allSatisfy(<) && ids.last ?? 0 <= lastColumn && columns.allSatisfy(\.type.isStorable)
-      && allIndexes.allSatisfy { index in
-        !index.columns.isEmpty && index.usedColumns.allSatisfy(ids.contains)
-          && index.columns.allSatisfy { ($0.id == 0) == ($0.expression != nil) }
-      }
-      && primaryKey?.isUnique != false && primaryKey?.expressions.isEmpty != false
-      && indexes.allSatisfy { $0.storage != nil }
-      && foreignKeys.allSatisfy { $0.columns.count == $0.parentColumns.count && $0.columns.allSatisfy(ids.contains) }
-  }
-
-  /// Returns the descriptor with the current definitions of its enum types.
-  package func resolvingTypes(_ find: (OID) -> EnumType?) -> TableDescriptor {
-    var table = self
-    table.columns = columns.map { $0.resolvingType(find) }
-    return table
   }
 }
 
@@ -426,34 +227,6 @@ extension SQLType {
     let base = element ?? self
     return base.category != .pseudo && base != .unknown && (base == .oid || !base.isOID) && !base.isTextSearch
       && (element == nil || base.array == self)
-  }
-}
-
-extension TableDescriptor {
-  /// Native tables get three OIDs each, from this one on: for the table, its primary key's index, and the constraint.
-  package static let firstNativeOID: OID = 0x7000_0000
-
-  init(native table: Table, _ context: any TypeContext) {
-    let description = table.description
-    let oid = Self.firstNativeOID &+ 3 &* table.id.rawValue
-    let columns = description.columns.map { column in
-      let type = SQLType(column.type)
-      let value = Datum(column.defaultValue)
-      let text = value.isNull ? nil : try? TextFormat.format(value, as: type, StandardStyleContext(context))
-      return ColumnDescriptor(
-        id: column.id, name: column.name, type: type, isNotNull: !column.nullable,
-        defaultValue: text.map {
-          StoredExpression(text: "\(Quoting.standardLiteral(String(utf8: $0)))::\(type.displayName)")
-        })
-    }
-    let key = IndexDescriptor(
-      oid: oid + 1, name: table.name.truncated(toBytes: 58) + "_pkey",
-      columns: description.primaryKey.map { .init(id: $0) }, isUnique: true,
-      constraint: oid + 2)
-    self.init(
-      oid: oid, schema: SchemaDescriptor.standard.oid, name: table.name, owner: Role.administratorName,
-      columns: columns, lastColumn: columns.last?.id ?? 0,
-      storage: table.name, primaryKey: key, native: table)
   }
 }
 
@@ -641,15 +414,6 @@ package struct IndexBuildProgress: Codable {
 extension ViewDescriptor {
   /// The OIDs of the relations and types that the view uses.
   package var dependencies: [OID] { references.map(\.oid) + columns.compactMap { $0.type.enumeration?.descriptor.oid } }
-}
-
-extension IndexDescriptor {
-  /// An ordered index contains the values of its own columns and of the primary key.
-  package func coveredPositions(in table: TableDescriptor) -> [Int] {
-    guard method == .btree else { return [] }
-    let ids = (columns + (table.primaryKey?.columns ?? [])).map(\.id) + included
-    return table.columns.indices.filter { ids.contains(table.columns[$0].id) }
-  }
 }
 
 extension SequenceDescriptor {

@@ -15,9 +15,10 @@ package final class Optimizer {
   private var subqueries: [Subquery] = []
   private var commonTables: [CommonTable] = []
 
+  /// Changes a plan that the binder has just made, and returns it.
   package static func optimize(_ statement: StatementPlan, _ context: any PlanningContext) throws -> StatementPlan {
     let optimizer = Optimizer(columns: statement.columns, statement.memory, context)
-    var result = statement
+    let result = statement
     optimizer.used = Set(statement.outputs)
     // A locked row is checked again with the original conditions, so these must stay as they are.
     if statement.lockedTables.isEmpty {

@@ -419,41 +419,6 @@ package struct ResultColumn: Equatable, Sendable {
   }
 }
 
-/// A statement that is ready to run.
-package struct StatementPlan {
-  package var plan: Plan
-  /// Nil if the statement returns no rows.
-  package var result: [ResultColumn]?
-  package var outputs: [ColumnID]
-  /// The command tag without its count.
-  package var verb: String
-  /// The data-modifying queries in WITH, which run to completion even if they are not read.
-  package var sideEffects: [CommonTable]
-  /// The name and type of every column, by id.
-  package var columns: [ColumnInfo]
-  /// The tables whose rows are written or locked, each with the command that does so.
-  package var lockedTables: [(table: TableDescriptor, command: String)]
-  /// Whether writes must stay invisible until the statement has ended.
-  package var holdsWrites: Bool
-  package var usesCatalog: Bool
-  package var readsSystemTables: Bool
-  /// Whether the plan contains a value that depends on the time or on settings, such as `'today'::date`.
-  package var hasSessionValues: Bool
-  /// Whether one of those depends on the time.
-  var hasClockValues: Bool
-  /// The OIDs of the relations and types that the statement names.
-  package var namedObjects: [OID]
-  package var requirements: [Requirement]
-  /// Pays for the plan and its constants, for as long as a prepared statement or an execution holds it.
-  package let memory: MemoryReservation
-  /// Whether the order of evaluation is observable (`VolatileCalls`).
-  package var runsRowByRow: Bool
-  /// False if the statement reads at most one row, by its primary key.
-  package var needsSnapshot = true
-  /// Whether the statement is a query whose result is determined by its parameters, the settings and the rows of its tables.
-  package var isCacheable = false
-}
-
 package struct ColumnInfo {
   package var name: String
   /// The alias of its table.

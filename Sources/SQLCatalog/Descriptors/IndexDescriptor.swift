@@ -1,0 +1,132 @@
+import FSSQLSyntax
+import FSSQLTypes
+
+/// The definition of an index. Copying it retains one reference.
+package struct IndexDescriptor: Codable, Sendable {
+  package struct Column: Codable, Sendable {
+    /// 0 for an expression.
+    package var id: UInt16
+    package var isDescending = false
+    package var nullsFirst = false
+    package var expression: StoredExpression?
+    /// The name of an operator class other than the default one. It does not change the entries.
+    package var operatorClass: String?
+    /// The collation that was named for the key. It does not change the entries either. Needs cluster version 2.
+    package var collation: Collation?
+
+    package init(
+      id: UInt16, isDescending: Bool = false, nullsFirst: Bool = false, expression: StoredExpression? = nil,
+      operatorClass: String? = nil, collation: Collation? = nil
+    ) {
+      self.id = id
+      self.isDescending = isDescending
+      self.nullsFirst = nullsFirst
+      self.expression = expression
+      self.operatorClass = operatorClass
+      self.collation = collation
+    }
+  }
+
+  private struct Fields: Codable {
+    var oid: OID
+    var name: String
+    var columns: [Column]
+    var isUnique: Bool
+    var nullsAreDistinct: Bool
+    var method: IndexMethod
+    var included: [UInt16]
+    var predicate: StoredExpression?
+    var constraint: OID?
+    var storage: String?
+    var isValid: Bool
+    var comment: String?
+    var constraintComment: String?
+  }
+
+  private var fields: CopyOnWrite<Fields>
+
+  package var oid: OID {
+    get { fields.value.oid }
+    set { fields.value.oid = newValue }
+  }
+  package var name: String {
+    get { fields.value.name }
+    set { fields.value.name = newValue }
+  }
+  package var columns: [Column] {
+    get { fields.value.columns }
+    set { fields.value.columns = newValue }
+  }
+  package var isUnique: Bool {
+    get { fields.value.isUnique }
+    set { fields.value.isUnique = newValue }
+  }
+  package var nullsAreDistinct: Bool {
+    get { fields.value.nullsAreDistinct }
+    set { fields.value.nullsAreDistinct = newValue }
+  }
+  package var method: IndexMethod {
+    get { fields.value.method }
+    set { fields.value.method = newValue }
+  }
+  /// The ids of the columns of INCLUDE.
+  package var included: [UInt16] {
+    get { fields.value.included }
+    set { fields.value.included = newValue }
+  }
+  /// The condition of a partial index.
+  package var predicate: StoredExpression? {
+    get { fields.value.predicate }
+    set { fields.value.predicate = newValue }
+  }
+  /// The OID of the PRIMARY KEY or UNIQUE constraint that the index implements.
+  package var constraint: OID? {
+    get { fields.value.constraint }
+    set { fields.value.constraint = newValue }
+  }
+  /// The name of the stored table with the entries. Nil for a primary key, whose entries are the rows.
+  package var storage: String? {
+    get { fields.value.storage }
+    set { fields.value.storage = newValue }
+  }
+  /// False during a concurrent build. Writers maintain the index, but readers do not use it.
+  package var isValid: Bool {
+    get { fields.value.isValid }
+    set { fields.value.isValid = newValue }
+  }
+  package var comment: String? {
+    get { fields.value.comment }
+    set { fields.value.comment = newValue }
+  }
+  package var constraintComment: String? {
+    get { fields.value.constraintComment }
+    set { fields.value.constraintComment = newValue }
+  }
+
+  package init(
+    oid: OID, name: String, columns: [Column], isUnique: Bool, nullsAreDistinct: Bool = true,
+    method: IndexMethod = .btree, included: [UInt16] = [], predicate: StoredExpression? = nil, constraint: OID? = nil,
+    storage: String? = nil, isValid: Bool = true, comment: String? = nil, constraintComment: String? = nil
+  ) {
+    fields = CopyOnWrite(
+      Fields(
+        oid: oid, name: name, columns: columns, isUnique: isUnique, nullsAreDistinct: nullsAreDistinct, method: method,
+        included: included, predicate: predicate, constraint: constraint, storage: storage, isValid: isValid,
+        comment: comment, constraintComment: constraintComment))
+  }
+
+  package init(from decoder: any Decoder) throws { fields = CopyOnWrite(try Fields(from: decoder)) }
+  package func encode(to encoder: any Encoder) throws { try fields.value.encode(to: encoder) }
+
+  package var expressions: [StoredExpression] { columns.compactMap(\.expression) + (predicate.map { [$0] } ?? []) }
+  package var usedColumns: [UInt16] { columns.map(\.id).filter { $0 != 0 } + included + expressions.flatMap(\.columns) }
+}
+
+extension IndexDescriptor {
+  /// An ordered index contains the values of its own columns and of the primary key.
+  package func coveredPositions(in table: TableDescriptor) -> [Int] {
+    guard method == .btree else { return [] }
+    let ids = (columns + (table.primaryKey?.columns ?? [])).map(\.id) + included
+    return table.columns.indices.filter { ids.contains(table.columns[$0].id) }
+  }
+}

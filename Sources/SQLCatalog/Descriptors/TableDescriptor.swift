@@ -1,0 +1,203 @@
+import FSSQLSyntax
+import FSSQLTypes
+import FSSchema
+
+/// The definition of a table. Copying it retains one reference.
+package struct TableDescriptor: Codable, Sendable {
+  private struct Fields: Codable {
+    var oid: OID
+    var schema: OID
+    var name: String
+    var owner: String
+    var columns: [ColumnDescriptor]
+    var lastColumn: UInt16
+    var storage: String
+    var primaryKey: IndexDescriptor?
+    var indexes: [IndexDescriptor]
+    var checks: [CheckDescriptor]
+    var foreignKeys: [ForeignKeyDescriptor]
+    var referencedBy: [OID]
+    var comment: String?
+    var revision: UInt32
+    var conversion: ConversionDescriptor?
+    var native: Table? = nil
+
+    private enum CodingKeys: CodingKey {
+      case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
+        referencedBy,
+        comment, revision, conversion
+    }
+  }
+
+  private var fields: CopyOnWrite<Fields>
+
+  package var oid: OID {
+    get { fields.value.oid }
+    set { fields.value.oid = newValue }
+  }
+  package var schema: OID {
+    get { fields.value.schema }
+    set { fields.value.schema = newValue }
+  }
+  package var name: String {
+    get { fields.value.name }
+    set { fields.value.name = newValue }
+  }
+  package var owner: String {
+    get { fields.value.owner }
+    set { fields.value.owner = newValue }
+  }
+  package var columns: [ColumnDescriptor] {
+    get { fields.value.columns }
+    set { fields.value.columns = newValue }
+  }
+  /// The highest id that a column has ever had.
+  package var lastColumn: UInt16 {
+    get { fields.value.lastColumn }
+    set { fields.value.lastColumn = newValue }
+  }
+  /// The name of the stored table with the rows.
+  package var storage: String {
+    get { fields.value.storage }
+    set { fields.value.storage = newValue }
+  }
+  package var primaryKey: IndexDescriptor? {
+    get { fields.value.primaryKey }
+    set { fields.value.primaryKey = newValue }
+  }
+  /// The secondary indexes.
+  package var indexes: [IndexDescriptor] {
+    get { fields.value.indexes }
+    set { fields.value.indexes = newValue }
+  }
+  /// Sorted by name, which is the order in which they are checked.
+  package var checks: [CheckDescriptor] {
+    get { fields.value.checks }
+    set { fields.value.checks = newValue }
+  }
+  package var foreignKeys: [ForeignKeyDescriptor] {
+    get { fields.value.foreignKeys }
+    set { fields.value.foreignKeys = newValue }
+  }
+  /// The tables that have a foreign key to this one.
+  package var referencedBy: [OID] {
+    get { fields.value.referencedBy }
+    set { fields.value.referencedBy = newValue }
+  }
+  package var comment: String? {
+    get { fields.value.comment }
+    set { fields.value.comment = newValue }
+  }
+  /// Increases when writers must notice a change elsewhere: a new foreign key to the table, or a change of a column's enum type.
+  package var revision: UInt32 {
+    get { fields.value.revision }
+    set { fields.value.revision = newValue }
+  }
+  /// Set for a table that was created through the row API, and has been converted.
+  package var conversion: ConversionDescriptor? {
+    get { fields.value.conversion }
+    set { fields.value.conversion = newValue }
+  }
+  /// Set for a table that was created through the row API. It has no entry in the catalog.
+  package var native: Table? {
+    get { fields.value.native }
+    set { fields.value.native = newValue }
+  }
+
+  package init(
+    oid: OID, schema: OID, name: String, owner: String, columns: [ColumnDescriptor], lastColumn: UInt16,
+    storage: String, primaryKey: IndexDescriptor? = nil, indexes: [IndexDescriptor] = [],
+    checks: [CheckDescriptor] = [], foreignKeys: [ForeignKeyDescriptor] = [], referencedBy: [OID] = [],
+    comment: String? = nil, revision: UInt32 = 0, conversion: ConversionDescriptor? = nil, native: Table? = nil
+  ) {
+    fields = CopyOnWrite(
+      Fields(
+        oid: oid, schema: schema, name: name, owner: owner, columns: columns, lastColumn: lastColumn, storage: storage,
+        primaryKey: primaryKey, indexes: indexes, checks: checks, foreignKeys: foreignKeys, referencedBy: referencedBy,
+        comment: comment, revision: revision, conversion: conversion, native: native))
+  }
+
+  package init(from decoder: any Decoder) throws { fields = CopyOnWrite(try Fields(from: decoder)) }
+  package func encode(to encoder: any Encoder) throws { try fields.value.encode(to: encoder) }
+
+  package var allIndexes: [IndexDescriptor] { (primaryKey.map { [$0] } ?? []) + indexes }
+  package var constraintNames: [String] {
+    allIndexes.filter { $0.constraint != nil }.map(\.name) + checks.map(\.name) + foreignKeys.map(\.name)
+  }
+
+  package func position(ofColumn id: UInt16) -> Int {
+    guard let position = columns.firstIndex(where: { $0.id == id }) else {
+      preconditionFailure("an index or a constraint has columns of its table")
+    }
+    return position
+  }
+
+  package func column(_ id: UInt16) -> ColumnDescriptor { columns[position(ofColumn: id)] }
+
+  /// Throws 42703 if there is no such column.
+  package func position(of name: Syntax.Name) throws -> Int {
+    guard let position = columns.firstIndex(where: { $0.name == name.name }) else {
+      throw SQLError(
+        .undefinedColumn, "column \"\(name.name)\" of relation \"\(self.name)\" does not exist", at: name.location)
+    }
+    return position
+  }
+
+  /// Changes the secondary index or the primary key with this OID.
+  package mutating func updateIndex(_ oid: OID, _ change: (inout IndexDescriptor) throws -> Void) rethrows {
+    if let position = indexes.firstIndex(where: { $0.oid == oid }) {
+      try change(&indexes[position])
+    } else if var key = primaryKey, key.oid == oid {
+      try change(&key)
+      primaryKey = key
+    }
+  }
+
+  /// Whether a decoded descriptor has the properties on which the executor relies.
+  var isConsistent: Bool {
+    let ids = columns.map(\.id)
+    return zip([0] + ids, ids).allSatisfy(<) && ids.last ?? 0 <= lastColumn && columns.allSatisfy(\.type.isStorable)
+      && allIndexes.allSatisfy { index in
+        !index.columns.isEmpty && index.usedColumns.allSatisfy(ids.contains)
+          && index.columns.allSatisfy { ($0.id == 0) == ($0.expression != nil) }
+      }
+      && primaryKey?.isUnique != false && primaryKey?.expressions.isEmpty != false
+      && indexes.allSatisfy { $0.storage != nil }
+      && foreignKeys.allSatisfy { $0.columns.count == $0.parentColumns.count && $0.columns.allSatisfy(ids.contains) }
+  }
+
+  /// Returns the descriptor with the current definitions of its enum types.
+  package func resolvingTypes(_ find: (OID) -> EnumType?) -> TableDescriptor {
+    var table = self
+    table.columns = columns.map { $0.resolvingType(find) }
+    return table
+  }
+}
+
+extension TableDescriptor {
+  /// Native tables get three OIDs each, from this one on: for the table, its primary key's index, and the constraint.
+  package static let firstNativeOID: OID = 0x7000_0000
+
+  init(native table: Table, _ context: any TypeContext) {
+    let description = table.description
+    let oid = Self.firstNativeOID &+ 3 &* table.id.rawValue
+    let columns = description.columns.map { column in
+      let type = SQLType(column.type)
+      let value = Datum(column.defaultValue)
+      let text = value.isNull ? nil : try? TextFormat.format(value, as: type, StandardStyleContext(context))
+      return ColumnDescriptor(
+        id: column.id, name: column.name, type: type, isNotNull: !column.nullable,
+        defaultValue: text.map {
+          StoredExpression(text: "\(Quoting.standardLiteral(String(utf8: $0)))::\(type.displayName)")
+        })
+    }
+    let key = IndexDescriptor(
+      oid: oid + 1, name: table.name.truncated(toBytes: 58) + "_pkey",
+      columns: description.primaryKey.map { .init(id: $0) }, isUnique: true,
+      constraint: oid + 2)
+    self.init(
+      oid: oid, schema: SchemaDescriptor.standard.oid, name: table.name, owner: Role.administratorName,
+      columns: columns, lastColumn: columns.last?.id ?? 0,
+      storage: table.name, primaryKey: key, native: table)
+  }
+}

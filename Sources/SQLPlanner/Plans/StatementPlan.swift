@@ -1,0 +1,74 @@
+import FSSQLCatalog
+import FSSQLTypes
+
+/// A statement that is ready to run.
+///
+/// The binder creates it, and the optimizer changes it in place. It is immutable from then on, so its identity can stand for it.
+package final class StatementPlan {
+  package internal(set) var plan: Plan
+  /// Nil if the statement returns no rows.
+  package let result: [ResultColumn]?
+  package let outputs: [ColumnID]
+  /// The command tag without its count.
+  package let verb: String
+  /// The data-modifying queries in WITH, which run to completion even if they are not read.
+  package let sideEffects: [CommonTable]
+  /// The name and type of every column, by id.
+  package internal(set) var columns: [ColumnInfo]
+  /// The tables whose rows are written or locked, each with the command that does so.
+  package let lockedTables: [(table: TableDescriptor, command: String)]
+  /// Whether writes must stay invisible until the statement has ended.
+  package let holdsWrites: Bool
+  package let usesCatalog: Bool
+  package let readsSystemTables: Bool
+  /// Whether the plan contains a value that depends on the time or on settings, such as `'today'::date`.
+  package let hasSessionValues: Bool
+  /// Whether one of those depends on the time.
+  let hasClockValues: Bool
+  /// The OIDs of the relations and types that the statement names.
+  package let namedObjects: [OID]
+  package let requirements: [Requirement]
+  /// Pays for the plan and its constants, for as long as a prepared statement or an execution holds it.
+  package let memory: MemoryReservation
+  /// Whether the order of evaluation is observable (`VolatileCalls`).
+  package let runsRowByRow: Bool
+  /// False if the statement reads at most one row, by its primary key.
+  package internal(set) var needsSnapshot = true
+  /// Whether the statement is a query whose result is determined by its parameters, the settings and the rows of its tables.
+  package internal(set) var isCacheable = false
+
+  init(
+    plan: Plan, result: [ResultColumn]?, outputs: [ColumnID], verb: String, sideEffects: [CommonTable],
+    columns: [ColumnInfo], lockedTables: [(table: TableDescriptor, command: String)], holdsWrites: Bool,
+    usesCatalog: Bool, readsSystemTables: Bool, hasSessionValues: Bool, hasClockValues: Bool, namedObjects: [OID],
+    requirements: [Requirement], memory: MemoryReservation, runsRowByRow: Bool
+  ) {
+    self.plan = plan
+    self.result = result
+    self.outputs = outputs
+    self.verb = verb
+    self.sideEffects = sideEffects
+    self.columns = columns
+    self.lockedTables = lockedTables
+    self.holdsWrites = holdsWrites
+    self.usesCatalog = usesCatalog
+    self.readsSystemTables = readsSystemTables
+    self.hasSessionValues = hasSessionValues
+    self.hasClockValues = hasClockValues
+    self.namedObjects = namedObjects
+    self.requirements = requirements
+    self.memory = memory
+    self.runsRowByRow = runsRowByRow
+  }
+
+  /// Returns a copy that reads at a snapshot even if it accesses only one row, and whose rows end with more columns.
+  package func atSnapshot(adding more: [ColumnID] = []) -> StatementPlan {
+    let copy = StatementPlan(
+      plan: plan, result: result, outputs: outputs + more, verb: verb, sideEffects: sideEffects, columns: columns,
+      lockedTables: lockedTables, holdsWrites: holdsWrites, usesCatalog: usesCatalog,
+      readsSystemTables: readsSystemTables, hasSessionValues: hasSessionValues, hasClockValues: hasClockValues,
+      namedObjects: namedObjects, requirements: requirements, memory: memory, runsRowByRow: runsRowByRow)
+    copy.isCacheable = isCacheable
+    return copy
+  }
+}
