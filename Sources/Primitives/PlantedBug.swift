@@ -57,6 +57,8 @@
     case detachIgnoresIntents = "detach-ignores-intents"
     /// A shared shard keeps serving a table that it has detached.
     case detachedTableServed = "detached-table-served"
+    /// The totals of the rows that a split will move ignore the writes to rows that were already counted.
+    case tallyIgnoresWrites = "tally-ignores-writes"
     /// A shard's resolved timestamp ignores prepared transactions.
     case resolvedPassesPrepared = "resolved-passes-prepared"
     /// The new shard of a split or a detach gets none of its rows' changes.
