@@ -94,6 +94,19 @@ extension Node {
     raftDriver.completeRead(id, bytes: bytes)
   }
 
+  /// Returns the handle of an SQL session. It is valid until the event `closed`, and must not be used after the node is gone.
+  package func localSession(_ id: SessionID) -> any LocalSession { sessions.session(id) }
+
+  /// Lets `body` call the sessions' handles, and appends the effects to `output`. `.turnEnded` must follow.
+  ///
+  /// Leases are checked against `time`, so the driver must read the clock after the sessions' input has arrived.
+  package func runLocalSessions(at time: Instant, into output: inout NodeEffects, _ body: () -> Void) {
+    lane.advance(to: time)
+    swap(&lane.effects, &output)
+    body()
+    swap(&lane.effects, &output)
+  }
+
   /// Returns whether a token or certificate is revoked, as of this node's applied state.
   package func isRevoked(_ kind: Revocation.Kind, serial: String) -> Bool {
     let catalog = lane.catalog

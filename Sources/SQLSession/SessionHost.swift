@@ -13,6 +13,9 @@ package protocol SessionHost: AnyObject {
   /// Asks for `StorageSweeper` to run soon.
   func requestSweep()
 
+  /// The session's handle on its node. Nil unless the session is running on the lane, which it can leave whenever it waits or
+  /// checks for an interruption.
+  var local: (any LocalSession)? { get }
   var now: Instant { get }
   /// Microseconds since 1970.
   var wallTime: Int64 { get }
@@ -21,6 +24,11 @@ package protocol SessionHost: AnyObject {
   func clearCancellation()
   /// Nil if tracing is off.
   var tracer: (any StatementTracer)? { get }
+}
+
+extension SessionHost {
+  /// The default is for a session that never runs on the lane.
+  package var local: (any LocalSession)? { nil }
 }
 
 package enum Interruption: Sendable {

@@ -9,16 +9,6 @@ import FSTables
 final class SessionCalls {
   typealias Completion = (Result<SessionResult, SessionFailure>) -> Void
 
-  /// A session's transaction, and the timestamp at which it currently reads.
-  final class Slot {
-    fileprivate var transaction: Transaction?
-    fileprivate var snapshot = Timestamp.zero
-    fileprivate var isJoined = false
-
-    /// The transaction, unless it belongs to a client of the row API.
-    var owned: Transaction? { isJoined ? nil : transaction }
-  }
-
   /// The client's timeouts, and whether it still waits.
   struct Limits {
     let statement: Instant
@@ -47,7 +37,7 @@ final class SessionCalls {
 
   private var deadline: Instant { lane.now + Self.callTime }
 
-  func execute(_ call: SessionCall, in slot: Slot?, _ limits: Limits, then done: @escaping Completion) {
+  func execute(_ call: SessionCall, in slot: TransactionSlot, _ limits: Limits, then done: @escaping Completion) {
     func finish(_ problem: Problem?) { done(problem.map { .failure(.problem($0)) } ?? .success(.done)) }
     switch call {
     case .begin(let isolation, let user):
@@ -59,13 +49,15 @@ final class SessionCalls {
         guard limits.isWanted() else { return coordinator.rollBack(transaction) }
         // The session's connection, and not a timeout, shows whether the client is still there.
         transaction.isBusy = true
-        slot?.transaction = transaction
-        slot?.snapshot = transaction.id.begin
+        slot.transaction = transaction
+        slot.snapshot = transaction.id.begin
         done(.success(.began(transaction.id.begin)))
       }
     case .join(let id):
-      guard let slot, let transaction = coordinator.transaction(id) else { return finish(.expired("has ended")) }
-      (slot.transaction, slot.snapshot, slot.isJoined) = (transaction, id.begin, true)
+      guard let transaction = coordinator.transaction(id) else { return finish(.expired("has ended")) }
+      slot.transaction = transaction
+      slot.snapshot = id.begin
+      slot.isJoined = true
       done(.success(.began(id.begin)))
     case .perform(let operation):
       client.call(operation, until: limits.statement == .never ? deadline : limits.statement) {
@@ -79,7 +71,7 @@ final class SessionCalls {
     case .dropTable(let name): changeTables(.dropTable(name), allowing: .tableNotFound, until: deadline, then: finish)
     case .refreshDirectory: client.refreshCatalog(until: min(deadline, limits.statement), then: finish)
     default:
-      guard let slot, let transaction = slot.transaction else { return finish(.expired("has ended")) }
+      guard let transaction = slot.transaction else { return finish(.expired("has ended")) }
       if let problem = Self.problem(after: transaction.end) ?? coordinator.abortIfOverMemory(transaction) {
         return finish(problem)
       }
@@ -111,7 +103,8 @@ final class SessionCalls {
   }
 
   private func execute(
-    _ call: SessionCall, _ slot: Slot, _ transaction: Transaction, _ limits: Limits, then done: @escaping Completion
+    _ call: SessionCall, _ slot: TransactionSlot, _ transaction: Transaction, _ limits: Limits,
+    then done: @escaping Completion
   ) {
     func finish(_ problem: Problem?) { done(problem.map { .failure(.problem($0)) } ?? .success(.done)) }
     /// Completes a read. The shards discard the intents of a coordinator that seems lost, and the read may have missed them.
@@ -205,7 +198,8 @@ final class SessionCalls {
 
   /// Only reads at the snapshot are ever tracked.
   private func read(
-    _ keys: [[UInt8]], _ mode: SessionRead, isTracked: Bool, _ slot: Slot, _ transaction: Transaction, _ limits: Limits,
+    _ keys: [[UInt8]], _ mode: SessionRead, isTracked: Bool, _ slot: TransactionSlot, _ transaction: Transaction,
+    _ limits: Limits,
     then done: @escaping RowsCompletion
   ) {
     let timestamp: Timestamp?

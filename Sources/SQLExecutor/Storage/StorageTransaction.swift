@@ -14,6 +14,8 @@ package struct StaleCatalog: Error {
 package protocol StorageSession: AnyObject {
   /// The user to whom the node attributes the transaction.
   var loginUser: String { get }
+  /// The handle for direct calls. Nil unless the session is running on the lane, so it must be read again after each wait.
+  var local: (any LocalSession)? { get }
 
   /// Sends a request with the current statement's time limits, and waits for the reply.
   func send(_ request: SessionRequest) -> SessionReply

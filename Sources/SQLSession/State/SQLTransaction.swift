@@ -148,6 +148,7 @@ package final class SQLTransaction {
   /// Starts a statement. At read committed, it gets a new snapshot.
   package func beginStatement(isCounted: Bool) throws {
     if isCounted { statementCount += 1 }
+    session.updateDirectory()
     try renewSnapshot()
     // At the other levels, even a statement that reads nothing fixes the snapshot.
     if storage.isolation != .readCommitted, storage.beginTimestamp == nil { try storage.execute([]) }

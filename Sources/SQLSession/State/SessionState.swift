@@ -160,6 +160,13 @@ package final class SessionState: CatalogContext, StorageSession {
 
   // MARK: - Requests
 
+  package var local: (any LocalSession)? { host.local }
+
+  /// Passes the node's tables to the engine if they have changed. A request does that too, but a direct call does not.
+  func updateDirectory() {
+    if let directory = local?.takeNewDirectory() { engine.note(directory) }
+  }
+
   package func send(_ request: SessionRequest) -> SessionReply {
     var request = request
     let statement = self.statement

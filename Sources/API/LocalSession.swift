@@ -1,0 +1,17 @@
+/// A session's handle on its node, through which it calls the node without a message.
+///
+/// It may be used only on the lane's thread and within `Node.runLocalSessions`. A session that runs elsewhere sends events
+/// instead, which act on the same transactions.
+///
+/// A *direct call* does its work at once, or declines without any effect. The session then sends a request.
+package protocol LocalSession: AnyObject {
+  /// Starts a request. The session must have no other request in progress.
+  ///
+  /// - Returns: The reply, or nil if it will be among the node's effects later.
+  func start(_ request: SessionRequest) -> SessionReply?
+  /// Ends the current request if it is reading or waiting for a lock. A commit is never interrupted.
+  func cancel()
+  func rollBack(_ slot: SessionRequest.Slot)
+  /// Returns the node's tables, unless this function has already returned the same ones.
+  func takeNewDirectory() -> TableDirectory?
+}

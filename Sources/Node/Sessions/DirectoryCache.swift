@@ -1,0 +1,38 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// Builds the sessions' list of tables from the catalog, once for each change.
+final class DirectoryCache {
+  /// The state of the catalog from which a directory was built. A snapshot can repeat a generation.
+  private struct Source: Equatable {
+    let generation: UInt64
+    let nextTable: TableID
+    let isStandby: Bool
+    let clusterVersion: ClusterVersion
+  }
+
+  private let lane: Lane
+  private(set) var directory = TableDirectory(generation: 0, tables: [], isStandby: false)
+  private var source: Source?
+
+  init(lane: Lane) { self.lane = lane }
+
+  /// Brings `directory` up to date.
+  func refresh() {
+    let current = Source(
+      generation: lane.catalog.generation, nextTable: lane.catalog.nextTable, isStandby: lane.catalog.isFenced,
+      clusterVersion: lane.catalog.clusterVersion)
+    if current != source { rebuild(from: current) }
+  }
+
+  @inline(never) private func rebuild(from current: Source) {
+    let catalog = lane.catalog
+    directory = TableDirectory(
+      generation: directory.generation + 1, tables: catalog.userTables, isStandby: current.isStandby,
+      retained: (catalog.dropping + catalog.retained).compactMap { catalog.table($0) },
+      clusterVersion: current.clusterVersion)
+    source = current
+  }
+}

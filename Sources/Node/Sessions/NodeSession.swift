@@ -1,0 +1,196 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// The node's side of one SQL session: its transactions, and its request in progress.
+///
+/// Invariant: each request gets exactly one reply, also if the node fails or closes.
+final class NodeSession: LocalSession {
+  /// The components that all sessions use.
+  struct Components {
+    let lane: Lane
+    let client: ShardClient
+    let coordinator: TransactionCoordinator
+    let monitor: TransactionMonitor
+    let calls: SessionCalls
+    let directories: DirectoryCache
+  }
+
+  /// A request in progress.
+  private final class Run {
+    let request: SessionRequest
+    let limit: Instant
+    var results: [SessionResult] = []
+    var isCancelled = false
+    /// Whether `start` is still running, and will return the reply if there is one.
+    var isStarting = true
+    var reply: SessionReply?
+
+    init(_ request: SessionRequest, now: Instant) {
+      self.request = request
+      limit = request.readTimeout.map { now + $0 } ?? .never
+    }
+
+    var call: SessionCall? { results.count < request.calls.count ? request.calls[results.count] : nil }
+  }
+
+  let id: SessionID
+  let components: Components
+  private let main = TransactionSlot()
+  private let autonomous = TransactionSlot()
+  /// Iterated only if followed by a sort.
+  private var advisory: [Int: TransactionSlot] = [:]
+  private var current: Run?
+  /// The generation of the last directory that `takeNewDirectory` has returned.
+  private var takenGeneration: UInt64 = 0
+
+  private var lane: Lane { components.lane }
+
+  init(_ id: SessionID, _ components: Components) {
+    self.id = id
+    self.components = components
+  }
+
+  // MARK: - Transactions
+
+  /// Returns a slot, which may be empty. The slot of an advisory lock exists from its first use until it is rolled back.
+  @inline(__always) func slot(_ name: SessionRequest.Slot) -> TransactionSlot {
+    switch name {
+    case .main: main
+    case .autonomous: autonomous
+    case .advisory(let number): advisorySlot(number)
+    }
+  }
+
+  private func advisorySlot(_ number: Int) -> TransactionSlot {
+    if let slot = advisory[number] { return slot }
+    let slot = TransactionSlot()
+    advisory[number] = slot
+    return slot
+  }
+
+  private var slots: [TransactionSlot] { [main, autonomous] + advisory.sorted { $0.key < $1.key }.map(\.value) }
+  var ownedTransactions: [Transaction] { slots.compactMap(\.owned) }
+
+  func rollBack(_ name: SessionRequest.Slot) {
+    rollBack(slot(name))
+    if case .advisory(let number) = name { advisory[number] = nil }
+  }
+
+  private func rollBack(_ slot: TransactionSlot) {
+    if let transaction = slot.clear() { components.coordinator.rollBack(transaction) }
+  }
+
+  /// Rolls back all transactions. The session has no request in progress.
+  func close() { for slot in slots { rollBack(slot) } }
+
+  func takeNewDirectory() -> TableDirectory? {
+    components.directories.refresh()
+    guard components.directories.directory.generation != takenGeneration else { return nil }
+    takenGeneration = components.directories.directory.generation
+    return components.directories.directory
+  }
+
+  // MARK: - Requests
+
+  func start(_ request: SessionRequest) -> SessionReply? {
+    precondition(current == nil, "a session has one request at a time")
+    let run = Run(request, now: lane.now)
+    current = run
+    if lane.fault == nil, !lane.isClosing {
+      lane.tracer.within(request.trace) { proceed(run) }
+    } else {
+      finish(run, .problem(.draining(leader: nil)))
+    }
+    run.isStarting = false
+    return run.reply.take()
+  }
+
+  func cancel() {
+    guard let run = current else { return }
+    run.isCancelled = true
+    if run.call?.isInterruptible == true { finish(run, .cancelled) }
+  }
+
+  /// Ends the request in progress, because the node has failed or is closing.
+  func abandonRequest() {
+    guard let run = current else { return }
+    finish(run, .problem(run.call?.commits == true ? .commitInDoubt : .draining(leader: nil)))
+  }
+
+  private func proceed(_ run: Run) {
+    guard let call = run.call else { return finish(run, nil) }
+    guard !run.isCancelled || !call.isInterruptible else { return finish(run, .cancelled) }
+    let slot = slot(run.request.slot)
+    switch call {
+    case .begin, .join: rollBack(slot)
+    default: break
+    }
+    if run.request.freesSpace, lane.catalog.clusterVersion >= .second { slot.owned?.freesSpace = true }
+    let limits = SessionCalls.Limits(
+      statement: run.limit, lock: run.request.lockTimeout.map { lane.now + $0 } ?? .never
+    ) { [self] in current === run }
+    components.calls.execute(call, in: slot, limits) { [self] result in
+      guard current === run else { return }
+      if call.commits { rollBack(run.request.slot) }
+      switch result {
+      case .failure(let failure): finish(run, failure)
+      case .success(let result):
+        run.results.append(result)
+        // Calls that complete at once must not deepen the stack.
+        if run.results.count % 16 == 0 {
+          lane.resumeSoon { if self.current === run { self.proceed(run) } }
+        } else {
+          proceed(run)
+        }
+      }
+    }
+  }
+
+  private func finish(_ run: Run, _ failure: SessionFailure?) {
+    current = nil
+    // A session that could not begin the transaction of an advisory lock does not roll it back.
+    if case .advisory(let number) = run.request.slot, advisory[number]?.transaction == nil { advisory[number] = nil }
+    components.directories.refresh()
+    var reply = SessionReply(
+      results: run.results, failure: failure, directory: components.directories.directory, oldestTransaction: nil)
+    if case .refreshDirectory = run.request.calls.first {
+      reply.oldestTransaction = components.monitor.oldestBegin
+      reply.retention = Retention(lane.catalog)
+    }
+    if run.request.reportsShards {
+      reply.shards = Set(zip(run.request.calls, run.results).flatMap(keysRead).map(components.client.shard))
+    }
+    if run.isStarting { run.reply = reply } else { lane.effects.sessionReplies.append((id, reply)) }
+  }
+
+  private func keysRead(by call: SessionCall, _ result: SessionResult) -> [[UInt8]] {
+    switch (call, result) {
+    case (.get(let keys), _), (.inspect(let keys, _), _), (.lock(let keys, _), _): keys
+    case (.scan(let range, _, _), .page(let rows, _)): [range.lower] + rows.map(\.key)
+    case (_, .evaluated(let ranges)): ranges.map(\.covered.lower)
+    default: []
+    }
+  }
+}
+
+extension SessionCall {
+  /// Whether the call can be abandoned without leaving its effect in doubt.
+  fileprivate var isInterruptible: Bool {
+    switch self {
+    case .expect, .get, .inspect, .getLatest, .lock, .scan, .evaluate, .checkUnchanged, .takeSnapshot,
+      .refreshDirectory, .lockTable, .readRecords:
+      true
+    case .perform(let operation): !operation.isWrite
+    default: false
+    }
+  }
+
+  var commits: Bool {
+    switch self {
+    case .commit, .commitOnce: true
+    default: false
+    }
+  }
+}
