@@ -111,6 +111,12 @@
     case backfillWithoutLocks = "backfill-without-locks"
     /// A foreign key is checked without locking the referenced key.
     case referenceNotLocked = "reference-not-locked"
+    /// The counter of a sequence records only the values that were taken, and not those that are reserved.
+    case reserveNotStored = "reserve-not-stored"
+    /// A leader hands out reserved values of a sequence although the counter has been written since, as `setval` does.
+    case reserveOutlivesCounter = "reserve-outlives-counter"
+    /// A node hands out reserved values of a sequence without knowing that it still leads the counter's shard.
+    case reserveOutlivesLeader = "reserve-outlives-leader"
     /// A deletion does not invalidate the cached results of its table.
     case deletionKeepsCache = "deletion-keeps-cache"
     /// A cached result is used although a prepared transaction has changed its table.
