@@ -132,8 +132,8 @@ let package = Package(
     // Pure components
     target("FSRaft", ["FSPrimitives", deque], hot),
     target("FSJournal", ["FSPrimitives", "FSRaft", deque], hot),
-    target("FSStore", ["FSPrimitives", "FSEncoding"]),
-    target("FSTables", ["FSPrimitives", "FSEncoding", "FSSchema", "FSStore"]),
+    target("FSStore", ["FSPrimitives", "FSEncoding"], hot),
+    target("FSTables", ["FSPrimitives", "FSEncoding", "FSSchema", "FSStore"], hot),
     target("FSAPI", ["FSPrimitives", "FSEncoding", "FSSchema", "FSRaft", "FSTables"], hot),
     target("FSPlacement", ["FSPrimitives", "FSRaft"]),
     target("FSCheckers", ["FSPrimitives"]),

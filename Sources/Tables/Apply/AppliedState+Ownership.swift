@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 import FSSchema
 
@@ -7,20 +8,36 @@ extension AppliedState {
   /// Whether this is a user shard that no longer accepts commands.
   var isClosed: Bool { catalog.hasNoTables }
 
-  func owns(_ view: OperationView) -> Bool { span.holds(view.key) && (!isShared || catalog.table(view.table) != nil) }
+  func owns(_ view: OperationView) -> Bool { spanHolds(view.key) && (!isShared || catalog.hasTable(view.table)) }
 
   /// Whether the row with this state key belongs to this shard.
-  func owns(_ key: [UInt8]) -> Bool {
-    table(StateKey.table(of: key)) != nil && span.holds(key.dropFirst(StateKey.rowPrefixBytes))
+  func owns(_ key: UnsafeRawBufferPointer) -> Bool {
+    hasRows(of: StateKey.table(of: key)) && spanHolds(key.rest(StateKey.rowPrefixBytes))
   }
 
-  /// Returns a table whose rows are in this shard. The system shard's catalog also describes all other tables.
+  func owns(_ key: [UInt8]) -> Bool { key.withBytes { owns($0) } }
+
+  @inline(__always) private func spanHolds(_ key: UnsafeRawBufferPointer) -> Bool { span.isWhole || span.holds(key) }
+
+  /// Whether the table's rows are in this shard. The system shard's catalog also describes all other tables.
+  private func hasRows(of id: TableID) -> Bool { id.isSystem == catalog.isSystemCatalog && catalog.hasTable(id) }
+
+  /// Returns a table whose rows are in this shard.
   func table(_ id: TableID) -> Table? { id.isSystem == catalog.isSystemCatalog ? catalog.table(id) : nil }
 
   /// Returns the response to a request that this shard cannot serve, or nil if it can.
   func misrouting(of request: ShardRequest) -> ShardResponse? {
-    guard catalog.table(request.table) != nil else { return isShared ? .wrongShard : .tableDropped }
-    return table(request.table) != nil && request.place.isIn(span) ? nil : .wrongShard
+    let table = request.table
+    return hasRows(of: table) && (span.isWhole || request.place.isIn(span)) ? nil : rejection(for: table)
+  }
+
+  /// Like `misrouting(of:)`, for a request that starts at this state key.
+  func misrouting(ofKey key: UnsafeRawBufferPointer) -> ShardResponse? {
+    owns(key) ? nil : rejection(for: StateKey.table(of: key))
+  }
+
+  private func rejection(for table: TableID) -> ShardResponse {
+    isShared || catalog.hasTable(table) ? .wrongShard : .tableDropped
   }
 
   /// Whether this shared shard has or once had the table.

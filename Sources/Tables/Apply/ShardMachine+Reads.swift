@@ -59,6 +59,7 @@ extension ShardMachine {
 
   /// Whether the row with this state key belongs to this shard.
   package func owns(_ key: [UInt8]) -> Bool { state.owns(key) }
+  package func owns(_ key: UnsafeRawBufferPointer) -> Bool { state.owns(key) }
 
   /// Returns the response to a request that this shard cannot serve, or nil if it can.
   package func misrouting(of request: ShardRequest) -> ShardResponse? { state.misrouting(of: request) }

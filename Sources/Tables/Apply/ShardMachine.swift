@@ -29,6 +29,8 @@ import FSStore
   @inlinable package var catalog: Catalog { state.catalog }
   @inlinable package var totals: ShardTotals { state.totals }
   package var span: ShardSpan { state.span }
+  /// A cheap form of `span.epoch`.
+  package var spanEpoch: UInt64 { state.span.epoch }
   /// Whether this is the shard of a colocation group. A table that it lacks may be in another shard.
   @inlinable package var isShared: Bool { state.isShared }
   /// Whether this is a user shard that no longer accepts commands.

@@ -10,6 +10,8 @@ import FSStore
   /// Copy-on-write storage, so that copying a catalog costs one reference. It is mutated only when uniquely referenced.
   private final class Parts: @unchecked Sendable {
     @exclusivity(unchecked) var byID: [Table]
+    /// The IDs of `byID`, so that a search touches no table.
+    var ids: [TableID]
     @exclusivity(unchecked) var byName: [Table]
     /// The tables of `byName`, sorted by name hash. Empty in a shard of one table, of which there can be thousands.
     @exclusivity(unchecked) var byHash: [HashedTable]
@@ -34,6 +36,7 @@ import FSStore
 
     init(_ tables: [Table]) {
       byID = tables
+      ids = tables.map { $0.id }
       // A single table needs no sorting, so both lists share one array.
       byName = tables.count < 2 ? tables : tables.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
       if tables.first?.description.isParent == true { byName = [] }
@@ -44,6 +47,7 @@ import FSStore
 
     init(_ other: Parts) {
       (byID, byName, byHash) = (other.byID, other.byName, other.byHash)
+      ids = other.ids
       (placements, dropping, revoked) = (other.placements, other.dropping, other.revoked)
       (directory, joins, firstTables) = (other.directory, other.joins, other.firstTables)
       (subscriptions, retained, changeHorizon) = (other.subscriptions, other.retained, other.changeHorizon)
@@ -162,8 +166,16 @@ import FSStore
   }
 
   package func table(_ id: TableID) -> Table? {
+    guard let index = index(of: id) else { return nil }
+    return parts.byID[index]
+  }
+
+  /// A cheap form of `table(id) != nil`.
+  package func hasTable(_ id: TableID) -> Bool { index(of: id) != nil }
+
+  @inline(__always) private func index(of id: TableID) -> Int? {
     let index = position(id)
-    return index < byID.count && byID[index].id == id ? byID[index] : nil
+    return index < parts.ids.count && parts.ids[index] == id ? index : nil
   }
 
   package func table(named name: UnsafeRawBufferPointer) -> Table? {
@@ -270,7 +282,9 @@ import FSStore
   }
 
   private mutating func insert(_ table: Table) {
-    byID.insert(table, at: position(table.id))
+    let index = position(table.id)
+    byID.insert(table, at: index)
+    parts.ids.insert(table.id, at: index)
     addName(of: table)
   }
 
@@ -283,7 +297,7 @@ import FSStore
 
   /// Adds a table to a user shard's catalog, in place of any with the same id.
   mutating func define(_ table: Table) {
-    if self.table(table.id) != nil { remove(table.id) }
+    if hasTable(table.id) { remove(table.id) }
     insert(table)
     generation += 1
   }
@@ -330,6 +344,7 @@ import FSStore
     if table(id)?.description.colocation != nil { directory.removeColocated(id) }
     forgetName(of: id)
     byID.removeAll { $0.id == id }
+    parts.ids.removeAll { $0 == id }
     byName.removeAll { $0.id == id }
     placements.removeAll { $0.table == id }
     dropping.removeAll { $0 == id }
@@ -393,7 +408,7 @@ import FSStore
 
   func hasAllocatedIDs(in generation: Generation) -> Bool { parts.firstTables.contains { $0.generation == generation } }
 
-  private func position(_ id: TableID) -> Int { byID.partition { $0.id >= id } }
+  @inline(__always) private func position(_ id: TableID) -> Int { parts.ids.partition { $0.rawValue >= id.rawValue } }
 
   private func position(_ name: UnsafeRawBufferPointer) -> Int {
     byName.partition { withText($0.name) { $0.order(name) } >= 0 }
@@ -403,7 +418,7 @@ import FSStore
 extension Array {
   /// Returns the first index whose element satisfies the predicate. All elements that satisfy it must follow those that
   /// do not.
-  package func partition(_ predicate: (Element) -> Bool) -> Int {
+  @inlinable package func partition(_ predicate: (Element) -> Bool) -> Int {
     var low = 0
     var high = count
     while low < high {

@@ -288,9 +288,11 @@ package struct CommandWriter {
   /// Encodes a request that is a write.
   package mutating func transaction(_ request: ShardRequest) {
     begin(.transaction)
-    var writer = ByteWriter(continuing: bytes)
+    // Lend the buffer to the writer. A second reference would make the writer copy it.
+    var writer = ByteWriter()
+    swap(&writer.bytes, &bytes)
     request.encode(into: &writer)
-    bytes = writer.bytes
+    swap(&writer.bytes, &bytes)
     switch request.action {
     case .write(let write): (operations, addsData) = (2 * write.rows.count + 1, write.addsData)
     case .commit(let writes, _):

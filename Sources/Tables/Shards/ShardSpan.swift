@@ -1,6 +1,7 @@
 import FSEncoding
 import FSPrimitives
 import FSSchema
+import FSStore
 
 /// The key range that a shard owns. The shard's own log is authoritative, and the catalog has a copy for routing.
 package struct ShardSpan: Hashable, Sendable {
@@ -20,6 +21,15 @@ package struct ShardSpan: Hashable, Sendable {
 
   /// Whether the shard has never been split, so that no key comparison is needed.
   @inline(__always) package var isPristine: Bool { epoch == 1 }
+
+  /// Whether the span holds every key.
+  @inline(__always) var isWhole: Bool { !isFrozen && start.isEmpty && end.isEmpty }
+
+  /// Whether the span holds the row with this encoded key.
+  package func holds(_ key: UnsafeRawBufferPointer) -> Bool {
+    guard !isFrozen, start.isEmpty || start.withBytes({ compareBytes(key, $0) >= 0 }) else { return false }
+    return end.isEmpty || end.withBytes { compareBytes(key, $0) < 0 }
+  }
 
   package func holds(_ key: some Collection<UInt8>) -> Bool {
     !isFrozen && !key.lexicographicallyPrecedes(start) && (end.isEmpty || key.lexicographicallyPrecedes(end))

@@ -163,11 +163,18 @@ extension RowCheck {
 
 extension RowWrite {
   fileprivate func encode(into writer: inout ByteWriter) {
-    writer.writeSized(key)
-    writer.writeTimestamp(version)
-    writer.writeRow(row)
-    writer.write(generation)
-    writer.writeBool(releasesLock)
+    writer.writeFields(bytesMax: key.count + (row?.count ?? 0) + 2 * FieldWriter.varintBytesMax + 14) { fields in
+      fields.writeVarint(UInt64(key.count))
+      key.withBytes { fields.writeBytes($0) }
+      fields.write(version?.rawValue ?? 0)
+      fields.write(UInt8(row == nil ? 0 : 1))
+      if let row {
+        fields.writeVarint(UInt64(row.count))
+        row.withBytes { fields.writeBytes($0) }
+      }
+      fields.write(generation)
+      fields.write(UInt8(releasesLock ? 1 : 0))
+    }
   }
 
   fileprivate init(from reader: inout ByteReader) throws(DecodeError) {

@@ -228,6 +228,7 @@ package struct Participant: Equatable, Sendable {
 
 extension StateKey {
   package static func table(of key: [UInt8]) -> TableID { TableID(key.withBytes { $0.bigEndian(1) }) }
+  package static func table(of key: UnsafeRawBufferPointer) -> TableID { TableID(key.bigEndian(1)) }
 
   /// Returns a short key that is always in the same shard as `key`, because shard boundaries are no longer than it.
   package static func routingPrefix(_ key: [UInt8]) -> [UInt8] {

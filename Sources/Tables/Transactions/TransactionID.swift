@@ -36,16 +36,23 @@ package struct TransactionID: Hashable, Sendable, CustomStringConvertible {
   }
 
   var bytes: [UInt8] {
-    var bytes: [UInt8] = []
-    bytes.appendBigEndian(begin.rawValue)
-    bytes.appendBigEndian(coordinator.rawValue)
-    bytes.appendBigEndian(owner)
-    return bytes
+    var writer = ByteWriter()
+    encode(into: &writer)
+    return writer.bytes
+  }
+
+  /// Writes the `byteCount` bytes of the binary form.
+  @inline(__always) func write(to fields: inout FieldWriter) {
+    fields.write(begin.rawValue.byteSwapped)
+    fields.write(coordinator.rawValue.byteSwapped)
+    fields.write(owner.byteSwapped)
   }
 
   package var description: String { Hex.encode(bytes) }
 
-  package func encode(into writer: inout ByteWriter) { writer.writeBytes(bytes) }
+  package func encode(into writer: inout ByteWriter) {
+    writer.writeFields(bytesMax: Self.byteCount) { write(to: &$0) }
+  }
 
   package init(from reader: inout ByteReader) throws(DecodeError) {
     self.init(bytes: try reader.readBytes(Self.byteCount))
