@@ -102,6 +102,12 @@
     case savepointIgnored = "savepoint-ignored"
     /// A row written by a transaction that spans shards is not linked to its previous version.
     case lateVersionUnlinked = "late-version-unlinked"
+    /// A timestamp that was prefetched as a transaction's ID is used as a snapshot.
+    case prefetchedSnapshot = "prefetched-snapshot"
+    /// A direct lock does not wait for the earlier writes that took no locks.
+    case directLockSkipsBarrier = "direct-lock-skips-barrier"
+    /// A direct lock is granted on a row that has another transaction's intent.
+    case directLockIgnoresIntents = "direct-lock-ignores-intents"
 
     /// An update leaves the row's old entry in a secondary index, and adds no new one.
     case indexEntryKept = "index-entry-kept"
