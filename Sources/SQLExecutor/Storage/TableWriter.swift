@@ -5,45 +5,6 @@ import FSSQLPlanner
 import FSSQLTypes
 import FSTables
 
-/// The locks and writes of one statement. Writes stay here until they are flushed, so that the statement's own reads do not
-/// see them.
-package final class WriteSet {
-  private let storage: StorageTransaction
-  private let memory: MemoryReservation
-  /// The current row of each key that was locked since the last flush. Never iterated.
-  private var rows: [[UInt8]: [UInt8]?] = [:]
-  private var changes: [(key: [UInt8], row: [UInt8]?)] = []
-
-  init(_ environment: any ExecutionEnvironment) {
-    (storage, memory) = (environment.storage, MemoryReservation(environment.memory))
-  }
-
-  /// Locks keys for update. For new keys, an existing row is a duplicate and not a serialization failure.
-  package func lock(_ keys: [[UInt8]], areNew: Bool = false) throws {
-    let missing = keys.filter { rows[$0] == nil }
-    let lock = SessionLock(.update, ignoresSnapshot: areNew && storage.isolation == .repeatableRead)
-    for (key, row) in zip(missing, try storage.lock(missing, lock)) {
-      rows[key] = .some(row)
-      try memory.add(key.count + (row?.count ?? 0) + 128)
-    }
-  }
-
-  /// The row of a locked key.
-  package subscript(key: [UInt8]) -> [UInt8]? { rows[key] ?? nil }
-
-  package func write(_ key: [UInt8], _ row: [UInt8]?) throws {
-    precondition(rows.updateValue(row, forKey: key) != nil, "a key is locked before it is written")
-    changes.append((key, row))
-    try memory.add((row?.count ?? 0) + 64)
-  }
-
-  package func flush() throws {
-    try storage.write(changes)
-    (rows, changes) = ([:], [])
-    memory.releaseAll()
-  }
-}
-
 /// Computes the entries that rows have in one secondary index.
 package struct IndexWriter {
   package struct Entry {
