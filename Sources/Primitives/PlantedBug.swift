@@ -127,6 +127,30 @@
     case deletionKeepsCache = "deletion-keeps-cache"
     /// A cached result is used although a prepared transaction has changed its table.
     case cacheIgnoresPrepared = "cache-ignores-prepared"
+    /// A statement takes a local snapshot although the shard has a prepared transaction.
+    case localSnapshotIgnoresPrepared = "local-snapshot-ignores-prepared"
+    /// A statement uses the local snapshot of its first table for tables in other shards.
+    case localSnapshotSpansShards = "local-snapshot-spans-shards"
+    /// A statement uses a local snapshot for a table that has been split.
+    case localSnapshotAfterSplit = "local-snapshot-after-split"
+    /// Garbage collection ignores local snapshots.
+    case localSnapshotNotHeld = "local-snapshot-not-held"
+    /// A statement with a local snapshot checks the catalog at that snapshot instead of the latest one.
+    case localSnapshotOldCatalog = "local-snapshot-old-catalog"
+    /// Direct reads check the lease against the time of the node's last step.
+    case directReadOldClock = "direct-read-old-clock"
+    /// A schema change commits while other nodes still have a lease on the catalog's version.
+    case catalogLeaseNotRevoked = "catalog-lease-not-revoked"
+    /// A new leader does not wait for the leases on the catalog's version that its predecessor has granted.
+    case catalogLeaseForgotten = "catalog-lease-forgotten"
+    /// A lease on the catalog's version is granted between its revocation and the end of the schema change.
+    case catalogLeaseDuringChange = "catalog-lease-during-change"
+    /// A lease on the catalog's version is used for a snapshot that is older than that version.
+    case catalogLeaseForOldSnapshot = "catalog-lease-for-old-snapshot"
+    /// A lease on the catalog's version is checked before the statement's snapshot is taken.
+    case catalogLeaseBeforeSnapshot = "catalog-lease-before-snapshot"
+    /// A standby grants leases on the catalog's version.
+    case catalogLeaseOnStandby = "catalog-lease-on-standby"
     /// A revocation is acknowledged while other nodes may still use the earlier policy.
     case revocationNotAwaited = "revocation-not-awaited"
     /// An audit record is committed independently of its change.
