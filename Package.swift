@@ -111,6 +111,7 @@ let package = Package(
     // System libraries and primitives
     .target(name: "FSCLinux", path: folder("FSCLinux")),
     .target(name: "FSCProfiler", path: folder("FSCProfiler")),
+    .target(name: "FSCFiber", path: folder("FSCFiber"), linkerSettings: [.linkedLibrary(":libboost_context.a")]),
     systemLibrary("FSCURing", pkgConfig: "liburing", debian: "liburing-dev"),
     .systemLibrary(name: "FSCNuma", path: folder("FSCNuma")),
     systemLibrary("FSCOpenSSL", pkgConfig: "openssl", debian: "libssl-dev"),
@@ -148,7 +149,7 @@ let package = Package(
       ], hot),
 
     // SQL, which is a client of the node. Sources/SQL/SQL.swift has a map.
-    sql("FSSQLTypes", ["FSCPgQuery"]),
+    sql("FSSQLTypes", ["FSCPgQuery", "FSCFiber"]),
     sql("FSSQLSyntax", ["FSSQLTypes", "FSCPgQuery"]),
     sql("FSSQLFunctions", ["FSSQLTypes", "FSCPCRE2", "FSCOpenSSL"]),
     sql("FSSQLCatalog", ["FSSQLTypes", "FSSQLSyntax", "FSCOpenSSL"]),
@@ -162,6 +163,7 @@ let package = Package(
 
     // I/O and cryptography
     target("FSRing", ["FSPrimitives", "FSCLinux", "FSCURing", "FSCNuma"]),
+    target("FSFiber", ["FSPrimitives", "FSRing", "FSCFiber"], hot),
     target("FSVolume", ["FSPrimitives", "FSRing", "FSCLinux"]),
     target("FSTransport", ["FSPrimitives", "FSEncoding", "FSCLinux", "FSCOpenSSL", "FSCOpenSSLSetup", "FSCNghttp2"]),
     target("FSSealing", ["FSPrimitives", "FSEncoding", "FSCOpenSSL"]),
@@ -175,7 +177,7 @@ let package = Package(
         "FSRing",
         "FSTransport", "FSSealing", "FileStoreClient", "FSSQL", "FSPGWire", "FSCZlib", "FSCZstd", "FSCConsole",
         "FSCCurl", deque,
-        "FSCProfiler", "FSVolume", heap,
+        "FSCProfiler", "FSVolume", "FSFiber", heap,
         "FSYAML",
         logging,
       ], hot
@@ -185,7 +187,7 @@ let package = Package(
       "FSSimulator",
       [
         "FSPrimitives", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
-        "FSCheckers", "FSSQL", "FSRing",
+        "FSCheckers", "FSSQL", "FSRing", "FSFiber",
       ],
       hot),
 
@@ -274,7 +276,7 @@ let package = Package(
       name: "SQLTests",
       dependencies: ["FSSQL", "FSPGWire", "FSAPI", "FSSchema", "FSTables", "FSEncoding", "FSPrimitives", "TestSQL"],
       exclude: ["Scripts"], swiftSettings: strict),
-    tests("RingTests", ["FSRing", "FSPrimitives"]),
+    tests("RingTests", ["FSRing", "FSFiber", "FSPrimitives"]),
     tests("VolumeTests", ["FSVolume", "FSRing", "FSPrimitives"]),
     tests("TransportTests", ["FSTransport", "FSEncoding", "FSPrimitives"]),
     tests("SealingTests", ["FSSealing", "FSPrimitives"]),

@@ -2,7 +2,6 @@
 #include <pg_query.h>
 #include <pg_query/pg_query.pb-c.h>
 
-#include "stack.h"
 
 // The static library exports these, but its header does not declare them.
 extern __thread int pg_query_initialized;

@@ -1,0 +1,41 @@
+// The parts of fibers that Swift cannot express: switching stacks, and the state that belongs to a stack instead of a thread.
+#pragma once
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/// The bounds of a stack, which grows from `highest` towards `lowest`.
+struct fs_stack {
+  uintptr_t lowest, highest;
+  /// Set by the stack's user once it has touched pages that should not stay in memory.
+  bool has_grown;
+};
+
+/// The stack on which the caller runs: that of its fiber, or else that of its thread.
+///
+/// It is not inline, because a compiler may reuse the address of a thread-local variable after a call that has moved the
+/// fiber to another thread.
+struct fs_stack *_Nonnull fs_stack_current(void);
+
+/// The position of the calling frame. The address of a local variable will not do: sanitizers move those to the heap.
+static inline uintptr_t fs_stack_position(void) { return (uintptr_t)__builtin_frame_address(0); }
+
+/// A stack, and the registers of the code that is suspended on it.
+struct fs_context;
+
+/// Maps a stack of `bytes` above a guard region. Its pages use memory only once they are touched. NULL and errno on failure.
+struct fs_context *_Nullable fs_context_create(size_t bytes);
+void fs_context_destroy(struct fs_context *_Nonnull context);
+bool fs_context_has_grown(const struct fs_context *_Nonnull context);
+
+/// Makes the next `fs_context_resume` call `body`. An earlier body must have returned.
+void fs_context_prepare(struct fs_context *_Nonnull context, void (*_Nonnull body)(void *_Nonnull), void *_Nonnull argument);
+
+/// Runs the body on the calling thread until it suspends or returns.
+void fs_context_resume(struct fs_context *_Nonnull context);
+
+/// Called by the body. Returns at the next `fs_context_resume`, possibly on another thread.
+void fs_context_suspend(struct fs_context *_Nonnull context);
+
+/// Whether the program is linked with the address sanitizer or the thread sanitizer.
+bool fs_has_sanitizer(void);
