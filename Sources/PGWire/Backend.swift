@@ -6,23 +6,13 @@ import FSSQLPlanner
 import FSSQLSession
 import FSSQLTypes
 
-/// An authenticated connection, as the session's thread sees it.
-package protocol WireStream: AnyObject {
-  /// Blocks until there is input. Returns nil if the connection is closed or the session has to end.
-  func read() -> [UInt8]?
-  /// Blocks until `read` would not block. Returns false if the deadline passes first.
-  func waitForInput(until deadline: Instant) -> Bool
-  /// Blocks while too much output is waiting. Returns false if the connection is closed.
-  func write(_ bytes: [UInt8]) -> Bool
-}
-
 /// Serves one connection: reads its messages, passes them to a `Session`, and writes the results.
 package final class Backend {
-  private typealias Message = (type: Unicode.Scalar, body: ArraySlice<UInt8>)
+  private typealias Message = (type: Unicode.Scalar, body: UnsafeRawBufferPointer)
 
   private let stream: any WireStream
-  private var input: [UInt8] = []
-  private var offset = 0
+  private let host: any SessionHost
+  private var input = InputBuffer()
   private var output = MessageWriter()
   private var session: Session?
   /// Counts a large message against the node's memory while it is processed.
@@ -35,13 +25,20 @@ package final class Backend {
   /// Enough for the largest value, with its encoding.
   private static let messageBytesMax = 2 * SQLLimits.valueBytesMax + 65_536
   private static let flushBytes = 32 << 10
+  /// An idle session keeps an output buffer of at most this size.
+  private static let idleOutputBytesMax = 16 << 10
+  /// The work that a message counts as, apart from its length (`WorkCounter`).
+  private static let workOfMessage = 32
   private static let closed = SQLError(.connectionFailure, "connection to client lost").with(severity: .fatal)
 
-  package init(_ stream: any WireStream) { self.stream = stream }
+  package init(_ stream: any WireStream, host: any SessionHost) {
+    self.stream = stream
+    self.host = host
+  }
 
   /// Runs until the client leaves or a fatal error occurs. An open transaction is rolled back.
   package func run(
-    engine: SQLEngine, host: any SessionHost, user: String, credential: LoginCredential = .token,
+    engine: SQLEngine, user: String, credential: LoginCredential = .token,
     request: StartupRequest, key: CancelKey
   ) {
     do {
@@ -51,6 +48,7 @@ package final class Backend {
         parameters: request.parameters, processID: key.processID, credential: credential)
       self.session = session
       defer { session.close() }
+      stream.endStatement()
       output.message("K") { out in
         out.appendBigEndian(key.processID)
         out.appendBigEndian(key.secret)
@@ -68,32 +66,30 @@ package final class Backend {
 
   private func flush() throws {
     guard !output.bytes.isEmpty else { return }
-    defer { output.bytes = [] }
+    defer { output.bytes.removeAll(keepingCapacity: output.bytes.count <= 2 * Self.flushBytes) }
     guard stream.write(output.bytes) else { throw Self.closed }
   }
 
   private func flushIfFull() throws { if output.bytes.count >= Self.flushBytes { try flush() } }
 
   private func fill(to count: Int) throws {
-    while input.count - offset < count {
-      if let idleDeadline, let session, !stream.waitForInput(until: idleDeadline) { throw session.idleTimeoutError }
-      guard let more = stream.read() else { throw Self.closed }
-      if offset == input.count {
-        input = more
-      } else if offset == 0 {
-        input += more
-      } else {
-        input = input[offset...] + more
+    while input.count < count {
+      switch stream.read(into: input.prepareSpace(for: count), until: idleDeadline) {
+      case .received(let added): input.didRead(added)
+      case .timedOut: throw session?.idleTimeoutError ?? Self.closed
+      case .closed: throw Self.closed
       }
-      offset = 0
     }
   }
 
+  /// The message's body is valid until the next call.
   private func nextMessage() throws -> Message {
-    messageMemory = nil
-    if offset == input.count { (input, offset) = ([], 0) }
-    try fill(to: 5)
-    let length = Int(input.withUnsafeBytes { $0.bigEndian(offset + 1, as: UInt32.self) })
+    if messageMemory != nil {
+      input.shrink(isIdle: false)
+      messageMemory = nil
+    }
+    if input.count < 5 { try fill(to: 5) }
+    let length = Int(UInt32(bigEndian: input.bytes.loadUnaligned(fromByteOffset: 1, as: UInt32.self)))
     guard (4...Self.messageBytesMax).contains(length) else {
       throw SQLError(
         .protocolViolation, "invalid message length", detail: "A message has at most \(Self.messageBytesMax) bytes."
@@ -104,10 +100,12 @@ package final class Backend {
         throw SQLError(error).with(severity: .fatal)
       }
     }
-    try fill(to: 1 + length)
+    if input.count <= length { try fill(to: 1 + length) }
     idleDeadline = nil
-    defer { offset += 1 + length }
-    return (Unicode.Scalar(input[offset]), input[(offset + 5)..<(offset + 1 + length)])
+    host.charge(work: Self.workOfMessage + length / 4)
+    let bytes = input.bytes
+    input.consume(1 + length)
+    return (Unicode.Scalar(bytes[0]), UnsafeRawBufferPointer(rebasing: bytes[5..<(1 + length)]))
   }
 
   private func reportReady(_ session: Session) throws {
@@ -121,6 +119,8 @@ package final class Backend {
       $0.append(UInt8(ascii: session.status == .idle ? "I" : session.status == .inBlock ? "T" : "E"))
     }
     try flush()
+    if output.bytes.capacity > Self.idleOutputBytesMax { output.bytes = [] }
+    if input.count == 0 { input.shrink(isIdle: true) }
     idleDeadline = session.idleDeadline
   }
 
@@ -133,7 +133,7 @@ package final class Backend {
     guard !skipsToSync || type == "S" else { return true }
     let endsCycle = type == "Q" || type == "S" || type == "F"
     do {
-      var reader = MessageReader(body)
+      var reader = MessageReader(ArraySlice(body))
       try serve(type, &reader, session)
       try flushIfFull()
     } catch {
@@ -143,6 +143,7 @@ package final class Backend {
       skipsToSync = !endsCycle
       if !endsCycle { try flush() }
     }
+    if endsCycle || type == "E" { stream.endStatement() }
     if endsCycle { try reportReady(session) }
     return true
   }
@@ -165,7 +166,7 @@ package final class Backend {
     case "D": try describe(&reader, session)
     case "E":
       let (name, limit) = (try reader.name(), try reader.number(Int32.self))
-      let isSyncNext = offset < input.count && input[offset] == UInt8(ascii: "S")
+      let isSyncNext = input.count > 0 && input.bytes[0] == UInt8(ascii: "S")
       if try !session.execute(portal: name, rowsMax: limit > 0 ? Int(limit) : .max, commits: isSyncNext) {
         output.message("s")
       }
@@ -249,7 +250,7 @@ extension Backend: SessionClient {
       switch type {
       case "d": return Array(body)
       case "c": return nil
-      case "f": throw SQLError(.queryCanceled, "COPY from stdin failed: \(String(utf8: body.dropLast()))")
+      case "f": throw SQLError(.queryCanceled, "COPY from stdin failed: \(String(utf8: Array(body.dropLast())))")
       // Clients send these before they know that the statement is a COPY.
       case "H", "S": continue
       default:

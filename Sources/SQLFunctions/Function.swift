@@ -38,6 +38,8 @@ package final class Function: Sendable, Equatable {
   package let comparison: Comparison?
   /// See `FunctionVersions`.
   package let requiresSecondVersion: Bool
+  /// Whether the function may run on the event loop. See `BoundedFunctions`.
+  package let isBounded: Bool
 
   package init(_ name: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Traits, _ body: Body) {
     self.name = name
@@ -47,6 +49,7 @@ package final class Function: Sendable, Equatable {
     self.body = body
     comparison = Comparison(rawValue: name)
     requiresSecondVersion = FunctionVersions.requiresSecondVersion(name, parameters)
+    isBounded = BoundedFunctions.contains(name, parameters)
   }
 
   package static func == (a: Function, b: Function) -> Bool { a === b }

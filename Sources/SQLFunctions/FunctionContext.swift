@@ -15,7 +15,7 @@ package protocol FunctionContext: TypeContext {
   var regularExpressions: RegularExpressionCache { get }
 
   func random() -> UInt64
-  /// Throws 57014 or 57P01 if the statement has to stop.
+  /// Throws 57014 or 57P01 if the statement has to stop. It counts as work, so it may switch threads (`WorkCounter`).
   func checkInterrupt() throws
   /// Like `checkInterrupt`, for loops whose steps are short. Most calls check nothing.
   func checkInterruptOccasionally() throws

@@ -12,6 +12,10 @@ package protocol SessionHost: AnyObject {
   func random() -> UInt64
   /// Asks for `StorageSweeper` to run soon.
   func requestSweep()
+  /// Counts units of work, and leaves the lane once the session has done too many without waiting (`WorkCounter`).
+  func charge(work: Int)
+  /// Continues on a worker thread until the statement ends.
+  func leaveLane()
 
   /// The session's handle on its node. Nil unless the session is running on the lane, which it can leave whenever it waits or
   /// checks for an interruption.

@@ -204,13 +204,15 @@ package struct SQLState: Hashable, Sendable {
 }
 
 /// The limits that keep one statement from exhausting a node.
-package enum SQLLimits {
+@usableFromInline package enum SQLLimits {
   /// The number of rows that an operator produces at once.
   package static let batchRowsMax = 1_000
   /// Bytes of the text of one query, which may contain several statements.
   package static let queryBytesMax = 4 << 20
   /// Bytes of one value.
   package static let valueBytesMax = 16 << 20
+  /// A step on a value up to this size counts as one unit of work (`WorkCounter`).
+  @inlinable package static var smallValueBytes: Int { 256 }
   /// Levels of nesting in a statement or a value.
   package static let depthMax = 1_000
   /// Levels of an expression or a common table after binding, together with those of the queries that it uses.
@@ -222,7 +224,7 @@ package enum SQLLimits {
   static let arrayElementsMax = 1_000_000
   package static let columnsMax = 1_600
   package static let parametersMax = 65_535
-  /// The stack that a thread needs for the deepest statement, even in an instrumented build. See `StackGuard`.
+  /// The stack that a session needs for the deepest statement, even in an instrumented build. See `StackGuard`.
   package static let stackBytes = 128 << 20
 
   package static func checkLength(_ bytes: Int) throws {

@@ -199,5 +199,7 @@ final class MemoryHost: SessionHost {
   func sleep(_ duration: Nanoseconds) { node.now = now + duration }
   func random() -> UInt64 { node.random.next() }
   func requestSweep() {}
+  func charge(work: Int) {}
+  func leaveLane() {}
   func clearCancellation() {}
 }

@@ -67,11 +67,17 @@ extension ArraySlice where Element == UInt8 {
 }
 
 private final class RecordedStream: WireStream, @unchecked Sendable {
-  var input: [UInt8]?
+  var input: ArraySlice<UInt8> = []
   var output: [UInt8] = []
 
-  func read() -> [UInt8]? { input.take() }
-  func waitForInput(until deadline: Instant) -> Bool { true }
+  func read(into buffer: UnsafeMutableRawBufferPointer, until deadline: Instant?) -> WireInput {
+    let count = min(input.count, buffer.count)
+    input.prefix(count).withUnsafeBytes { buffer.copyMemory(from: $0) }
+    input.removeFirst(count)
+    return count > 0 ? .received(count: count) : .closed
+  }
+
+  func endStatement() {}
 
   func write(_ bytes: [UInt8]) -> Bool {
     output += bytes
@@ -102,15 +108,15 @@ extension MemoryNode {
   /// Runs a session that receives `input`, and returns its responses: one list for each ReadyForQuery after the first.
   func exchange(bytes input: [UInt8]) -> [[Message]] {
     let stream = RecordedStream()
-    stream.input = input + Message("X").bytes
+    stream.input = (input + Message("X").bytes)[...]
     onSessionThread { [self] in
       var handshake = Handshake()
       handshake.receive(.int32(16) + .int32(3 << 16) + .string("user") + .string("u") + [0])
       guard case .started(let request)? = try? handshake.nextEvent() else {
         preconditionFailure("the message is valid")
       }
-      Backend(stream).run(
-        engine: engine, host: MemoryHost(self), user: user, request: request,
+      Backend(stream, host: MemoryHost(self)).run(
+        engine: engine, user: user, request: request,
         key: CancelKey(processID: 1, secret: 1))
     }
     var (rest, responses) = (stream.output[...], [[Message]()])

@@ -11,7 +11,7 @@ package struct StaleCatalog: Error {
 }
 
 /// The connection to the node through which a `StorageTransaction` works.
-package protocol StorageSession: AnyObject {
+package protocol StorageSession: WorkCounter {
   /// The user to whom the node attributes the transaction.
   var loginUser: String { get }
   /// The handle for direct calls. Nil unless the session is running on the lane, so it must be read again after each wait.

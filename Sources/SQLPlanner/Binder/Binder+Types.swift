@@ -179,6 +179,9 @@ private final class NamingContext: TypeContext {
   var dateTimeStyle: DateTimeStyle { context.dateTimeStyle }
   var extraFloatDigits: Int { context.extraFloatDigits }
   var transactionTime: Int64 { context.transactionTime }
+  func charge(work: Int) { context.charge(work: work) }
+  func noteValue(bytes: Int) { context.noteValue(bytes: bytes) }
+  func leaveLane() { context.leaveLane() }
   func oid(named name: String, as type: SQLType) throws -> OID { try names.oid(named: name, as: type) }
   func name(of oid: OID, as type: SQLType) throws -> String? { names.name(of: oid, as: type) }
   func require(_ version: ClusterVersion, for feature: String) throws { try context.require(version, for: feature) }

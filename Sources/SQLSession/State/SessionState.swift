@@ -233,6 +233,10 @@ package final class SessionState: CatalogContext, StorageSession {
   /// Throws 57014 or 57P01 if the statement has to stop.
   package func checkInterrupt() throws { try timer.check() }
 
+  package func charge(work: Int) { timer.charge(work: work) }
+  package func noteValue(bytes: Int) { timer.noteValue(bytes: bytes) }
+  package func leaveLane() { timer.leaveLane() }
+
   // MARK: - Names
 
   package var systemTables: SystemTableSet { engine.builtIns.systemTables }

@@ -82,6 +82,9 @@ extension StatementContext: FunctionContext {
   package func random() -> UInt64 { session.host.random() }
   package func checkInterrupt() throws { try timer.check() }
   package func checkInterruptOccasionally() throws { try timer.checkOccasionally() }
+  package func charge(work: Int) { timer.charge(work: work) }
+  package func noteValue(bytes: Int) { timer.noteValue(bytes: bytes) }
+  package func leaveLane() { timer.leaveLane() }
 }
 
 extension StatementContext: PlanningContext {

@@ -4,6 +4,8 @@ import FSSQLTypes
 /// Decides when a client's statement has to stop: at its deadline, when the client cancels it, or when the session ends.
 ///
 /// As in PostgreSQL, the statements that run inside a client's statement share its start time and its deadline.
+///
+/// It also counts the statement's work for the host (`WorkCounter`). A loop that checks for interrupts is thereby counted.
 package final class StatementTimer {
   private unowned let host: any SessionHost
   /// The start of the client's current or most recent statement, in microseconds since 2000.
@@ -11,13 +13,23 @@ package final class StatementTimer {
   private var deadline: Instant?
   private var stepsUntilCheck = 0
 
+  /// The work that the host has not been told about.
+  private var unreportedWork = 0
+  /// What a unit of work counts, given the statement's largest value.
+  private var weight = 1
+
   private static let stepsBetweenChecks = 32
+  private static let workOfCheck = 16
+  private static let unreportedWorkMax = 256
+  /// A single step on a larger value may take too long for the event loop.
+  private static let laneValueBytesMax = 64 << 10
 
   init(_ host: any SessionHost) { self.host = host }
 
   /// `time` is in microseconds since 2000. Without a timeout, the statement has no deadline.
   func start(at time: Int64, timeout: Nanoseconds?) {
     startTime = time
+    weight = 1
     deadline = timeout.map { host.now + $0 }
   }
 
@@ -39,15 +51,31 @@ package final class StatementTimer {
   }
 
   /// Throws 57014 or 57P01 if the statement has to stop.
-  func check() throws { if let interruption { throw interruption } }
+  func check() throws {
+    charge(work: Self.workOfCheck)
+    if let interruption { throw interruption }
+  }
 
   /// Like `check`, for loops whose steps are short.
   func checkOccasionally() throws {
     stepsUntilCheck -= 1
     guard stepsUntilCheck < 0 else { return }
     stepsUntilCheck = Self.stepsBetweenChecks
+    charge(work: Self.stepsBetweenChecks - Self.workOfCheck)
     try check()
   }
+
+  func charge(work: Int) {
+    unreportedWork += work * weight
+    if unreportedWork >= Self.unreportedWorkMax { host.charge(work: exchange(&unreportedWork, with: 0)) }
+  }
+
+  func noteValue(bytes: Int) {
+    guard bytes <= Self.laneValueBytesMax else { return host.leaveLane() }
+    weight = max(weight, 1 + bytes / SQLLimits.smallValueBytes)
+  }
+
+  func leaveLane() { host.leaveLane() }
 
   /// Waits for this long. Throws as `check` does, as soon as the statement has to stop.
   package func sleep(_ duration: Nanoseconds) throws {

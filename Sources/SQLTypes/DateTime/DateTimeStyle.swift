@@ -86,6 +86,9 @@ package final class StandardStyleContext: TypeContext {
   package var timeZone: SQLTimeZone { base.timeZone }
   package var extraFloatDigits: Int { base.extraFloatDigits }
   package var transactionTime: Int64 { base.transactionTime }
+  package func charge(work: Int) { base.charge(work: work) }
+  package func noteValue(bytes: Int) { base.noteValue(bytes: bytes) }
+  package func leaveLane() { base.leaveLane() }
   package func oid(named name: String, as type: SQLType) throws -> OID { try base.oid(named: name, as: type) }
   package func name(of oid: OID, as type: SQLType) throws -> String? { try base.name(of: oid, as: type) }
   package func require(_ version: ClusterVersion, for feature: String) throws {

@@ -277,7 +277,7 @@ import FSTables
 }
 
 /// The session's state on which the text form of a value can depend.
-package protocol TypeContext: AnyObject {
+package protocol TypeContext: WorkCounter {
   var timeZone: SQLTimeZone { get }
   var dateTimeStyle: DateTimeStyle { get }
   var extraFloatDigits: Int { get }

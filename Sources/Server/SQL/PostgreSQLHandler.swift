@@ -276,8 +276,8 @@ final class PostgreSQLHandler {
     do {
       thread = try sql.start(.connection, deliver: { [unowned self] in deliver($0, state, connection) }) {
         thread, engine, key in
-        Backend(thread).run(
-          engine: engine, host: thread, user: request.user, credential: credential, request: request, key: key)
+        Backend(thread, host: thread).run(
+          engine: engine, user: request.user, credential: credential, request: request, key: key)
       }
     } catch { throw SQLError(.tooManyConnections, "could not start a session: \(error)") }
     sendHandshakeOutput(state, connection)

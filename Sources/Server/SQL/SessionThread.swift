@@ -124,6 +124,8 @@ extension SessionThread: SessionHost {
   func rollBack(_ slot: SessionRequest.Slot) { queue.send((id, .event(.rolledBack(slot)))) }
   func requestSweep() { queue.send((id, .sweepRequested)) }
   func sleep(_ duration: Nanoseconds) { condition.wait(until: { interruption != nil }, atMost: duration, then: {}) }
+  func charge(work: Int) {}
+  func leaveLane() {}
   func random() -> UInt64 { generator.next() }
 
   var tracer: (any StatementTracer)? { spans }
@@ -148,6 +150,17 @@ extension SessionThread: WireStream {
     if bytes.count >= Self.bufferBytesMax { queue.send((id, .resumedInput)) }
     return interruption == .terminated ? nil : bytes
   }
+
+  func read(into buffer: UnsafeMutableRawBufferPointer, until deadline: Instant?) -> WireInput {
+    if let deadline, !waitForInput(until: deadline) { return .timedOut }
+    guard let bytes = read() else { return .closed }
+    let count = min(bytes.count, buffer.count)
+    buffer.copyBytes(from: bytes.prefix(count))
+    condition.withLock { input.insert(contentsOf: bytes.dropFirst(count), at: 0) }
+    return .received(count: count)
+  }
+
+  func endStatement() {}
 
   func waitForInput(until deadline: Instant) -> Bool {
     func isReady() -> Bool { !input.isEmpty || interruption == .terminated }

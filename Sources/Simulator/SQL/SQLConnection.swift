@@ -106,6 +106,8 @@ extension SQLConnection: SessionHost {
   func random() -> UInt64 { clients.random.next() }
   /// The sweeper runs continually.
   func requestSweep() {}
+  func charge(work: Int) {}
+  func leaveLane() {}
 
   var now: Instant { machine.clock(clients.world.now) }
   var wallTime: Int64 { 1_768_478_400_000_000 + Int64(now.nanoseconds / 1_000) }

@@ -89,6 +89,8 @@ private final class TrioHost: SessionHost {
 
   func random() -> UInt64 { generator.next() }
   func requestSweep() {}
+  func charge(work: Int) {}
+  func leaveLane() {}
 
   var now: Instant { trio.now }
   /// From 2026-01-15 12:00:00 UTC.

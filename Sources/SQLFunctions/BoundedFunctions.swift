@@ -1,0 +1,41 @@
+import FSSQLTypes
+
+/// The functions that may run on the event loop. A statement moves to a worker thread before it calls any other (`WorkCounter`).
+///
+/// A bounded function takes a time that is about linear in the size of its arguments, or else checks for interrupts as it goes. Its
+/// result is not much larger than its arguments. It blocks only by waiting for the node or by sleeping in `SessionHost`. A new
+/// function is unbounded until it is listed here, which costs two switches of threads for a statement that calls it.
+enum BoundedFunctions {
+  /// The names of which every signature is bounded. Never iterated.
+  private static let names = set(
+    """
+    = <> < <= > >= + - * / % @ & | # << >> || ^@ ~~ !~~ ~~* !~~* -> ->> #> #>> ? @> <@
+    abs ceil ceiling div floor mod random round sign trunc num_nonnulls num_nulls
+    ascii bit_length btrim char_length character_length chr gen_random_uuid initcap left length like_escape lower ltrim
+    md5 octet_length position right rtrim split_part starts_with strpos substr to_hex upper
+    age clock_timestamp date_part date_trunc extract isfinite make_date make_interval make_time make_timestamp now
+    statement_timestamp to_timestamp transaction_timestamp
+    array_append array_cat array_length array_lower array_position array_prepend array_upper cardinality
+    generate_series unnest jsonb_array_length jsonb_typeof
+    avg bool_and bool_or count every max min sum dense_rank rank row_number
+    current_database current_schema current_setting current_user pg_backend_pid pg_is_in_recovery session_user version
+    currval lastval nextval pg_sleep
+    """)
+
+  /// The names that are bounded if no argument is a text, a name or a `numeric`. Never iterated.
+  private static let namesForSmallValues = set("~ ^ cbrt exp gcd lcm ln log log10 pow power sqrt")
+
+  private static func set(_ text: String) -> Set<String> {
+    Set(text.split(whereSeparator: \.isWhitespace).map(String.init))
+  }
+
+  static func contains(_ name: String, _ parameters: [SQLType]) -> Bool {
+    switch name {
+    // The other signatures take a regular expression.
+    case "substring": parameters.contains(.int4)
+    case _ where namesForSmallValues.contains(name):
+      !parameters.contains { [.text, .bpchar, .name, .numeric].contains($0) }
+    default: names.contains(name) || name.hasPrefix("pg_advisory_") || name.hasPrefix("pg_try_advisory_")
+    }
+  }
+}
