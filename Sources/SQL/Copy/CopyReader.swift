@@ -5,7 +5,7 @@ import FSSQLSession
 import FSSQLTypes
 
 /// Parses the data of COPY FROM into batches. The chunks from the client need not end with rows.
-final class CopyReader {
+final class CopyReader: BatchSource {
   private let options: CopyOptions
   private let table: String
   private let columns: [ColumnDescriptor]

@@ -314,9 +314,7 @@ final class StatementDispatcher {
       }
       let reader = try CopyReader(
         options, table: name.name, columns: targets, ids: plan.plan.inputs[0].outputColumns, client, session)
-      return try Execution(
-        plan, parameters: [], input: Operator(session.statement, produce: reader.read), session.statement
-      ).count
+      return try Execution(plan, parameters: [], input: reader, session.statement).count
     }
   }
 

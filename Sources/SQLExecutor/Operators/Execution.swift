@@ -4,6 +4,7 @@ import FSSQLTypes
 /// A running statement, from which the rows of its result are pulled.
 package final class Execution {
   package let statement: StatementPlan
+  private let plan: CompiledPlan
   private let context: ExecutionContext
   private var root: Operator
   /// Whether all rows have been computed, and all writes made.
@@ -13,23 +14,42 @@ package final class Execution {
   /// Receives the rows of the result.
   package var collector: (any ResultCollector)?
 
-  /// A modification runs to completion here. `input` replaces its input, for COPY.
-  package init(
-    _ statement: StatementPlan, parameters: [Datum], input: Operator? = nil, profile: Profile? = nil,
+  /// Compiles a plan for a single execution. `input` replaces the input of a modification, for COPY.
+  package convenience init(
+    _ statement: StatementPlan, parameters: [Datum], input: (any BatchSource)? = nil, profile: Profile? = nil,
     _ environment: any ExecutionEnvironment
   ) throws {
-    (self.statement, context) = (statement, ExecutionContext(environment, parameters: parameters))
+    try self.init(CompiledPlan(statement, environment), parameters, input, profile, environment)
+  }
+
+  /// Starts an idle instance, which becomes idle again when this object is released. A modification runs to completion here.
+  package convenience init(_ plan: CompiledPlan, parameters: [Datum], _ environment: any ExecutionEnvironment) throws {
+    try self.init(plan, parameters, nil, nil, environment)
+  }
+
+  private init(
+    _ plan: CompiledPlan, _ parameters: [Datum], _ input: (any BatchSource)?, _ profile: Profile?,
+    _ environment: any ExecutionEnvironment
+  ) throws {
+    precondition(plan.isIdle, "an instance runs one execution at a time")
+    self.plan = plan
+    statement = plan.statement
+    context = ExecutionContext(environment, parameters: parameters)
     (context.holdsWrites, context.profile) = (statement.holdsWrites, profile)
     context.runsRowByRow = statement.runsRowByRow
     if let input, case .modify(let modification) = statement.plan.operation {
-      root = try context.modify(modification, input)
+      root = try context.modify(modification, Operator(environment, produce: input.read))
     } else {
       root = try context.open(statement.plan)
     }
+    plan.isIdle = false
     if statement.verb != "SELECT" || !statement.sideEffects.isEmpty { try materialize() }
   }
 
-  deinit { context.close() }
+  deinit {
+    context.close()
+    plan.isIdle = true
+  }
 
   package var parameterBytes: Int { context.parameters.reduce(0) { $0 + $1.byteCount } }
 
