@@ -1,3 +1,5 @@
+import FSTables
+
 /// A session's handle on its node, through which it calls the node without a message.
 ///
 /// It may be used only on the lane's thread and within `Node.runLocalSessions`. A session that runs elsewhere sends events
@@ -14,4 +16,6 @@ package protocol LocalSession: AnyObject {
   func rollBack(_ slot: SessionRequest.Slot)
   /// Returns the node's tables, unless this function has already returned the same ones.
   func takeNewDirectory() -> TableDirectory?
+  /// The direct call for `SessionCall.sequence`. It declines unless this lane has a reserve that suffices.
+  func execute(_ operation: SequenceOperation, onCounter key: [UInt8]) -> SequenceValues?
 }

@@ -195,7 +195,7 @@ package enum Operation: Equatable, Sendable {
     case .transaction, .scoped, .lookups, .feed, .link, .linkActivity: false
     case .upgrade: false
     case .snapshot(_, let read), .follower(let read): read.isRowRead
-    case .shard(let request): !request.isWrite && !request.takesLocks
+    case .shard(let request): request.isPlainRead
     default: !isWrite && !isNodeLevel
     }
   }

@@ -67,6 +67,8 @@ package enum SessionCall: Sendable {
   case dropTable(String)
   /// Waits until the reply's directory has every change that was acknowledged before the call.
   case refreshDirectory
+  /// Takes or reads values of the sequence whose counter has this key. It requires cluster version 2. The result is `sequence`.
+  indirect case sequence([UInt8], SequenceOperation)
   /// Runs an operation of the API on the stored tables. The result is `reply`.
   case perform(Operation)
 }
@@ -162,6 +164,7 @@ package enum SessionResult: Sendable {
   case evaluated([EvaluatedRange])
   case unchanged(Bool)
   indirect case records(RecordPage)
+  case sequence(SequenceValues)
 }
 
 package struct EvaluatedRange: Sendable {

@@ -17,7 +17,7 @@
 //     Cluster, Repair, Storage, Startup    background work, recovery
 //     Datacenters, Upgrades                the link to a primary or a standby, the cluster version
 //     Sessions, TableLocks, Changes        the requests of SQL sessions, change feeds
-//     Transactions                         coordinators, row locks, the resolution of intents
+//     Transactions                         coordinators, row locks, the resolution of intents, sequences
 //     Replication, Reads, MVCC             the data path
 //     Routing, Peers, Rendering            pending requests, links, reply bodies
 //     Core, Tracing, Wire                  the lane, its replicas, page reads, free space, spans, codecs
@@ -168,7 +168,8 @@ package final class Node {
       renderer: renderer, router: router, readPath: readPath, proposer: proposer, writePath: writePath)
     sessions = SessionService(
       lane: lane, client: transactions.client, coordinator: transactions.coordinator,
-      statements: transactions.statements, writePath: writePath, monitor: transactions.monitor)
+      statements: transactions.statements, writePath: writePath, monitor: transactions.monitor,
+      sequences: transactions.sequences)
     feeds = ChangeFeeds(lane: lane, router: router, client: transactions.client, renderer: renderer.subscriptions)
     changeRetention = ChangeRetention(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, timestamps: timestamps, proposer: proposer,

@@ -69,6 +69,12 @@ import Testing
     try expect(.abort(a), "0a", Golden.a)
     try expect(.resolve(a, committedAt: seven), "0b", Golden.a, Golden.seven)
     try expect(.forget(a), "0c", Golden.a)
+    let rule = try #require(SequenceRule(first: 7, increment: -1, minimum: 0, maximum: 100, cycles: true))
+    try expect(
+      .sequence(a, .take(rule, count: 5)), "5f", Golden.a, "01", Golden.seven, "ffffffffffffffff", Golden.zero,
+      "6400000000000000", "01", "05")
+    try expect(.sequence(a, .read), "5f", Golden.a, "02")
+    try expect(.sequence(a, .release), "5f", Golden.a, "03")
     var program = ScanProgram(readsIndex: true, columns: [.init(id: 3, missing: .init(.decimal, cell: nil))])
     (program.constants, program.instructions) = ([.init(.integer, cell: [5])], [.init(.less, 0, 1)])
     program.grouping = ScanProgram.Grouping(keys: [0], aggregates: [.init(.max, of: 2)])
@@ -100,6 +106,9 @@ import Testing
     try expect(.status(.forgotten, spanEnd: []), "05", "00", "04")
     try expect(.notExecuted(.row(.rowNotFound)), "06", "010106")
     try expect(.done, "07")
+    try expect(.sequence(SequenceValues(after: nil, count: 5)), "5f", "00", "05")
+    let counter = SequenceCounter(value: 7, isUsed: true)
+    try expect(.sequence(SequenceValues(after: counter, count: 0)), "5f", "01", Golden.seven, "01", "00")
     let conflict = Conflict(.deadlock, key: a, other: id, committedAt: seven)
     try expect(.conflict(conflict), "08", Golden.a, "04", "01", Golden.id, Golden.seven)
     try expect(.spansShards, "09")

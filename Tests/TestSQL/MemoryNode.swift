@@ -186,6 +186,13 @@ final class MemoryHost: SessionHost {
       }
       transaction = Transaction()
       return .committed(timestamp)
+    case .sequence(let key, let operation):
+      let counter = node.rows[key].flatMap(SequenceCounter.init(row:))
+      guard case .take(let rule, let count) = operation, let taken = rule.advance(counter, by: count) else {
+        return .sequence(SequenceValues(after: counter, count: 0))
+      }
+      node.rows[key] = taken.counter.row
+      return .sequence(SequenceValues(after: counter, count: taken.count))
     case .createTable(let description): node.create(description)
     case .dropTable(let name): node.setTables(node.directory.tables.filter { $0.name != name })
     case .useSnapshot, .refreshDirectory, .storeWrites, .setAnchor: break

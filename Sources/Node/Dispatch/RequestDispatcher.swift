@@ -60,7 +60,11 @@ final class RequestDispatcher {
     case .scoped(.storage, let operation): return router.route(handle, as: operation, .removedStorageScope)
     case .scoped, .alterTable:
       return router.finish(handle, Reply(Problem(.notSupported, "This operation needs a table of SQL.")))
-    case .shard(let request): return transactions.participant.execute(replica, handle, request)
+    case .shard(let request):
+      guard case .sequence(let key, let operation) = request.action else {
+        return transactions.participant.execute(replica, handle, request)
+      }
+      return transactions.sequences.execute(operation, on: key, replica, handle)
     case .upgrade(let call): return upgrades.handle(handle, call)
     case .feed(let call): return feeds.handle(handle, call)
     case .link(let call): return linkService.handle(handle, call)

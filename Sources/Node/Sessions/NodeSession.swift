@@ -14,6 +14,7 @@ final class NodeSession: LocalSession {
     let coordinator: TransactionCoordinator
     let monitor: TransactionMonitor
     let calls: SessionCalls
+    let sequences: SequenceService
     let directories: DirectoryCache
   }
 
@@ -90,6 +91,10 @@ final class NodeSession: LocalSession {
     guard components.directories.directory.generation != takenGeneration else { return nil }
     takenGeneration = components.directories.directory.generation
     return components.directories.directory
+  }
+
+  func execute(_ operation: SequenceOperation, onCounter key: [UInt8]) -> SequenceValues? {
+    components.sequences.executeAtOnce(operation, on: key)
   }
 
   // MARK: - Requests
@@ -180,7 +185,7 @@ extension SessionCall {
   fileprivate var isInterruptible: Bool {
     switch self {
     case .expect, .get, .inspect, .getLatest, .lock, .scan, .evaluate, .checkUnchanged, .takeSnapshot,
-      .refreshDirectory, .lockTable, .readRecords:
+      .refreshDirectory, .lockTable, .readRecords, .sequence:
       true
     case .perform(let operation): !operation.isWrite
     default: false

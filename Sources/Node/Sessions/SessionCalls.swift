@@ -70,6 +70,14 @@ final class SessionCalls {
       changeTables(.createTable(body: json), allowing: .tableExists, until: deadline, then: finish)
     case .dropTable(let name): changeTables(.dropTable(name), allowing: .tableNotFound, until: deadline, then: finish)
     case .refreshDirectory: client.refreshCatalog(until: min(deadline, limits.statement), then: finish)
+    case .sequence(let key, let operation):
+      let request = ShardRequest(.placeholder(on: lane.settings.me.node), .sequence(key, operation))
+      client.send(request, until: min(deadline, limits.statement)) { [self] response in
+        guard case .success(.sequence(let values)) = response else {
+          return finish(client.problem(response, for: request))
+        }
+        done(.success(.sequence(values)))
+      }
     default:
       guard let transaction = slot.transaction else { return finish(.expired("has ended")) }
       if let problem = Self.problem(after: transaction.end) ?? coordinator.abortIfOverMemory(transaction) {
@@ -187,7 +195,7 @@ final class SessionCalls {
         }
       }
     case .commitOnce(let write, let result): commit(transaction, as: write, result, then: done)
-    case .begin, .join, .perform, .getLatest, .createTable, .dropTable, .refreshDirectory:
+    case .begin, .join, .perform, .getLatest, .createTable, .dropTable, .refreshDirectory, .sequence:
       preconditionFailure("these calls need no transaction")
     }
   }

@@ -21,12 +21,12 @@ final class SessionService {
 
   init(
     lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner,
-    writePath: WritePath, monitor: TransactionMonitor
+    writePath: WritePath, monitor: TransactionMonitor, sequences: SequenceService
   ) {
     let calls = SessionCalls(
       lane: lane, client: client, coordinator: coordinator, statements: statements, writePath: writePath)
     components = NodeSession.Components(
-      lane: lane, client: client, coordinator: coordinator, monitor: monitor, calls: calls,
+      lane: lane, client: client, coordinator: coordinator, monitor: monitor, calls: calls, sequences: sequences,
       directories: DirectoryCache(lane: lane))
   }
 

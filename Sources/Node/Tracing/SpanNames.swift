@@ -56,6 +56,7 @@ extension ShardRequest.Action {
     case .commit: "commit"
     case .decide: "decide"
     case .abort: "abort"
+    case .sequence: "sequence"
     case .resolve, .forget, .releaseTable: "resolve"
     }
   }

@@ -35,6 +35,7 @@ final class Transactions {
   let batches: CrossShardBatches
   let monitor: TransactionMonitor
   let sqlTables: SQLTableRequests
+  let sequences: SequenceService
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, peerSet: PeerSet,
@@ -58,6 +59,9 @@ final class Transactions {
     calls = TransactionCalls(
       lane: lane, peerSet: peerSet, router: router, coordinator: coordinator, rows: rows, sqlTables: sqlTables,
       statusSearch: StatusSearch(lane: lane, client: client), monitor: monitor)
+    sequences = SequenceService(
+      lane: lane, replicaSet: replicaSet, router: router, readPath: readPath, client: client, coordinator: coordinator,
+      statements: statements)
     batches = CrossShardBatches(
       lane: lane, renderer: renderer, router: router, writePath: writePath, client: client, coordinator: coordinator,
       statements: statements)

@@ -32,7 +32,7 @@ extension SchemaEditor {
       try write(.claim(sequence.counter), nil)
       sequence.counter = try allocateStorageID()
     } else {
-      try checkBounds(of: Sequences.read(sequence, session).value, "current", in: sequence)
+      try checkBounds(of: Sequences.read(sequence, releasesReserve: true, session).value, "current", in: sequence)
     }
     session.sequences.forgetCached(of: sequence)
     try save(.sequence(sequence))

@@ -2,81 +2,150 @@ import FSAPI
 import FSSQLCatalog
 import FSSQLFunctions
 import FSSQLTypes
-import FSSchema
+import FSTables
 
-/// A session's use of sequences. Values are taken in autonomous transactions, which commit before a value is used, so no
-/// failure can repeat one.
+/// A session's use of sequences.
+///
+/// A commit that covers a value precedes its use, so no failure can repeat one. From cluster version 2 on, the leader of the
+/// counter's shard covers many values with one commit (Docs/Decisions/0095). Before that, the session commits an autonomous
+/// transaction each time.
 package final class Sequences {
-  /// The row `CatalogKey.counter`.
-  package struct Counter: Codable {
-    package var value: Int64
-    /// If false, `value` is the next value and not the last one.
-    package var isUsed: Bool
+  /// A sequence of the current catalog, with all that `nextval` derives from it.
+  private final class Resolved {
+    let descriptor: SequenceDescriptor
+    let rule: SequenceRule
+    /// The state key of the counter.
+    let key: [UInt8]
+    /// The last principal that was found to have the privilege for `nextval`.
+    var permitted: Principal?
+
+    init(_ descriptor: SequenceDescriptor, in catalog: CatalogTable) throws {
+      guard let rule = descriptor.rule else { throw SQLError.invalidCatalog }
+      self.descriptor = descriptor
+      self.rule = rule
+      key = catalog.key(.counter(descriptor.counter))
+    }
   }
 
-  /// The values that were taken but not used yet, in reverse order, by counter. Never iterated.
-  private var cached: [OID: [Int64]] = [:]
+  /// Valid for `source`. Never iterated.
+  private var resolved: [OID: Resolved] = [:]
+  private var source: (catalog: StoredCatalog, directory: TableDirectory)?
+  /// The values that were taken but not used yet, by counter. Never iterated.
+  private var cached: [OID: (values: SequenceValues, rule: SequenceRule)] = [:]
   /// The last value of each sequence in this session. Never iterated.
   private var latest: [OID: Int64] = [:]
   /// The sequence from which `nextval` has last taken a value.
   private var lastUsed: OID?
 
+  private static let cachedMax: Int64 = 10_000
+  private static let resolvedMax = 1_000
+
   package init() {}
 
-  private static let cachedMax: Int64 = 10_000
-
-  private func descriptor(_ oid: OID, _ session: SessionState) throws -> SequenceDescriptor {
-    let relation = try session.names().catalog.relation(oid)
-    guard case .sequence(let sequence)? = relation else {
+  /// Looks up a sequence in the statement's catalog. This makes the check of the catalog that the statement has arranged, so
+  /// that no value is taken by an old definition.
+  private func resolve(_ oid: OID, _ session: SessionState) throws -> Resolved {
+    let transaction = session.transaction
+    try transaction.confirmCatalog()
+    let directory = session.engine.directory
+    if source?.catalog !== transaction.stored || source?.directory !== directory || resolved.count == Self.resolvedMax {
+      resolved.removeAll()
+      source = (transaction.stored, directory)
+    }
+    if let known = resolved[oid] { return known }
+    let relation = transaction.catalog.relation(oid)
+    guard case .sequence(let descriptor)? = relation else {
       guard let relation else { throw SQLError(.undefinedTable, "relation with OID \(oid) does not exist") }
       throw SQLError(.wrongObjectType, "\"\(relation.identity.name)\" is not a sequence")
     }
+    let sequence = try Resolved(descriptor, in: transaction.catalogTable())
+    resolved[oid] = sequence
     return sequence
   }
+
+  // MARK: - Taking values
 
   /// The default of an identity column. Unlike `nextval`, it needs no privilege on the sequence, so no statement can name it.
   static let nextIdentity = Function(
     "nextval", [.regclass], .int8, .volatile,
     .scalar { call in
-      let sequences = call.session.sequences
-      let sequence = try sequences.descriptor(OID(call[0].int), call.session)
-      return .int(try sequences.take(from: sequence, expecting: call.remaining, call.session))
+      let session = call.session
+      let sequence = try session.sequences.resolve(OID(call[0].int), session)
+      return .int(try session.sequences.take(from: sequence, expecting: call.remaining, session))
     })
 
   /// `expected` further calls are certain to follow, and their values are taken at the same time.
   package func next(_ oid: OID, expecting expected: Int, _ session: SessionState) throws -> Int64 {
-    let sequence = try descriptor(oid, session)
-    try session.access.require(anyOf: [.usage, .update], on: session.securable(.sequence(sequence)))
+    let sequence = try resolve(oid, session)
+    if !session.access.isAdministrator { try authorizeNext(sequence, session) }
     return try take(from: sequence, expecting: expected, session)
   }
 
-  private func take(from sequence: SequenceDescriptor, expecting expected: Int, _ session: SessionState) throws -> Int64
-  {
+  /// A principal is immutable, so its privileges are looked up only once.
+  private func authorizeNext(_ sequence: Resolved, _ session: SessionState) throws {
+    let access = session.access
+    guard sequence.permitted !== access.principal(in: try access.policy()) else { return }
+    let object = session.securable(.sequence(sequence.descriptor))
+    try access.require("permission denied for \(object.description)") { principal in
+      guard !principal.privileges(on: object).isDisjoint(with: [.usage, .update]) else { return false }
+      sequence.permitted = principal
+      return true
+    }
+  }
+
+  private func take(from sequence: Resolved, expecting expected: Int, _ session: SessionState) throws -> Int64 {
     try session.checkWritable("nextval()")
-    if cached[sequence.counter, default: []].isEmpty {
-      let count = max(min(sequence.cache, Self.cachedMax), Int64(expected) + 1)
-      var values: [Int64] = []
-      try update(sequence, session) { counter in
-        values = []
-        while values.count < count, let value = sequence.value(after: counter) {
-          values.append(value)
-          counter = Counter(value: value, isUsed: true)
-        }
-      }
-      cached[sequence.counter] = values.reversed()
+    let counter = sequence.descriptor.counter
+    var stock = cached.removeValue(forKey: counter) ?? (SequenceValues(after: nil, count: 0), sequence.rule)
+    if stock.values.count == 0 {
+      let count = max(Int(min(sequence.descriptor.cache, Self.cachedMax)), expected + 1)
+      stock.values = try Self.take(min(count, SequenceOperation.countMax), from: sequence, session)
     }
-    guard let value = cached[sequence.counter]?.popLast() else {
-      let limit = sequence.increment > 0 ? ("maximum", sequence.maximum) : ("minimum", sequence.minimum)
-      throw SQLError(
-        .sequenceLimitExceeded, "nextval: reached \(limit.0) value of sequence \"\(sequence.name)\" (\(limit.1))")
-    }
-    latest[sequence.oid] = value
-    lastUsed = sequence.oid
+    guard let value = stock.values.removeFirst(following: stock.rule) else { throw sequence.descriptor.exhausted }
+    if stock.values.count > 0 { cached[counter] = stock }
+    latest[sequence.descriptor.oid] = value
+    lastUsed = sequence.descriptor.oid
     return value
   }
 
+  /// Takes `count` values, or all that are left.
+  private static func take(_ count: Int, from sequence: Resolved, _ session: SessionState) throws -> SequenceValues {
+    let operation = SequenceOperation.take(sequence.rule, count: count)
+    // Only a cluster at version 2 has reserves.
+    if let values = session.host.local?.execute(operation, onCounter: sequence.key) { return values }
+    if session.engine.directory.clusterVersion >= .second { return try send(operation, to: sequence.key, session) }
+    return try session.autonomously { storage in
+      let counter = try decode(storage.lock([sequence.key], SessionLock(.update))[0])
+      guard let taken = sequence.rule.advance(counter, by: count) else {
+        return SequenceValues(after: counter, count: 0)
+      }
+      try storage.write([(sequence.key, taken.counter.row)])
+      return SequenceValues(after: counter, count: taken.count)
+    }
+  }
+
+  /// Sends an operation to the counter's leader. Repeating it at most skips values.
+  private static func send(_ operation: SequenceOperation, to key: [UInt8], _ session: SessionState) throws
+    -> SequenceValues
+  {
+    try session.retrying {
+      guard case .sequence(let values) = try session.perform(.sequence(key, operation)) else {
+        preconditionFailure("the call returns values")
+      }
+      return values
+    }
+  }
+
+  private static func decode(_ row: [UInt8]?) throws -> SequenceCounter? {
+    guard let row else { return nil }
+    guard let counter = SequenceCounter(row: row) else { throw SQLError.invalidCatalog }
+    return counter
+  }
+
+  // MARK: - The session's values
+
   package func current(_ oid: OID, _ session: SessionState) throws -> Int64 {
-    let sequence = try descriptor(oid, session)
+    let sequence = try resolve(oid, session).descriptor
     try session.access.require(anyOf: [.usage, .select], on: session.securable(.sequence(sequence)))
     guard let value = latest[oid] else {
       throw SQLError(
@@ -87,7 +156,7 @@ package final class Sequences {
 
   /// Forgets the values that `currval` and `lastval` return.
   package func forgetLatest() {
-    latest = [:]
+    if !latest.isEmpty { latest.removeAll(keepingCapacity: true) }
     lastUsed = nil
   }
 
@@ -102,9 +171,13 @@ package final class Sequences {
     return try current(lastUsed, session)
   }
 
+  // MARK: - The counter
+
+  /// Implements `setval`. Writing the row also ends the leader's reserve.
   package func set(_ oid: OID, to value: Int64, isUsed: Bool, _ session: SessionState) throws {
     try session.checkWritable("setval()")
-    let sequence = try descriptor(oid, session)
+    let resolved = try resolve(oid, session)
+    let sequence = resolved.descriptor
     try session.access.require(anyOf: .update, on: session.securable(.sequence(sequence)))
     guard value >= sequence.minimum, value <= sequence.maximum else {
       throw SQLError(
@@ -112,37 +185,37 @@ package final class Sequences {
         "setval: value \(value) is out of bounds for sequence \"\(sequence.name)\" (\(sequence.minimum)..\(sequence.maximum))"
       )
     }
-    try update(sequence, session) { $0 = Counter(value: value, isUsed: isUsed) }
+    try session.autonomously { storage in
+      _ = try storage.lock([resolved.key], SessionLock(.update))
+      try storage.write([(resolved.key, SequenceCounter(value: value, isUsed: isUsed).row)])
+    }
     cached[sequence.counter] = nil
     if isUsed { latest[oid] = value }
   }
 
-  /// Returns the sequence's latest state.
-  package static func read(_ sequence: SequenceDescriptor, _ session: SessionState) throws -> Counter {
-    try sequence.counter(
-      in: session.perform(.getLatest([session.transaction.catalogTable().key(.counter(sequence.counter))])).rows[0])
-  }
-
-  private func update(_ sequence: SequenceDescriptor, _ session: SessionState, _ change: (inout Counter) -> Void) throws
+  /// Returns the sequence's latest state, which excludes the values that its leader has only reserved.
+  ///
+  /// - Parameter releasesReserve: Whether that state is stored too, as a change of the definition requires. Otherwise, a
+  ///   failover could continue beyond the new limits.
+  package static func read(_ sequence: SequenceDescriptor, releasesReserve: Bool = false, _ session: SessionState)
+    throws -> SequenceCounter
   {
     let key = try session.transaction.catalogTable().key(.counter(sequence.counter))
-    try session.autonomously { storage in
-      var counter = try sequence.counter(in: storage.lock([key], SessionLock(.update))[0])
-      change(&counter)
-      try storage.write([(key, KeyValueTable.row(counter.json))])
-    }
+    let counter =
+      session.engine.directory.clusterVersion >= .second
+      ? try send(releasesReserve ? .release : .read, to: key, session).counter
+      : try decode(session.perform(.getLatest([key])).rows[0])
+    return counter ?? SequenceCounter(value: sequence.first, isUsed: false)
   }
 }
 
 extension SequenceDescriptor {
-  fileprivate func counter(in row: [UInt8]?) throws -> Sequences.Counter {
-    try row.map { try Sequences.Counter(json: Array(KeyValueTable.value(in: $0))) }
-      ?? Sequences.Counter(value: first, isUsed: false)
+  fileprivate var rule: SequenceRule? {
+    SequenceRule(first: first, increment: increment, minimum: minimum, maximum: maximum, cycles: cycles)
   }
 
-  /// Returns nil if the sequence is exhausted.
-  fileprivate func value(after counter: Sequences.Counter) -> Int64? {
-    let next = Int128(counter.value) + (counter.isUsed ? Int128(increment) : 0)
-    return next >= minimum && next <= maximum ? Int64(next) : !cycles ? nil : increment > 0 ? minimum : maximum
+  fileprivate var exhausted: SQLError {
+    let limit = increment > 0 ? ("maximum", maximum) : ("minimum", minimum)
+    return SQLError(.sequenceLimitExceeded, "nextval: reached \(limit.0) value of sequence \"\(name)\" (\(limit.1))")
   }
 }

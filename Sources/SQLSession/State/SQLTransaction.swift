@@ -36,7 +36,7 @@ package final class SQLTransaction {
   private let initialSettingsVersion: Int
   private var savepoints: [Savepoint] = []
 
-  private var stored: StoredCatalog
+  private(set) var stored: StoredCatalog
   /// Whether `stored` has been checked against the snapshot, or will be by the next request.
   private var isCatalogChecked = false
   /// Whether any statement has checked the catalog's version.

@@ -108,14 +108,21 @@ package final class SessionState: CatalogContext, StorageSession {
   /// Runs a transaction that commits independently of the current one. It is repeated after a transient failure, and after a
   /// commit with an unknown outcome, so it must be safe to apply twice.
   package func autonomously<Result>(_ body: (StorageTransaction) throws -> Result) throws -> Result {
-    let start = host.now
-    while true {
+    try retrying {
       let storage = StorageTransaction(.autonomous, isolation: .readCommitted, self)
       defer { storage.rollBack() }
+      let result = try body(storage)
+      try storage.commit()
+      return result
+    }
+  }
+
+  /// Repeats `body` after a transient failure or an unknown outcome. Throws 40001 if that takes too long.
+  func retrying<Result>(_ body: () throws -> Result) throws -> Result {
+    let start = host.now
+    while true {
       do {
-        let result = try body(storage)
-        try storage.commit()
-        return result
+        return try body()
       } catch let error as SQLError where error.isTransient || error.state == .statementCompletionUnknown {
         guard try pauseBeforeRetry(since: start) else {
           throw SQLError(.serializationFailure, error.message, detail: error.detail)

@@ -10,6 +10,7 @@ final class TransferLog {
   fileprivate var finalRows: [[[String]]] = []
   fileprivate var finalConversions: [String] = []
   let conversions = ConversionLog()
+  let sequences = SequenceLog()
   /// Whether a promotion may have lost committed transfers.
   var mayHaveLosses = false
   let access = AccessLog()
@@ -27,13 +28,17 @@ final class SQLWorkload {
   private unowned let clients: SQLClients
   private let log: TransferLog
   let conversions: ConversionWorkload
+  private let sequences: SequenceWorkload
 
   private static let accounts: UInt64 = 5
   private static let items: UInt64 = 24
   private static let tags: UInt64 = 3
 
   init(_ clients: SQLClients, log: TransferLog) {
-    (self.clients, self.log, conversions) = (clients, log, ConversionWorkload(clients, log: log.conversions))
+    self.clients = clients
+    self.log = log
+    conversions = ConversionWorkload(clients, log: log.conversions)
+    sequences = SequenceWorkload(clients, log: log.sequences)
   }
 
   private var world: Simulation { clients.world }
@@ -46,12 +51,14 @@ final class SQLWorkload {
       create table if not exists ledger (number serial, transfer integer, source integer, target integer);
       create table if not exists items (id integer primary key, tag integer not null, code integer unique);
       create table if not exists notes (id integer primary key, item integer references items on update cascade on delete cascade);
+      \(SequenceWorkload.schema);
       insert into accounts select id, 0 from generate_series(0, \(Self.accounts - 1)) id on conflict do nothing
       """)
   }
 
   func act(_ connection: SQLConnection) throws(SQLError) {
     guard clients.phase == .primary || below(4) == 0 else { return try check(connection) }
+    if below(7) == 0 { return try sequences.act(connection) }
     switch below(22) {
     case 0..<5: try transfer(connection)
     case 5..<9: try connection.query(change())
@@ -216,6 +223,7 @@ final class SQLWorkload {
     )
     require(wrong.isEmpty, "the balances equal the ledger", "\(wrong)")
     log.finalRows = try allRows(connection)
+    sequences.checkAtTheEnd(mayHaveLosses: log.mayHaveLosses)
     try conversions.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     log.finalConversions = try conversions.convertedTables(connection)
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.

@@ -35,6 +35,13 @@ extension ShardMachine {
     try MergeChunkReader(applied: view(store)).mergeChunk(from: start, count: count, latestVersion: latestVersion)
   }
 
+  /// Returns the latest version of a row. Returns nil if this shard has no such row, or if a transaction has an intent on it.
+  package func settledVersion(of key: [UInt8], store: Store) throws(PageMissing) -> Timestamp? {
+    let applied = view(store)
+    guard state.owns(key), try TransactionLookup(applied: applied).writer(of: key) == nil else { return nil }
+    return try applied.get(key).map(StoredValue.version)
+  }
+
   /// Returns this shard's part in a transaction, or nil if it has none.
   package func participant(_ id: TransactionID, _ store: Store) throws(PageMissing) -> Participant? {
     try TransactionLookup(applied: view(store)).participant(id)

@@ -57,7 +57,7 @@ struct TableLockLookup {
       case .write(let write): [write.key] + write.rows.map(\.key)
       case .commit(let writes, let checks): writes.map(\.key) + checks.map(\.key)
       case .scan, .evaluate, .checkRange, .checkTable, .lockTable, .readRecords: [request.key]
-      case .checkActive, .decide, .abort, .resolve, .forget, .releaseTable: []
+      case .checkActive, .decide, .abort, .resolve, .forget, .releaseTable, .sequence: []
       }
     for table in Set(keys.map(StateKey.table)).sorted() where try isSealed(table) { return .tableDropped }
     guard let holder = try lockHolder(of: request.table), holder.id != request.transaction else { return nil }

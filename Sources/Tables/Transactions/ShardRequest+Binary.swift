@@ -64,6 +64,9 @@ extension ShardRequest {
     case .readRecords(let position):
       writer.write(79 as UInt8)
       position.encode(into: &writer)
+    case .sequence(let key, let operation):
+      writer.write(95, key: key)
+      operation.encode(into: &writer)
     }
   }
 
@@ -118,6 +121,7 @@ extension ShardRequest.Action {
     case 77: self = .lockTable(try reader.readKey(), anchor: try reader.readKey(), generation: try reader.read())
     case 78: self = .releaseTable(try reader.readKey())
     case 79: self = .readRecords(try RecordPosition(from: &reader))
+    case 95: self = .sequence(try reader.readKey(), try SequenceOperation(from: &reader))
     default: throw .invalid("an unknown shard request")
     }
   }
@@ -279,6 +283,9 @@ extension ShardResponse {
       writer.writeList(page.records) { $1.encode(into: &$0) }
       writer.writeBool(page.next != nil)
       page.next?.encode(into: &writer)
+    case .sequence(let values):
+      writer.write(95 as UInt8)
+      values.encode(into: &writer)
     case .blocked(let other, let key):
       writer.write(13, key: key)
       other.encode(into: &writer)
@@ -331,6 +338,7 @@ extension ShardResponse {
       }
       self = .records(
         RecordPage(records: records, next: try reader.readBool() ? try RecordPosition(from: &reader) : nil))
+    case 95: self = .sequence(try SequenceValues(from: &reader))
     default: throw .invalid("an unknown shard response")
     }
   }

@@ -25,6 +25,9 @@ package struct ShardRequest: Equatable, Sendable {
     case checkActive([UInt8])
     /// Reads the idempotency records of a table that the transaction has locked.
     case readRecords(RecordPosition)
+    /// Takes or reads values of the sequence whose counter has this key. The request's transaction is ignored. It is not a
+    /// write, because repeating it at most skips values.
+    indirect case sequence([UInt8], SequenceOperation)
 
     /// Stores writes as intents.
     case write(WriteRequest)
@@ -70,7 +73,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .commit(let writes, _): writes[0].key
     case .decide(let decision): decision.anchor
     case .checkActive(let key), .abort(let key), .resolve(let key, _), .forget(let key): key
-    case .lockTable(let key, _, _), .releaseTable(let key): key
+    case .lockTable(let key, _, _), .releaseTable(let key), .sequence(let key, _): key
     case .readRecords(let position): position.shardKey
     }
   }
@@ -91,12 +94,18 @@ package struct ShardRequest: Equatable, Sendable {
   /// Whether the request is a command for the shard's log.
   package var isWrite: Bool {
     switch action {
-    case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords: false
+    case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords, .sequence: false
     case .write, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable: true
     }
   }
 
-  package var takesLocks: Bool { if case .lock = action { true } else { false } }
+  /// Whether the shard's applied state alone determines the response.
+  package var isPlainRead: Bool {
+    switch action {
+    case .lock, .sequence: false
+    default: !isWrite
+    }
+  }
 
   /// The timestamp through which the shard's state must be complete before the request runs.
   package var readTimestamp: Timestamp? {

@@ -20,6 +20,8 @@ package enum ShardResponse: Hashable, Sendable {
   case tableLocked(ShardID, spanEnd: [UInt8])
   /// For `readRecords`.
   indirect case records(RecordPage)
+  /// For `sequence`.
+  case sequence(SequenceValues)
   /// For `resolve`, `forget`, `checkActive` and `releaseTable`.
   case done
 

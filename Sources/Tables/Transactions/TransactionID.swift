@@ -19,6 +19,11 @@ package struct TransactionID: Hashable, Sendable, CustomStringConvertible {
     (self.begin, self.coordinator, owner) = (begin, coordinator, Self.owner(user))
   }
 
+  /// Returns an ID that no transaction has, for a request outside a transaction.
+  package static func placeholder(on node: NodeID) -> TransactionID {
+    TransactionID(begin: .zero, coordinator: node, user: "")
+  }
+
   package func belongs(to user: String) -> Bool { owner == Self.owner(user) }
 
   private static func owner(_ user: String) -> UInt32 {

@@ -42,6 +42,8 @@ struct TransactionReader {
     case .checkActive(let key):
       return try transactions.recordedStatus(of: id) == nil ? .done : .conflict(Conflict(.aborted, key: key))
     case .readRecords(let position): return .records(try idempotencyRecords.records(from: position))
+    // The node serves it, unless the shard did not own the counter when it arrived. It has to be routed again.
+    case .sequence: return .wrongShard
     default: preconditionFailure("writes are applied, not read")
     }
   }

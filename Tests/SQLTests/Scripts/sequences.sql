@@ -40,6 +40,21 @@ alter sequence cached maxvalue 5
 > ERROR 22023
 alter sequence cached maxvalue 5 restart
 > ALTER SEQUENCE
+-- A statement takes the values of all its rows at once, across cycles and up to the limit.
+create sequence ring increment -2 minvalue 1 maxvalue 5 start 3 cycle
+> CREATE SEQUENCE
+select array_agg(nextval('ring')) from generate_series(1, 7)
+> {3,1,5,3,1,5,3}
+select last_value, is_called from ring
+> 3|t
+alter sequence ring no cycle
+> ALTER SEQUENCE
+select nextval('ring') from generate_series(1, 2)
+> ERROR 2200H
+select last_value from ring
+> 1
+drop sequence ring
+> DROP SEQUENCE
 create sequence bad as nothing
 > ERROR 42704
 create sequence bad as text

@@ -1,0 +1,91 @@
+import FSPrimitives
+import FSTables
+
+/// What a leader knows about the counter of one sequence: its exact state, and the values that it may still hand out.
+///
+/// Invariant: the counter's row at `version` is at the end of `values`.
+struct SequenceReserve {
+  /// A period during which this node leads a shard.
+  struct Leadership: Equatable {
+    let shard: ShardID
+    let term: Term
+  }
+
+  let leadership: Leadership
+  /// Nil if the counter has no row.
+  var version: Timestamp?
+  private(set) var values: SequenceValues
+  /// The rule by which the values were reserved.
+  private var rule: SequenceRule?
+
+  /// Creates an empty reserve for a counter's row. Returns nil if the row is not a counter.
+  init?(_ state: RowState, _ leadership: Leadership) {
+    let counter = state.row.flatMap(SequenceCounter.init(row:))
+    guard counter != nil || state.row == nil else { return nil }
+    self.leadership = leadership
+    version = state.version
+    values = SequenceValues(after: counter, count: 0)
+  }
+
+  /// Executes an operation. Returns nil, and changes nothing, if the row has to be written first.
+  mutating func execute(_ operation: SequenceOperation) -> SequenceValues? {
+    let none = SequenceValues(after: values.counter, count: 0)
+    switch operation {
+    case .read: return none
+    case .release: return values.count == 0 ? none : nil
+    case .take(let wanted, let count):
+      guard let taken = wanted.advance(values.counter, by: count) else { return none }
+      guard wanted == rule, taken.count <= values.count else { return nil }
+      values = SequenceValues(after: taken.counter, count: values.count - taken.count)
+      return SequenceValues(after: none.counter, count: taken.count)
+    }
+  }
+
+  /// Replaces the reserved values with the `count` next ones, and at most `spare` more.
+  ///
+  /// Spare values are skipped after a change of leader, so they are at most a sixteenth of those that remain before the
+  /// limit. A failover therefore neither exhausts a sequence nor starts its next cycle.
+  ///
+  /// - Returns: The counter to store, or nil if the sequence is exhausted.
+  mutating func refill(by rule: SequenceRule, count: Int, spare: Int) -> SequenceCounter? {
+    guard let needed = rule.advance(values.counter, by: count) else { return nil }
+    let spare = Int(min(UInt64(spare), rule.stepsToLimit(from: needed.counter.value) / 16))
+    self.rule = rule
+    values.count = needed.count + spare
+    #if PLANTED_BUGS
+      if PlantedBug.reserveNotStored.isPlanted { return needed.counter }
+    #endif
+    return rule.advance(values.counter, by: values.count)?.counter
+  }
+
+  /// Gives up the reserved values. Returns the counter to store, or nil if the row is already exact.
+  mutating func release() -> SequenceCounter? { exchange(&values.count, with: 0) > 0 ? values.counter : nil }
+}
+
+/// Chooses how many values of a sequence are reserved beyond those that are needed.
+///
+/// The number starts at zero, so a rarely used sequence skips no value in a failover. It grows while reserves are used up
+/// quickly, and shrinks when one has lasted long.
+struct ReserveSize {
+  private var spare = 0
+  private var lastRefill: Instant?
+
+  private static let smallest = 32
+  private static let largest = 8_192
+  private static let factor = 4
+  private static let shortLife = Nanoseconds.seconds(10)
+  private static let longLife = Nanoseconds.seconds(60)
+
+  var isUnused: Bool { lastRefill == nil }
+
+  /// Records a refill, and returns its number of spare values.
+  mutating func noteRefill(at now: Instant) -> Int {
+    guard let previous = exchange(&lastRefill, with: now) else { return spare }
+    if now - previous < Self.shortLife {
+      spare = min(max(spare * Self.factor, Self.smallest), Self.largest)
+    } else if now - previous > Self.longLife {
+      spare = spare > Self.smallest ? spare / Self.factor : 0
+    }
+    return spare
+  }
+}
