@@ -123,6 +123,12 @@
     case reserveOutlivesCounter = "reserve-outlives-counter"
     /// A node hands out reserved values of a sequence without knowing that it still leads the counter's shard.
     case reserveOutlivesLeader = "reserve-outlives-leader"
+    /// A shared plan is used with a catalog other than the one for which it was made.
+    case planIgnoresCatalog = "plan-ignores-catalog"
+    /// A plan that was made with uncommitted schema changes is shared.
+    case uncommittedPlanShared = "uncommitted-plan-shared"
+    /// A plan is used for other literals although it depends on their values.
+    case planIgnoresLiterals = "plan-ignores-literals"
     /// A deletion does not invalidate the cached results of its table.
     case deletionKeepsCache = "deletion-keeps-cache"
     /// A cached result is used although a prepared transaction has changed its table.
