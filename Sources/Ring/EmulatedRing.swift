@@ -27,10 +27,11 @@ final class EmulatedRing {
 
   private let entries: UnsafeMutablePointer<io_uring_sqe>
   private let capacity: Int
-  private var queued = 0
-  private var completed: [Completion] = []
-  private var waiting: [Int32: [Operation]] = [:]
-  private var timeouts: [(due: Instant, token: UInt64)] = []
+  @exclusivity(unchecked) private var queued = 0
+  @exclusivity(unchecked) private var completed: [Completion] = []
+  /// The waiting operations, oldest first, indexed by descriptor. The lists keep their capacity.
+  @exclusivity(unchecked) private var waiting: [[Operation]] = []
+  @exclusivity(unchecked) private var timeouts: [(due: Instant, token: UInt64)] = []
   private let epoll: Int32
   private let ready: UnsafeMutablePointer<Int32>
   private let helpers: HelperThreads
@@ -87,7 +88,7 @@ final class EmulatedRing {
       if ready[i] == helpers.wakeUp.descriptor {
         takeResults()
       } else {
-        tryAgain(ready[i])
+        tryAgain(Int(ready[i]))
       }
     }
     takeTimeouts()
@@ -103,7 +104,7 @@ final class EmulatedRing {
       }
       taken += 1
     }
-    completed.removeFirst(taken)
+    if taken > 0 { completed.removeFirst(taken) }
     return count
   }
 
@@ -115,6 +116,7 @@ final class EmulatedRing {
       makeNonblocking(entry.fd, true)
       attempt(Operation(entry: entry))
     case IORING_OP_CONNECT.rawValue: connect(entry)
+    case IORING_OP_RECV.rawValue where entry.ioprio & Ring.pollFirst != 0: wait(Operation(entry: entry))
     case IORING_OP_RECV.rawValue, IORING_OP_SEND.rawValue, IORING_OP_POLL_ADD.rawValue: attempt(Operation(entry: entry))
     case IORING_OP_READ.rawValue where entry.off == .max: attempt(Operation(entry: entry))
     case IORING_OP_SHUTDOWN.rawValue: complete(entry.user_data, ringResult(Glibc.shutdown(entry.fd, Int32(entry.len))))
@@ -153,34 +155,41 @@ final class EmulatedRing {
   }
 
   private func wait(_ operation: Operation) {
-    let descriptor = operation.entry.fd
-    waiting[descriptor, default: []].append(operation)
+    let descriptor = Int(operation.entry.fd)
+    guard descriptor >= 0 else { return complete(operation.token, -EBADF) }
+    while waiting.count <= descriptor { waiting.append([]) }
+    waiting[descriptor].append(operation)
     watch(descriptor)
   }
 
-  private func watch(_ descriptor: Int32) {
-    guard let operations = waiting[descriptor] else { return }
-    let writes = operations.contains(where: \.writes)
-    let reads = operations.contains { !$0.writes }
-    if fs_epoll_watch(epoll, descriptor, reads ? 1 : 0, writes ? 1 : 0) == 0 { return }
-    let code = errno
-    waiting[descriptor] = nil
-    for operation in operations { complete(operation.token, -code) }
+  private func watch(_ descriptor: Int) {
+    var reads: Int32 = 0
+    var writes: Int32 = 0
+    for place in waiting[descriptor].indices {
+      if waiting[descriptor][place].writes { writes = 1 } else { reads = 1 }
+    }
+    if fs_epoll_watch(epoll, Int32(descriptor), reads, writes) != 0 { failAll(on: descriptor, errno) }
   }
 
-  private func tryAgain(_ descriptor: Int32) {
-    guard let operations = waiting.removeValue(forKey: descriptor) else { return }
-    var left: [Operation] = []
-    for var operation in operations {
+  private func failAll(on descriptor: Int, _ code: Int32) {
+    guard waiting.indices.contains(descriptor) else { return }
+    for operation in waiting[descriptor] { complete(operation.token, -code) }
+    waiting[descriptor] = []
+  }
+
+  private func tryAgain(_ descriptor: Int) {
+    var place = 0
+    while place < waiting[descriptor].count {
+      var operation = waiting[descriptor][place]
       if let result = result(of: &operation) {
         complete(operation.token, result)
+        waiting[descriptor].remove(at: place)
       } else {
-        left.append(operation)
+        waiting[descriptor][place] = operation
+        place += 1
       }
     }
-    guard !left.isEmpty else { return }
-    waiting[descriptor] = left
-    watch(descriptor)
+    if place > 0 { watch(descriptor) }
   }
 
   /// Attempts the operation and returns its result, or nil if it would block.
@@ -245,16 +254,13 @@ final class EmulatedRing {
 
   private func cancel(_ entry: io_uring_sqe) {
     let byDescriptor = entry.cancel_flags & UInt32(1 << 1) != 0  // IORING_ASYNC_CANCEL_FD
-    if byDescriptor {
-      for operation in waiting.removeValue(forKey: entry.fd) ?? [] { complete(operation.token, -ECANCELED) }
-      return
-    }
+    if byDescriptor { return failAll(on: Int(entry.fd), ECANCELED) }
     if let place = timeouts.firstIndex(where: { $0.token == entry.addr }) {
       return complete(timeouts.remove(at: place).token, -ECANCELED)
     }
-    for (descriptor, operations) in waiting {
-      guard let place = operations.firstIndex(where: { $0.token == entry.addr }) else { continue }
-      waiting[descriptor]?.remove(at: place)
+    for descriptor in waiting.indices {
+      guard let place = waiting[descriptor].firstIndex(where: { $0.token == entry.addr }) else { continue }
+      waiting[descriptor].remove(at: place)
       return complete(entry.addr, -ECANCELED)
     }
   }
@@ -273,8 +279,9 @@ final class EmulatedRing {
 
   /// Returns the epoll timeout, rounded up to whole milliseconds. A negative value means no timeout.
   private func milliseconds(until deadline: Instant?) -> Int32 {
-    let end = timeouts.map(\.due).min().map { min($0, deadline ?? .never) } ?? deadline
-    guard let end, end != .never else { return -1 }
+    var end = deadline ?? .never
+    for timeout in timeouts { end = min(end, timeout.due) }
+    guard end != .never else { return -1 }
     return Int32(clamping: ((end - bootTime()).rawValue + 999_999) / 1_000_000)
   }
 }

@@ -41,7 +41,7 @@ extension Ring {
   ) {
     guard let entry = entry(.receive, socket, token, buffer.count) else { return }
     io_uring_prep_recv(entry, socket, buffer.baseAddress, buffer.count, 0)
-    if expectingNothing, isDeferred { entry.pointee.ioprio |= Ring.pollFirst }
+    if expectingNothing, isDeferred || isEmulated { entry.pointee.ioprio |= Ring.pollFirst }
     entry.pointee.user_data = token
   }
 
