@@ -52,11 +52,13 @@ struct BlockWriter {
     end += bytes.count
   }
 
-  /// Pads the block with zeros to whole pages and writes its header and checksum.
+  /// The bytes from the end of the records to the end of the last page.
+  var padding: Range<Int> { end..<JournalFormat.roundUp(end + JournalFormat.tailBytes) }
+
+  /// Writes the block's header and checksum. The padding must be zero.
   /// - Returns: The block's length and checksum.
   mutating func finish(_ fields: BlockHeader) -> (length: Int, checksum: UInt32) {
-    let length = JournalFormat.roundUp(end + JournalFormat.tailBytes)
-    (base + end).initializeMemory(as: UInt8.self, repeating: 0, count: length - end)
+    let length = padding.upperBound
     var header = fields
     header.length = UInt32(length)
     header.summariesBytes = UInt32(payloadStart - JournalFormat.headerBytes)

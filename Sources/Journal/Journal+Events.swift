@@ -46,7 +46,7 @@ extension Journal {
     for end in block.ends { effects.add(.persisted(end.shard, end.id)) }
     redundantOldest = durableOldest
     durableOldest = max(durableOldest, block.namedOldest)
-    files.recycle(below: durableOldest)
+    if !files.retiring.isEmpty { files.recycle(below: durableOldest) }
     if block.kind == .start, phase == .opening {
       phase = .open
       segments.hasChanged = true

@@ -47,7 +47,7 @@ extension Journal {
     if namedOldest == 0 { namedOldest = segments.oldest?.use ?? 0 }
     var block = beginBlock(space: JournalFormat.blockBytesMax)
     block.writer.appendRaw(accepted.encoded)
-    finish(block, kind: .start, into: &effects)
+    finish(&block, kind: .start, into: &effects)
   }
 
   private func formRecords(in space: BlockSpace, into effects: inout JournalEffects) {
@@ -56,7 +56,7 @@ extension Journal {
       segments.hasChanged = true
     }
     var block = beginBlock(space: space.bytes)
-    block.reserve(groups: min(waiting.count + pendingCommits.count, FormingBlock.groupsMax))
+    block.ends.reserveCapacity(min(waiting.count, FormingBlock.groupsMax))
     while let slot = hardStatesToRewrite.first, rewriteHardState(slot, in: &block) { hardStatesToRewrite.removeFirst() }
     if hardStatesToRewrite.isEmpty {
       advanceNamedOldest()
@@ -66,7 +66,7 @@ extension Journal {
         writeCommitted(in: &block)
       }
     }
-    finish(block, kind: block.writer.isEmpty ? .seal : .records, into: &effects)
+    finish(&block, kind: block.writer.isEmpty ? .seal : .records, into: &effects)
   }
 
   /// Writes a seal when the journal is idle or shutting down, or when it can continue only after a new oldest segment
@@ -98,7 +98,8 @@ extension Journal {
   func formSeal(into effects: inout JournalEffects) {
     guard let space = plannedSpace(forFreeing: true) else { return }
     if space.needsNextSegment { moveToSpare() }
-    finish(beginBlock(space: space.bytes), kind: .seal, into: &effects)
+    var block = beginBlock(space: space.bytes)
+    finish(&block, kind: .seal, into: &effects)
     isUnsealed = false
     statistics.seals += 1
   }
@@ -275,13 +276,18 @@ extension Journal {
     guard let buffer = buffers.take(), let segment = segments.current else {
       preconditionFailure("a new block needs a free buffer and a segment")
     }
-    return FormingBlock(
+    encodeSummaries()
+    var block = FormingBlock(
       sequence: nextSequence, file: segment.file, use: segment.use, offset: segment.end, buffer: buffer,
-      writer: BlockWriter(buffers[buffer], capacity: min(space, Int(segment.space)), summaries: encodedSummaries()))
+      writer: BlockWriter(buffers[buffer], capacity: min(space, Int(segment.space)), summaries: scratch.summaries.bytes)
+    )
+    swap(&block.groups, &scratch.groups)
+    swap(&block.slots, &scratch.slots)
+    return block
   }
 
-  private func finish(_ formed: FormingBlock, kind: BlockKind, into effects: inout JournalEffects) {
-    var block = formed
+  private func finish(_ block: inout FormingBlock, kind: BlockKind, into effects: inout JournalEffects) {
+    buffers.zero(block.writer.padding, in: block.buffer)
     let (length, checksum) = block.writer.finish(header(of: block, kind: kind))
     for slot in block.slots {
       shards.logs[slot].finishPlaces(endPage: block.page + UInt32(length / JournalFormat.pageBytes))
@@ -302,6 +308,7 @@ extension Journal {
     statistics.blocksWritten += 1
     statistics.bytesWritten += UInt64(length)
     effects.add(.write(write))
+    scratch.takeBack(from: &block)
     #if PLANTED_BUGS
       if PlantedBug.ackBeforeFlush.isPlanted {
         for end in block.ends { effects.add(.persisted(end.shard, end.id)) }
@@ -327,17 +334,33 @@ extension Journal {
     return recent[start...]
   }
 
-  private func encodedSummaries() -> [UInt8] {
+  private func encodeSummaries() {
     let repeated = summariesToRepeat
-    var writer = ByteWriter(capacity: 64)
-    writer.writeVarint(UInt64(repeated.count))
-    for summary in repeated { summary.encode(to: &writer, by: nextSequence) }
-    return writer.bytes
+    let sequence = nextSequence
+    scratch.summaries.bytes.removeAll(keepingCapacity: true)
+    scratch.summaries.writeVarint(UInt64(repeated.count))
+    for summary in repeated { summary.encode(to: &scratch.summaries, by: sequence) }
   }
 
   private func remember(_ summary: EncodedSummary) {
     recent.append(summary)
     while recent.count > settings.writesInFlightMax + 2 { recent.removeFirst() }
+  }
+}
+
+/// The arrays that keep their capacity from one block to the next. `FormingBlock.groupsMax` limits their size.
+struct BlockScratch {
+  var summaries = ByteWriter()
+  /// Both are empty, and are lent to the block under construction.
+  var groups: [GroupSummary] = []
+  var slots: [Int] = []
+
+  mutating func takeBack(from block: inout FormingBlock) {
+    swap(&groups, &block.groups)
+    swap(&slots, &block.slots)
+    guard !groups.isEmpty else { return }
+    groups.removeAll(keepingCapacity: true)
+    slots.removeAll(keepingCapacity: true)
   }
 }
 
@@ -359,12 +382,6 @@ struct FormingBlock {
   var ends: [RequestEnd] = []
 
   var page: UInt32 { UInt32(offset / UInt64(JournalFormat.pageBytes)) }
-
-  mutating func reserve(groups count: Int) {
-    groups.reserveCapacity(count)
-    slots.reserveCapacity(count)
-    ends.reserveCapacity(count)
-  }
 
   mutating func noteEnd(_ shard: ShardID, _ id: PersistID) {
     if let last = ends.last, last.shard == shard {

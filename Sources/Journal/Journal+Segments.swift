@@ -61,6 +61,15 @@ extension Journal {
 
   /// Requests preparation of the next segment, unless one exists, the cap is reached, or the disk was recently full.
   func prepareAhead(at now: Instant, into effects: inout JournalEffects) {
+    guard !isKnownToNeedNoFiles else { return }
+    prepareFiles(at: now, into: &effects)
+    isKnownToNeedNoFiles = needsNoFiles
+  }
+
+  /// Whether the spare and the reserves exist, and no file is beyond the cap.
+  var needsNoFiles: Bool { readySpare != nil && reserveWanted == nil && fileCountInCap <= settings.segmentsMax }
+
+  private func prepareFiles(at now: Instant, into effects: inout JournalEffects) {
     removeSurplus(into: &effects)
     if files.spare == .none, let extra = files.extra {
       files.extra = nil

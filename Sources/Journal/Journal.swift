@@ -103,6 +103,8 @@ package final class Journal {
   var inFlight: Deque<BlockInFlight> = []
   /// Summaries of blocks that the next block may have to repeat.
   var recent: Deque<EncodedSummary>
+  /// Memory that one block after another uses while it is built.
+  var scratch = BlockScratch()
   /// The use number that blocks record as the oldest live segment, and the highest such number in a durable block.
   var namedOldest: UInt64
   var durableOldest: UInt64
@@ -131,7 +133,9 @@ package final class Journal {
   // The index and the files.
   var shards: ShardTable
   var segments: SegmentTable
-  var files: FilePool
+  var files: FilePool { didSet { isKnownToNeedNoFiles = false } }
+  /// Caches `needsNoFiles`, which every turn asks for. A live segment is only added or removed along with a change of `files`.
+  var isKnownToNeedNoFiles = false
   var replacement = FileReplacement()
   var loads: [LoadInProgress] = []
   var nextRead: ReadID = 1
@@ -276,7 +280,7 @@ extension Journal {
     guard phase != .closed else { return .never }
     var deadline = Instant.never
     if let again = prepareRetryAt, files.spare == .none, phase != .closing || !waiting.isEmpty { deadline = again }
-    if phase == .open, reserveWanted != nil { deadline = min(deadline, reserveRetryAt) }
+    if phase == .open, !isKnownToNeedNoFiles, reserveWanted != nil { deadline = min(deadline, reserveRetryAt) }
     if isSealDue { deadline = min(deadline, lastActivity + settings.sealAfter) }
     return deadline
   }
@@ -386,6 +390,7 @@ extension Journal {
     precondition(inFlight.count <= settings.writesInFlightMax, "writes in flight are limited")
     precondition(
       files.retiring.allSatisfy { $0.use >= durableOldest }, "retiring files must not be older than durableOldest")
+    precondition(!isKnownToNeedNoFiles || needsNoFiles, "a change of the files invalidates what is known about them")
     for log in shards.logs { log.checkInvariants() }
   }
 }
