@@ -88,6 +88,7 @@ extension Node {
     _ id: ReadID, bytes: UnsafeRawBufferPointer, at time: Instant, into output: inout NodeEffects
   ) {
     lane.advance(to: time)
+    lane.noteWork()
     swap(&lane.effects, &output)
     defer { swap(&lane.effects, &output) }
     guard lane.fault == nil else { return }
@@ -97,7 +98,7 @@ extension Node {
   /// Returns the handle of an SQL session. It is valid until the event `closed`, and must not be used after the node is gone.
   package func localSession(_ id: SessionID) -> any LocalSession { sessions.session(id) }
 
-  /// Lets `body` call the sessions' handles, and appends the effects to `output`. `.turnEnded` must follow.
+  /// Lets `body` call the sessions' handles, and appends the effects to `output`. `.turnEnded` must follow if `needsTurn`.
   ///
   /// Leases are checked against `time`, so the driver must read the clock after the sessions' input has arrived.
   package func runLocalSessions(at time: Instant, into output: inout NodeEffects, _ body: () -> Void) {
@@ -243,6 +244,7 @@ extension Node {
     _ read: PageRead, at time: Instant, into output: inout NodeEffects, _ take: () throws(PageDamage) -> Void
   ) {
     lane.advance(to: time)
+    lane.noteWork()
     swap(&lane.effects, &output)
     defer { swap(&lane.effects, &output) }
     guard lane.fault == nil else { return }
@@ -264,6 +266,7 @@ extension Node {
     _ read: ScrubRead, bytes: UnsafeRawBufferPointer, at time: Instant, into output: inout NodeEffects
   ) {
     lane.advance(to: time)
+    lane.noteWork()
     swap(&lane.effects, &output)
     defer { swap(&lane.effects, &output) }
     scrubber.readCompleted(read, bytes: bytes)
@@ -276,6 +279,7 @@ extension Node {
   /// unfinished pass. This is a call and not an event, so that `reencryption` never reports the previous pass.
   package func beginReencryption(before cutoff: Epoch, at time: Instant) {
     lane.advance(to: time)
+    lane.noteWork()
     reencryptor.begin(before: cutoff)
   }
 

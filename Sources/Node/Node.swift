@@ -127,6 +127,8 @@ package final class Node {
   package let beganWithSnapshot: Bool
   /// The damaged log blocks that startup skipped.
   package let losses: [JournalDamage]
+  /// When the last turn ended, and the deadlines of the node and of its tasks at that time.
+  private var lastTurn = (endedAt: Instant.zero, deadline: Instant.zero, tasksDueAt: Instant.never)
 
   init(_ opened: OpenedLane, start: NumberedStart, now: Instant) {
     beganWithSnapshot = opened.shards.hadSnapshot
@@ -267,6 +269,7 @@ package final class Node {
   /// Handles one event and appends its effects to `output`. The driver performs them after `.turnEnded`.
   package func step(_ event: NodeEvent, at time: Instant, into output: inout NodeEffects) {
     lane.advance(to: time)
+    lane.noteWork()
     swap(&lane.effects, &output)
     dispatch(event)
     swap(&lane.effects, &output)
@@ -306,14 +309,21 @@ package final class Node {
   /// The number of replicas touched in the current turn.
   package var touchedReplicas: Int { lane.fault == nil ? replicaSet.readySet.touched.count : 0 }
 
+  /// Whether `.turnEnded` has work to do. Every event sets it. A session's direct read or lock usually does not, and the driver
+  /// may then omit the event, as it does while the node is idle (Docs/Decisions/0088).
+  package var needsTurn: Bool { lane.hasWork || lane.tasks.dueAt != lastTurn.tasksDueAt || lane.tracer.hasEndedSpans }
+
   /// The earliest time at which a `.tick` has work to do.
-  package var nextDeadline: Instant {
-    if lane.fault != nil { return min(router.wheel.nextDeadline, diagnostics.dueAt) }
-    var earliest = min(lane.journal.nextDeadline, router.wheel.nextDeadline, checkpointer.checkpoint.growAgainAt)
+  package var nextDeadline: Instant { needsTurn ? earliestDeadline(seenAt: lane.now) : lastTurn.deadline }
+
+  private func earliestDeadline(seenAt now: Instant) -> Instant {
+    if lane.fault != nil { return min(router.nextDeadline, diagnostics.dueAt) }
+    var earliest = min(lane.journal.nextDeadline, router.nextDeadline, checkpointer.checkpoint.growAgainAt)
     if lane.isOpen, !lane.isClosing {
       earliest = min(earliest, checkpointer.checkpoint.paceAt, scrubber.scrub.nextAt, replicaSet.readySet.nextDeadline)
       earliest = min(
-        min(earliest, router.routing.dueAt), min(backgroundWorkDeadline, catchUpPacer.catchingUp.turnDueAt))
+        min(earliest, router.routing.dueAt), min(backgroundWorkDeadline(seenAt: now), catchUpPacer.catchingUp.turnDueAt)
+      )
       earliest = min(earliest, max(lane.now, min(lane.tasks.dueAt, reencryptor.dueAt)))
       if !peerSet.peers.isEmpty { earliest = min(earliest, liveness.heartbeats.dueAt, fencing.state.nextDeadline) }
     }
@@ -338,10 +348,10 @@ package final class Node {
 
   /// The deadline of periodic work. Such work is delayed so that it shares a turn with a heartbeat, because wake-ups
   /// are the main cost of an idle node.
-  private var backgroundWorkDeadline: Instant {
+  private func backgroundWorkDeadline(seenAt now: Instant) -> Instant {
     let due = min(reporter.reporting.dueAt, lane.system.isLeader ? jobRunner.jobs.dueAt : .never, compactor.dueAt)
     let canWait = jobRunner.jobs.progress.isEmpty && !compactor.isMovingPages
-    return due > lane.now && canWait ? due + lane.settings.raft.idleHeartbeatInterval : due
+    return due > now && canWait ? due + lane.settings.raft.idleHeartbeatInterval : due
   }
 
   /// Whether `/readyz` succeeds: the system shard has a leader, and the node has not failed and is not draining.
@@ -395,6 +405,8 @@ package final class Node {
     leadership.reportDrained()
     if lane.tracer.hasEndedSpans { lane.effects.spans += lane.tracer.takeEndedSpans() }
     peerSet.sendOutboxes()
+    lane.finishTurn()
+    lastTurn = (lane.now, earliestDeadline(seenAt: lane.now), lane.tasks.dueAt)
   }
 
   private func work() {
@@ -472,6 +484,10 @@ package final class Node {
   /// Checks the invariants of all components. Without `walkingLog`, it skips the logs and visits only the replicas of
   /// the last turn, which is cheap enough for every turn.
   package func checkInvariants(walkingLog: Bool = true) {
+    if !needsTurn, lane.fault == nil {
+      precondition(replicaSet.readySet.touched.isEmpty && !peerSet.hasOutput, "unfinished work requests a turn")
+      precondition(lastTurn.deadline <= earliestDeadline(seenAt: lastTurn.endedAt), "a new timer requests a turn")
+    }
     lane.checkInvariants()
     replicaSet.checkInvariants(visitingAll: walkingLog)
     pageLoader.checkInvariants()

@@ -89,6 +89,13 @@ package struct NodeEffects {
   package var spans: [TraceSpan] = []
 
   package init() {}
+
+  /// Whether there is nothing to perform.
+  package var isEmpty: Bool {
+    sends.isEmpty && replies.isEmpty && sessionReplies.isEmpty && sqlTableRequests.isEmpty && diagnosticQueries.isEmpty
+      && linkSends.isEmpty && journal.isEmpty && checkpoint.isEmpty && pageReads.isEmpty && scrubReads.isEmpty
+      && peerMemory == nil && failed == nil && !drained && notices.isEmpty && spans.isEmpty
+  }
 }
 
 /// The reason why a node stopped acknowledging.

@@ -215,6 +215,7 @@ package final class Server {
   }
 
   private var nextDeadline: Instant {
+    if hasNodeWork { return .zero }
     var earliest = min(node.nextDeadline, clients.nextDeadline, memory.preparesAt)
     // An idle node must still notice changed certificate files. The delay lets the check share a turn with other work.
     earliest = min(earliest, nextMeasurement + .seconds(1))
@@ -276,18 +277,27 @@ package final class Server {
 
   private func endTurn() {
     turns += 1
-    stalls.enter(.phase(.endOfTurn))
-    step(.turnEnded)
-    stalls.enter(.phase(.effects))
-    perform()
-    if node.directoryGeneration != links.generation { followDirectory() }
-    if node.linkEpoch != linkEpoch { followLink() }
+    if hasNodeWork { endNodeTurn() }
     lifecycle.advance(isQuorumLost: quorumMonitor.isLost, at: now)
     stalls.enter(.phase(.output))
     // Flush the links first, because responses wait for the followers to persist these entries.
     links.flush()
     clients.flush()
     if lanes.count > 1 { publishConnections() }
+  }
+
+  /// False in a turn that has only served reads and locks of sessions, whose cost would otherwise be mostly the turn's.
+  private var hasNodeWork: Bool { node.needsTurn || !effects.isEmpty }
+
+  private func endNodeTurn() {
+    stalls.enter(.phase(.endOfTurn))
+    step(.turnEnded)
+    if !effects.isEmpty {
+      stalls.enter(.phase(.effects))
+      perform()
+    }
+    if node.directoryGeneration != links.generation { followDirectory() }
+    if node.linkEpoch != linkEpoch { followLink() }
   }
 
   func publishConnections() {
@@ -656,18 +666,18 @@ package final class Server {
 extension NodeEffects {
   /// Removes all effects but keeps the arrays' capacity.
   mutating func clear() {
-    sends.removeAll(keepingCapacity: true)
-    replies.removeAll(keepingCapacity: true)
+    if !sends.isEmpty { sends.removeAll(keepingCapacity: true) }
+    if !replies.isEmpty { replies.removeAll(keepingCapacity: true) }
     if !sessionReplies.isEmpty { sessionReplies.removeAll(keepingCapacity: true) }
     if !sqlTableRequests.isEmpty { sqlTableRequests.removeAll(keepingCapacity: true) }
     if !linkSends.isEmpty { linkSends = [] }
     if !diagnosticQueries.isEmpty { diagnosticQueries = [] }
     if !spans.isEmpty { spans = [] }
-    journal.removeAll(keepingCapacity: true)
-    checkpoint.removeAll(keepingCapacity: true)
-    pageReads.removeAll(keepingCapacity: true)
-    scrubReads.removeAll(keepingCapacity: true)
-    notices.removeAll(keepingCapacity: true)
+    if !journal.isEmpty { journal.removeAll(keepingCapacity: true) }
+    if !checkpoint.isEmpty { checkpoint.removeAll(keepingCapacity: true) }
+    if !pageReads.isEmpty { pageReads.removeAll(keepingCapacity: true) }
+    if !scrubReads.isEmpty { scrubReads.removeAll(keepingCapacity: true) }
+    if !notices.isEmpty { notices.removeAll(keepingCapacity: true) }
     peerMemory = nil
     failed = nil
     drained = false

@@ -32,6 +32,8 @@ final class Lane {
   /// Whether closing has begun. Nothing more may enter the log, so Raft receives no more events.
   private(set) var isClosing = false
   private(set) var isDraining = false
+  /// Whether anything has happened since the last turn ended that the end of a turn, or a timer, has to follow up.
+  private(set) var hasWork = true
 
   // Every component may add to these outputs.
   var effects = NodeEffects()
@@ -75,6 +77,10 @@ final class Lane {
   var wallTime: DateTime {
     DateTime(microseconds: wallClock.time.microseconds + Int64((now - wallClock.readAt).rawValue / 1000))
   }
+  /// Requests a turn. Every event does, so only code that a session can call between events has to.
+  func noteWork() { hasWork = true }
+  func finishTurn() { hasWork = false }
+
   func markOpen() { isOpen = true }
   func beginDraining() { isDraining = true }
   func beginClosing() { (isClosing, isDraining) = (true, true) }

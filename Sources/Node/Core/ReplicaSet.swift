@@ -82,6 +82,7 @@ final class ReplicaSet {
     guard !replica.scheduling.isTouched else { return }
     replica.scheduling.isTouched = true
     readySet.touched.append(replica)
+    lane.noteWork()
   }
 
   /// Visits the touched replicas, including those that `body` touches.

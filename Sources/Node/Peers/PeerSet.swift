@@ -55,6 +55,7 @@ final class PeerSet {
   func send(_ message: PeerMessage, to node: NodeID) {
     if let index = peerToSend(node) {
       peers[index].outbox.append(message, payloadBytes: lane.settings.limits.payloadBytes)
+      lane.noteWork()
     }
   }
 
@@ -67,6 +68,8 @@ final class PeerSet {
     guard let index = peerIndex(node), peers[index].isOpen else { return nil }
     return peers[index].outbox.bytes < lane.settings.limits.outboxBytesMax ? index : nil
   }
+
+  var hasOutput: Bool { peers.contains { !$0.outbox.isEmpty } }
 
   func sendOutboxes() {
     for index in peers.indices where !peers[index].outbox.isEmpty { sendOutbox(at: index) }

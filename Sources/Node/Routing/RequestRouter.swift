@@ -104,6 +104,7 @@ final class RequestRouter {
 
   /// Serves a request immediately if possible, and otherwise queues and routes it.
   func admit(_ request: PendingRequest) {
+    lane.noteWork()
     if let problem = rejection(of: request) { return deliver(request.origin, Reply(problem)) }
     if request.shard == system.shard, case .client = request.origin, lane.hooks.sqlTables.concernsSQL(request.operation)
     {
@@ -117,6 +118,7 @@ final class RequestRouter {
 
   /// Adds a request to the table and starts its deadline. If the table is full, rejects the request and returns nil.
   func enqueue(_ request: PendingRequest) -> RequestHandle? {
+    lane.noteWork()
     guard let handle = requests.insert(request) else {
       lane.statistics.overloaded += 1
       deliver(request.origin, Reply(.overloaded))
@@ -168,6 +170,7 @@ final class RequestRouter {
 
   /// Runs a request locally, forwards it, or makes it wait for a leader. The request must not have been executed.
   func route(_ handle: RequestHandle) {
+    lane.noteWork()
     if let request = requests[handle] { route(handle, request) }
   }
 
@@ -305,6 +308,9 @@ final class RequestRouter {
     guard case .peer(let node, _) = origin else { preconditionFailure("only peers get peer messages") }
     peerSet.send(message, to: node)
   }
+
+  /// When a request may expire next. The wheel keeps the handles of finished requests, which need no wake-up.
+  var nextDeadline: Instant { requests.count == 0 ? .never : wheel.nextDeadline }
 
   /// Ends the requests whose deadline has passed. `isStaging` says whether a request has proposed only staged parts.
   func expireRequests(isStaging: (RequestHandle, Replica?) -> Bool) {

@@ -90,7 +90,7 @@ final class StatusCollector {
     finishStatusRounds()
   }
 
-  func expireStatusRounds() { finishStatusRounds() }
+  func expireStatusRounds() { if !statusRounds.isEmpty { finishStatusRounds() } }
 
   private func finishStatusRounds() {
     let finished = statusRounds.filter { $0.waiting.isEmpty || $0.deadline <= lane.now }

@@ -144,6 +144,7 @@ final class ConnectionTable {
 
   /// Calls `flush` for each marked connection, including those that it marks itself.
   @inline(__always) func flushDirty(_ flush: (Connection) -> Void) {
+    guard !dirty.isEmpty else { return }
     var index = 0
     while index < dirty.count {
       let connection = dirty[index]

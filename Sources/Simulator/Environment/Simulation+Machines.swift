@@ -45,7 +45,7 @@ extension Simulation {
     guard machine.generation == generation, let node = machine.node else { return }
     if isPaused(machine) { return queue.add(.turnEnd(machine.index, generation: generation), at: machine.pausedUntil) }
     machine.isTurnScheduled = false
-    node.step(.turnEnded, at: machine.clock(now), into: &machine.effects)
+    if node.needsTurn { node.step(.turnEnded, at: machine.clock(now), into: &machine.effects) }
     var effects = NodeEffects()
     swap(&effects, &machine.effects)
     noteOpened(machine, node.openedStart)
