@@ -343,7 +343,7 @@ package final class Node {
     }
     if replica.hasKeysToExpire { earliest = min(earliest, replica.proposals.expiry.deadline) }
     if proposer.canResumeProposing(replica) { earliest = min(earliest, lane.now) }
-    return earliest
+    return min(earliest, proposer.groupCommitDeadline(replica))
   }
 
   /// The deadline of periodic work. Such work is delayed so that it shares a turn with a heartbeat, because wake-ups

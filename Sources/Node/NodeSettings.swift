@@ -79,6 +79,11 @@ package struct NodeLimits: Sendable {
   /// The proposal window: a user shard's leader stops proposing while this many bytes of entries are unapplied.
   /// Replication would not have more in flight to a follower anyway.
   package var windowBytes = 4 << 20
+  /// Group commit: the commits of transactions wait for the entry of earlier commits to be applied, but for at most this long
+  /// after that entry was formed, and only until this many commits or bytes wait.
+  package var groupCommitTimeMax = Nanoseconds.milliseconds(2)
+  package var groupCommitCountMax = 32
+  package var groupCommitBytesMax = 64 << 10
   /// Reply bytes per turn, including partial replies that wait for a page. Beyond this, reads are rejected and scan
   /// pages are cut short.
   package var replyBytesMax = 256 << 20

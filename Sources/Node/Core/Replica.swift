@@ -220,6 +220,7 @@ final class Replica {
     let handles = proposals.unstamped.flatMap(\.handles) + proposals.batchHandles
     proposals.batch = EntryBuilder()
     proposals.batchHandles.removeAll()
+    proposals.batchCommits = 0
     proposals.unstamped.removeAll()
     (proposals.unstampedBytes, proposals.isThrottled, proposals.unlockedWrites) = (0, false, WriteBarrier())
     return handles

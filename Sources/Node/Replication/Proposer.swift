@@ -125,10 +125,12 @@ final class Proposer {
 
   private func batchCommand(_ replica: Replica, _ handle: RequestHandle, _ patchedPages: Int, holdsLocks: Bool = false)
   {
+    let isCommit = lane.commands.isOnePhaseCommit
     if !replica.proposals.batch.canAppend(lane.commands.bytes) { proposeBatch(replica) }
     if !holdsLocks { replica.proposals.unlockedWrites.batch = replica.proposals.finishedBatches &+ 1 }
     replica.proposals.batch.append(lane.commands.bytes)
     replica.proposals.batchHandles.append(handle)
+    if isCommit { replica.proposals.batchCommits += 1 }
     replica.proposals.batchPatchedPages += patchedPages
     replicaSet.noteClaim(of: replica)
     replicaSet.touch(replica)
@@ -139,6 +141,7 @@ final class Proposer {
   func proposeBatch(_ replica: Replica) {
     if !replica.proposals.batch.isEmpty {
       replica.proposals.finishedBatches &+= 1
+      if replica.proposals.batchCommits > 0 { noteCommitsFinished(replica) }
       replica.proposals.unstampedBytes += replica.proposals.batch.byteCount
       replica.proposals.unstamped.append(
         UnstampedBatch(
@@ -239,7 +242,9 @@ final class Proposer {
   /// Proposes as much as the window allows, at the end of a turn. A batch that would only queue stays open and grows.
   func proposeWithinWindow(_ replica: Replica) {
     if !replica.proposals.unstamped.isEmpty { proposeUnstamped(replica) }
-    if !replica.proposals.batch.isEmpty, replicaSet.windowCredit(of: replica) > replica.proposals.unstampedBytes {
+    if !replica.proposals.batch.isEmpty, replicaSet.windowCredit(of: replica) > replica.proposals.unstampedBytes,
+      !waitsForGroupCommit(replica)
+    {
       proposeBatch(replica)
     }
     let isThrottled =
@@ -261,6 +266,42 @@ final class Proposer {
     guard replica.proposals.isThrottled else { return false }
     return replica.batchedBytes >= queueMax / 3 * 2 || router.requests.count >= limits.requestsMax / 3 * 2
       || router.requests.bytes >= limits.requestBytesMax / 3 * 2
+  }
+
+  // MARK: - Group commit
+
+  // A Raft round costs a log write on every replica and two messages for each follower, which is more than a short transaction
+  // costs. Sessions commit at unrelated times, so each commit would get a turn and a round of its own. Therefore a commit that
+  // finds earlier commits on their way waits for them, and then shares one entry with all that have arrived meanwhile:
+  //
+  //     commits     a    b  c   d      e
+  //     rounds      [ a ───────── ][ b c d ───── ][ e ──────── ]
+  //
+  // A lone commit never waits. Where a round takes long, because the replicas are far apart, the wait ends early and rounds overlap
+  // (Docs/Decisions/0088).
+
+  private func noteCommitsFinished(_ replica: Replica) {
+    replica.proposals.batchCommits = 0
+    replica.proposals.lastCommits.batch = replica.proposals.finishedBatches
+    replica.proposals.lastCommits.awaitedUntil = lane.now + lane.settings.limits.groupCommitTimeMax
+  }
+
+  /// Returns whether the open batch stays open for further commits. Any other command ends the wait.
+  private func waitsForGroupCommit(_ replica: Replica) -> Bool {
+    let count = replica.proposals.batchCommits
+    guard count > 0, count == replica.proposals.batch.count, lane.now < replica.proposals.lastCommits.awaitedUntil,
+      count < lane.settings.limits.groupCommitCountMax,
+      replica.proposals.batch.byteCount < lane.settings.limits.groupCommitBytesMax
+    else { return false }
+    // Batches are applied in order, so the unapplied ones are the newest.
+    let unapplied = replica.proposals.unstamped.count + replica.proposals.appended.count
+    return replica.proposals.finishedBatches - replica.proposals.lastCommits.batch < UInt64(unapplied)
+  }
+
+  /// Returns when the commits of the open batch have to be proposed. A batch that the window holds back has no deadline.
+  func groupCommitDeadline(_ replica: Replica) -> Instant {
+    guard replica.proposals.batchCommits > 0, !replica.proposals.isThrottled else { return .never }
+    return waitsForGroupCommit(replica) ? replica.proposals.lastCommits.awaitedUntil : lane.now
   }
 
   // MARK: - Staged batches
@@ -415,6 +456,7 @@ final class Proposer {
   func checkInvariants(of replica: Replica) {
     let proposals = replica.proposals
     precondition(proposals.batch.count == proposals.batchHandles.count, "every command of the batch has a handle")
+    precondition(proposals.batchCommits <= proposals.batch.count, "only commands of the batch count as its commits")
     precondition(
       proposals.unstampedBytes == proposals.unstamped.reduce(0) { $0 + $1.payload.count }, "unstamped bytes add up")
     precondition(

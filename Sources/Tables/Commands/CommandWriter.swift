@@ -27,6 +27,8 @@ package struct CommandWriter {
   private var recordPages = 0
   private static let recordPagesMax = 20 + internalCommandPagesMax
   package private(set) var isBatch = false
+  /// Whether the command commits a transaction whose rows are all in one shard.
+  package private(set) var isOnePhaseCommit = false
   private var hasDeletes = false
 
   package init() {}
@@ -298,6 +300,7 @@ package struct CommandWriter {
     case .commit(let writes, _):
       (operations, addsData) = (writes.count + 1, writes.contains { $0.row != nil })
       hasDeletes = writes.contains { $0.row == nil }
+      isOnePhaseCommit = true
     case .forget, .releaseTable: operations = 1
     case .lockTable: operations = 2
     default: operations = 2 * request.intentsMax
@@ -517,6 +520,7 @@ package struct CommandWriter {
     (operations, recordPages) = (0, 0)
     addsData = kind == .createTable || kind == .pin
     usesReserve = false
+    isOnePhaseCommit = false
     (hasPatches, hasDeletes, isBatch) = (false, false, kind == .batch)
   }
 }
