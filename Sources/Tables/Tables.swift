@@ -50,7 +50,8 @@
 //     MVCC           VersionWriter, HistoryCollector, PinCommands    Snapshot
 //     Idempotency    IdempotentWrites                                IdempotencyReader
 //     Batches        StagedBatchCommands
-//     Transactions   TransactionCommands, TransactionEntryWriter     TransactionReader, TransactionLookup
+//     Transactions   TransactionCommands, TransactionEntryWriter,    TransactionReader, TransactionLookup
+//                    OnePhaseCommit
 //     TableLocks     TableLockCommands                               TableLockLookup
 //     Pushdown                                                       ScanEvaluator
 //     Changes        ChangeCapture, SubscriptionCommands             ChangeIndexReader

@@ -97,7 +97,7 @@ struct Staging {
     if !ranges.isEmpty { ranges.removeAll(keepingCapacity: true) }
     bytes.removeAll(keepingCapacity: true)
     if !latest.isEmpty { latest.removeAll(keepingCapacity: true) }
-    catalogChanges.removeAll(keepingCapacity: true)
+    if !catalogChanges.isEmpty { catalogChanges.removeAll(keepingCapacity: true) }
     isStoreTouched = false
     isBatch = false
     rowBytes = 0
@@ -140,7 +140,7 @@ struct Staging {
     return start
   }
 
-  mutating func appendValue(_ part: UnsafeRawBufferPointer) { bytes.append(contentsOf: part) }
+  mutating func appendValue(_ part: UnsafeRawBufferPointer) { bytes.appendBytes(part) }
 
   /// Appends the row in `builder` and returns its length.
   mutating func appendBuiltRow(input: UnsafeRawBufferPointer, base: UnsafeRawBufferPointer) -> Int {
@@ -195,7 +195,7 @@ struct Staging {
   private mutating func add(_ key: UnsafeRawBufferPointer, _ new: Step) {
     var step = new
     let start = bytes.count
-    bytes.append(contentsOf: key)
+    bytes.appendBytes(key)
     step.key = start..<bytes.count
     if isBatch {
       let hash = stableHash(key)

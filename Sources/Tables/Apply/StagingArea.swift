@@ -30,6 +30,11 @@ struct StagingArea {
   /// Returns a row as the current command sees it, including staged changes.
   func find(_ stateKey: UnsafeRawBufferPointer) throws(PrepareFailure) -> FoundRow? {
     if let step = buffers.staging.step(stateKey) { return staged(step) }
+    return try findApplied(stateKey)
+  }
+
+  /// Like `find`, for a row that the command has not changed.
+  @inline(__always) func findApplied(_ stateKey: UnsafeRawBufferPointer) throws(PrepareFailure) -> FoundRow? {
     let value: UnsafeRawBufferPointer?
     do throws(PageMissing) { value = try store.getToWrite(shard, stateKey) } catch { throw .missing(error) }
     guard let value else { return nil }

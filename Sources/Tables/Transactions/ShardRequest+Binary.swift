@@ -35,7 +35,7 @@ extension ShardRequest {
       writer.writeSized(write.anchor)
       writer.writeVarint((write.prepares ? 1 : 0) | (write.isReplicated ? 2 : 0))
     case .commit(let writes, let checks):
-      writer.write(8 as UInt8)
+      writer.write(CommitView.tag)
       writer.writeList(writes) { $1.encode(into: &$0) }
       writer.writeList(checks) { $1.encode(into: &$0) }
     case .decide(let decision):
@@ -76,6 +76,19 @@ extension ShardRequest {
     intentsMax = try reader.readCount(1...TransactionLimits.resolvedIntentsMax)
     action = try Action(from: &reader)
   }
+
+  /// Returns a view of the request that fills the rest of `reader`, or nil if that is malformed or not a commit.
+  static func commit(in reader: ByteReader) -> (TransactionID, CommitView)? {
+    var reader = reader
+    do throws(DecodeError) {
+      let id = try TransactionID(from: &reader)
+      _ = try reader.readGenerations()
+      _ = try reader.readCount(1...TransactionLimits.resolvedIntentsMax)
+      guard try reader.read(UInt8.self) == CommitView.tag else { return nil }
+      let commit = try CommitView(from: &reader)
+      return reader.isAtEnd ? (id, commit) : nil
+    } catch { return nil }
+  }
 }
 
 extension ShardRequest.Action {
@@ -98,14 +111,12 @@ extension ShardRequest.Action {
         ? .checkRange(range, since: since, through: through) : .checkTable(range, since: since, through: through)
     case 6: self = .checkActive(try reader.readKey())
     case 7:
-      let (key, rows) = (try reader.readKey(), try reader.readWrites(atLeast: 0))
+      let (key, rows) = (try reader.readKey(), try RowWriteView.list(from: &reader, atLeast: 0))
       let (anchor, flags) = (try reader.readKey(), try reader.readCount(0...3))
-      var write = WriteRequest(key: key, rows: rows, anchor: anchor, prepares: flags & 1 != 0)
+      var write = WriteRequest(key: key, rows: rows.map { $0.copied }, anchor: anchor, prepares: flags & 1 != 0)
       write.isReplicated = flags & 2 != 0
       self = .write(write)
-    case 8:
-      let writes = try reader.readWrites(atLeast: 1)
-      self = .commit(writes, try reader.readList(0...TransactionLimits.writtenRowsMax, RowCheck.init(from:)))
+    case CommitView.tag: self = try CommitView(from: &reader).copied
     case 9:
       let (anchor, timestamp) = (try reader.readKey(), try reader.readTimestamp())
       let participants = try reader.readKeys(0...TransactionLimits.participantsMax)
@@ -161,7 +172,7 @@ extension RowCheck {
   }
 
   fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
-    self.init(key: try reader.readKey(), version: try reader.readTimestamp(), isLocked: try reader.readBool())
+    self = try RowCheckView(from: &reader).copied
   }
 }
 
@@ -179,13 +190,6 @@ extension RowWrite {
       fields.write(generation)
       fields.write(UInt8(releasesLock ? 1 : 0))
     }
-  }
-
-  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
-    self.init(
-      key: try reader.readKey(), version: try reader.readTimestamp(), row: try reader.readRow(),
-      generation: try reader.read())
-    releasesLock = try reader.readBool()
   }
 }
 
@@ -423,10 +427,13 @@ extension ByteReader {
   }
 
   /// Reads a row's state key, or a bound that has at least its table's prefix.
-  mutating func readKey() throws(DecodeError) -> [UInt8] {
+  mutating func readKey() throws(DecodeError) -> [UInt8] { Array(try readKeyBytes()) }
+
+  /// Like `readKey`, but without copying.
+  mutating func readKeyBytes() throws(DecodeError) -> UnsafeRawBufferPointer {
     let key = try readSized(limit: StateKey.bytesMax + 1)
     guard key.count >= StateKey.rowPrefixBytes, key[0] == StateKey.rowKind else { throw .invalid("an invalid row key") }
-    return Array(key)
+    return key
   }
 
   mutating func readRow() throws(DecodeError) -> [UInt8]? {
@@ -443,14 +450,6 @@ extension ByteReader {
 
   mutating func readKeys(_ counts: ClosedRange<Int>) throws(DecodeError) -> [[UInt8]] {
     try readList(counts) { (reader) throws(DecodeError) in try reader.readKey() }
-  }
-
-  fileprivate mutating func readWrites(atLeast least: Int) throws(DecodeError) -> [RowWrite] {
-    let rows = try readList(least...TransactionLimits.writtenRowsMax, RowWrite.init(from:))
-    guard zip(rows, rows.dropFirst()).allSatisfy({ $0.key.lexicographicallyPrecedes($1.key) }) else {
-      throw .invalid("writes that are out of order")
-    }
-    return rows
   }
 
   mutating func readGenerations() throws(DecodeError) -> [Range<UInt32>] {

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 import FSSchema
 import FSStore
@@ -5,7 +6,7 @@ import FSStore
 /// The commands of transactions. Each one checks everything before it stages a change, and may be applied more than
 /// once.
 ///
-///     one shard        commit
+///     one shard        commit (`OnePhaseCommit`)
 ///     several shards   write (prepares) in each ─► decide at the anchor ─► resolve in each ─► forget at the anchor
 ///
 /// The commit timestamp is the largest timestamp of the prepares. Intents are resolved by later commands, so a row's
@@ -26,8 +27,11 @@ struct TransactionCommands {
 
   func transaction(_ reader: inout ByteReader, _ version: Timestamp) throws(PrepareFailure) -> CommandResult {
     // A tree that is being reassembled may have intents without their participant.
-    guard !area.state.isReplaying, let request = try? ShardRequest(from: &reader), reader.isAtEnd, request.isWrite
-    else { return .malformed }
+    guard !area.state.isReplaying else { return .malformed }
+    if let (id, commit) = ShardRequest.commit(in: reader) {
+      return try OnePhaseCommit(area: area, isFenced: isFenced).commit(commit, of: id, version)
+    }
+    guard let request = try? ShardRequest(from: &reader), reader.isAtEnd, request.isWrite else { return .malformed }
     let id = request.transaction
     if let response = area.state.misrouting(of: request) { return .transaction(id, response) }
     if area.totals.transactions.hasTableLocks,
@@ -45,13 +49,7 @@ struct TransactionCommands {
       }
       guard write.isReplicated == isFenced else { return .transaction(id, .fenced) }
       response = try storeIntents(write, request, version)
-    case .commit(let writes, let checks):
-      guard writes.allSatisfy({ area.state.owns($0.key) }), checks.allSatisfy({ area.state.owns($0.key) }) else {
-        return .transaction(id, .spansShards)
-      }
-      guard areValid(writes) else { return .malformed }
-      guard !isFenced else { return .transaction(id, .fenced) }
-      response = try commit(writes, checks, id, version)
+    case .commit: preconditionFailure("a commit that can be decoded has a view")
     case .decide(let decision):
       guard decision.timestamp ?? .zero < version else { return .malformed }
       response = try decide(decision, request, version)
@@ -79,9 +77,7 @@ struct TransactionCommands {
   private func areValid(_ writes: [RowWrite]) -> Bool {
     !area.catalog.isSystemCatalog
       && writes.allSatisfy { write in
-        guard let table = area.catalog.table(StateKey.table(of: write.key)) else { return false }
-        return write.key.withBytes { table.isValidKey($0.rest(StateKey.rowPrefixBytes)) }
-          && write.row?.withBytes { table.isValidRow($0) } ?? true
+        withBytes(write.key, write.row ?? []) { area.state.isValidWrite(of: write.row == nil ? nil : $1, at: $0) }
       }
   }
 
@@ -89,7 +85,7 @@ struct TransactionCommands {
 
   /// Returns the conflict if a row is not the version that the transaction saw, or another transaction writes it.
   /// With `checked`, only that row's version counts.
-  private func conflict(with writes: [RowWrite], _ id: TransactionID, checking checked: [UInt8]? = nil)
+  private func conflict(with writes: [RowWrite], _ id: TransactionID, checking checked: [UInt8]?)
     throws(PageMissing) -> Conflict?
   {
     for write in writes {
@@ -105,41 +101,6 @@ struct TransactionCommands {
   private func conflict(_ key: [UInt8], expecting version: Timestamp?) throws(PageMissing) -> Conflict? {
     let latest = try area.applied.get(key).map(StoredValue.version)
     return latest == version ? nil : Conflict(.changed, key: key, committedAt: latest)
-  }
-
-  // MARK: One shard
-
-  private func commit(
-    _ writes: [RowWrite], _ checks: [RowCheck], _ id: TransactionID, _ version: Timestamp
-  ) throws(PrepareFailure) -> ShardResponse {
-    let obstacle = try staging { () throws(PageMissing) -> ShardResponse? in
-      if let recorded = try transactions.recordedStatus(of: id) { return status(recorded) }
-      if let conflict = try conflict(with: writes, id) { return .conflict(conflict) }
-      for check in checks {
-        if let other = try transactions.writer(of: check.key), other.blocksRead(at: nil) {
-          return .blocked(by: other.id, key: check.key)
-        }
-        if let conflict = try conflict(check.key, expecting: check.version) { return .conflict(conflict) }
-      }
-      return nil
-    }
-    if let obstacle { return obstacle }
-    for write in writes {
-      try write.key.withBytes { (key) throws(PrepareFailure) in
-        let found = try area.find(key)
-        guard let row = write.row else {
-          if let found { try versions.delete(key, found, version) }
-          return
-        }
-        let (previous, retained) = versions.displace(found, version)
-        let start = area.buffers.staging.beginValue(version, previous: previous)
-        row.withBytes { area.buffers.staging.appendValue($0) }
-        try area.put(key, valueStart: start, old: found?.hash, retaining: retained)
-        try changeIndex.capture(key, at: version)
-      }
-    }
-    try transactionEntries.record(id, committedAt: version)
-    return status(.committed(version, isResolving: false))
   }
 
   // MARK: Several shards

@@ -26,7 +26,20 @@ enum TransactionKey {
   /// The bytes of `begin` and `generation`.
   static let writerBytes = 12
 
-  static func record(_ id: TransactionID) -> [UInt8] { [recordKind] + id.bytes }
+  static func record(_ id: TransactionID) -> [UInt8] { withRecord(id) { Array($0) } }
+
+  /// Calls `body` with the key of a transaction's record, without allocating.
+  @inline(__always) static func withRecord<Result, Failure: Error>(
+    _ id: TransactionID, _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
+  ) throws(Failure) -> Result {
+    var storage: (UInt64, UInt64, UInt64) = (0, 0, 0)
+    return try withUnsafeMutablePointer(to: &storage) { (start) throws(Failure) in
+      var fields = FieldWriter(start, capacity: 1 + TransactionID.byteCount)
+      fields.write(recordKind)
+      id.write(to: &fields)
+      return try body(UnsafeRawBufferPointer(start: start, count: fields.count))
+    }
+  }
 
   static func intent(_ row: [UInt8], _ begin: Timestamp, _ generation: UInt32) -> [UInt8] {
     var key = [intentKind] + row.dropFirst()
@@ -110,18 +123,26 @@ struct TransactionRecord {
   /// When the record was written, in milliseconds on `HistoryTotals.clock`.
   var clock: UInt64
 
+  static let byteCount = 16
+
   var encoded: [UInt8] {
     var bytes: [UInt8] = []
-    bytes.appendLittleEndian(committedAt?.rawValue ?? 0)
-    bytes.appendLittleEndian(clock)
+    append(to: &bytes)
     return bytes
+  }
+
+  func append(to bytes: inout [UInt8]) {
+    bytes.appendFields(bytesMax: Self.byteCount) { fields in
+      fields.write(committedAt?.rawValue ?? 0)
+      fields.write(clock)
+    }
   }
 }
 
 extension TransactionRecord {
   /// Decodes a record. Returns nil if the bytes are malformed.
   init?(_ value: UnsafeRawBufferPointer) {
-    guard value.count == 16 else { return nil }
+    guard value.count == Self.byteCount else { return nil }
     let timestamp: UInt64 = value.littleEndian(0)
     self.init(committedAt: timestamp == 0 ? nil : Timestamp(timestamp), clock: value.littleEndian(8))
   }

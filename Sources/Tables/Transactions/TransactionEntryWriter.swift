@@ -32,6 +32,16 @@ struct TransactionEntryWriter {
     try set(TransactionKey.record(id), to: record.encoded)
   }
 
+  /// Like `record`, for a transaction that is known to have no record.
+  func addRecord(_ id: TransactionID, committedAt: Timestamp) throws(PrepareFailure) {
+    let record = TransactionRecord(committedAt: committedAt, clock: area.totals.history.clock)
+    let start = area.buffers.staging.appendRawValue { record.append(to: &$0) }
+    try TransactionKey.withRecord(id) { (key) throws(PrepareFailure) in
+      try area.put(key, valueStart: start, old: nil, isRow: false)
+      area.buffers.staging.transactions.count(key: key, valueBytes: TransactionRecord.byteCount)
+    }
+  }
+
   /// Removes the oldest records that have reached their retention time, but none of a transaction that began at or
   /// after the oldest active one. The horizon then rejects their transactions' late requests.
   func expireRecords(_ reader: inout ByteReader) throws(PrepareFailure) -> CommandResult {
@@ -40,22 +50,43 @@ struct TransactionEntryWriter {
     else { return .malformed }
     // A merge may already have copied the horizon.
     guard !area.span.isFrozen else { return .recordsExpired(isFinished: true) }
-    area.buffers.staging.isBatch = true
-    var count = 0
-    var horizon = Timestamp.zero
-    for entry in try area.firstEntries(
-      from: TransactionKey.horizon + [0], withPrefix: TransactionKey.horizon, max: Int(countMax))
-    {
-      let begin = entry.key.withBytes { TransactionID(bytes: $0.rest(1)).begin }
-      guard let record = entry.value.withBytes({ TransactionRecord($0) }), begin.rawValue < oldestActive,
-        record.clock + UInt64(retention) <= area.totals.history.clock
-      else { break }
-      try set(entry.key, to: nil)
-      count += 1
-      horizon = begin
+    let expired = try staging { () throws(PageMissing) in
+      try expiredRecords(retention: UInt64(retention), oldestActive: oldestActive, countMax: UInt64(countMax))
     }
-    if count > 0 { try raiseRecordHorizon(to: horizon) }
-    return .recordsExpired(isFinished: count < countMax)
+    if let last = expired.last {
+      // The records are adjacent, so one range deletion removes them all.
+      try area.dropRange(from: Self.firstRecordKey, to: TransactionKey.record(last) + [0], expired.sums)
+      area.buffers.staging.transactions.records -= expired.sums.count
+      area.buffers.staging.transactions.bytes -= expired.sums.bytes
+      try raiseRecordHorizon(to: last.begin)
+    }
+    return .recordsExpired(isFinished: expired.sums.count < countMax)
+  }
+
+  /// Sorts after the horizon and before all records.
+  private static let firstRecordKey = TransactionKey.horizon + [0]
+
+  /// Returns the last of the oldest records that may be removed, and the totals of all of them.
+  private func expiredRecords(retention: UInt64, oldestActive: UInt64, countMax: UInt64) throws(PageMissing)
+    -> (last: TransactionID?, sums: (count: UInt64, bytes: UInt64, hash: UInt64))
+  {
+    var last: TransactionID?
+    var sums = (count: UInt64(0), bytes: UInt64(0), hash: UInt64(0))
+    let cursor = try area.applied.cursor()
+    var isOn = try cursor.seek(atOrAfter: Self.firstRecordKey)
+    while isOn, sums.count < countMax, try cursor.key()[0] == TransactionKey.recordKind {
+      let (key, value) = try cursor.row()
+      let id = TransactionID(bytes: key.rest(1))
+      guard let record = TransactionRecord(value), id.begin.rawValue < oldestActive,
+        record.clock + retention <= area.totals.history.clock
+      else { break }
+      last = id
+      sums.count += 1
+      sums.bytes += UInt64(key.count + value.count)
+      sums.hash &+= entryHash(key: key, value: value)
+      isOn = try cursor.next()
+    }
+    return (last, sums)
   }
 
   func raiseRecordHorizon(to timestamp: Timestamp) throws(PrepareFailure) {

@@ -62,7 +62,9 @@ struct TransactionLookup {
   /// Returns the status that this shard has recorded for a transaction, or nil if the transaction may still commit.
   func recordedStatus(of id: TransactionID) throws(PageMissing) -> TransactionStatus? {
     guard applied.totals.transactions.bytes > 0 else { return nil }
-    let record = try applied.get(TransactionKey.record(id)).flatMap { TransactionRecord($0) }
+    let record = try TransactionKey.withRecord(id) { (key) throws(PageMissing) in
+      try applied.get(key).flatMap { TransactionRecord($0) }
+    }
     if let timestamp = record?.committedAt { return .committed(timestamp, isResolving: false) }
     // The horizon overrides an abort. It also covers merged shards, and in the system shard dropped tables, in which the
     // transaction may have committed.

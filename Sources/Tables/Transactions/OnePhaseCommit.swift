@@ -1,0 +1,107 @@
+import FSEncoding
+import FSPrimitives
+import FSSchema
+import FSStore
+
+/// Commits a transaction whose rows are all in one shard. The command's timestamp is the commit timestamp.
+///
+/// Each row is looked up once, both to confirm that it is the version that the transaction saw and to stage its
+/// replacement. A conflict discards what has been staged. The transaction's record makes a repeated command harmless.
+struct OnePhaseCommit {
+  let area: StagingArea
+  /// Whether the oracle has marked the command's entry. See `LinkCommands`.
+  let isFenced: Bool
+
+  private var versions: VersionWriter { VersionWriter(area: area) }
+  private var locks: TableLockLookup { TableLockLookup(applied: area.applied) }
+  private var changeIndex: ChangeCapture { ChangeCapture(area: area) }
+  private var transactionEntries: TransactionEntryWriter { TransactionEntryWriter(area: area) }
+  private var transactions: TransactionLookup { TransactionLookup(applied: area.applied) }
+
+  func commit(_ commit: CommitView, of id: TransactionID, _ version: Timestamp) throws(PrepareFailure) -> CommandResult
+  {
+    if let rejection = try staging({ () throws(PageMissing) in try rejection(of: commit, id) }) { return rejection }
+    // The keys are distinct, so only the change index looks for a staged row.
+    area.buffers.staging.isBatch = area.totals.changes.isCapturing
+    if let obstacle = try stage(commit, of: id, version) {
+      area.abandon()
+      return .transaction(id, obstacle)
+    }
+    try transactionEntries.addRecord(id, committedAt: version)
+    return .transaction(id, .status(.committed(version, isResolving: false), spanEnd: area.span.end))
+  }
+
+  /// Returns the result of a command that fails, or has already been applied, whatever its rows' versions are.
+  private func rejection(of commit: CommitView, _ id: TransactionID) throws(PageMissing) -> CommandResult? {
+    if let response = area.state.misrouting(ofKey: commit.writes[0].key) { return .transaction(id, response) }
+    if area.totals.transactions.hasTableLocks,
+      let response = try locks.tableLockObstacle(to: ShardRequest(id, commit.copied))
+    {
+      return .transaction(id, response)
+    }
+    guard commit.writes.dropFirst().allSatisfy({ area.state.owns($0.key) }),
+      commit.checks.allSatisfy({ area.state.owns($0.key) })
+    else { return .transaction(id, .spansShards) }
+    guard commit.writes.allSatisfy({ area.state.isValidWrite(of: $0.row, at: $0.key) }) else { return .malformed }
+    guard !isFenced else { return .transaction(id, .fenced) }
+    return try transactions.recordedStatus(of: id).map { .transaction(id, .status($0, spanEnd: area.span.end)) }
+  }
+
+  /// Stages the writes and confirms the checks. Returns the first obstacle, if there is one.
+  private func stage(_ commit: CommitView, of id: TransactionID, _ version: Timestamp) throws(PrepareFailure)
+    -> ShardResponse?
+  {
+    for write in commit.writes {
+      if let conflict = try stage(write, of: id, version) { return .conflict(conflict) }
+    }
+    for check in commit.checks {
+      if let obstacle = try staging({ () throws(PageMissing) in try obstacle(to: check) }) { return obstacle }
+    }
+    return nil
+  }
+
+  private func stage(_ write: RowWriteView, of id: TransactionID, _ version: Timestamp) throws(PrepareFailure)
+    -> Conflict?
+  {
+    let key = write.key
+    if area.totals.transactions.participants > 0,
+      let other = try staging({ () throws(PageMissing) in try transactions.writer(of: key) }), other.id != id
+    {
+      return Conflict(.beingChanged, key: Array(key), other: other.id)
+    }
+    let found = try area.findApplied(key)
+    guard found?.version == write.version else {
+      return Conflict(.changed, key: Array(key), committedAt: found?.version)
+    }
+    guard let row = write.row else {
+      if let found { try versions.delete(key, found, version) }
+      return nil
+    }
+    let (previous, retained) = versions.displace(found, version)
+    let start = area.buffers.staging.beginValue(version, previous: previous)
+    area.buffers.staging.appendValue(row)
+    try area.put(key, valueStart: start, old: found?.hash, retaining: retained)
+    try changeIndex.capture(key, at: version)
+    return nil
+  }
+
+  private func obstacle(to check: RowCheckView) throws(PageMissing) -> ShardResponse? {
+    if area.totals.transactions.participants > 0, let other = try transactions.writer(of: check.key),
+      other.blocksRead(at: nil)
+    {
+      return .blocked(by: other.id, key: Array(check.key))
+    }
+    let latest = try area.applied.get(check.key).map(StoredValue.version)
+    return latest == check.version ? nil : .conflict(Conflict(.changed, key: Array(check.key), committedAt: latest))
+  }
+}
+
+extension AppliedState {
+  /// Whether a transaction may write the row at this state key, or with nil delete it.
+  func isValidWrite(of row: UnsafeRawBufferPointer?, at key: UnsafeRawBufferPointer) -> Bool {
+    guard !catalog.isSystemCatalog, let table = catalog.table(StateKey.table(of: key)),
+      table.isValidKey(key.rest(StateKey.rowPrefixBytes))
+    else { return false }
+    return row.map { table.isValidRow($0) } ?? true
+  }
+}
