@@ -38,6 +38,8 @@ package final class ForeignKeyChecks {
     fileprivate var defersAll: Bool?
     fileprivate var defers: [OID: Bool] = [:]
 
+    fileprivate var isInitial: Bool { deferred.isEmpty && defersAll == nil && defers.isEmpty }
+
     /// The memory that a copy takes in addition to the values, which all copies share.
     var copyBytes: Int {
       deferred.reduce(16 * defers.count) {
@@ -50,7 +52,10 @@ package final class ForeignKeyChecks {
   private(set) var state = State()
   /// The events of the current statement.
   private var noted: [Event] = []
-  private lazy var memory = MemoryReservation(session.memory)
+  /// Empty outside `finishStatement`: the events that it is handling, and the checks that follow all actions.
+  private var round: [Event] = []
+  private var checks: [Event] = []
+  private let memory: MemoryReservation
   private var isRunning = false
   private var lockedValues = 0
   /// The referenced tables that are locked as a whole. Never iterated.
@@ -59,30 +64,36 @@ package final class ForeignKeyChecks {
   /// Beyond this many values, the transaction locks each referenced table instead, which blocks its other writers.
   private static let lockedValuesMax = 20_000
 
-  init(_ session: SessionState) { self.session = session }
+  init(_ session: SessionState) {
+    self.session = session
+    memory = MemoryReservation(session.memory)
+  }
 
-  func restore(_ saved: State) { (state, noted, lockedParents) = (saved, [], []) }
+  func restore(_ saved: State) {
+    state = saved
+    noted = []
+    lockedParents = []
+  }
+
+  /// Forgets everything, for the session's next transaction.
+  func reset() {
+    if !noted.isEmpty || !state.isInitial || !lockedParents.isEmpty { restore(State()) }
+    if memory.bytes > 0 { memory.releaseAll() }
+    lockedValues = 0
+  }
 
   // MARK: - Noting changes
 
   func note(_ changes: [TableWriter.Change], of table: TableDescriptor) throws {
     for key in table.foreignKeys {
-      var seen: Set<[Datum]> = []
-      let values = try changes.compactMap { change -> [Datum]? in
-        guard let new = try change.new.flatMap({ try key.values(in: $0, of: table, session) }) else { return nil }
-        let old = change.old.map { row in key.columns.map { row.values[table.position(ofColumn: $0)] } }
-        // A concurrent action would miss a row whose primary key changes, so that counts as a new reference.
-        let moves = table.primaryKey?.columns.map { table.position(ofColumn: $0.id) }.contains {
-          change.old?.values[$0] != change.new?[$0]
-        }
-        return (new != old || moves == true) && seen.insert(new).inserted ? new : nil
-      }
+      let values = try newReferences(in: changes, by: key, of: table)
       try note(
         Event(
           key: key.oid, child: table.oid, kind: .referenced, isImmediate: false, options: key.options, values: values))
     }
     guard !table.referencedBy.isEmpty, changes.contains(where: { $0.old != nil }) else { return }
     for (child, key) in session.transaction.catalog.references(to: table) {
+      session.charge(work: 8 * changes.count)
       func event(_ kind: Event.Kind, _ action: ForeignKeyAction) -> Event {
         Event(
           key: key.oid, child: child.oid, kind: kind, isImmediate: action != .noAction, options: key.options, values: []
@@ -107,15 +118,41 @@ package final class ForeignKeyChecks {
     }
   }
 
+  /// Returns the distinct values with which changed rows have begun to refer to the other table.
+  private func newReferences(in changes: [TableWriter.Change], by key: ForeignKeyDescriptor, of table: TableDescriptor)
+    throws -> [[Datum]]
+  {
+    session.charge(work: 8 * changes.count)
+    var list: [[Datum]] = []
+    var seen: Set<[Datum]> = []
+    for change in changes {
+      guard let new = change.new, let values = try key.values(in: new, of: table, session) else { continue }
+      if let old = change.old?.values {
+        func differs(_ column: UInt16) -> Bool {
+          let position = table.position(ofColumn: column)
+          return old[position] != new[position]
+        }
+        // A concurrent action would miss a row whose primary key changes, so that counts as a new reference.
+        guard
+          key.columns.contains(where: differs) || table.primaryKey?.columns.contains(where: { differs($0.id) }) == true
+        else { continue }
+      }
+      if changes.count == 1 || seen.insert(values).inserted { list.append(values) }
+    }
+    return list
+  }
+
   private func note(_ event: Event) throws {
     guard !event.values.isEmpty else { return }
-    for values in event.values + event.replacements { try memory.add(row: values) }
+    for values in event.values { try memory.add(row: values) }
+    for values in event.replacements { try memory.add(row: values) }
     Self.append(event, to: &noted)
   }
 
   /// Joins an event with a recent one of the same kind. A cascading update must see all of a statement's changes at once.
   private static func append(_ event: Event, to events: inout [Event]) {
-    guard let position = events.suffix(64).lastIndex(where: { $0.key == event.key && $0.kind == event.kind }) else {
+    let recent = max(events.count - 64, 0)..<events.count
+    guard let position = recent.last(where: { events[$0].key == event.key && events[$0].kind == event.kind }) else {
       return events.append(event)
     }
     events[position].values += event.values
@@ -133,10 +170,16 @@ package final class ForeignKeyChecks {
   package func finishStatement() throws {
     guard !isRunning, !noted.isEmpty else { return }
     isRunning = true
-    defer { (isRunning, noted) = (false, []) }
-    var checks: [Event] = []
+    defer {
+      isRunning = false
+      noted.removeAll(keepingCapacity: true)
+      checks.removeAll(keepingCapacity: true)
+    }
+    // An action notes further events, which form the next round.
     while !noted.isEmpty {
-      for event in exchange(&noted, with: []) {
+      swap(&noted, &round)
+      defer { round.removeAll(keepingCapacity: true) }
+      for event in round {
         if event.isImmediate {
           try run(event)
         } else if isDeferred(event) {
@@ -146,7 +189,7 @@ package final class ForeignKeyChecks {
         }
       }
     }
-    try checks.forEach(run)
+    for event in checks { try run(event) }
     if state.deferred.isEmpty { memory.releaseAll() }
   }
 
@@ -163,7 +206,10 @@ package final class ForeignKeyChecks {
 
   /// SET CONSTRAINTS. No names mean all constraints.
   package func setTiming(of names: [Syntax.Name], isDeferred: Bool) throws {
-    if names.isEmpty { (state.defersAll, state.defers) = (isDeferred, [:]) }
+    if names.isEmpty {
+      state.defersAll = isDeferred
+      state.defers = [:]
+    }
     for name in names {
       let resolver = try session.names()
       if let error = resolver.missingSchema(of: name) { throw error }
@@ -185,26 +231,43 @@ package final class ForeignKeyChecks {
 
   private func run(_ event: Event) throws {
     let transaction = session.transaction
-    func find() -> (child: TableDescriptor, key: ForeignKeyDescriptor)? {
-      transaction.catalog.table(event.child).flatMap { child in
-        child.foreignKeys.first { $0.oid == event.key }.map { (child, $0) }
-      }
+    guard let tables = cachedReference(for: event)?.tables ?? find(event).map({ [event.child, $0.key.parent] }) else {
+      return
     }
-    guard let parent = find()?.key.parent else { return }
-    try transaction.lockDescriptors([event.child, parent])
+    try transaction.lockDescriptors(tables)
+    let parent = tables[1]
     lockedValues += event.values.count
     if lockedValues > Self.lockedValuesMax, !lockedParents.contains(parent) {
       try transaction.lockDescriptors([parent], .update)
       lockedParents.insert(parent)
     }
-    guard let (child, key) = find() else { return }
-    let reference = try Reference(key, of: child, session)
+    // Locking may have loaded a newer catalog.
+    guard let reference = try cachedReference(for: event) ?? addReference(for: event) else { return }
     let locks = !lockedParents.contains(parent)
-    guard event.kind == .referenced else { return try reference.handleRemoval(event, locks: locks) }
-    for values in event.values.chunks(ofCount: Batch.sizeMax) {
-      let missing = try reference.missingParents(among: values, locks: locks)
-      if let orphan = try reference.firstReferenced(among: missing) { throw try reference.orphaned(orphan) }
+    if event.kind == .referenced {
+      try reference.checkParents(of: event.values, locks: locks)
+    } else {
+      try reference.handleRemoval(event, locks: locks)
     }
+  }
+
+  /// Returns nil if the foreign key has been dropped.
+  private func find(_ event: Event) -> (child: TableDescriptor, key: ForeignKeyDescriptor)? {
+    session.transaction.catalog.table(event.child).flatMap { child in
+      child.foreignKeys.first { $0.oid == event.key }.map { (child, $0) }
+    }
+  }
+
+  private func cachedReference(for event: Event) -> Reference? {
+    session.references.validate(for: session)
+    return session.references[event.key]
+  }
+
+  private func addReference(for event: Event) throws -> Reference? {
+    guard let (child, key) = find(event) else { return nil }
+    let reference = try Reference(key, of: child, session)
+    session.references[event.key] = reference
+    return reference
   }
 }
 

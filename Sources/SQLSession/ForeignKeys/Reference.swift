@@ -1,23 +1,32 @@
 import FSAPI
+import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
+import FSTables
 
-/// Reads and changes the rows on both sides of one foreign key. The descriptors of both tables must be locked.
+/// Reads and changes the rows on both sides of one foreign key. It belongs to one version of the catalog, and the descriptors of
+/// both tables must be locked whenever it is used.
 ///
 /// Values are in the order of the key's columns. The referencing table is searched by statements, which can use any of its indexes.
-package struct Reference {
+package final class Reference {
   private let key: ForeignKeyDescriptor
   private let child: TableDescriptor
   private let parent: TableDescriptor
-  /// The referenced index, and for each of its columns the position among the key's.
+  /// The OIDs of the referencing and the referenced table.
+  let tables: [OID]
+  /// The referenced index.
   private let layout: TableLayout
-  private let order: [Int]
-  private let session: SessionState
+  /// For each column of that index, the position among the key's. Nil if the order is the same.
+  private let order: [Int]?
+  private unowned let session: SessionState
 
   private static let statementsMax = 256
+  /// The bytes of a key with which its lock starts.
+  private static let lockPrefixBytes = 64
 
   package init(_ key: ForeignKeyDescriptor, of child: TableDescriptor, _ session: SessionState) throws {
     guard let parent = session.transaction.catalog.table(key.parent),
@@ -28,32 +37,70 @@ package struct Reference {
     self.child = child
     self.parent = parent
     self.session = session
-    (layout, order) = (
-      try session.transaction.layout(of: parent, index: index),
-      index.columns.compactMap { key.parentColumns.firstIndex(of: $0.id) }
-    )
+    tables = [child.oid, parent.oid]
+    layout = try session.transaction.layout(of: parent, index: index)
+    let positions = index.columns.compactMap { key.parentColumns.firstIndex(of: $0.id) }
+    order = positions.elementsEqual(positions.indices) ? nil : positions
   }
 
-  private func parentKey(_ values: [Datum]) -> [UInt8]? { layout.uniqueKey(order.map { values[$0] }) }
+  private func parentKey(_ values: [Datum]) -> [UInt8]? {
+    guard let order else { return layout.uniqueKey(values) }
+    return layout.uniqueKey(order.map { values[$0] })
+  }
 
-  /// Returns the values that the referenced table does not have now. With `locks`, the others cannot be removed any more.
-  package func missingParents(among list: [[Datum]], locks: Bool) throws -> [[Datum]] {
-    let storage = session.transaction.storage
-    let keys = list.map(parentKey)
-    let distinct = Set(keys.compactMap(\.self)).sorted { $0.compare($1) < 0 }
+  /// Returns a key next to a referenced one that is never stored. It is locked instead of the row, so that the row's other
+  /// columns can still be updated.
+  ///
+  /// It is the start of the key, the byte FF, and the key's hash, encoded as a key of a `KeyValueTable`.
+  private static func lock(for key: [UInt8]) -> [UInt8] {
+    var count = min(key.count - KeyValueTable.keyTerminator.count, lockPrefixBytes)
+    // The cut must not separate a zero from its escape.
+    if count > StateKey.rowPrefixBytes, key[count - 1] == 0 { count -= 1 }
+    var lock: [UInt8] = []
+    lock.reserveCapacity(count + 24)
+    key.withBytes { lock.appendBytes($0.part(0, count)) }
+    lock.append(0xFF)
+    KeyValueTable.appendKeyPart(KeyCodec.hash(key), to: &lock)
+    lock += KeyValueTable.keyTerminator
+    return lock
+  }
+
+  /// Throws 23503 if a row has one of the values, and the referenced table does not. With `locks`, the values cannot be
+  /// removed from that table any more.
+  func checkParents(of list: [[Datum]], locks: Bool) throws {
     #if PLANTED_BUGS
       let locks = locks && !PlantedBug.referenceNotLocked.isPlanted
     #endif
-    if locks { _ = try storage.lock(distinct.map(layout.keyShareLock), SessionLock(.share)) }
+    if list.count == 1, try hasParent(list[0], locks: locks) { return }
+    for values in list.chunks(ofCount: Batch.sizeMax) {
+      let missing = try missingParents(among: values, locks: locks)
+      if let orphan = try firstReferenced(among: missing) { throw try orphaned(orphan) }
+    }
+  }
+
+  private func hasParent(_ values: [Datum], locks: Bool) throws -> Bool {
+    guard let key = parentKey(values) else { return false }
+    let storage = session.transaction.storage
+    if locks { _ = try storage.lock([Self.lock(for: key)], SessionLock(.share)) }
+    return try storage.getLatest([key])[0] != nil
+  }
+
+  /// Returns the values that the referenced table does not have now. With `locks`, the others cannot be removed any more.
+  package func missingParents(among list: [[Datum]], locks: Bool) throws -> [[Datum]] {
+    session.charge(work: 32 * list.count)
+    let storage = session.transaction.storage
+    let keys = list.map(parentKey)
+    let distinct = Set(keys.compactMap(\.self)).sorted { $0.compare($1) < 0 }
+    if locks { _ = try storage.lock(distinct.map(Self.lock), SessionLock(.share)) }
     let present = Set(zip(distinct, try storage.getLatest(distinct)).compactMap { $1 == nil ? nil : $0 })
     return zip(list, keys).filter { !($1.map(present.contains) ?? false) }.map(\.0)
   }
 
   /// Applies the action for values that were removed from the referenced table, or checks that nothing refers to them.
   func handleRemoval(_ event: ForeignKeyChecks.Event, locks: Bool) throws {
+    session.charge(work: 16 * event.values.count)
     if locks {
-      _ = try session.transaction.storage.lock(
-        event.values.compactMap(parentKey).map(layout.keyShareLock), SessionLock(.update))
+      _ = try session.transaction.storage.lock(event.values.compactMap(parentKey).map(Self.lock), SessionLock(.update))
     }
     let columns = key.columns.map { Quoting.identifier(child.column($0).name) }
     // An action needs privileges of the table's owner, not of the client.
@@ -86,7 +133,7 @@ package struct Reference {
   }
 
   /// Returns one of the values that a row of the referencing table has, or nil if there is none.
-  func firstReferenced(among list: [[Datum]]) throws -> [Datum]? {
+  private func firstReferenced(among list: [[Datum]]) throws -> [Datum]? {
     guard !list.isEmpty else { return nil }
     return try run("SELECT k.* FROM \(table) c,", list, suffix: " LIMIT 1")?.vectors.row(0)
   }
@@ -128,7 +175,8 @@ package struct Reference {
     if let known = session.internalStatements[text], known.parameterTypes == types { return known }
     if session.internalStatements.count == Self.statementsMax { session.internalStatements = [:] }
     let statement = try PreparedStatement.parse(Array(text.utf8), session)[0]
-    (statement.parameterTypes, session.internalStatements[text]) = (types, statement)
+    statement.parameterTypes = types
+    session.internalStatements[text] = statement
     return statement
   }
 

@@ -27,9 +27,7 @@ package final class Sequences {
     }
   }
 
-  /// Valid for `source`. Never iterated.
-  private var resolved: [OID: Resolved] = [:]
-  private var source: (catalog: StoredCatalog, directory: TableDirectory)?
+  private var resolved = CatalogCache<Resolved>()
   /// The values that were taken but not used yet, by counter. Never iterated.
   private var cached: [OID: (values: SequenceValues, rule: SequenceRule)] = [:]
   /// The last value of each sequence in this session. Never iterated.
@@ -38,7 +36,6 @@ package final class Sequences {
   private var lastUsed: OID?
 
   private static let cachedMax: Int64 = 10_000
-  private static let resolvedMax = 1_000
 
   package init() {}
 
@@ -47,11 +44,7 @@ package final class Sequences {
   private func resolve(_ oid: OID, _ session: SessionState) throws -> Resolved {
     let transaction = session.transaction
     try transaction.confirmCatalog()
-    let directory = session.engine.directory
-    if source?.catalog !== transaction.stored || source?.directory !== directory || resolved.count == Self.resolvedMax {
-      resolved.removeAll()
-      source = (transaction.stored, directory)
-    }
+    resolved.validate(for: session)
     if let known = resolved[oid] { return known }
     let relation = transaction.catalog.relation(oid)
     guard case .sequence(let descriptor)? = relation else {

@@ -29,6 +29,8 @@ package final class SessionState: CatalogContext, StorageSession {
   package var sequences = Sequences()
   package private(set) lazy var cursors = Cursors()
   package private(set) lazy var advisoryLocks = AdvisoryLocks(self)
+  /// The foreign keys that have been checked.
+  var references = CatalogCache<Reference>()
   /// The statements that check foreign keys, by their text. Never iterated.
   package var internalStatements: [String: PreparedStatement] = [:]
 

@@ -1,0 +1,29 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLTypes
+
+/// Holds what a session has derived from objects of the catalog, for as long as the catalog and the directory stay the same.
+struct CatalogCache<Value> {
+  /// Never iterated.
+  private var values: [OID: Value] = [:]
+  private var catalog: StoredCatalog?
+  private var directory: TableDirectory?
+
+  private static var countMax: Int { 1_000 }
+
+  /// Empties the cache unless it was filled from the current transaction's catalog, or if it is full. It must precede each
+  /// lookup.
+  mutating func validate(for session: SessionState) {
+    let stored = session.transaction.stored
+    let current = session.engine.directory
+    guard catalog !== stored || directory !== current || values.count >= Self.countMax else { return }
+    values.removeAll()
+    catalog = stored
+    directory = current
+  }
+
+  subscript(oid: OID) -> Value? {
+    get { values[oid] }
+    set { values[oid] = newValue }
+  }
+}
