@@ -72,6 +72,8 @@ struct Traits {
   var idempotencyTime = Nanoseconds.seconds(3600)
   /// Whether one machine's memory corrupts received data.
   var hasBadMemory = false
+  /// From this time on, a node that opens a link learns that the cluster is at version 2. Until then it is at version 1.
+  var finalizedAt = Instant.zero
 
   /// Returns whether the client routes its own requests, as the Swift client does.
   func routesItself(_ client: Int) -> Bool { hasIdempotencyKeys && client == 3 }
@@ -109,6 +111,8 @@ struct Traits {
     if hasPlacement, seed % 23 % 2 == 0 { (readsHistory, historyRetention) = (false, .zero) }
     if hasTransactions || options.sql, historyRetention == .zero { historyRetention = .seconds(1) }
     if hasPlacement, seed % 29 < 8 { keys = 150 }
+    if !options.standby, seed % 83 % 8 == 3 { finalizedAt = .never }
+    if !options.standby, seed % 83 % 8 == 6 { finalizedAt = .zero + .seconds(5) }
     // The standby is compared with the primary's past.
     if options.standby { historyRetention = .seconds(30) }
     if options.killsLeaders { (hasChurn, tablesMax, hasLulls, isSteady) = (false, 0, false, true) }

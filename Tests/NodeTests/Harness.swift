@@ -397,6 +397,12 @@ final class Harness {
     }
   }
 
+  /// Raises the cluster version, which starts at 1, to 2. The system shard needs a leader.
+  func finalize() {
+    for machine in machines { deliver(machine, .clusterVersionHeard(.second)) }
+    pass(.milliseconds(200))
+  }
+
   /// Completes the first `count` held page writes.
   func releasePages(_ count: Int, of machine: Machine) {
     let released = machine.heldPages.prefix(count)
