@@ -221,8 +221,7 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
       raftDriver: raftDriver, leadership: leadership, timestamps: timestamps, proposer: proposer,
       placementAdvisor: placementAdvisor)
-    sharedShards = SharedShards(
-      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, router: router, raftDriver: raftDriver)
+    sharedShards = SharedShards(lane: lane, replicaSet: replicaSet, router: router, raftDriver: raftDriver)
     lifecycle = ShardLifecycle(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, router: router, raftDriver: raftDriver,
       applier: applier, snapshotSender: snapshotSender, checkpointer: checkpointer, spaceManager: spaceManager,
@@ -230,7 +229,9 @@ package final class Node {
     tableDropper = TableDropper(lane: lane, renderer: renderer, router: router, proposer: proposer)
     reporter = ShardReporter(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity,
-      peerSet: peerSet, router: router, leadership: leadership, lifecycle: lifecycle, sharedShards: sharedShards)
+      peerSet: peerSet, router: router, leadership: leadership, lifecycle: lifecycle,
+      detachPolicy: DetachPolicy(
+        lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity, peerSet: peerSet))
     membership = Membership(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, router: router, raftDriver: raftDriver,
       leadership: leadership, proposer: proposer, placementAdvisor: placementAdvisor)
@@ -300,6 +301,7 @@ package final class Node {
     case .memoryMeasured(let status): statusCollector.noteMemory(status)
     case .problemsObserved(let problems): statusCollector.noteDriverProblems(problems)
     case .fileSystemMeasured(let bytes): spaceBudget.noteFileSystem(freeBytes: bytes)
+    case .utilizationMeasured(let percent): activity.noteUtilization(percent: percent)
     case .wallClockRead(let time): lane.noteWallClock(time)
     case .linkReplied(let id, let result): linkRunner.replied(to: id, result)
     case .turnEnded: endTurn()

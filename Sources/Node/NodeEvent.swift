@@ -47,6 +47,8 @@ package enum NodeEvent {
   case problemsObserved([String])
   /// A periodic measurement of the free space on the data file system, for the scheduler.
   case fileSystemMeasured(freeBytes: UInt64)
+  /// The share of the last second in which the lane's thread worked, from 0 to 100. Polling for work does not count.
+  case utilizationMeasured(percent: Int)
   /// A periodic reading of the wall clock, for the times in change feeds.
   case wallClockRead(DateTime)
   /// The other datacenter has answered a `LinkSend`, or the driver has failed to reach it.

@@ -35,6 +35,9 @@ package struct PlacementSettings: Sendable {
   /// The row bytes and the requests per second at which a shard is split, or a colocated table is detached.
   package var splitBytes: UInt64 = 64 << 20
   package var splitLoad: UInt64 = 10_000
+  /// The shard of an SQL database is divided only beyond this size, or when its lane has been saturated for this long.
+  package var databaseBytesMax: UInt64 = 4 << 30
+  package var saturatedFor = Nanoseconds.seconds(60)
   /// The maximum size of a shard that is merged into its left neighbor. It is unavailable while its data moves.
   package var mergeBytes: UInt64 = 4 << 20
   /// The requests per second at which a shard counts as busy.
@@ -53,6 +56,15 @@ package struct PlacementSettings: Sendable {
   package var bytesSlack: UInt64 = 4 << 20
 
   package init() {}
+
+  /// Returns the size of the rows at which the shard of an SQL database gives up its largest table.
+  ///
+  /// A repair keeps the old tree beside the new one, pages may be half empty, and the sender holds the pages that change
+  /// meanwhile, so the shard may take an eighth of its lane's `diskBytes`. Its snapshot should take at most ten minutes.
+  package func databaseBytes(diskBytes: UInt64, snapshotBytesPerSecond: UInt64) -> UInt64 {
+    let sent = min(databaseBytesMax, snapshotBytesPerSecond) * 600
+    return max(splitBytes, min(databaseBytesMax, diskBytes / 8, sent))
+  }
 }
 
 /// The placement labels that a node reports.
@@ -194,6 +206,8 @@ package struct ShardView: Equatable, Sendable {
   package var splitKey: [UInt8] = []
   /// Whether colocated tables share the shard. `splitKey` then identifies a table to detach.
   package var isShared = false
+  /// Whether those tables are an SQL database.
+  package var isDatabase = false
   /// The split key that the table's definition requires regardless of size; empty if none.
   package var plannedKey: [UInt8] = []
   /// Whether the shard may be merged into the preceding shard in the list.

@@ -229,7 +229,11 @@ package struct Scheduler {
       shard.voters.allSatisfy({ state($0) != .degraded })
     else { return }
     if shard.isShared, !shard.splitKey.isEmpty {
-      let reason = "the table has reached \(settings.splitBytes) bytes or \(settings.splitLoad) requests per second"
+      let reason =
+        shard.isDatabase
+        ? "the database is too large for one shard (\(shard.bytes) bytes) or saturates its lane "
+          + "(\(shard.load) requests per second)"
+        : "the table has reached \(settings.splitBytes) bytes or \(settings.splitLoad) requests per second"
       return decide(i, .detach(shard.splitKey), reason)
     }
     if !shard.splitKey.isEmpty {

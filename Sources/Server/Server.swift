@@ -31,7 +31,7 @@
 // - Access/: the rule of each route, the lease on the access policy, passwords and their throttling.
 // - Audit/: the node's queue of audit records.
 // - Admission/: admission control, which shares memory and turns fairly between connections, and sheds load.
-// - Stalls/: the detection of turns that take too long.
+// - Stalls/: the detection of turns that take too long, and the measurement of the thread's utilization.
 // - HTTP/: routing of requests to operations, and rendering of replies and problems as responses.
 // - GRPC/: translation of gRPC calls to and from the JSON API.
 // - SQL/: PostgreSQL connections, and the threads of their sessions.
@@ -127,6 +127,7 @@ package final class Server {
   private(set) var memoryMonitor: MemoryMonitor
   private var nextMeasurement = Instant.zero
   private var idleDetector = IdleDetector()
+  private var utilizationMeter = UtilizationMeter()
   var turns: UInt64 = 0
   private(set) var notices: NoticeLog
   private(set) var limitMonitor: LimitMonitor
@@ -327,6 +328,9 @@ package final class Server {
     nextMeasurement = now + .seconds(1)
     step(.memoryMeasured(MemoryStatus(resident: memoryMonitor.resident, budget: memoryMonitor.budget.total)))
     if let free = diskSpace.freeBytes { step(.fileSystemMeasured(freeBytes: free)) }
+    if let percent = utilizationMeter.measure(at: now, cpuTime: threadCPUTime(), polled: ring.polled) {
+      step(.utilizationMeasured(percent: percent))
+    }
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     keys.maintain()
     checkOtherLanes()

@@ -30,14 +30,14 @@ final class ShardReporter {
   private let router: RequestRouter
   private let leadership: LeadershipTransfer
   private let lifecycle: ShardLifecycle
-  private let sharedShards: SharedShards
+  private let detachPolicy: DetachPolicy
 
   private(set) var reporting = ReportSchedule()
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, activity: ShardActivity,
     peerSet: PeerSet, router: RequestRouter, leadership: LeadershipTransfer, lifecycle: ShardLifecycle,
-    sharedShards: SharedShards
+    detachPolicy: DetachPolicy
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -48,7 +48,7 @@ final class ShardReporter {
     self.router = router
     self.leadership = leadership
     self.lifecycle = lifecycle
-    self.sharedShards = sharedShards
+    self.detachPolicy = detachPolicy
   }
 
   /// Sends the reports that are due. Called at the end of a turn.
@@ -70,8 +70,9 @@ final class ShardReporter {
     }
     let changed = activity.takeChanged()
     let shards = changed.filter { $0.isLeader && !$0.isGone }.map(report)
-    let own = NodeReport(
+    var own = NodeReport(
       labels: lane.settings.labels, isDegraded: leadership.isDegraded, disk: spaceBudget.diskUse, shards: shards)
+    own.hasSpareCapacity = activity.utilization.hasSpareCapacity && lane.catalog.clusterVersion >= .second
     for peer in peerSet.peers { peerSet.send(.report(own), to: peer.node) }
     reported(own, by: lane.settings.me.node)
   }
@@ -87,7 +88,8 @@ final class ShardReporter {
     guard !replica.lacksState, let table = replica.machine.catalog.allTables.first, table.description.autoSplits
     else { return report }
     if replica.machine.isShared {
-      report.splitKey = sharedShards.tableToDetach(from: replica, bytes: report.bytes).map(StateKey.rowPrefix) ?? []
+      let departing = detachPolicy.tableToDetach(from: replica, of: table, bytes: report.bytes)
+      report.splitKey = departing.map(StateKey.rowPrefix) ?? []
       return report
     }
     var key =

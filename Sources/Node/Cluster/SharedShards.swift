@@ -1,5 +1,4 @@
 import FSAPI
-import FSEncoding
 import FSPrimitives
 import FSSchema
 import FSStore
@@ -9,12 +8,12 @@ import FSTables
 //
 //     create   add to the catalog ─► the shard's leader defines the table through its log
 //     drop     hide the table ─► close it in the shard ─► remove from the catalog; the shard's leader purges the rows
-//     detach   the leader reports a large or busy table ─► a job moves it to a new shard, like a split
+//     detach   the leader reports a table (`DetachPolicy`) ─► a job moves it to a new shard, like a split
 //
 // A shared shard answers a request for a table that it lacks with a stale route, never with `table-not-found`: the table
 // may not be defined yet, or may have been detached.
 
-/// Keeps the tables of the shared shards that this node leads in line with the catalog, and picks tables to detach.
+/// Keeps the tables of the shared shards that this node leads in line with the catalog.
 ///
 /// It owns `Replica.sharing`.
 ///
@@ -24,7 +23,6 @@ import FSTables
 final class SharedShards {
   private let lane: Lane
   private let replicaSet: ReplicaSet
-  private let pageLoader: PageLoader
   private let router: RequestRouter
   private let raftDriver: RaftDriver
 
@@ -32,13 +30,10 @@ final class SharedShards {
   private var firstUnseen: TableID
 
   private static let retryInterval = Nanoseconds.milliseconds(200)
-  /// The tables whose size is estimated for one report.
-  private static let measuredMax = 32
 
-  init(lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, router: RequestRouter, raftDriver: RaftDriver) {
+  init(lane: Lane, replicaSet: ReplicaSet, router: RequestRouter, raftDriver: RaftDriver) {
     self.lane = lane
     self.replicaSet = replicaSet
-    self.pageLoader = pageLoader
     self.router = router
     self.raftDriver = raftDriver
     firstUnseen = lane.catalog.nextTable
@@ -110,33 +105,5 @@ final class SharedShards {
     try replica.machine.define(command, store: lane.store)
     router.awaitRoutes()
     return true
-  }
-
-  // MARK: - Detaching
-
-  /// Returns a table that is too large or too busy for its shared shard. `bytes` is the size of all the shard's rows.
-  func tableToDetach(from replica: Replica, bytes: UInt64) -> TableID? {
-    let (rules, catalog) = (lane.settings.placement, replica.machine.catalog)
-    if let prefix = replica.place.sample?.busiestKey(load: UInt64(replica.place.load), loadMin: rules.splitLoad),
-      let table = catalog.table(StateKey.table(of: prefix)), table.description.autoSplits
-    {
-      return table.id
-    }
-    guard bytes >= rules.splitBytes else { return nil }
-    let tables = catalog.allTables.dropFirst().lazy.filter(\.description.autoSplits).map(\.id)
-    let start = replica.sharing.nextToMeasure
-    for table in (Array(tables.filter { $0 >= start }) + tables.filter { $0 < start }).prefix(Self.measuredMax) {
-      replica.sharing.nextToMeasure = table
-      do throws(PageMissing) {
-        if try estimatedBytes(of: table, in: replica.shard) >= rules.splitBytes { return table }
-      } catch { pageLoader.load(error, for: .shard(replica.shard)) }
-    }
-    return nil
-  }
-
-  private func estimatedBytes(of table: TableID, in shard: ShardID) throws(PageMissing) -> UInt64 {
-    try withBytes(StateKey.rowPrefix(table), StateKey.rowsEnd(of: table)) { (from, to) throws(PageMissing) in
-      try lane.store.estimatedBytes(shard, from: from, to: to)
-    }
   }
 }

@@ -37,6 +37,7 @@ final class Replica {
   var log = ReplicaLog()
   var membership = ReplicaMembership()
   var sharing = ReplicaSharing()
+  @Boxed var sizeSurvey: SizeSurvey?
   var place = ShardPlace()
   var diskLag = DiskLag()
   var voterSpace = VoterSpace()

@@ -157,6 +157,11 @@ struct ReplicaSharing {
   var needsCheck = true
   /// Whether a command is in flight or waits to be retried.
   var isBusy = false
-  /// The table whose size is estimated first for the next report.
-  var nextToMeasure = TableID(0)
+}
+
+/// The search for the largest table of a shared shard. It takes several reports if the shard has many tables, or if pages
+/// have to be loaded.
+struct SizeSurvey {
+  var unmeasured: [TableID]
+  var largest: (table: TableID, bytes: UInt64)?
 }

@@ -1,6 +1,7 @@
 import FSAPI
 import FSPlacement
 import FSPrimitives
+import FSSchema
 import FSTables
 
 /// This node's knowledge of a shard's placement and load.
@@ -20,6 +21,10 @@ struct ShardPlace {
   var kibibytes: UInt32 = 0
   /// Requests plus KiB, per second.
   var load: UInt32 = 0
+  /// The part of `requests` that other lanes have sent, and its rate per second.
+  var remoteRequests: UInt32 = 0
+  var remoteLoad: UInt32 = 0
+  /// In an SQL database, only requests from other lanes are sampled.
   @Boxed var sample: LoadSample?
 
   // Used by the scheduler: when the shard's last job ended, and when the shard was last busy.
@@ -41,6 +46,7 @@ final class ShardActivity {
   private var busy: [Replica] = []
   private var measuredAt = Instant.zero
   private var keySampler = KeySampler()
+  private(set) var utilization = LaneUtilization()
 
   init(lane: Lane) {
     self.lane = lane
@@ -52,10 +58,13 @@ final class ShardActivity {
     changed.append(replica)
   }
 
-  /// Counts a request on the shard's leader.
-  @inline(__always) func countLoad(_ replica: Replica, _ operation: Operation) {
+  func noteUtilization(percent: Int) { utilization.add(percent: percent, at: lane.now) }
+
+  /// Counts a request on the shard's leader. It `isRemote` if another lane has sent it.
+  @inline(__always) func countLoad(_ replica: Replica, _ operation: Operation, isRemote: Bool = false) {
     replica.place.requests &+= 1
-    if replica.place.requests % 16 == 1 { sampleLoad(replica, operation) }
+    if isRemote { replica.place.remoteRequests &+= 1 }
+    if replica.place.requests % 16 == 1 { sampleLoad(replica, operation, isRemote: isRemote) }
     if keySampler.isOn { sampleKey(replica, operation) }
   }
 
@@ -80,13 +89,17 @@ final class ShardActivity {
     busy.append(replica)
   }
 
-  private func sampleLoad(_ replica: Replica, _ operation: Operation) {
+  private func sampleLoad(_ replica: Replica, _ operation: Operation, isRemote: Bool) {
     noteBusy(replica)
-    guard replica.place.load >= lane.settings.placement.splitLoad / 2,
+    guard replica.place.load >= lane.settings.placement.splitLoad / 2, isRemote || !holdsDatabase(replica.machine),
       let key = sampledKey(of: operation, in: replica.machine)
     else { return }
     if replica.place.sample == nil { replica.place.sample = LoadSample() }
     replica.place.sample?.add(key)
+  }
+
+  private func holdsDatabase(_ machine: ShardMachine) -> Bool {
+    machine.isShared && machine.catalog.allTables.first?.description.isInSQLDatabase == true
   }
 
   /// Returns a row's key. A shared shard is divided by table, so there it returns the table's row prefix, or
@@ -121,7 +134,11 @@ final class ShardActivity {
     for replica in busy {
       let work = UInt64(replica.place.requests) + UInt64(replica.place.kibibytes)
       replica.place.load = replica.place.load / 2 + UInt32(clamping: work * 1000 / milliseconds) / 2
-      (replica.place.requests, replica.place.kibibytes) = (0, 0)
+      let remoteLoad = UInt32(clamping: UInt64(replica.place.remoteRequests) * 1000 / milliseconds)
+      replica.place.remoteLoad = replica.place.remoteLoad / 2 + remoteLoad / 2
+      replica.place.requests = 0
+      replica.place.kibibytes = 0
+      replica.place.remoteRequests = 0
       noteChanged(replica)
       if replica.place.load == 0 { (replica.place.isBusy, replica.place.sample) = (false, nil) }
     }

@@ -22,6 +22,7 @@ struct Peer {
   var labels = NodeLabels()
   var isDegraded = true
   var disk: DiskUse?
+  var hasSpareCapacity = false
   /// Whether a payload was sent to the peer since the last heartbeat round.
   var hasSentInInterval: Bool { sent != sentBefore }
 

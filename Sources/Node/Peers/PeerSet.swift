@@ -112,9 +112,10 @@ final class PeerSet {
   /// Stores what a peer has reported about itself.
   func noteReport(_ report: NodeReport, of node: NodeID) {
     if let index = peerIndex(node) {
-      (peers[index].labels, peers[index].isDegraded, peers[index].disk) = (
-        report.labels, report.isDegraded, report.disk
-      )
+      peers[index].labels = report.labels
+      peers[index].isDegraded = report.isDegraded
+      peers[index].disk = report.disk
+      peers[index].hasSpareCapacity = report.hasSpareCapacity
     }
   }
 

@@ -85,7 +85,10 @@ final class ReadPath {
     }
     guard replica.isLeader else { return false }
     // Feeds poll every shard, which must not make an idle one look busy.
-    if case .changes = request.operation {} else { activity.countLoad(replica, request.operation) }
+    if case .changes = request.operation {
+    } else {
+      activity.countLoad(replica, request.operation, isRemote: request.origin.isRemote)
+    }
     return request.operation.isRowRead && replica.canRead(at: lane.now) && router.isHere(request)
       && (replica === system ? !router.isBeingDropped(replica, request) : !replica.machine.isClosed)
       && !needsTimestampCheck(replica, request) && serveNow(replica, request)

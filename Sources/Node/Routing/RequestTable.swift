@@ -28,6 +28,8 @@ enum Origin: Equatable, Sendable {
   /// subject to the limits on clients' requests.
   case call(UInt64, isEssential: Bool)
 
+  var isRemote: Bool { if case .peer = self { true } else { false } }
+
   var isInternal: Bool {
     switch self {
     case .client, .peer, .part: false

@@ -62,6 +62,9 @@ extension Catalog {
 }
 
 extension TableDescription {
+  /// Whether the table's colocation group is an SQL database.
+  package var isInSQLDatabase: Bool { colocation?.group.utf8.starts(with: KeyValueTable.namePrefix.utf8) ?? false }
+
   /// Returns the description of a group's parent. It never has rows, but every table needs a key.
   static func parent(_ id: TableID, of group: String, replicas: UInt32) -> TableDescription {
     var parent = TableDescription(

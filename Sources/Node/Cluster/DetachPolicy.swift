@@ -1,0 +1,119 @@
+import FSEncoding
+import FSPlacement
+import FSPrimitives
+import FSSchema
+import FSStore
+import FSTables
+
+/// Picks the table that should leave a shared shard that this node leads (Docs/Decisions/0049 and 0097).
+///
+/// A detach is permanent, and turns commits that span the table and another into two-phase commits. In SQL that is nearly
+/// every commit, because each index is a table here. An SQL database therefore stays together until its shard is too large
+/// to move, or until its lane is saturated by requests that another lane could serve. In any other group, a table leaves as
+/// soon as it is large or busy enough to be split.
+///
+/// It owns `Replica.sizeSurvey`.
+final class DetachPolicy {
+  private let lane: Lane
+  private let pageLoader: PageLoader
+  private let spaceBudget: SpaceBudget
+  private let activity: ShardActivity
+  private let peerSet: PeerSet
+
+  /// The tables whose size is estimated for one report.
+  private static let measuredMax = 32
+
+  init(lane: Lane, pageLoader: PageLoader, spaceBudget: SpaceBudget, activity: ShardActivity, peerSet: PeerSet) {
+    self.lane = lane
+    self.pageLoader = pageLoader
+    self.spaceBudget = spaceBudget
+    self.activity = activity
+    self.peerSet = peerSet
+  }
+
+  /// Returns a table that is too large or too busy for the shard of `parent`. `bytes` is the size of all the shard's rows.
+  func tableToDetach(from replica: Replica, of parent: Table, bytes: UInt64) -> TableID? {
+    let isDatabase = parent.description.isInSQLDatabase
+    if let table = isDatabase ? saturatingTable(of: replica) : busyTable(of: replica, load: replica.place.load) {
+      return table.id
+    }
+    guard bytes >= (isDatabase ? databaseBytesMax : lane.settings.placement.splitBytes) else {
+      replica.sizeSurvey = nil
+      return nil
+    }
+    return largestTable(of: replica)
+  }
+
+  // MARK: - Load
+
+  private func busyTable(of replica: Replica, load: UInt32) -> Table? {
+    guard let prefix = replica.place.sample?.busiestKey(load: UInt64(load), loadMin: lane.settings.placement.splitLoad),
+      let table = replica.machine.catalog.table(StateKey.table(of: prefix)), table.description.autoSplits
+    else { return nil }
+    return table
+  }
+
+  /// Only requests from other lanes count. The lane's own sessions would cost it more if their rows were elsewhere.
+  private func saturatingTable(of replica: Replica) -> Table? {
+    guard activity.utilization.isSaturated(for: lane.settings.placement.saturatedFor, at: lane.now),
+      replica.place.remoteLoad >= replica.place.load / 2, canAnotherLaneLead(replica),
+      let table = busyTable(of: replica, load: replica.place.remoteLoad), !KeyValueTable.isMetadata(table.name)
+    else { return nil }
+    return table
+  }
+
+  /// Load moves to another voter by a leadership transfer, and to another lane of this node by a move.
+  private func canAnotherLaneLead(_ replica: Replica) -> Bool {
+    let voters = replica.raft.configuration.voters.map(\.node)
+    return peerSet.peers.contains { peer in
+      peer.hasSpareCapacity && !peer.isDegraded && peerSet.isHeard(peer.node)
+        && (voters.contains(peer.node) || peer.node.host == lane.settings.me.node.host)
+    }
+  }
+
+  // MARK: - Size
+
+  private var databaseBytesMax: UInt64 {
+    let disk = spaceBudget.diskBytes
+    return lane.settings.placement.databaseBytes(
+      diskBytes: disk.used + disk.free, snapshotBytesPerSecond: lane.settings.limits.snapshotBytesPerSecond)
+  }
+
+  /// Continues the survey. Returns its result once it is complete, if that table is large enough to be split.
+  private func largestTable(of replica: Replica) -> TableID? {
+    let catalog = replica.machine.catalog
+    var survey =
+      replica.sizeSurvey
+      ?? SizeSurvey(unmeasured: catalog.allTables.dropFirst().filter(\.description.autoSplits).map(\.id))
+    measure(&survey, in: replica.shard)
+    replica.sizeSurvey = survey
+    guard survey.unmeasured.isEmpty else { return nil }
+    guard let largest = survey.largest, largest.bytes >= lane.settings.placement.splitBytes,
+      catalog.table(largest.table) != nil
+    else {
+      replica.sizeSurvey = nil
+      return nil
+    }
+    return largest.table
+  }
+
+  private func measure(_ survey: inout SizeSurvey, in shard: ShardID) {
+    var waitingForPages: [TableID] = []
+    for table in survey.unmeasured.prefix(Self.measuredMax) {
+      do throws(PageMissing) {
+        let bytes = try estimatedBytes(of: table, in: shard)
+        if bytes > survey.largest?.bytes ?? 0 { survey.largest = (table, bytes) }
+      } catch {
+        pageLoader.load(error, for: .shard(shard))
+        waitingForPages.append(table)
+      }
+    }
+    survey.unmeasured = waitingForPages + survey.unmeasured.dropFirst(Self.measuredMax)
+  }
+
+  private func estimatedBytes(of table: TableID, in shard: ShardID) throws(PageMissing) -> UInt64 {
+    try withBytes(StateKey.rowPrefix(table), StateKey.rowsEnd(of: table)) { (from, to) throws(PageMissing) in
+      try lane.store.estimatedBytes(shard, from: from, to: to)
+    }
+  }
+}

@@ -1,0 +1,70 @@
+import FSPlacement
+import FSPrimitives
+import FSTables
+import Testing
+
+@testable import FSAPI
+@testable import FSNode
+
+/// When the tables `t` and `u` of an SQL database leave its shard.
+@Suite struct DatabasePlacementTests {
+  private let world: ShardTests.World
+  private var harness: Harness { world.harness }
+  private let shared = ShardID(100)
+
+  init() throws {
+    let group = #","colocation":"sql.db""#
+    world = try ShardTests.World(more: group) {
+      $0.placement.splitBytes = 100_000
+      $0.placement.databaseBytesMax = 600_000
+      $0.placement.splitLoad = 300
+      $0.placement.saturatedFor = .seconds(1)
+      $0.placement.coolDown = .milliseconds(200)
+    }
+    harness.finalize()
+    let columns = #"[{"name":"k","type":"int64"},{"name":"v","type":"text"}]"#
+    let table = #"{"name":"u","columns":\#(columns),"primary_key":["k"]\#(group)}"#
+    try #require(try world.execute(.createTable(body: Array(table.utf8))).status == 201)
+  }
+
+  private var sharingTables: [String] {
+    world.catalog.tables(sharing: shared).compactMap { world.catalog.table($0)?.name }
+  }
+
+  private func path(_ key: Int) -> RowPath { RowPath(table: "u", key: Array("\(key)".utf8)) }
+
+  @Test func onlyTheLargestTableLeavesAndOnlyWhenTheWholeDatabaseIsTooLarge() throws {
+    let row = Array(#"{"v":"\#(String(repeating: "x", count: 2000))"}"#.utf8)
+    try world.fill(200, bytes: 1000)
+    for key in 0..<150 { try world.execute(.put(path(key), body: row, .none)) }
+    harness.pass(.seconds(3))
+    #expect(sharingTables == ["t", "u"])
+    for key in 150..<250 { try world.execute(.put(path(key), body: row, .none)) }
+    harness.pass(.seconds(4))
+    #expect(sharingTables == ["t"])
+  }
+
+  @Test(arguments: [(100, 0, true, true), (60, 0, true, false), (100, 70, true, false), (100, 0, false, false)])
+  func aBusyTableLeavesOnlyIfAnotherLaneCanRelieveASaturatedOne(
+    leaderPercent: Int, otherPercent: Int, isRemote: Bool, leaves: Bool
+  ) throws {
+    let leader = try #require(harness.machines.first { $0.node.replicaSet.replica(shared)?.isLeader == true })
+    let client = try #require(harness.machines.first { ($0 !== leader) == isRemote })
+    for _ in 0..<120 {
+      for machine in harness.machines {
+        harness.deliver(machine, .utilizationMeasured(percent: machine === leader ? leaderPercent : otherPercent))
+      }
+      for key in 0..<40 { _ = harness.request(client, .get(path(key), columns: nil)) }
+      harness.pass(.milliseconds(50))
+    }
+    #expect(sharingTables == (leaves ? ["t"] : ["t", "u"]))
+  }
+
+  @Test func theSizeLimitFollowsTheDiskAndTheSnapshotRate() {
+    let settings = PlacementSettings()
+    #expect(settings.databaseBytes(diskBytes: 1 << 40, snapshotBytesPerSecond: 32 << 20) == 4 << 30)
+    #expect(settings.databaseBytes(diskBytes: 8 << 30, snapshotBytesPerSecond: 32 << 20) == 1 << 30)
+    #expect(settings.databaseBytes(diskBytes: 1 << 40, snapshotBytesPerSecond: 1 << 20) == 600 << 20)
+    #expect(settings.databaseBytes(diskBytes: 1 << 20, snapshotBytesPerSecond: 32 << 20) == settings.splitBytes)
+  }
+}
