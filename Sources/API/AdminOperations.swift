@@ -47,21 +47,39 @@ package enum ShardAdminCommand: Equatable, Sendable {
 
 /// What a shard holds after a step of a split, detach or merge.
 package struct ShardLayout: Equatable, Sendable {
+  /// How far the preparation of a split or detach has come.
+  package enum TallyState: Equatable, Sendable {
+    /// See `SplitTally.progress`.
+    case reading(progress: Int64)
+    case complete
+  }
+
   package var span: ShardSpan
   /// See `TableTotals.lastChild`.
   package var lastChild: ShardID?
+  /// Nil unless the shard has a tally, which requires cluster version 2.
+  package var tally: TallyState?
 
-  package init(span: ShardSpan, lastChild: ShardID?) { (self.span, self.lastChild) = (span, lastChild) }
+  package init(_ machine: ShardMachine) {
+    span = machine.span
+    lastChild = machine.totals.tables.lastChild
+    tally = machine.tally.map { $0.isComplete ? .complete : .reading(progress: $0.progress) }
+  }
 
   package func encode(into writer: inout ByteWriter) {
     span.encode(into: &writer)
     writer.writeVarint(lastChild?.rawValue ?? 0)
+    guard let tally else { return }
+    writer.write(tally == .complete)
+    if case .reading(let progress) = tally { writer.write(UInt64(bitPattern: progress)) }
   }
 
   package init(from reader: inout ByteReader) throws(DecodeError) {
     span = try ShardSpan(from: &reader)
     let child = try reader.readVarint()
     lastChild = child == 0 ? nil : ShardID(child)
+    guard !reader.isAtEnd else { return }
+    tally = try reader.readFlag() ? .complete : .reading(progress: try SplitTally.readProgress(&reader))
   }
 }
 

@@ -6,6 +6,7 @@ import FSPrimitives
 import FSRaft
 import FSSealing
 import FSStore
+import FSTables
 import FSVolume
 
 /// The result of `inspect`.
@@ -29,6 +30,8 @@ package struct InspectReport: Codable {
     var vote: String?
     var voters: [String]?
     var stateHash: String?
+    /// The bytes of rows that have been counted for a split or a detach, if one is being prepared.
+    var talliedBytes: UInt64?
   }
 
   struct Segment: Codable {
@@ -206,6 +209,7 @@ extension InspectReport.Shard {
     vote = record.hardState.vote.map { "\($0.node)" }
     voters = record.configuration.voters.map { "\($0.node) (\($0.incarnation))" }
     stateHash = String(record.totals.stateHash, radix: 16)
+    talliedBytes = record.tally?.countedBytes
   }
 }
 
@@ -260,7 +264,7 @@ extension InspectReport {
       "  applied index \(shard.appliedIndex ?? 0) of term \(shard.appliedTerm ?? 0), state hash \(shard.stateHash ?? "-")",
       "  at the checkpoint: term \(shard.term ?? 0), vote \(shard.vote ?? "none"), "
         + "voters \((shard.voters ?? []).joined(separator: ", "))",
-    ]
+    ] + (shard.talliedBytes.map { ["  preparing a split or a detach: \(Pretty.bytes($0)) counted"] } ?? [])
   }
 
   private var logLines: [String] {

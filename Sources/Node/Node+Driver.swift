@@ -152,6 +152,28 @@ extension Node {
   /// The number of shards that have lost part of their log to damage and have not recovered it yet.
   package var lostLogs: Int { replicaSet.replicas.count { $0.raft.hardState.promised != nil } }
 
+  /// Describes how a replica's totals differ from the entries of its tree. Returns nil unless the replica has its state
+  /// and all its pages are in memory. For tests.
+  package func differencesFromTotals(of shard: ShardID) -> [String]? {
+    guard let replica = replicaSet.replica(shard), !replica.lacksState, var audit = installer.audit(for: replica) else {
+      return nil
+    }
+    do throws(PageMissing) {
+      let cursor = try lane.store.cursor(shard)
+      var bytes: UInt64 = 0
+      var isOn = try cursor.first()
+      while isOn {
+        let (key, value) = try cursor.row()
+        _ = audit.take(key: key, value: value)
+        bytes += UInt64(key.count + value.count)
+        isOn = try cursor.next()
+      }
+      let counted = try lane.store.statistics(of: shard)?.bytes ?? 0
+      return audit.differences(from: replica.machine.totals)
+        + (bytes == counted ? [] : ["\(bytes) bytes, not \(counted)"])
+    } catch { return nil }
+  }
+
   /// Returns a page of a shard's tree that is not in memory, skipping the first `count` such pages. For tests.
   package func pageOnDiskOnly(after count: Int) -> (ShardID, PageID)? {
     var (scrub, left) = (PageScrub(), count)

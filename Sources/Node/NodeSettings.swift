@@ -156,6 +156,8 @@ package struct NodeLimits: Sendable {
   package var stagedBytesMax = TableLimits.batchBytesMax * 3 / 2
   /// The number of rows and idempotency records in one merge command.
   package var mergeEntriesMax = 128
+  /// The bytes of rows that one command counts in preparation for a split, in addition to those written since the last.
+  package var tallyStepBytes = 256 << 10
   /// Client deadlines are capped at this.
   package var deadlineMax = Nanoseconds.seconds(120)
 

@@ -14,6 +14,10 @@ package struct NodeStatistics: Sendable {
   package var entriesApplied: UInt64 = 0
   package var reads: UInt64 = 0
   package var readRounds: UInt64 = 0
+  /// The requests for timestamps that this node has answered as the oracle.
+  package var oracleRequests: UInt64 = 0
+  /// The rows that splits and detaches have read while their shard was blocked.
+  package var splitRowsRead: UInt64 = 0
   package var overloaded: UInt64 = 0
   /// How often a shard's writes started to wait for credit in its proposal window.
   package var writesThrottled: UInt64 = 0

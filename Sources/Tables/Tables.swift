@@ -64,6 +64,7 @@
 //
 // 1. `apply` reads only the command and the shard's own state, so replicas that apply the same log are identical.
 // 2. `apply` changes nothing before its last possible `PageMissing`, and nothing at all when it rejects a command.
+//    Only a `SplitTally` keeps its progress, which does not change the result of the retry.
 // 3. The in-memory catalog equals what `ShardMachine.restore` would load from the tree.
 // 4. `totals.stateHash` is the sum modulo 2^64 of `entryHash` over every key and value of the shard.
 // 5. Every row in the tree was validated against its table's layout when it was applied, so readers may trap on an

@@ -307,7 +307,9 @@ import Testing
     let report = ShardReport(
       shard: shard, term: Term(2), configuration: members, configurationIndex: LogIndex(3), isCommitted: true, bytes: 4,
       load: 5, retainedBytes: 8, epoch: 6, hasHotKey: true, splitKey: [7])
-    let steps: [SplitMergeCommand.Step] = [.fence, .freeze, .split(at: [1], into: shard), .absorb([2])]
+    let steps: [SplitMergeCommand.Step] = [
+      .fence, .freeze, .split(at: [1], into: shard), .absorb([2]), .tally(from: [0x20, 0, 0, 0, 101], goal: -1),
+    ]
     let commands: [ShardAdminCommand] = [
       .hold(milliseconds: 1, epoch: 2), .close, .place(members.voters), .readChunk(from: [3]), .confirmSaved,
     ]

@@ -9,7 +9,8 @@ import FSTables
 // commands to shard leaders.
 //
 //     move    send `place` repeatedly ─► the shard reports the new voters
-//     split   the new shard has a leader ─► split ─► the parent's span shows the result ─► checkpoint the new shard
+//     split   the new shard has a leader ─► tally, tally … ─► split ─► the parent's span shows the result
+//               ─► checkpoint the new shard
 //     detach  like a split, but the parent names the new shard as the last one that it has filled
 //     merge   freeze the right shard ─► read chunk, absorb, read chunk, absorb … ─► the left shard's span has grown
 //
@@ -60,6 +61,8 @@ struct JobProgress {
   var obstacle: String?
   /// Why this leader has sent a merge's fence instead of its freeze.
   var fenceReason: String?
+  /// The state of the tally that prepares a split or detach, according to the shard's last reply.
+  var tally = ShardLayout.TallyState.reading(progress: 0)
 }
 
 /// Runs the scheduler and drives move, split, detach, merge and drain jobs to their end, on the system shard's leader.
@@ -161,7 +164,7 @@ final class JobRunner {
       (progress.step, progress.dueAt) = (end, lane.now)
     }
     guard lane.now >= progress.dueAt else { return }
-    let command = command(for: job, progress.step, nodes)
+    let command = command(for: job, progress, nodes)
     if job.kind == .merge, progress.step == .first, command != nil {
       progress.fenceReason = mergeObstacle(job, nodes) ?? progress.fenceReason
     }
@@ -213,12 +216,12 @@ final class JobRunner {
     return nil
   }
 
-  private func command(for job: Job, _ step: JobProgress.Step, _ nodes: [NodeView]) -> Operation? {
+  private func command(for job: Job, _ progress: JobProgress, _ nodes: [NodeView]) -> Operation? {
     func splitOrMerge(_ shard: ShardID, _ step: SplitMergeCommand.Step) -> Operation? {
       lane.catalog.shard(shard).map { .shardAdmin(shard, .splitOrMerge(SplitMergeCommand(step, epoch: $0.span.epoch))) }
     }
     let isCancelled = job.state == .cancelling || job.detachedTable.map(lane.catalog.dropping.contains) == true
-    switch (job.kind, step) {
+    switch (job.kind, progress.step) {
     case (_, .end): return nil
     case (_, .read(let start)): return .shardAdmin(job.other, .readChunk(from: start))
     case (_, .absorb(let chunk, _)): return splitOrMerge(job.shard, .absorb(chunk))
@@ -228,6 +231,7 @@ final class JobRunner {
       if job.state == .saving { return .shardAdmin(job.other, .confirmSaved) }
       if isCancelled { return splitOrMerge(job.shard, .fence) }
       guard router.liveLeader(of: job.other) != nil else { return nil }
+      if let tally = tallyStep(of: job, progress) { return splitOrMerge(job.shard, tally) }
       return splitOrMerge(
         job.shard, job.detachedTable.map { .detach($0, into: job.other) } ?? .split(at: job.key, into: job.other))
     case (.merge, _) where isCancelled: return splitOrMerge(job.other, .fence)
@@ -242,6 +246,27 @@ final class JobRunner {
         .transferLeadership(lane.system.shard, to: $0.member.node)
       }
     }
+  }
+
+  /// Returns the next step of the tally, or nil if the split can be applied.
+  private func tallyStep(of job: Job, _ progress: JobProgress) -> SplitMergeCommand.Step? {
+    guard lane.catalog.clusterVersion >= .second, case .reading(let bytes) = progress.tally,
+      let table = lane.catalog.shard(job.shard)?.table
+    else { return nil }
+    let start = job.kind == .detach ? job.key : StateKey.rowPrefix(table) + job.key
+    return .tally(from: start, goal: bytes + Int64(lane.settings.limits.tallyStepBytes))
+  }
+
+  /// Returns the state of the tally if `reply` answers a tally command that the shard has accepted.
+  private func tallyState(in reply: Reply, to job: Job, _ progress: JobProgress) -> ShardLayout.TallyState? {
+    guard job.createsShard, job.state != .saving, progress.tally != .complete, let layout = layout(in: reply),
+      layout.span.epoch == lane.catalog.shard(job.shard)?.span.epoch
+    else { return nil }
+    return layout.tally
+  }
+
+  private func layout(in reply: Reply) -> ShardLayout? {
+    try? decode(reply.body) { (reader) throws(DecodeError) in try ShardLayout(from: &reader) }
   }
 
   /// Returns why the left shard of a merge cannot take the rows, if its report shows that. A freeze cannot be undone, so
@@ -276,10 +301,15 @@ final class JobRunner {
       let job = lane.catalog.job(id)
     else { return }
     progress.obstacle = reply.problem?.detail
-    let next =
-      if let problem = reply.problem { step(of: job, after: progress.step, rejectedWith: problem) } else {
-        step(of: job, after: progress.step, reply)
-      }
+    let next: JobProgress.Step?
+    if let problem = reply.problem {
+      next = step(of: job, after: progress.step, rejectedWith: problem)
+    } else if let tally = tallyState(in: reply, to: job, progress) {
+      progress.tally = tally
+      next = .first
+    } else {
+      next = step(of: job, after: progress.step, reply)
+    }
     (progress.step, progress.dueAt) = (next ?? progress.step, next == nil ? lane.now + JobWork.retryInterval : lane.now)
     jobs.progress[id] = progress
     jobs.dueAt = min(jobs.dueAt, progress.dueAt)
@@ -303,9 +333,7 @@ final class JobRunner {
   private func step(of job: Job, after step: JobProgress.Step, _ reply: Reply) -> JobProgress.Step? {
     if job.kind == .leader || job.state == .saving && reply.outcome == .done { return .end(.done, why: nil) }
     if case .read = step { return .absorb(reply.body, next: reply.cursor) }
-    guard job.changesSpans, job.state != .saving,
-      let layout = try? decode(reply.body, { (reader) throws(DecodeError) in try ShardLayout(from: &reader) })
-    else { return nil }
+    guard job.changesSpans, job.state != .saving, let layout = layout(in: reply) else { return nil }
     let span = layout.span
     func cancelledStep(_ why: String) -> JobProgress.Step {
       .end(.cancelled, why: job.state == .cancelling ? nil : why)

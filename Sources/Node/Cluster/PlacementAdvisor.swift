@@ -161,16 +161,20 @@ final class PlacementAdvisor {
         throw Rejection(.conflict, "The new shard is not in the leader's catalog yet.")
       }
       // The rows can go only to replicas on the same nodes.
-      if configuration == Configuration(voters: initialVoters.map(Member.init)),
-        replica.machine.totals.idempotency.bytes <= Self.copiedBytesMax,
-        !spaceBudget.lacksSpace(for: 4 * size.rest)
-      {
+      if configuration == Configuration(voters: initialVoters.map(Member.init)), canCopyRecords(of: replica) {
         return request
       }
+    case .tally: if canCopyRecords(of: replica) { return request }
     case .freeze: if size.rows + size.rest <= mergedBytesMax { return request }
     case .fence, .absorb: return request
     }
     return SplitMergeCommand(.fence, epoch: request.epoch)
+  }
+
+  /// Returns whether a split can copy the shard's old versions and records.
+  private func canCopyRecords(of replica: Replica) -> Bool {
+    replica.machine.totals.idempotency.bytes <= Self.copiedBytesMax
+      && !spaceBudget.lacksSpace(for: 4 * replicaSet.bytes(of: replica).rest)
   }
 
   /// The size of the largest shard that can be merged into its neighbour.
@@ -244,6 +248,7 @@ final class PlacementAdvisor {
     }
     if table.description.isParent {
       view.isShared = true
+      view.isDatabase = table.description.isInSQLDatabase
       // The report may be older than the last detach or drop.
       if !lane.catalog.mayDetach(view.splitKey, from: record.id) { view.splitKey = [] }
     }

@@ -223,6 +223,7 @@ final class ShardLifecycle {
     replicaSet.clearCorruption(of: replica)
     var record = replica.record
     (record.totals, record.isPlaceholder) = (ShardTotals(), true)
+    record.tally = nil
     if hasEntries, let term = replica.raft.term(at: through) {
       (record.appliedIndex, record.appliedTerm) = (through, term)
     }
@@ -279,6 +280,8 @@ final class ShardLifecycle {
     parent.apply.cut = nil
     parent.place.sample = nil
     parent.place.load /= 2
+    parent.place.remoteLoad /= 2
+    lane.statistics.splitRowsRead += UInt64(cut.rowsRead)
     guard let child, let machine = parent.machine.makeChild(of: cut) else { return true }
     var record = child.record
     (record.totals, record.latestVersion, record.isPlaceholder) = (machine.totals, version, false)

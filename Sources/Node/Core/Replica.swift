@@ -82,6 +82,7 @@ final class Replica {
       latestVersion: latestVersion, totals: machine.totals, configurationIndex: configuration.index,
       configuration: configuration.configuration, hardState: raft.hardState)
     (record.isClosed, record.isPlaceholder, record.span) = (machine.isClosed, isPlaceholder, machine.span)
+    record.tally = machine.tally
     record.isDivergent = lacksState && corruption?.isDivergent == true
     return record
   }

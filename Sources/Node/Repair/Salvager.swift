@@ -289,6 +289,7 @@ final class Salvager {
     (record.totals, record.isClosed, record.span) = (
       replay.machine.totals, replay.machine.isClosed, replay.machine.span
     )
+    record.tally = nil
     guard installer.replaceTree(replica, record) else { return }
     proposer.abandonAppended(replica, "The leader's replica was repaired after the request was appended.")
     replica.forgetClock()

@@ -289,7 +289,7 @@ final class Applier {
     switch failure {
     case .missing(let missing):
       pageLoader.load(missing, for: .shard(replica.shard))
-      if replica.apply.cut != nil {
+      if replica.apply.cut != nil || replica.machine.tally != nil {
         for ahead in store.takeReadAhead() { pageLoader.load(ahead, for: .shard(replica.shard)) }
       }
       replica.apply.awaitedPage = missing.page

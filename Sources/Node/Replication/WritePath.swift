@@ -144,7 +144,7 @@ final class WritePath {
     }
     activity.noteChanged(replica)
     var writer = ByteWriter()
-    ShardLayout(span: replica.machine.span, lastChild: replica.machine.totals.tables.lastChild).encode(into: &writer)
+    ShardLayout(replica.machine).encode(into: &writer)
     return Reply(outcome: .result, body: writer.bytes)
   }
 }

@@ -34,6 +34,7 @@ final class EarlyShard {
   var state: ReplicaRecord {
     var state = record
     (state.totals, state.isClosed, state.span) = (machine.totals, machine.isClosed, machine.span)
+    state.tally = machine.tally
     return state
   }
 }

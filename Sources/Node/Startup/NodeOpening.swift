@@ -217,7 +217,7 @@ enum Startup {
     }
     return ShardMachine(
       record.isClosed ? nil : system.catalog.table(of: shard), shard: shard, totals: record.totals, span: record.span,
-      beside: system)
+      tally: record.tally, beside: system)
   }
 
   static func makeReplica(

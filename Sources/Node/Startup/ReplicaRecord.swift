@@ -16,7 +16,7 @@ import FSTables
 ///        126     4  length of the configuration, then the configuration
 ///          …     2  flags: 1 closed (its table was dropped); 2 divergent; 4 has a promise;
 ///                        8 has had idempotency keys; 16 placeholder; 32 has a span; 64 has transaction entries;
-///                        128 has had table definitions; 256 has had a change index
+///                        128 has had table definitions; 256 has had a change index; 512 has a tally
 ///          …     8  term of the hard state
 ///          …     1  1 if a vote was cast; then node u32, incarnation u64
 ///          …    16  a promise: index, term (see `HardState`)
@@ -24,6 +24,7 @@ import FSTables
 ///          …    24  transaction totals: participants, records, bytes
 ///          …    16  `TableTotals`
 ///          …    25  `ChangeTotals`
+///          …     …  a `SplitTally`, only at cluster version 2
 ///          …    16  idempotency key totals: clock, bytes
 package struct ReplicaRecord: Equatable, Sendable {
   package var appliedIndex: LogIndex
@@ -42,6 +43,8 @@ package struct ReplicaRecord: Equatable, Sendable {
   /// Whether this node has no rows of the shard (Placeholder.swift).
   package var isPlaceholder = false
   package var span = ShardSpan()
+  /// A tally that is not storable is left out of the encoding.
+  package var tally: SplitTally?
   package var hardState: HardState
 
   private static let formatVersion: UInt8 = 8
@@ -61,9 +64,10 @@ package struct ReplicaRecord: Equatable, Sendable {
     let hasKeys = totals.idempotency != IdempotencyTotals()
     let hasTransactions = totals.transactions != TransactionTotals()
     let (hasTables, hasChanges) = (totals.tables != TableTotals(), totals.changes != ChangeTotals())
+    let storedTally = tally?.isStorable == true ? tally : nil
     let flags = [
       isClosed, isDivergent, hardState.promised != nil, hasKeys, isPlaceholder, !span.isPristine, hasTransactions,
-      hasTables, hasChanges,
+      hasTables, hasChanges, storedTally != nil,
     ]
     writer.write(flags.reversed().reduce(UInt16(0)) { $0 << 1 | ($1 ? 1 : 0) })
     writer.write(hardState.term.rawValue)
@@ -83,6 +87,7 @@ package struct ReplicaRecord: Equatable, Sendable {
     }
     if hasTables { totals.tables.encode(into: &writer) }
     if hasChanges { totals.changes.encode(into: &writer) }
+    storedTally?.encode(into: &writer)
     if hasKeys {
       writer.write(totals.idempotency.clock)
       writer.write(totals.idempotency.bytes)
@@ -122,7 +127,7 @@ package struct ReplicaRecord: Equatable, Sendable {
     let count: UInt32 = try reader.read()
     configuration = try Configuration(decoding: [UInt8](try reader.readBytes(Int(count))))
     let flags: UInt16 = try reader.read()
-    guard flags < 512 else { throw .invalid("unknown flags in shard record") }
+    guard flags < 1024 else { throw .invalid("unknown flags in shard record") }
     (isClosed, isDivergent, isPlaceholder) = (flags & 1 != 0, flags & 2 != 0, flags & 16 != 0)
     let term = try ReplicaRecord.term(&reader)
     let voted = try reader.readFlag()
@@ -152,6 +157,7 @@ package struct ReplicaRecord: Equatable, Sendable {
       totals.changes = try ChangeTotals(from: &reader)
       guard totals.changes != ChangeTotals() else { throw .invalid("invalid totals of a change index") }
     }
+    if flags & 512 != 0 { tally = try SplitTally(from: &reader) }
     guard flags & 8 != 0 else { return }
     (totals.idempotency.clock, totals.idempotency.bytes) = (try reader.read(), try reader.read())
     guard totals.idempotency != IdempotencyTotals(), totals.idempotency.clock < 1 << 63 else {

@@ -266,6 +266,9 @@ final class StatusCollector {
         : "\(views.joined(separator: ", ")) to catch up"
     case .leader: return "the leadership transfer"
     case .split, .detach:
+      if job.state == .running, case .reading(let bytes)? = jobRunner.jobs.progress[job.id]?.tally, bytes > 0 {
+        return "the shard to count the departing rows, while it keeps serving: \(bytes) bytes so far"
+      }
       return job.state == .saving
         ? "checkpoints of the new shard, which is already serving" : "the shard to apply the \(job.kind)"
     case .merge: return "the rows to be copied through the log of shard \(job.shard.rawValue)"

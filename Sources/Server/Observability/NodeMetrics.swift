@@ -33,6 +33,10 @@ struct NodeMetrics {
     page.counter("entries_applied_total", "Log entries applied on this node.", statistics.entriesApplied)
     page.counter("reads_total", "Reads served from the applied state.", statistics.reads)
     page.counter("read_rounds_total", "Reads that needed a quorum round to confirm leadership.", statistics.readRounds)
+    page.counter("oracle_requests_total", "Requests that the timestamp oracle answered.", statistics.oracleRequests)
+    page.counter(
+      "split_rows_read_total", "Rows that splits and detaches read while their shard was blocked.",
+      statistics.splitRowsRead)
     page.counter("overloaded_total", "Requests rejected because the node was overloaded.", statistics.overloaded)
     page.counter(
       "writes_throttled_total", "Times that backpressure began to delay a shard's writes.", statistics.writesThrottled)

@@ -83,6 +83,7 @@ extension Simulation {
         record?.startsEmpty == false && record?.initialVoters.contains { $0.node == machine.id } == true
           ? .splitMissed : .replicaRestored)
     case .job(let id, _): jobChanged(id, at: machine)
+    case .split(let parent, let child): checkTotals(of: [parent, child], on: machine)
     case .lanesInUse(let count): recordLanes(count, of: machine)
     case .compacted: counters.count(.pageFileCompacted)
     case .reencrypted: checkReencryption(machine)

@@ -195,6 +195,9 @@ extension Simulation {
     (settings.placement.splitBytes, settings.placement.deadAfter, settings.limits.mergeEntriesMax) = (
       60_000, .seconds(3), 8
     )
+    settings.placement.databaseBytesMax = settings.placement.splitBytes
+    // Small steps make a tally overlap with writes and faults.
+    settings.limits.tallyStepBytes = options.seed % 3 == 0 ? 64 << 10 : 4 << 10
     (settings.placement.coolDown, settings.placement.mergeAfter) = (.milliseconds(500), .seconds(4))
     if traits.hasLabels {
       (settings.labels.datacenter, settings.labels.zone) = ("d\(machine.host % 2)", "z\(machine.host % 4)")

@@ -65,6 +65,15 @@ extension Simulation {
     }
   }
 
+  /// Checks that a split or a detach has divided the totals as it has divided the entries.
+  func checkTotals(of shards: [ShardID], on machine: Machine) {
+    guard machine !== badMachine else { return }
+    for shard in shards {
+      guard let differences = machine.node?.differencesFromTotals(of: shard), !differences.isEmpty else { continue }
+      fail("a shard's totals are those of its entries", "\(machine.id) \(shard): \(differences)")
+    }
+  }
+
   /// Checks that each table's shards cover the key space without gaps. Call it only when no job is running.
   func checkSpans(_ catalog: Catalog) {
     for shard in catalog.sharedShards where catalog.tables(sharing: shard).isEmpty {

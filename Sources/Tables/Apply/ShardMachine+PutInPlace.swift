@@ -20,7 +20,7 @@ extension ShardMachine {
     _ command: UnsafeRawBufferPointer, _ version: Timestamp, _ store: Store, _ ahead: LeafHint
   ) throws(PrepareFailure) -> CommandResult? {
     guard let view = OperationView(single: command), view.kind == .put, isValid(view),
-      state.totals.transactions.participants == 0, !state.totals.changes.isCapturing
+      state.totals.transactions.participants == 0, !state.totals.changes.isCapturing, !state.isTallying
     else { return nil }
     let place: LeafPosition?
     do throws(PageMissing) { place = try store.fastPathPosition(shard, view.stateKey, ahead: ahead) } catch {

@@ -29,6 +29,8 @@ import FSStore
   @inlinable package var catalog: Catalog { state.catalog }
   @inlinable package var totals: ShardTotals { state.totals }
   package var span: ShardSpan { state.span }
+  /// Non-nil while a split or a detach is being prepared.
+  package var tally: SplitTally? { state.tally }
   /// A cheap form of `span.epoch`.
   package var spanEpoch: UInt64 { state.span.epoch }
   /// Whether this is the shard of a colocation group. A table that it lacks may be in another shard.
@@ -59,12 +61,13 @@ import FSStore
   /// time.
   package init(
     _ table: Table?, shard: ShardID, totals: ShardTotals = ShardTotals(), span: ShardSpan = ShardSpan(),
-    beside neighbour: ShardMachine? = nil
+    tally: SplitTally? = nil, beside neighbour: ShardMachine? = nil
   ) {
     self.shard = shard
     state = AppliedState(
       shard: shard, catalog: Catalog(only: table), totals: totals, span: span,
       isShared: table?.description.isParent ?? (totals.tables.lastDefined != nil))
+    state.tally = tally
     buffers = neighbour?.buffers ?? StagingBuffers()
   }
 
@@ -172,6 +175,7 @@ import FSStore
   package func step(_ splitter: ShardSplitter, store: Store) throws(PrepareFailure) -> Bool {
     guard let rest = try splitter.step(store) else { return false }
     state.span = rest.span
+    state.tally = nil
     state.totals = rest.totals
     state.changes += 1
     changeTimes = nil
@@ -199,12 +203,18 @@ import FSStore
     buffers.staging.begin(state.totals)
     do throws(PrepareFailure) {
       let reply = try body(StagingArea(state: state, store: store, buffers: buffers))
+      if state.isTallying { try updateTally(store) }
       commit(store)
       return reply
     } catch {
       store.endWrite()
       throw error
     }
+  }
+
+  /// Applies the staged changes to the tally. It is the last step that can fail.
+  @inline(never) private func updateTally(_ store: Store) throws(PrepareFailure) {
+    state.tally = try state.tally?.following(StagingArea(state: state, store: store, buffers: buffers))
   }
 
   /// Has the component that owns the command stage it.
@@ -230,7 +240,7 @@ import FSStore
       }
     case .expire: return try IdempotentWrites(area: area).expire(&reader)
     case .job: return try JobCommands(area: area).setJob(&reader, version)
-    case .splitOrMerge: return try SpanCommands(area: area).splitOrMerge(&reader)
+    case .splitOrMerge: return try SpanCommands(area: area).splitOrMerge(&reader) { state.tally = $0 }
     case .close: return try TableCommands(area: area).close(reader)
     case .hold: return PinCommands(area: area).hold(&reader, version)
     case .revoke: return try MembershipCommands(area: area).revoke(&reader, version)
@@ -287,6 +297,7 @@ import FSStore
       switch change {
       case .spanSet(let next):
         state.span = next
+        state.tally = nil
         changeTimes = nil
       case .tableTotalsSet(let next): state.totals.tables = next
       case .changeTotalsSet(let next): state.totals.changes = next
@@ -310,8 +321,11 @@ import FSStore
   @exclusivity(unchecked) fileprivate(set) var changes: UInt64 = 0
   /// Non-nil while parts of the tree may be ahead of the commands being applied.
   @exclusivity(unchecked) fileprivate(set) var replay: Replay?
+  /// Non-nil from the first tally command of an epoch to the end of that epoch. Every change of a row must then be staged.
+  @exclusivity(unchecked) fileprivate(set) var tally: SplitTally?
 
   var isReplaying: Bool { replay != nil }
+  @inline(__always) var isTallying: Bool { if case .some = tally { true } else { false } }
 
   fileprivate init(shard: ShardID, catalog: Catalog, totals: ShardTotals, span: ShardSpan, isShared: Bool) {
     self.shard = shard

@@ -3,11 +3,11 @@ import FSPrimitives
 import FSSchema
 import FSStore
 
-/// Applies a split or a detach incrementally (Docs/Decisions/0029 and 0049). The departing rows are read once to compute
-/// their share of the totals, and their pages are then moved to the child's tree. Old versions and records are not
-/// ordered by row key, so both shards get all of them and they expire normally. The child also gets a copy of its rows'
-/// changes. Intents stay, because none of them is on
-/// a departing row.
+/// Applies a split or a detach incrementally (Docs/Decisions/0029 and 0049). The departing rows' share of
+/// the totals comes from the shard's `SplitTally`, and the rows that it has not counted are read here. Their pages are then
+/// moved to the child's tree. Old versions and records are not ordered by row key, so both shards get all of them and they
+/// expire normally. The child also gets a copy of its rows' changes. Intents stay, because none of them is on a departing
+/// row.
 ///
 /// The parent does not change before the last step, so after a crash the split simply restarts.
 package final class ShardSplitter {
@@ -32,7 +32,9 @@ package final class ShardSplitter {
   private let spans: (left: ShardSpan, right: ShardSpan)
   /// The state key at which reading resumes; nil when reading is complete.
   private var next: [UInt8]?
-  private var rows = (count: UInt64(0), bytes: UInt64(0), hash: UInt64(0))
+  private var rows: SplitTally.Totals
+  /// The number of rows that this split has read while the shard was blocked.
+  package private(set) var rowsRead = 0
   private var copied = (hash: UInt64(0), transactions: TransactionTotals(), changeBytes: UInt64(0))
 
   /// Creates a splitter for a command to which `parent` replied `.splitPending`.
@@ -48,7 +50,11 @@ package final class ShardSplitter {
       range = (StateKey.rowPrefix(id), StateKey.rowsEnd(of: id))
     default: preconditionFailure("ShardSplitter requires a split or detach command")
     }
-    (self.parent, next) = (parent, range.from)
+    self.parent = parent
+    let start = range.from
+    let tally = parent.tally.flatMap { $0.from == start ? $0 : nil } ?? SplitTally(from: start)
+    next = tally.next
+    rows = tally.totals
   }
 
   /// Does a bounded amount of work and returns nil until the rows have left the parent's tree. Throws like
@@ -86,9 +92,8 @@ package final class ShardSplitter {
       bytes += key.count + value.count
       if key[0] == StateKey.rowKind {
         guard StateKey.hasRowPrefix(key, table.id) else { return StateKey.rowsEnd }
-        rows = (
-          rows.count + 1, rows.bytes + UInt64(key.count + value.count), rows.hash &+ entryHash(key: key, value: value)
-        )
+        rows.add(bytes: key.count + value.count, hash: entryHash(key: key, value: value))
+        rowsRead += 1
         next?.removeAll(keepingCapacity: true)
         next?.append(contentsOf: key)
         next?.append(0)
@@ -112,7 +117,13 @@ package final class ShardSplitter {
 
   private func append(_ copies: [TreeEntry], _ store: Store) throws(PrepareFailure) {
     guard !copies.isEmpty else { return }
-    try copies.flatMap { $0.key + $0.value }.withBytes { (all) throws(PrepareFailure) in
+    var joined: [UInt8] = []
+    joined.reserveCapacity(copies.reduce(0) { $0 + $1.byteCount })
+    for entry in copies {
+      joined.append(contentsOf: entry.key)
+      joined.append(contentsOf: entry.value)
+    }
+    try joined.withBytes { (all) throws(PrepareFailure) in
       var offset = 0
       let rows = copies.map { entry in
         defer { offset += entry.byteCount }

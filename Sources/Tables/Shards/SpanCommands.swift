@@ -3,7 +3,7 @@ import FSSchema
 import FSStore
 
 /// The commands that change a user shard's span. A split or a detach is only admitted here; `ShardSplitter` performs
-/// it.
+/// it, after tally commands have prepared it (`SplitTally`).
 ///
 /// In a merge (Docs/Decisions/0029), the right shard is frozen, and its rows, history and records are replicated
 /// through the left shard's log in chunks. Each entry goes to the component that owns its kind. The last chunk extends
@@ -18,7 +18,9 @@ struct SpanCommands {
   private var changeIndex: ChangeCapture { ChangeCapture(area: area) }
   private var transactionEntries: TransactionEntryWriter { TransactionEntryWriter(area: area) }
 
-  func splitOrMerge(_ reader: inout ByteReader) throws(PrepareFailure) -> CommandResult {
+  /// `saveTally` receives the progress of a tally command at once, so that it is kept if a page is missing.
+  func splitOrMerge(_ reader: inout ByteReader, saveTally: (SplitTally) -> Void) throws(PrepareFailure) -> CommandResult
+  {
     guard !area.catalog.isSystemCatalog, let request = try? SplitMergeCommand(from: &reader), reader.isAtEnd else {
       return .malformed
     }
@@ -35,6 +37,10 @@ struct SpanCommands {
     case .split where try isSealed(table.id), .freeze where try isSealed(table.id): break
     case .detach(let id, _):
       if area.state.hosts(id) { return try sharedTables.hasTransactions(on: id) ? .transactionsPending : .splitPending }
+    case .tally(let start, let goal):
+      guard canDivide(at: start, table) else { break }
+      try tally(from: start, until: goal, saveTally)
+      return .splitMergeApplied
     case _ where area.state.isShared, .fence: break
     case .split(let key, _):
       if area.span.canSplit(at: key) {
@@ -53,6 +59,21 @@ struct SpanCommands {
     }
     area.stage(.spanSet(next))
     return .splitMergeApplied
+  }
+
+  /// Whether a split or a detach could move the rows from this state key on.
+  private func canDivide(at start: [UInt8], _ table: Table) -> Bool {
+    let id = StateKey.table(of: start)
+    let key = Array(start.dropFirst(StateKey.rowPrefixBytes))
+    return area.state.isShared ? key.isEmpty && area.state.hosts(id) : id == table.id && area.span.canSplit(at: key)
+  }
+
+  private func tally(from start: [UInt8], until goal: Int64, _ save: (SplitTally) -> Void) throws(PrepareFailure) {
+    // Parts of a salvaged tree are ahead of the log.
+    guard !area.state.isReplaying else { return }
+    var tally = area.state.tally.flatMap { $0.from == start ? $0 : nil } ?? SplitTally(from: start)
+    defer { save(tally) }
+    do throws(PageMissing) { try tally.read(until: goal, in: area.applied) } catch { throw .missing(error) }
   }
 
   private func fits(_ chunk: MergeChunk, _ table: Table) -> Bool {

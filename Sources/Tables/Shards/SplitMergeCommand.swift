@@ -5,7 +5,7 @@ import FSSchema
 /// delivery are safe.
 ///
 ///     epoch 8 | step 1 | for a split: shard 8, sized key | for a merge chunk: sized bytes
-///         | for a detach: shard 8, table 4
+///         | for a detach: shard 8, table 4 | for a tally: goal 8, sized state key
 package struct SplitMergeCommand: Equatable, Sendable {
   package enum Step: Equatable, Sendable {
     /// Increments the epoch, which invalidates every command planned for the old one.
@@ -17,6 +17,9 @@ package struct SplitMergeCommand: Equatable, Sendable {
     case freeze
     /// Absorbs a `MergeChunk` from the right neighbour.
     case absorb([UInt8])
+    /// Prepares the split or detach of the rows from this state key on, until `SplitTally.progress` reaches `goal`.
+    /// Requires cluster version 2.
+    case tally(from: [UInt8], goal: Int64)
   }
 
   package var epoch: UInt64
@@ -50,6 +53,10 @@ package struct SplitMergeCommand: Equatable, Sendable {
       writer.write(UInt8(5))
       writer.write(child.rawValue)
       writer.write(table.rawValue)
+    case .tally(let start, let goal):
+      writer.write(UInt8(6))
+      writer.write(UInt64(bitPattern: goal))
+      writer.writeSized(start)
     }
   }
 
@@ -65,6 +72,9 @@ package struct SplitMergeCommand: Equatable, Sendable {
     case 5:
       let child = ShardID(try reader.read())
       step = .detach(TableID(try reader.read()), into: child)
+    case 6:
+      let goal = try SplitTally.readProgress(&reader)
+      step = .tally(from: try SplitTally.readStart(&reader), goal: goal)
     default: throw .invalid("an unknown split or merge step")
     }
   }
