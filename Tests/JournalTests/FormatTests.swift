@@ -23,6 +23,17 @@ import Testing
     return harness.writeLog.map { harness.disk.bytes($0.file, $0.offset, $0.count) }
   }
 
+  @Test func paddingIsZeroWhateverTheBufferHeldBefore() {
+    let pool = BufferPool(count: 1, memory: .plain)
+    pool[0].initializeMemory(as: UInt8.self, repeating: 0xFF)
+    for end in [300, 100, 4000, 200, 9000, 5000, 50, 12000, 20000] {
+      UnsafeMutableRawBufferPointer(rebasing: pool[0][..<end]).initializeMemory(as: UInt8.self, repeating: 0xFF)
+      let padding = end..<JournalFormat.roundUp(end + JournalFormat.tailBytes)
+      pool.zero(padding, in: 0)
+      #expect(!pool[0][padding].contains(0xFF) && !pool[0][..<end].contains(0), "\(end)")
+    }
+  }
+
   func hex(_ byte: UInt8) -> String { (byte < 16 ? "0" : "") + String(byte, radix: 16) }
 
   /// Checks that the block is the hexadecimal `expected` followed by zeros.

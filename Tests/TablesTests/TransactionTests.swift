@@ -34,6 +34,19 @@ import Testing
     shard.audit()
   }
 
+  @Test func aConflictOnALaterRowLeavesTheEarlierRowsAndTheHistoryUnchanged() throws {
+    let oldA = try shard.put("a")
+    let oldB = try shard.put("b")
+    let oldC = try shard.put("c")
+    let totals = shard.machine.totals
+    let deletion = RowWrite(key: shard.key("b"), version: oldB, row: nil, generation: 0)
+    let writes = [try shard.write("a", over: oldA), deletion, try shard.write("c")]
+    let conflict = Conflict(.changed, key: shard.key("c"), committedAt: oldC)
+    #expect(try shard.send(shard.begin(), .commit(writes, [])) == .conflict(conflict))
+    #expect(shard.machine.totals == totals)
+    shard.audit()
+  }
+
   @Test func aPreparedWriteBlocksWritersAndOnlyTheReadsThatItMayAffect() throws {
     let old = try shard.put("a")
     let (id, other) = (shard.begin(), shard.begin())
@@ -182,6 +195,20 @@ import Testing
     #expect(try shard.status(old, lateCommit) == .forgotten)
     #expect(try shard.status(young, lateCommit) == .aborted)
     #expect(try shard.get("a") == .rowNotFound)
+    shard.audit()
+  }
+
+  @Test func recordsExpireInBoundedStepsAcrossLeaves() throws {
+    let count = TransactionLimits.expiredRecordsMax + 2
+    for _ in 0..<count { try shard.send(shard.begin(), .abort(a)) }
+    shard.advance(1000)
+    let young = shard.begin()
+    try shard.send(young, .abort(a))
+    let first = shard.apply { $0.expireRecords(retention: 1000, oldestActive: nil) }
+    #expect(first == .recordsExpired(isFinished: false) && shard.totals.records == 3)
+    let second = shard.apply { $0.expireRecords(retention: 1000, oldestActive: nil) }
+    #expect(second == .recordsExpired(isFinished: true) && shard.totals.records == 1)
+    #expect(try shard.status(young, .abort(a)) == .aborted)
     shard.audit()
   }
 
