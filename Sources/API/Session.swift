@@ -81,6 +81,14 @@ extension SessionCall {
     default: false
     }
   }
+
+  /// Whether the call neither locks nor writes. A slot with a local snapshot can execute it without a transaction.
+  package var onlyReads: Bool {
+    switch self {
+    case .useSnapshot, .expect(_, _, .latest), .inspect(_, .latest): true
+    default: usesSnapshot
+    }
+  }
 }
 
 /// Which version of a row is read. The transaction's own writes always take precedence.

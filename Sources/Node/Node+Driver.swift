@@ -102,6 +102,9 @@ extension Node {
   ///
   /// Leases are checked against `time`, so the driver must read the clock after the sessions' input has arrived.
   package func runLocalSessions(at time: Instant, into output: inout NodeEffects, _ body: () -> Void) {
+    #if PLANTED_BUGS
+      let time = PlantedBug.directReadOldClock.isPlanted ? lane.now : time
+    #endif
     lane.advance(to: time)
     swap(&lane.effects, &output)
     body()

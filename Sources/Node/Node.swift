@@ -86,6 +86,7 @@ package final class Node {
   let leadership: LeadershipTransfer
   let timestamps: TimestampClient
   let readPath: ReadPath
+  let directReads: DirectReads
   let proposer: Proposer
   let writePath: WritePath
   let applier: Applier
@@ -153,6 +154,7 @@ package final class Node {
     readPath = ReadPath(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, activity: activity, renderer: renderer,
       router: router, raftDriver: raftDriver, timestamps: timestamps)
+    directReads = DirectReads(lane: lane, replicaSet: replicaSet, activity: activity)
     proposer = Proposer(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, activity: activity, renderer: renderer,
       router: router, raftDriver: raftDriver, timestamps: timestamps)
@@ -171,7 +173,7 @@ package final class Node {
     sessions = SessionService(
       lane: lane, client: transactions.client, coordinator: transactions.coordinator,
       statements: transactions.statements, writePath: writePath, monitor: transactions.monitor,
-      sequences: transactions.sequences)
+      sequences: transactions.sequences, directReads: directReads, heldSnapshots: transactions.heldSnapshots)
     feeds = ChangeFeeds(lane: lane, router: router, client: transactions.client, renderer: renderer.subscriptions)
     changeRetention = ChangeRetention(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, timestamps: timestamps, proposer: proposer,

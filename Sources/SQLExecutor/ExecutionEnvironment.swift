@@ -21,6 +21,8 @@ package protocol ExecutionEnvironment: FunctionContext {
   func layout(of table: TableDescriptor, index: IndexDescriptor?) throws -> TableLayout
   /// Returns the row of each key as the statement sees it, or nil if there is none.
   func get(_ keys: [[UInt8]]) throws -> [[UInt8]?]
+  /// Like the other `get`, for one row. Returns false if there is none. `StorageTransaction` says what a visitor may do.
+  func get(_ key: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) throws -> Void) throws -> Bool
   /// Returns one vector for each of the columns at these positions. Throws 42501 for a restricted table.
   func read(_ table: SystemTableDescriptor, positions: [Int]) throws -> (vectors: [[Datum]], count: Int)
   /// Returns a sequence's only row, with the columns `SequenceDescriptor.fields`.

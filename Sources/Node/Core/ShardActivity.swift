@@ -68,6 +68,22 @@ final class ShardActivity {
     if keySampler.isOn { sampleKey(replica, operation) }
   }
 
+  /// Counts a direct call of a session. It is not sampled for a split, because a session cannot follow its rows to another lane.
+  @inline(__always) func countDirectCall(_ replica: Replica) {
+    replica.place.requests &+= 1
+    noteBusy(replica)
+  }
+
+  /// Like the other `countDirectCall`, for a call that accesses the row with this state key or scans from it.
+  @inline(__always) func countDirectCall(_ replica: Replica, key: UnsafeRawBufferPointer, isScan: Bool) {
+    countDirectCall(replica)
+    if keySampler.isOn { sampleKey(replica, key, isScan: isScan) }
+  }
+
+  @inline(never) private func sampleKey(_ replica: Replica, _ key: UnsafeRawBufferPointer, isScan: Bool) {
+    keySampler.count(at: lane.now) { KeySampler.Access(key, isScan: isScan, in: replica.machine.catalog) }
+  }
+
   @inline(never) private func sampleKey(_ replica: Replica, _ operation: Operation) {
     keySampler.count(at: lane.now) { KeySampler.Access(operation, in: replica.machine.catalog) }
   }

@@ -92,6 +92,12 @@ extension KeySampler.Access {
     self.init(table: found.id, key: key)
   }
 
+  /// Like the initializer for an operation, for a direct call with this state key.
+  init?(_ key: UnsafeRawBufferPointer, isScan: Bool, in catalog: Catalog) {
+    guard let found = catalog.table(StateKey.table(of: key)), !Self.isSQLCatalog(found.name) else { return nil }
+    self.init(table: found.id, key: isScan ? nil : Array(key.rest(StateKey.rowPrefixBytes)))
+  }
+
   /// A catalog is stored as `sql.catalog` or `sql.TOKEN.catalog`, and a table as `sql.TOKEN.OID.NAME`.
   private static func isSQLCatalog(_ name: String) -> Bool {
     name.hasPrefix(KeyValueTable.namePrefix) && name.utf8.count { $0 == UInt8(ascii: ".") } < 3

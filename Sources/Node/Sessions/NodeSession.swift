@@ -16,6 +16,8 @@ final class NodeSession: LocalSession {
     let calls: SessionCalls
     let sequences: SequenceService
     let directories: DirectoryCache
+    let directReads: DirectReads
+    let heldSnapshots: HeldSnapshots
   }
 
   /// A request in progress.
@@ -80,7 +82,12 @@ final class NodeSession: LocalSession {
   }
 
   private func rollBack(_ slot: TransactionSlot) {
-    if let transaction = slot.clear() { components.coordinator.rollBack(transaction) }
+    slot.hold.release()
+    rollBackTransaction(in: slot)
+  }
+
+  private func rollBackTransaction(in slot: TransactionSlot) {
+    if let transaction = slot.takeTransaction() { components.coordinator.rollBack(transaction) }
   }
 
   /// Rolls back all transactions. The session has no request in progress.
@@ -129,7 +136,7 @@ final class NodeSession: LocalSession {
     guard !run.isCancelled || !call.isInterruptible else { return finish(run, .cancelled) }
     let slot = slot(run.request.slot)
     switch call {
-    case .begin, .join: rollBack(slot)
+    case .begin, .join: rollBackTransaction(in: slot)
     default: break
     }
     if run.request.freesSpace, lane.catalog.clusterVersion >= .second { slot.owned?.freesSpace = true }

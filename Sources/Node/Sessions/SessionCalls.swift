@@ -79,7 +79,9 @@ final class SessionCalls {
         done(.success(.sequence(values)))
       }
     default:
-      guard let transaction = slot.transaction else { return finish(.expired("has ended")) }
+      guard let transaction = slot.transaction ?? reader(for: call, in: slot) else {
+        return finish(.expired("has ended"))
+      }
       if let problem = Self.problem(after: transaction.end) ?? coordinator.abortIfOverMemory(transaction) {
         return finish(problem)
       }
@@ -98,6 +100,15 @@ final class SessionCalls {
         if let problem = Self.problem(after: transaction.end) { finish(problem) } else { done(result) }
       }
     }
+  }
+
+  /// Returns a stand-in for the transaction of a slot that has only a local snapshot. Nil if the call needs a real one.
+  private func reader(for call: SessionCall, in slot: TransactionSlot) -> Transaction? {
+    guard call.onlyReads, slot.hold.timestamp != nil else { return nil }
+    return Transaction(
+      id: .placeholder(on: lane.settings.me.node), user: "", isolation: .readCommitted, isReadOnly: true,
+      firstNewTable: lane.catalog.nextTable,
+      now: lane.now)
   }
 
   /// Returns nil for a transaction that is active or has committed.
@@ -241,8 +252,7 @@ final class SessionCalls {
   /// Adjacent keys of one shard share a request.
   private func getLatest(_ keys: [[UInt8]], until deadline: Instant, then done: @escaping Completion) {
     var rows = [[UInt8]?](repeating: nil, count: keys.count)
-    // No transaction has this id, so the read sees no intents.
-    let reader = TransactionID(begin: .zero, coordinator: lane.settings.me.node, user: "")
+    let reader = TransactionID.placeholder(on: lane.settings.me.node)
     let runs = client.partition(Array(keys.indices), countMax: TransactionLimits.keysMax) {
       keys[$0]
     } bytes: {

@@ -21,13 +21,14 @@ final class SessionService {
 
   init(
     lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner,
-    writePath: WritePath, monitor: TransactionMonitor, sequences: SequenceService
+    writePath: WritePath, monitor: TransactionMonitor, sequences: SequenceService, directReads: DirectReads,
+    heldSnapshots: HeldSnapshots
   ) {
     let calls = SessionCalls(
       lane: lane, client: client, coordinator: coordinator, statements: statements, writePath: writePath)
     components = NodeSession.Components(
       lane: lane, client: client, coordinator: coordinator, monitor: monitor, calls: calls, sequences: sequences,
-      directories: DirectoryCache(lane: lane))
+      directories: DirectoryCache(lane: lane), directReads: directReads, heldSnapshots: heldSnapshots)
   }
 
   /// Returns a session, and creates it at its first use.

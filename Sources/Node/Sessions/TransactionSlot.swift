@@ -6,12 +6,14 @@ final class TransactionSlot {
   var snapshot = Timestamp.zero
   /// Whether the transaction belongs to a client of the row API.
   var isJoined = false
+  /// Protects the last local snapshot, which may precede the transaction.
+  let hold = SnapshotHold()
 
   /// The transaction, unless it belongs to a client of the row API.
   var owned: Transaction? { isJoined ? nil : transaction }
 
-  /// Empties the slot. Returns the transaction that it owned, which the caller must roll back.
-  func clear() -> Transaction? {
+  /// Removes the transaction. Returns it if the slot owned it, and the caller must then roll it back.
+  func takeTransaction() -> Transaction? {
     let previous = owned
     transaction = nil
     snapshot = .zero

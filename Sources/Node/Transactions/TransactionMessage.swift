@@ -16,7 +16,7 @@ package struct TransactionReport: Equatable, Sendable {
     var holder: Timestamp
   }
 
-  /// The transactions that the node coordinates, oldest first.
+  /// The transactions that the node coordinates, oldest first. Its oldest local snapshot comes first if it is older.
   var active: [Timestamp] = []
   /// The waits in the shards that the node leads.
   var waits: [Wait] = []

@@ -8,7 +8,7 @@ import FSTables
 /// Every node learns all long waits from the reports. In each cycle, the node on which the youngest transaction waits
 /// aborts it, so the nodes agree on one victim without a further message.
 ///
-/// Invariant: the timer runs only while there are transactions, locks or intents.
+/// Invariant: the timer runs only while there are transactions, local snapshots, locks or intents.
 final class TransactionMonitor {
   private struct PeerReport {
     let node: NodeID
@@ -22,6 +22,7 @@ final class TransactionMonitor {
   private let participant: TransactionParticipant
   private let resolver: TransactionResolver
   private let coordinator: TransactionCoordinator
+  private let heldSnapshots: HeldSnapshots
 
   private var reports: [PeerReport] = []
   private var isRunning = false
@@ -34,13 +35,14 @@ final class TransactionMonitor {
 
   init(
     lane: Lane, peerSet: PeerSet, participant: TransactionParticipant, resolver: TransactionResolver,
-    coordinator: TransactionCoordinator
+    coordinator: TransactionCoordinator, heldSnapshots: HeldSnapshots
   ) {
     self.lane = lane
     self.peerSet = peerSet
     self.participant = participant
     self.resolver = resolver
     self.coordinator = coordinator
+    self.heldSnapshots = heldSnapshots
   }
 
   func start() {
@@ -53,9 +55,13 @@ final class TransactionMonitor {
     isRunning = false
     coordinator.expire()
     let waits = participant.waits.filter { lane.now - $0.since >= Self.interval }
-    let own = TransactionReport(
+    var own = TransactionReport(
       active: coordinator.transactions.filter { lane.now - $0.beganAt >= Self.interval }.map(\.id.begin),
       waits: Array(waits.flatMap(\.edges).prefix(TransactionReport.countMax)))
+    heldSnapshots.sweep()
+    if let held = heldSnapshots.oldest(heldFor: Self.interval), held < own.active.first ?? Timestamp(.max) {
+      own.active.insert(held, at: 0)
+    }
     if !own.isEmpty || hasReported {
       for peer in peerSet.peers { peerSet.send(.transactions(.report(own)), to: peer.node) }
     }
@@ -63,7 +69,9 @@ final class TransactionMonitor {
     breakDeadlocks(among: waits, own)
     participant.sweep(isActive: isActive)
     resolver.sweep(isActive: isActive)
-    if hasReported || coordinator.count > 0 || !participant.isIdle || !resolver.isIdle { start() }
+    if hasReported || coordinator.count > 0 || !participant.isIdle || !resolver.isIdle || !heldSnapshots.isEmpty {
+      start()
+    }
   }
 
   func received(_ report: TransactionReport, from node: NodeID) {
@@ -79,11 +87,11 @@ final class TransactionMonitor {
     }
   }
 
-  /// The begin of the oldest transaction in the cluster. One that is too new to be reported is covered by the minimum
-  /// retention of the history.
+  /// The oldest begin of a transaction or local snapshot in the cluster. One that is too new to be reported is covered by the
+  /// minimum retention of the history.
   var oldestBegin: Timestamp? {
     let remote = reports.filter { lane.now - $0.receivedAt <= Self.snapshotLifetime }.compactMap(\.report.active.first)
-    return (remote + [coordinator.oldestBegin].compactMap { $0 }).min()
+    return (remote + [coordinator.oldestBegin, heldSnapshots.oldest(heldFor: .zero)].compactMap { $0 }).min()
   }
 
   // MARK: - Deadlocks

@@ -33,6 +33,7 @@ final class Transactions {
   let statements: StatementRunner
   let calls: TransactionCalls
   let batches: CrossShardBatches
+  let heldSnapshots: HeldSnapshots
   let monitor: TransactionMonitor
   let sqlTables: SQLTableRequests
   let sequences: SequenceService
@@ -50,8 +51,10 @@ final class Transactions {
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, client: client, committer: committer,
       participant: participant)
     statements = StatementRunner(lane: lane, client: client, coordinator: coordinator)
+    heldSnapshots = HeldSnapshots(lane: lane)
     monitor = TransactionMonitor(
-      lane: lane, peerSet: peerSet, participant: participant, resolver: resolver, coordinator: coordinator)
+      lane: lane, peerSet: peerSet, participant: participant, resolver: resolver, coordinator: coordinator,
+      heldSnapshots: heldSnapshots)
     let rows = TransactionRows(
       lane: lane, renderer: renderer, router: router, readPath: readPath, writePath: writePath, client: client,
       coordinator: coordinator, statements: statements)

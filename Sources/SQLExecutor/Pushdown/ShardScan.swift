@@ -59,10 +59,7 @@ final class ShardScan {
     let active = parts.indices.compactMap { index in parts[index].rest.map { (index: index, range: $0) } }
       .prefix(max(1, min(width, partsMax)))
     width = min(2 * width, Self.widthMax)
-    let call = SessionCall.evaluate(active.map(\.range), program, limit: limit)
-    guard case .evaluated(let ranges) = try environment.storage.execute([call])[0] else {
-      preconditionFailure("the call returns its ranges")
-    }
+    let ranges = try environment.storage.evaluate(active.map(\.range), program, limit: limit)
     for (part, range) in zip(active, ranges).reversed() {
       if !range.result.isEmpty { parts[part.index].results.append(range.result) }
       parts[part.index].rest = range.rest.first

@@ -14,7 +14,8 @@ package struct StaleCatalog: Error {
 package protocol StorageSession: WorkCounter {
   /// The user to whom the node attributes the transaction.
   var loginUser: String { get }
-  /// The handle for direct calls. Nil unless the session is running on the lane, so it must be read again after each wait.
+  /// The handle for direct calls. Nil unless the session is running on the lane, so it must be read again after each wait. It
+  /// is also nil while the statement needs what only a request provides, such as the spans of a trace.
   var local: (any LocalSession)? { get }
 
   /// Sends a request with the current statement's time limits, and waits for the reply.
@@ -35,8 +36,8 @@ package protocol StorageSession: WorkCounter {
 ///
 /// Invariant: if a deferred call fails, the transaction can only be rolled back.
 package final class StorageTransaction {
-  private unowned let session: any StorageSession
-  private let slot: SessionRequest.Slot
+  unowned let session: any StorageSession
+  let slot: SessionRequest.Slot
   package let isolation: Isolation
   package private(set) var beginTimestamp: Timestamp?
   /// Writes and savepoints of statements that have already succeeded.
@@ -44,10 +45,14 @@ package final class StorageTransaction {
   private var deferredBytes = 0
   /// Calls that must precede the current statement's next read.
   private var preconditions: [SessionCall] = []
-  private var needsSnapshot = false
+  var needsSnapshot = false
+  /// Set if the current statement reads at a local snapshot.
+  var localSnapshot: LocalSnapshot?
+  /// Whether the node protects a local snapshot for this slot, which it does until the slot is rolled back.
+  var holdsSnapshot = false
   private var mustCommit = false
   /// The transaction of the row API of which this one is a part, enclosed in a savepoint.
-  private let outer: TransactionID?
+  let outer: TransactionID?
   /// The timestamp of all reads, if the client has chosen one.
   package var fixedSnapshot: Timestamp?
   /// Whether each statement takes a new snapshot, although the transaction's level keeps the first.
@@ -55,7 +60,7 @@ package final class StorageTransaction {
   package private(set) var commitTimestamp: Timestamp?
   private var failure: SQLError?
   /// The timestamp of the last read, as of the last reply.
-  private var snapshot: Timestamp?
+  private(set) var snapshot: Timestamp?
   /// Includes writes that were rolled back to a savepoint. Never iterated.
   private var writtenTables: Set<TableID> = []
   /// Notes the reads of the current statement.
@@ -74,13 +79,20 @@ package final class StorageTransaction {
 
   package var hasPreconditions: Bool { !preconditions.isEmpty }
 
+  /// Whether a request has to precede the next read, or the transaction has failed.
+  var hasPendingCalls: Bool {
+    !preconditions.isEmpty || !deferred.isEmpty || failure != nil || outer != nil && beginTimestamp == nil
+  }
+
   /// Whether the transaction may have writes, to any table or to this one.
   package var hasWritten: Bool { outer != nil || !writtenTables.isEmpty }
   func hasWritten(to table: TableID) -> Bool { outer != nil || writtenTables.contains(table) }
 
   /// At read committed, makes the next read take a new snapshot. Drops the preconditions of the previous statement.
   package func beginStatement() {
-    (needsSnapshot, preconditions) = (isolation == .readCommitted && fixedSnapshot == nil || readsNewSnapshots, [])
+    needsSnapshot = isolation == .readCommitted && fixedSnapshot == nil || readsNewSnapshots
+    if !preconditions.isEmpty { preconditions = [] }
+    localSnapshot = nil
     footprint = nil
   }
 
@@ -102,8 +114,10 @@ package final class StorageTransaction {
     return try body()
   }
 
-  /// Makes the next request throw `StaleCatalog` unless a row of the catalog is unchanged.
+  /// Makes the next request throw `StaleCatalog` unless a row of the catalog is unchanged. If a direct read shows that it is,
+  /// no request is needed.
   package func expect(_ key: [UInt8], row: [UInt8]?, _ read: SessionRead) {
+    if hasRow(key, equalTo: row, read) { return }
     preconditions.append(.expect(key, row: row, read))
     if case .locked = read { mustCommit = true }
   }
@@ -117,8 +131,24 @@ package final class StorageTransaction {
   /// Executes calls after the deferred ones, and returns their results.
   @discardableResult
   package func execute(_ calls: [SessionCall]) throws -> [SessionResult] {
+    try execute(calls, needsTransaction: calls.isEmpty || !calls.allSatisfy(\.onlyReads))
+  }
+
+  /// Makes the checks that `expect` has arranged, unless a request already has. Throws `StaleCatalog`.
+  package func checkPreconditions() throws { if hasPreconditions { _ = try execute([], needsTransaction: false) } }
+
+  /// With a local snapshot, the node's transaction does not begin until a call needs it.
+  private func execute(_ calls: [SessionCall], needsTransaction: Bool) throws -> [SessionResult] {
     if let failure { throw failure }
-    let essential = beginTimestamp == nil ? opening + deferred : deferred
+    let mayOmitBegin =
+      localSnapshot != nil && !needsTransaction && deferred.isEmpty && preconditions.allSatisfy(\.onlyReads)
+    var essential = beginTimestamp == nil && !mayOmitBegin ? opening + deferred : deferred
+    if let localSnapshot {
+      for range in calls.flatMap({ $0.snapshotRanges ?? [] }) {
+        try checkSnapshotCovers(StateKey.table(of: range.lower))
+      }
+      essential.append(.useSnapshot(localSnapshot.timestamp))
+    }
     // A transaction's first snapshot comes with its begin.
     let isFresh = beginTimestamp == nil && outer == nil
     let refreshes =
@@ -153,18 +183,13 @@ package final class StorageTransaction {
     }
   }
 
-  package func get(_ keys: [[UInt8]]) throws -> [[UInt8]?] { try rows(keys) { .get($0) } }
-
-  /// Reads the latest version of each row separately.
-  package func getLatest(_ keys: [[UInt8]]) throws -> [[UInt8]?] { try rows(keys) { .inspect($0, .latest) } }
-
   /// Locks rows and returns their latest versions.
   package func lock(_ keys: [[UInt8]], _ lock: SessionLock) throws -> [[UInt8]?] {
     mustCommit = true
     return try rows(keys) { .lock($0, lock) }
   }
 
-  private func rows(_ keys: [[UInt8]], _ call: ([[UInt8]]) -> SessionCall) throws -> [[UInt8]?] {
+  func rows(_ keys: [[UInt8]], _ call: ([[UInt8]]) -> SessionCall) throws -> [[UInt8]?] {
     try divided(keys, call) { $0.rows }
   }
 
@@ -179,25 +204,6 @@ package final class StorageTransaction {
       return try divided(Array(keys[..<(keys.count / 2)]), call, rows)
         + divided(Array(keys[(keys.count / 2)...]), call, rows)
     }
-  }
-
-  /// Calls `visit` with each page of a range.
-  package func scan(_ range: KeyRange, _ validation: ReadValidation, visit: ([KeyedRow]) throws -> Void) throws {
-    var rest: KeyRange? = range
-    while let range = rest {
-      try session.checkInterrupt()
-      let page = try execute([.scan(range, limit: Batch.sizeMax, validation)])[0].page
-      rest = page.rest
-      try visit(page.rows)
-    }
-  }
-
-  /// Reads a catalog at the transaction's snapshot. Entries that `previous` has already decoded are reused.
-  package func loadCatalog(_ table: CatalogTable, reusing previous: StoredCatalog) throws -> StoredCatalog {
-    let version = try execute([.scan(KeyRange(only: table.key(.version)), limit: 1, .never)])[0].page.rows.first?.row
-    var decoded: [StoredCatalog.DecodedRow] = []
-    try scan(table.objects, .never) { page in decoded += try page.map { try previous.decode($0, of: table) } }
-    return StoredCatalog(version: version, decoded)
   }
 
   /// Writes rows that are locked for update.
@@ -249,7 +255,11 @@ package final class StorageTransaction {
         _ = session.send(SessionRequest(slot, [.rollBackTo(savepoint: name), .release(savepoint: name)]))
       }
       session.rollBack(slot)
+    } else if holdsSnapshot {
+      session.rollBack(slot)
     }
+    holdsSnapshot = false
+    localSnapshot = nil
     failure = failure ?? Self.ended
   }
 }

@@ -34,9 +34,11 @@ package final class Optimizer {
     result.columns = optimizer.columns
     result.needsSnapshot =
       !optimizer.subqueries.isEmpty || !statement.sideEffects.isEmpty || !accessesOneRow(&result.plan)
+    let parts = [result.plan] + optimizer.subqueries.map(\.plan) + optimizer.commonTables.map(\.plan)
+    result.scannedTables = ScannedTables(parts, written: result.lockedTables.map(\.table))
     result.isCacheable =
       result.needsSnapshot && result.usesCatalog && !result.hasClockValues && result.lockedTables.isEmpty
-      && ([result.plan] + optimizer.subqueries.map(\.plan) + optimizer.commonTables.map(\.plan)).allSatisfy(isImmutable)
+      && parts.allSatisfy(isImmutable)
     return result
   }
 

@@ -36,6 +36,8 @@ package final class StatementPlan {
   package internal(set) var needsSnapshot = true
   /// Whether the statement is a query whose result is determined by its parameters, the settings and the rows of its tables.
   package internal(set) var isCacheable = false
+  /// Nil if the statement may read more than stored tables, or reads none.
+  package internal(set) var scannedTables: ScannedTables?
 
   init(
     plan: Plan, result: [ResultColumn]?, outputs: [ColumnID], verb: String, sideEffects: [CommonTable],
@@ -69,6 +71,7 @@ package final class StatementPlan {
       readsSystemTables: readsSystemTables, hasSessionValues: hasSessionValues, hasClockValues: hasClockValues,
       namedObjects: namedObjects, requirements: requirements, memory: memory, runsRowByRow: runsRowByRow)
     copy.isCacheable = isCacheable
+    copy.scannedTables = scannedTables
     return copy
   }
 }

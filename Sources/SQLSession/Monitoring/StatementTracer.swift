@@ -9,6 +9,8 @@ package protocol StatementTracer: AnyObject {
   /// Marks all open spans as failed.
   func fail(_ state: SQLState)
   func endSpan()
+  /// Whether the current work has been sampled.
+  var isRecording: Bool { get }
 }
 
 extension SessionHost {

@@ -50,9 +50,7 @@ package final class CachedQuery: ResultCollector {
 
   /// Returns the result if the cache has it for the statement's snapshot. Otherwise the query must be executed next.
   package func find() throws -> Operator? {
-    if let entry = cache.entry(for: key),
-      case .unchanged(true) = try storage.execute([.checkUnchanged(entry.ranges, since: entry.snapshot)])[0]
-    {
+    if let entry = cache.entry(for: key), try storage.isUnchanged(entry.extent) {
       cache.count(isHit: true)
       // The rows outlive their entry if the client fetches them slowly.
       let memory = MemoryReservation(session.memory)
@@ -76,10 +74,7 @@ package final class CachedQuery: ResultCollector {
 
   private func finish() {
     // If another statement has begun in the meantime, the footprint lacks the later reads.
-    guard let rows = rows.take(), storage.footprint === footprint, footprint.isComplete,
-      let snapshot = footprint.snapshot
-    else { return }
-    let size = footprint.ranges.reduce(byteCount) { $0 + 96 + $1.lower.count + $1.upper.count }
-    cache.add(ResultCache.Entry(rows: rows, snapshot: snapshot, ranges: footprint.ranges, byteCount: size), for: key)
+    guard let rows = rows.take(), storage.footprint === footprint, let extent = footprint.extent else { return }
+    cache.add(ResultCache.Entry(rows: rows, extent: extent, byteCount: byteCount + extent.byteCount), for: key)
   }
 }

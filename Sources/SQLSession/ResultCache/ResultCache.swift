@@ -43,9 +43,7 @@ final class ResultCache: Sendable {
 
   struct Entry: Sendable {
     let rows: Batch
-    let snapshot: Timestamp
-    /// These ranges contain every key that the query has read.
-    let ranges: [KeyRange]
+    let extent: ReadExtent
     /// Includes the key.
     let byteCount: Int
   }
@@ -106,7 +104,7 @@ final class ResultCache: Sendable {
   /// Keeps an existing entry with a later snapshot.
   func add(_ entry: Entry, for key: Key) {
     _ = state.withLock { state in
-      state.young.entries[key]?.snapshot ?? .zero > entry.snapshot
+      state.young.entries[key]?.extent.snapshot ?? .zero > entry.extent.snapshot
         ? nil : state.add(entry, for: key, capacity: capacity)
     }
   }

@@ -132,11 +132,16 @@ package final class SQLTransaction {
   }
 
   /// Returns nil if no object has ever been created in the default database.
-  private func existingCatalogTable() throws -> CatalogTable? {
-    let table = CatalogTable(database, in: session.engine.directory)
-    guard table != nil || database == .standard else { throw SQLError.dropped(database) }
-    return table
+  private func catalogLocation() throws -> CatalogLocation? {
+    let directory = session.engine.directory
+    if let known = session.catalogLocation, known.directory === directory, known.database == database { return known }
+    let location = CatalogLocation(database, in: directory)
+    guard location != nil || database == .standard else { throw SQLError.dropped(database) }
+    session.catalogLocation = location
+    return location
   }
+
+  private func existingCatalogTable() throws -> CatalogTable? { try catalogLocation()?.table }
 
   package func catalogTable() throws -> CatalogTable {
     guard let table = try existingCatalogTable() else {
@@ -174,14 +179,26 @@ package final class SQLTransaction {
     let readsLatest = !plan.needsSnapshot && storage.isolation == .readCommitted
     let readsAlone = readsLatest && plan.lockedTables.isEmpty && storage.beginTimestamp == nil && !isCatalogChecked
     session.statement.readMode = readsAlone ? .withoutTransaction : readsLatest ? .latest : .snapshot
-    guard !readsAlone, let table = try existingCatalogTable() else { return }
+    if readsAlone { return }
+    if plan.needsSnapshot { takeLocalSnapshot(for: plan) }
+    guard let location = try catalogLocation() else { return }
+    guard readsLatest || !plan.lockedTables.isEmpty else { return expectCatalog(at: location) }
     let written = plan.lockedTables.filter { $0.table.native == nil }.map(\.table.oid)
     // The lock on a descriptor shows that it is current, so a plan that uses nothing else needs no check of the version.
     if readsLatest, hasCheckedVersion, plan.namedObjects.allSatisfy({ written.contains($0) || isLocked($0) }) {
       isCatalogChecked = true
     }
-    expectCatalog(in: table)
-    for oid in written { expectDescriptor(oid, in: table, .share) }
+    expectCatalog(at: location)
+    for oid in written { expectDescriptor(oid, in: location.table, .share) }
+  }
+
+  /// Spares the statement the oracle if all that its plan reads is in one shard, and this lane leads that shard.
+  private func takeLocalSnapshot(for plan: StatementPlan) {
+    // A schema change also reads the catalog at its snapshot.
+    guard !isCatalogChecked, !changesCatalog, let tables = plan.scannedTables, storage.mayTakeLocalSnapshot else {
+      return
+    }
+    storage.takeLocalSnapshot(of: tables.ids(in: session.engine.directory))
   }
 
   private func isLocked(_ oid: OID) -> Bool { lockedTables[oid] == .some(stored.row(of: oid)) }
@@ -200,16 +217,23 @@ package final class SQLTransaction {
     pendingLocks = []
   }
 
-  private func expectCatalog(in table: CatalogTable) {
-    if !isCatalogChecked {
-      storage.expect(table.key(.version), row: stored.version, session.statement.readsLatest ? .latest : .snapshot)
-    }
+  private func expectCatalog(at location: CatalogLocation) {
+    if !isCatalogChecked { storage.expect(location.versionKey, row: stored.version, versionRead) }
     isCatalogChecked = true
     hasCheckedVersion = true
   }
 
+  /// A local snapshot may be stale for the catalog's shard. The plan's catalog was committed before the snapshot was taken, so
+  /// if it is still the latest afterwards, it was the current one then.
+  private var versionRead: SessionRead {
+    #if PLANTED_BUGS
+      if PlantedBug.localSnapshotOldCatalog.isPlanted, storage.hasLocalSnapshot { return .snapshot }
+    #endif
+    return storage.hasLocalSnapshot || session.statement.readsLatest ? .latest : .snapshot
+  }
+
   /// Makes the checks that `prepare` has arranged, unless a request already has. Throws `StaleCatalog`.
-  package func checkPreconditions() throws { if storage.hasPreconditions { try storage.execute([]) } }
+  package func checkPreconditions() throws { try storage.checkPreconditions() }
 
   /// Throws `StaleCatalog` unless the plan's catalog is current, also if the statement will not read its row.
   package func confirmPlan() throws {
@@ -222,11 +246,11 @@ package final class SQLTransaction {
 
   /// Makes `catalog` the one at the snapshot. Throws `StaleCatalog` if a plan depends on an older one.
   package func confirmCatalog() throws {
-    guard !isCatalogChecked, session.statement.readMode != .withoutTransaction, let table = try existingCatalogTable()
+    guard !isCatalogChecked, session.statement.readMode != .withoutTransaction, let location = try catalogLocation()
     else {
       return try checkPreconditions()
     }
-    expectCatalog(in: table)
+    expectCatalog(at: location)
     do { try checkPreconditions() } catch is StaleCatalog { try reloadCatalog() }
   }
 
@@ -301,8 +325,32 @@ package final class SQLTransaction {
   /// the same request.
   func get(_ keys: [[UInt8]], _ mode: StatementContext.ReadMode) throws -> [[UInt8]?] {
     guard mode == .withoutTransaction else { return try mode == .latest ? storage.getLatest(keys) : storage.get(keys) }
-    guard let table = try existingCatalogTable() else { return try session.perform(.getLatest(keys)).rows }
-    let rows = try session.perform(.getLatest([table.key(.version)] + keys)).rows
+    guard keys.count == 1 else { return try requestLatest(keys) }
+    var row: [UInt8]?
+    _ = try keys[0].withUnsafeBytes { key in try get(key, mode) { row = Array($0) } }
+    return [row]
+  }
+
+  /// Like the other `get`, for one row. Returns false if there is none.
+  func get(
+    _ key: UnsafeRawBufferPointer, _ mode: StatementContext.ReadMode, visit: (UnsafeRawBufferPointer) throws -> Void
+  ) throws -> Bool {
+    switch mode {
+    case .snapshot: return try storage.get(key, visit: visit)
+    case .latest: return try storage.getLatest(key, visit: visit)
+    case .withoutTransaction:
+      let isCurrent = try catalogLocation().map { storage.hasRow($0.versionKey, equalTo: stored.version, .latest) }
+      if isCurrent ?? true, let isFound = try storage.getLatestDirectly(key, visit: visit) { return isFound }
+      guard let row = try requestLatest([Array(key)])[0] else { return false }
+      try row.withUnsafeBytes(visit)
+      return true
+    }
+  }
+
+  /// Reads rows outside any transaction. Throws `StaleCatalog`.
+  private func requestLatest(_ keys: [[UInt8]]) throws -> [[UInt8]?] {
+    guard let location = try catalogLocation() else { return try session.perform(.getLatest(keys)).rows }
+    let rows = try session.perform(.getLatest([location.versionKey] + keys)).rows
     guard rows[0] == stored.version else { throw StaleCatalog() }
     return Array(rows.dropFirst())
   }

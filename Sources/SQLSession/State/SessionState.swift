@@ -46,6 +46,8 @@ package final class SessionState: CatalogContext, StorageSession {
   package var notices: [SQLError] = []
   package var currentTransaction: SQLTransaction?
 
+  /// The last one that a statement has used.
+  var catalogLocation: CatalogLocation?
   package private(set) var oldestTransaction: Timestamp?
   private(set) lazy var regularExpressions = RegularExpressionCache(memory)
 
@@ -169,11 +171,13 @@ package final class SessionState: CatalogContext, StorageSession {
 
   // MARK: - Requests
 
-  package var local: (any LocalSession)? { host.local }
+  package var local: (any LocalSession)? {
+    statement.needsRequests || host.tracer?.isRecording == true ? nil : host.local
+  }
 
   /// Passes the node's tables to the engine if they have changed. A request does that too, but a direct call does not.
   func updateDirectory() {
-    if let directory = local?.takeNewDirectory() { engine.note(directory) }
+    if let directory = host.local?.takeNewDirectory() { engine.note(directory) }
   }
 
   package func send(_ request: SessionRequest) -> SessionReply {

@@ -41,6 +41,9 @@ package final class StatementContext {
   /// See `SessionRequest.freesSpace`.
   private(set) var freesSpace = false
 
+  /// Whether the statement depends on options of `SessionRequest`, which direct calls lack.
+  var needsRequests: Bool { freesSpace || shardsRead != nil }
+
   init(_ session: SessionState) {
     self.session = session
     memory = session.memory
@@ -116,6 +119,10 @@ extension StatementContext: ExecutionEnvironment {
   }
 
   package func get(_ keys: [[UInt8]]) throws -> [[UInt8]?] { try session.transaction.get(keys, readMode) }
+
+  package func get(_ key: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) throws -> Void) throws -> Bool {
+    try session.transaction.get(key, readMode, visit: visit)
+  }
 
   package func read(_ table: SystemTableDescriptor, positions: [Int]) throws -> (vectors: [[Datum]], count: Int) {
     try session.engine.builtIns.read(table, positions: positions, session)

@@ -14,6 +14,7 @@ final class SessionTracer: StatementTracer {
 
   /// The parent of the session's requests to the node.
   var current: SpanContext? { open.last??.context }
+  var isRecording: Bool { current != nil }
 
   func beginSpan(_ name: @autoclosure () -> String, under parent: TraceParent?) {
     guard open.isEmpty else { return push(name, .internal, under: current) }

@@ -17,6 +17,14 @@ extension AppliedState {
 
   func owns(_ key: [UInt8]) -> Bool { key.withBytes { owns($0) } }
 
+  /// Whether all rows of the table belong to this shard.
+  func ownsWhole(_ table: TableID) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.localSnapshotAfterSplit.isPlanted { return hasRows(of: table) && !span.isFrozen }
+    #endif
+    return hasRows(of: table) && span.isWhole
+  }
+
   @inline(__always) private func spanHolds(_ key: UnsafeRawBufferPointer) -> Bool { span.isWhole || span.holds(key) }
 
   /// Whether the table's rows are in this shard. The system shard's catalog also describes all other tables.

@@ -23,6 +23,11 @@ extension ShardMachine {
     try TransactionReader(applied: view(store), changeTimes: changeTimes).read(request)
   }
 
+  /// Returns the reader for direct calls. `latestVersion` is the timestamp of the last applied command.
+  package func directReader(store: Store, latestVersion: Timestamp) -> DirectReader {
+    DirectReader(applied: view(store), changeTimes: changeTimes, latestVersion: latestVersion)
+  }
+
   /// Executes a change feed's request that is not a write. See `ChangeIndexReader.read`.
   package func read(_ request: ChangeRequest, store: Store) throws(PageMissing) -> ChangeOutcome {
     try ChangeIndexReader(applied: view(store)).read(request)
@@ -67,6 +72,9 @@ extension ShardMachine {
   /// Whether the row with this state key belongs to this shard.
   package func owns(_ key: [UInt8]) -> Bool { state.owns(key) }
   package func owns(_ key: UnsafeRawBufferPointer) -> Bool { state.owns(key) }
+
+  /// Whether all rows of the table belong to this shard.
+  package func ownsWhole(_ table: TableID) -> Bool { state.ownsWhole(table) }
 
   /// Returns the response to a request that this shard cannot serve, or nil if it can.
   package func misrouting(of request: ShardRequest) -> ShardResponse? { state.misrouting(of: request) }

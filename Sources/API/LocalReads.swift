@@ -1,0 +1,39 @@
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// The direct reads of a session (Docs/Decisions/0089). They succeed only if this lane leads the shard.
+///
+/// A nil timestamp reads the latest version. A visitor gets pointers into a page, so it must neither call the node nor let the
+/// session wait or leave the lane. Reads of a serializable transaction, and of one that has stored intents, are declined.
+package protocol LocalReads: AnyObject {
+  /// Returns a snapshot that has every acknowledged change to these tables, and is valid for no others. Declines with nil
+  /// unless they are all in one shard.
+  ///
+  /// The slot holds back garbage collection for this snapshot until it takes another one or is rolled back. Meanwhile it can
+  /// execute requests that only read, even if it has no transaction.
+  func takeLocalSnapshot(of tables: [TableID], in slot: SessionRequest.Slot) -> Timestamp?
+
+  /// Reads a row, including the transaction's own writes. Visits nil if there is no row, and returns false to decline.
+  func get(
+    _ key: UnsafeRawBufferPointer, at timestamp: Timestamp?, in slot: SessionRequest.Slot,
+    visit: (UnsafeRawBufferPointer?) throws -> Void
+  ) rethrows -> Bool
+
+  /// Returns true if the key is known to have this row. The check does not count as load.
+  func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, at timestamp: Timestamp?, in slot: SessionRequest.Slot) -> Bool
+
+  /// Visits up to `limit` rows from the start of a range. It does not see the transaction's own writes. Declines with nil.
+  func scan(
+    _ range: BorrowedRange, limit: Int, at timestamp: Timestamp, in slot: SessionRequest.Slot,
+    visit: (_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) throws -> Void
+  ) rethrows -> DirectPage?
+
+  /// Like `SessionCall.evaluate`, for one range. Declines with nil.
+  func evaluate(
+    _ program: ScanProgram, on range: KeyRange, limit: Int, at timestamp: Timestamp, in slot: SessionRequest.Slot
+  ) -> (result: ScanResult, page: DirectPage)?
+
+  /// Like `SessionCall.checkUnchanged`, for whole tables. Declines with nil.
+  func isUnchanged(_ tables: [TableID], during period: ClosedRange<Timestamp>) -> Bool?
+}

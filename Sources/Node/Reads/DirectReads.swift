@@ -1,0 +1,160 @@
+import FSPrimitives
+import FSSchema
+import FSStore
+import FSTables
+
+// A session on the lane reads a shard that this lane leads by calling it (Docs/Decisions/0089). The conditions are those under
+// which `ReadPath` serves a request at once: the lease is valid, all committed entries are applied, and the state is complete
+// through the read's timestamp. Otherwise the call declines, and the session sends a request, which can wait.
+//
+// # Local snapshots
+//
+// A statement needs a snapshot that includes every commit that was acknowledged before it began. A timestamp from the oracle
+// does so for all shards. If the statement reads only one shard, that shard's latest timestamp does too:
+//
+// - A commit in one phase was applied here before it was acknowledged, so its timestamp is not above the latest.
+// - A commit in two phases was prepared here first. Either it is still prepared, and no local snapshot is taken, or a command
+//   with a later timestamp has resolved it.
+// - Whatever is prepared or committed here from now on gets a later timestamp, so the snapshot never changes.
+//
+// The result is an ordinary timestamp. Reads at it stay correct after a split or a change of leader, but it may be arbitrarily
+// stale for rows that were in another shard when it was taken.
+
+/// Serves the direct reads of sessions. Each method declines unless this lane can serve the read now.
+///
+/// Whether a shard has a row is always decided by its own applied state. The catalog only suggests which shard to ask.
+final class DirectReads {
+  private let lane: Lane
+  private let store: Store
+  private let replicaSet: ReplicaSet
+  private let activity: ShardActivity
+
+  /// The replica of the last read, which is tried first.
+  private var recent: Replica
+
+  init(lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity) {
+    self.lane = lane
+    store = lane.store
+    self.replicaSet = replicaSet
+    self.activity = activity
+    recent = lane.system
+  }
+
+  // MARK: - Finding the replica
+
+  private func canServe(_ replica: Replica) -> Bool {
+    !replica.isGone && replica.canRead(at: lane.now) && !replica.apply.isInBatch && lane.fault == nil && !lane.isClosing
+      && !lane.catalog.isFenced && !replicaSet.isUnrecoverable(replica)
+  }
+
+  /// Returns the replica that has a row, if it can serve a read at `timestamp`.
+  private func leader(of key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> Replica? {
+    if !recent.machine.owns(key) || !canServe(recent) {
+      guard let replica = replicaSet.replica(shard(of: key)), replica.machine.owns(key), canServe(replica) else {
+        return nil
+      }
+      recent = replica
+    }
+    if let timestamp, timestamp > recent.latestVersion, timestamp > recent.latestTimestamp() { return nil }
+    return recent
+  }
+
+  private func shard(of key: UnsafeRawBufferPointer) -> ShardID {
+    let table = StateKey.table(of: key)
+    guard lane.catalog.isSplit(table) else { return lane.catalog.firstShard(of: table) }
+    return lane.catalog.shard(of: table, .at(Array(key.rest(StateKey.rowPrefixBytes))))
+  }
+
+  /// Returns the replica that has all rows of a table, if it can serve reads.
+  private func leader(ofWhole table: TableID) -> Replica? {
+    if recent.machine.ownsWhole(table), canServe(recent) { return recent }
+    guard let replica = replicaSet.replica(lane.catalog.firstShard(of: table)), replica.machine.ownsWhole(table),
+      canServe(replica)
+    else { return nil }
+    recent = replica
+    return replica
+  }
+
+  @inline(__always) private func reader(_ replica: Replica) -> DirectReader {
+    replica.machine.directReader(store: store, latestVersion: replica.latestVersion)
+  }
+
+  private func count(_ replica: Replica, _ key: UnsafeRawBufferPointer, isScan: Bool, bytes: Int) {
+    lane.statistics.reads += 1
+    activity.countDirectCall(replica, key: key, isScan: isScan)
+    activity.countLoad(replica, bytes: bytes)
+  }
+
+  // MARK: - Snapshots
+
+  /// Returns a local snapshot for these tables, of which there is at least one. The caller must protect it from garbage
+  /// collection.
+  func localSnapshot(of tables: [TableID]) -> Timestamp? {
+    guard let replica = leader(ofWhole: tables[0]), owns(replica, all: tables) else { return nil }
+    let latest = replica.latestTimestamp()
+    guard latest > .zero, reader(replica).isFresh(at: latest) else { return nil }
+    replica.machine.trackChanges(after: latest)
+    return latest
+  }
+
+  private func owns(_ replica: Replica, all tables: [TableID]) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.localSnapshotSpansShards.isPlanted { return true }
+    #endif
+    for position in 1..<tables.count where !replica.machine.ownsWhole(tables[position]) { return false }
+    return true
+  }
+
+  /// See `DirectReader.isUnchanged`.
+  func isUnchanged(_ tables: [TableID], during period: ClosedRange<Timestamp>) -> Bool? {
+    for table in tables {
+      guard let replica = leader(ofWhole: table), period.upperBound <= replica.latestTimestamp() else { return nil }
+      replica.machine.trackChanges(after: max(replica.latestVersion, period.upperBound))
+      guard let isUnchanged = reader(replica).isUnchanged(table, during: period) else { return nil }
+      lane.statistics.reads += 1
+      activity.countDirectCall(replica)
+      if !isUnchanged { return false }
+    }
+    return true
+  }
+
+  // MARK: - Rows
+
+  /// See `DirectReader.row`. A read that is counted adds to the statistics and to the shard's load.
+  func row(_ key: UnsafeRawBufferPointer, at timestamp: Timestamp?, isCounted: Bool) -> DirectRow {
+    guard let replica = leader(of: key, at: timestamp) else { return .declined }
+    let row = reader(replica).row(key, at: timestamp)
+    guard isCounted else { return row }
+    switch row {
+    case .declined: break
+    case .missing: count(replica, key, isScan: false, bytes: 0)
+    case .found(let bytes): count(replica, key, isScan: false, bytes: bytes.count)
+    }
+    return row
+  }
+
+  /// See `DirectReader.scan`.
+  func scan(
+    _ range: BorrowedRange, limit: Int, at timestamp: Timestamp,
+    visit: (_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) throws -> Void
+  ) rethrows -> DirectPage? {
+    guard let replica = leader(of: range.lower, at: timestamp) else { return nil }
+    let page = try reader(replica).scan(range, limit: limit, at: timestamp) { key, row in
+      try visit(key, row)
+      return true
+    }
+    if let page { count(replica, range.lower, isScan: true, bytes: page.bytes) }
+    return page
+  }
+
+  /// See `DirectReader.evaluate`.
+  func evaluate(_ program: ScanProgram, on range: BorrowedRange, limit: Int, at timestamp: Timestamp) -> (
+    result: ScanResult, page: DirectPage
+  )? {
+    guard let replica = leader(of: range.lower, at: timestamp),
+      let evaluated = reader(replica).evaluate(program, on: range, limit: limit, at: timestamp)
+    else { return nil }
+    count(replica, range.lower, isScan: true, bytes: evaluated.page.bytes)
+    return evaluated
+  }
+}

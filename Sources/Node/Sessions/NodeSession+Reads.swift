@@ -1,0 +1,79 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+// Direct reads within a session's transaction. `DirectReads` knows only committed rows, so the transaction is considered here.
+
+extension NodeSession: LocalReads {
+  func takeLocalSnapshot(of tables: [TableID], in name: SessionRequest.Slot) -> Timestamp? {
+    guard let timestamp = components.directReads.localSnapshot(of: tables) else { return nil }
+    components.heldSnapshots.hold(timestamp, with: slot(name).hold)
+    return timestamp
+  }
+
+  func get(
+    _ key: UnsafeRawBufferPointer, at timestamp: Timestamp?, in name: SessionRequest.Slot,
+    visit: (UnsafeRawBufferPointer?) throws -> Void
+  ) rethrows -> Bool {
+    try get(key, at: timestamp, in: name, isCounted: true, visit: visit)
+  }
+
+  func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, at timestamp: Timestamp?, in name: SessionRequest.Slot) -> Bool {
+    var isEqual = false
+    _ = key.withBytes { key in
+      get(key, at: timestamp, in: name, isCounted: false) { found in
+        if let found, let row {
+          isEqual = row.withBytes { $0.equals(found) }
+        } else {
+          isEqual = found == nil && row == nil
+        }
+      }
+    }
+    return isEqual
+  }
+
+  private func get(
+    _ key: UnsafeRawBufferPointer, at timestamp: Timestamp?, in name: SessionRequest.Slot, isCounted: Bool,
+    visit: (UnsafeRawBufferPointer?) throws -> Void
+  ) rethrows -> Bool {
+    if let transaction = slot(name).transaction {
+      guard transaction.allowsDirectReads else { return false }
+      if transaction.buffer.writeBytes > 0, let state = transaction.buffer[Array(key)]?.state, state.isOwn {
+        guard state.row?.count ?? 0 <= DirectReader.rowBytesMax else { return false }
+        if let row = state.row { try row.withUnsafeBytes(visit) } else { try visit(nil) }
+        return true
+      }
+    }
+    switch components.directReads.row(key, at: timestamp, isCounted: isCounted) {
+    case .declined: return false
+    case .missing: try visit(nil)
+    case .found(let row): try visit(row)
+    }
+    return true
+  }
+
+  func scan(
+    _ range: BorrowedRange, limit: Int, at timestamp: Timestamp, in name: SessionRequest.Slot,
+    visit: (_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) throws -> Void
+  ) rethrows -> DirectPage? {
+    guard slot(name).transaction?.allowsDirectReads ?? true else { return nil }
+    return try components.directReads.scan(range, limit: limit, at: timestamp, visit: visit)
+  }
+
+  func evaluate(
+    _ program: ScanProgram, on range: KeyRange, limit: Int, at timestamp: Timestamp, in name: SessionRequest.Slot
+  ) -> (result: ScanResult, page: DirectPage)? {
+    guard slot(name).transaction?.allowsDirectReads ?? true else { return nil }
+    return range.borrowed { components.directReads.evaluate(program, on: $0, limit: limit, at: timestamp) }
+  }
+
+  func isUnchanged(_ tables: [TableID], during period: ClosedRange<Timestamp>) -> Bool? {
+    components.directReads.isUnchanged(tables, during: period)
+  }
+}
+
+extension Transaction {
+  /// A request reports the end of a transaction, finds its intents and tracks its reads. A direct read does none of that.
+  fileprivate var allowsDirectReads: Bool { end == nil && anchor == nil && !tracksReads }
+}

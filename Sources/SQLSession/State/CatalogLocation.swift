@@ -1,0 +1,21 @@
+import FSAPI
+import FSSQLCatalog
+
+/// Where a database's catalog is stored, according to one directory. A session keeps the last one, because every statement
+/// needs it.
+final class CatalogLocation {
+  let database: DatabaseDescriptor
+  let directory: TableDirectory
+  let table: CatalogTable
+  /// The state key of the catalog's version.
+  let versionKey: [UInt8]
+
+  /// Returns nil if the directory has no such table.
+  init?(_ database: DatabaseDescriptor, in directory: TableDirectory) {
+    guard let table = CatalogTable(database, in: directory) else { return nil }
+    self.database = database
+    self.directory = directory
+    self.table = table
+    versionKey = table.key(.version)
+  }
+}

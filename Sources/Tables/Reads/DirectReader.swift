@@ -1,0 +1,186 @@
+import FSPrimitives
+import FSSchema
+import FSStore
+
+/// A `KeyRange` whose bounds belong to the caller.
+package struct BorrowedRange {
+  package let lower: UnsafeRawBufferPointer
+  package let upper: UnsafeRawBufferPointer
+  package let isDescending: Bool
+
+  package init(lower: UnsafeRawBufferPointer, upper: UnsafeRawBufferPointer, isDescending: Bool) {
+    self.lower = lower
+    self.upper = upper
+    self.isDescending = isDescending
+  }
+
+  package var copy: KeyRange { KeyRange(lower: Array(lower), upper: Array(upper), isDescending: isDescending) }
+}
+
+extension KeyRange {
+  /// Calls `body` with this range. The bounds are valid only during the call.
+  package func borrowed<Result>(_ body: (BorrowedRange) throws -> Result) rethrows -> Result {
+    try lower.withUnsafeBytes { lower in
+      try upper.withUnsafeBytes { try body(BorrowedRange(lower: lower, upper: $0, isDescending: isDescending)) }
+    }
+  }
+}
+
+/// The outcome of a direct read of one row.
+package enum DirectRow {
+  case declined
+  case missing
+  /// The bytes are valid until the next call to the store.
+  case found(UnsafeRawBufferPointer)
+}
+
+/// What a direct scan has done.
+package struct DirectPage {
+  /// The rows that were visited, and their total size.
+  package var rows = 0
+  package var bytes = 0
+  /// Nil if the range is exhausted.
+  package var rest: KeyRange?
+}
+
+/// Reads committed rows in their pages, for a session that runs on the lane of the shard's leader (Docs/Decisions/0089).
+///
+/// It handles only what needs no waiting and a bounded amount of work. It *declines* everything else: a missing page, an
+/// intent of a prepared transaction, a locked table, a large row, or a scan of old versions. `TransactionReader` then does the
+/// read. The reading transaction must have no intents, and the state must be complete through the timestamp of the read.
+package struct DirectReader {
+  let applied: ShardView
+  /// Nil unless the shard tracks when its tables last changed.
+  let changeTimes: ChangeTimes?
+  /// The timestamp of the last applied command. No row is newer.
+  let latestVersion: Timestamp
+
+  /// The limits of one call.
+  package static var rowBytesMax: Int { 64 << 10 }
+  private static var pageRowsMax: Int { 1_000 }
+  private static var pageBytesMax: Int { 256 << 10 }
+
+  private var transactions: TransactionLookup { TransactionLookup(applied: applied) }
+  private var hasParticipants: Bool { applied.totals.transactions.participants > 0 }
+
+  private func canRead(at timestamp: Timestamp?) -> Bool {
+    !applied.totals.transactions.hasTableLocks && applied.state.canRead(at: timestamp)
+  }
+
+  /// Whether the table's latest rows are also its rows at `timestamp`.
+  private func isCurrent(_ table: TableID, at timestamp: Timestamp) -> Bool {
+    if timestamp >= latestVersion { return true }
+    guard let changeTimes else { return false }
+    return changeTimes[table] <= timestamp
+  }
+
+  /// Whether it is certain that no prepared transaction can commit at or before `timestamp`, or with nil at all.
+  private func hasNoPreparedTransaction(through timestamp: Timestamp?) -> Bool {
+    guard hasParticipants else { return true }
+    guard let participants = try? transactions.participants() else { return false }
+    return !participants.contains { $0.blocksRead(at: timestamp) }
+  }
+
+  /// Whether the shard's latest timestamp is a snapshot that includes every acknowledged change to its rows.
+  ///
+  /// A prepared transaction rules that out. It may have been acknowledged with a commit timestamp above this shard's latest.
+  package func isFresh(at latest: Timestamp) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.localSnapshotIgnoresPrepared.isPlanted { return canRead(at: latest) }
+    #endif
+    return canRead(at: latest) && hasNoPreparedTransaction(through: nil)
+  }
+
+  /// Reads a row that the shard owns, at a timestamp or with nil in its latest version.
+  package func row(_ key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> DirectRow {
+    guard canRead(at: timestamp) else { return .declined }
+    do throws(PageMissing) {
+      if hasParticipants, try transactions.writer(of: key)?.blocksRead(at: timestamp) == true { return .declined }
+      var stored = try applied.get(key)
+      if let timestamp, !isCurrent(StateKey.table(of: key), at: timestamp) {
+        stored = try applied.snapshot(at: timestamp).value(key, newest: stored)
+      }
+      guard let stored else { return .missing }
+      return stored.count <= Self.rowBytesMax ? .found(StoredValue.row(stored)) : .declined
+    } catch {
+      return .declined
+    }
+  }
+
+  /// Visits the first rows of a range that starts with a key of this shard. `visit` returns whether it takes further rows.
+  ///
+  /// - Returns: Nil if the scan is declined. No row has been visited then.
+  package func scan(
+    _ range: BorrowedRange, limit: Int, at timestamp: Timestamp,
+    visit: (_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) throws -> Bool
+  ) rethrows -> DirectPage? {
+    guard canScan(range, at: timestamp), let cursor = try? applied.cursor() else { return nil }
+    let rowsMax = min(limit, Self.pageRowsMax)
+    var page = DirectPage()
+    var last: UnsafeRawBufferPointer?
+    var isFull = false
+    // Nil stands for a missing page.
+    var isOnRow = try? range.isDescending ? cursor.seek(before: range.upper) : cursor.seek(atOrAfter: range.lower)
+    while let hasRow = isOnRow {
+      guard hasRow else { return page }
+      guard let key = try? cursor.key() else { break }
+      if range.isDescending ? key.order(range.lower) < 0 : key.order(range.upper) >= 0 { return page }
+      // Stop only when another row exists, so that a complete scan has no rest.
+      guard !isFull, let value = try? cursor.value(), value.count <= Self.rowBytesMax else { break }
+      let takesMore = try visit(key, StoredValue.row(value))
+      last = key
+      page.rows += 1
+      page.bytes += key.count + value.count
+      isFull = !takesMore || page.rows >= rowsMax || page.bytes >= Self.pageBytesMax
+      isOnRow = try? range.isDescending ? cursor.previous() : cursor.next()
+    }
+    guard let last else { return nil }
+    let rest = range.copy.rest(after: last)
+    if !rest.isEmpty { page.rest = rest }
+    return page
+  }
+
+  private func canScan(_ range: BorrowedRange, at timestamp: Timestamp) -> Bool {
+    let table = StateKey.table(of: range.lower)
+    guard canRead(at: timestamp), isCurrent(table, at: timestamp), spanReaches(range.upper, of: table) else {
+      return false
+    }
+    guard hasParticipants else { return true }
+    do throws(PageMissing) { return try transactions.blocker(in: range.copy, at: timestamp) == nil } catch {
+      return false
+    }
+  }
+
+  /// Whether the shard's span extends at least to this exclusive bound.
+  private func spanReaches(_ upper: UnsafeRawBufferPointer, of table: TableID) -> Bool {
+    guard !applied.state.span.end.isEmpty else { return true }
+    return StateKey.hasRowPrefix(upper, table)
+      && applied.state.span.end.withBytes { upper.rest(StateKey.rowPrefixBytes).order($0) <= 0 }
+  }
+
+  /// Runs a program on the first rows of a range, as `scan` finds them. Returns nil if that is declined.
+  package func evaluate(_ program: ScanProgram, on range: BorrowedRange, limit: Int, at timestamp: Timestamp) -> (
+    result: ScanResult, page: DirectPage
+  )? {
+    guard let table = applied.state.table(StateKey.table(of: range.lower)), KeyValueTable.matches(table.description)
+    else { return nil }
+    let interpreter = ScanInterpreter(program, limit: limit, seed: timestamp.rawValue)
+    var bytes = 0
+    let page = scan(range, limit: program.rowsPerRequest, at: timestamp) { _, row in
+      interpreter.add(row)
+      bytes += row.count
+      return !interpreter.isFull && bytes < program.bytesPerRequest
+    }
+    return page.map { (interpreter.result, $0) }
+  }
+
+  /// Returns whether a table that is wholly in this shard has the same rows throughout a period. False also means that this
+  /// is not certain, and nil that the check is declined.
+  package func isUnchanged(_ table: TableID, during period: ClosedRange<Timestamp>) -> Bool? {
+    guard !applied.totals.transactions.hasTableLocks, hasNoPreparedTransaction(through: period.upperBound) else {
+      return nil
+    }
+    guard let changeTimes else { return false }
+    return changeTimes[table] <= period.lowerBound
+  }
+}
