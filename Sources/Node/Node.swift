@@ -169,7 +169,8 @@ package final class Node {
       proposer: proposer)
     transactions = Transactions(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
-      renderer: renderer, router: router, readPath: readPath, proposer: proposer, writePath: writePath)
+      renderer: renderer, router: router, readPath: readPath, directReads: directReads, proposer: proposer,
+      writePath: writePath)
     sessions = SessionService(
       lane: lane, client: transactions.client, coordinator: transactions.coordinator,
       statements: transactions.statements, writePath: writePath, monitor: transactions.monitor,

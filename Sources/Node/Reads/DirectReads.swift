@@ -85,6 +85,24 @@ final class DirectReads {
     activity.countLoad(replica, bytes: bytes)
   }
 
+  /// Executes a request for rows without routing it or encoding its response. Returns nil if it has to be routed.
+  func response(to request: ShardRequest) -> ShardResponse? {
+    switch request.action {
+    case .get, .scan, .evaluate, .checkTable: break
+    default: return nil
+    }
+    guard let replica = request.key.withBytes({ leader(of: $0, at: request.readTimestamp) }),
+      let response = try? lane.hooks.read(replica, request)
+    else { return nil }
+    switch response {
+    case .blocked, .wrongShard: return nil
+    default:
+      lane.statistics.reads += 1
+      activity.countLoad(replica, .shard(request))
+      return response
+    }
+  }
+
   // MARK: - Snapshots
 
   /// Returns a local snapshot for these tables, of which there is at least one. The caller must protect it from garbage

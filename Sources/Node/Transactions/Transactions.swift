@@ -40,9 +40,10 @@ final class Transactions {
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, peerSet: PeerSet,
-    renderer: ReplyRenderer, router: RequestRouter, readPath: ReadPath, proposer: Proposer, writePath: WritePath
+    renderer: ReplyRenderer, router: RequestRouter, readPath: ReadPath, directReads: DirectReads, proposer: Proposer,
+    writePath: WritePath
   ) {
-    client = ShardClient(lane: lane, replicaSet: replicaSet, router: router)
+    client = ShardClient(lane: lane, replicaSet: replicaSet, router: router, directReads: directReads)
     participant = TransactionParticipant(
       lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer)
     resolver = TransactionResolver(lane: lane, pageLoader: pageLoader, client: client, participant: participant)
