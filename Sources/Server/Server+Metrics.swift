@@ -23,7 +23,7 @@ extension Server {
     nodeMetrics.addReplica(&page, replicas: replicas)
     storage.addStorage(&page)
     network.addEdge(&page)
-    clients.scheduler.addMetrics(to: &page, sessionDelays: sql.delays)
+    clients.scheduler.addMetrics(to: &page, sessionDelays: sql.scheduler.queue.delays)
     stalls.addMetrics(to: &page)
     network.addLinks(&page)
     process.addLoop(&page)

@@ -12,9 +12,9 @@
 // that arrives together produces batched output: one log write, and one record for each peer and client. A turn that
 // touches many shards is flushed in parts.
 //
-// The cluster's own work comes first: messages from peers, disk completions and timers. Input from clients and messages
-// from SQL sessions are only queued when they arrive, and each turn then spends a bounded time on them
-// (`InputScheduler`).
+// The cluster's own work comes first: messages from peers, disk completions and timers. Input from clients is only
+// queued when it arrives, and each turn then spends a bounded time on it (`InputScheduler`), and again on the SQL
+// sessions that are ready. A short statement thus runs, and sends its result, in the turn that received it.
 //
 // # Components
 //
@@ -34,7 +34,8 @@
 // - Stalls/: the detection of turns that take too long, and the measurement of the thread's utilization.
 // - HTTP/: routing of requests to operations, and rendering of replies and problems as responses.
 // - GRPC/: translation of gRPC calls to and from the JSON API.
-// - SQL/: PostgreSQL connections, and the threads of their sessions.
+// - SQL/: PostgreSQL connections, and their sessions.
+// - Fibers/: the scheduling of those sessions on the lane and on worker threads.
 // - Links/: connections between nodes, and the addresses of nodes.
 // - Datacenters/: the requests to and from a linked cluster, and the trust in its credentials.
 // - Observability/: logging and metrics.
@@ -92,6 +93,7 @@ package final class Server {
   private let peersFile: PeersFile
   private let responder: Responder
   let sql: SQLSessions
+  private let fibers: FiberScheduler
   /// Nil unless the setting `otlp-endpoint` is given.
   let tracing: Tracing?
   /// Nil unless the setting `faults` is on.
@@ -161,6 +163,7 @@ package final class Server {
     peersFile = PeersFile(path: parts.directory.peersPath, ring: parts.ring)
     responder = parts.responder
     sql = parts.sql
+    fibers = parts.sql.scheduler
     tracing = parts.tracing
     faults = parts.faults
     diskSpace = DiskSpace(directory: parts.directory, node: parts.node, laneCount: parts.lanes.count)
@@ -189,12 +192,13 @@ package final class Server {
     turn()
     while phase != .stopped {
       let polling = now < busyUntil ? configuration.busyPoll : .zero
-      let due = inbox.isEmpty && !clients.hasQueuedInput && !sql.hasQueuedMessages ? nextDeadline : .zero
+      let due = inbox.isEmpty && !clients.hasQueuedInput && fibers.queue.isEmpty ? nextDeadline : .zero
       stalls.endTurn()
       let completions = ring.wait(until: due, polling: polling)
       now = ring.now()
       stalls.beginTurn(at: now, due: due)
       clients.beginTurn(now)
+      fibers.queue.advance(to: now)
       for completion in completions {
         if let kind = Token.kind(of: completion.token) { stalls.enter(.completion(kind)) }
         complete(completion)
@@ -207,6 +211,7 @@ package final class Server {
       }
       if let startupError { throw startupError }
     }
+    fibers.stop(at: now)
     tracing?.exporter.stop()
     guard let process else { return 0 }
     process.threads.waitForEnd(atMost: .seconds(6))
@@ -218,6 +223,7 @@ package final class Server {
   private var nextDeadline: Instant {
     if hasNodeWork { return .zero }
     var earliest = min(node.nextDeadline, clients.nextDeadline, memory.preparesAt)
+    earliest = min(earliest, fibers.queue.nextDeadline)
     // An idle node must still notice changed certificate files. The delay lets the check share a turn with other work.
     earliest = min(earliest, nextMeasurement + .seconds(1))
     if let serviceManager { earliest = min(earliest, serviceManager.nextDeadline) }
@@ -245,21 +251,38 @@ package final class Server {
       stalls.enter(.phase(.queuedEvents))
       takeEvents()
     }
-    serve(.sqlSessions, while: sql.hasQueuedMessages) { sql.handleQueuedMessage(at: now) }
-    serve(.clientInput, while: clients.hasQueuedInput) { clients.handleQueuedInput() }
+    serve(.clientInput, while: clients.hasQueuedInput) { _ in clients.handleQueuedInput() }
+    runSessions()
+    let hasBacklog = !fibers.queue.isEmpty
+    endTurn()
+    // The end of the turn has delivered the node's replies. Sessions that waited for them need not wait for the next turn.
+    guard !hasBacklog, !fibers.queue.isEmpty else { return }
+    runSessions()
     endTurn()
   }
 
+  /// Each slice gets the current time, because its direct reads check leases.
+  private func runSessions() {
+    serve(.sqlSessions, while: !fibers.queue.isEmpty) { time in
+      node.runLocalSessions(at: time, into: &effects) { fibers.runNext(at: time) }
+    }
+  }
+
   /// Handles queued client work until none is left or this turn's time for it is over. It always handles at least one
-  /// item.
+  /// item, and passes the time at which it begins.
   @inline(__always)
-  private func serve(_ phase: LoopActivity.Phase, while hasWork: @autoclosure () -> Bool, _ handleNext: () -> Void) {
+  private func serve(
+    _ phase: LoopActivity.Phase, while hasWork: @autoclosure () -> Bool, _ handleNext: (Instant) -> Void
+  ) {
     guard hasWork() else { return }
-    let end = stalls.enter(.phase(phase)) + InputScheduler.turnTime
-    repeat {
-      handleNext()
+    var time = stalls.enter(.phase(phase))
+    let end = time + InputScheduler.turnTime
+    while time < end {
+      handleNext(time)
       takeEventsAndFlushIfLarge()
-    } while hasWork() && stalls.enter(.phase(phase)) < end
+      guard hasWork() else { return }
+      time = stalls.enter(.phase(phase))
+    }
   }
 
   private func takeEventsAndFlushIfLarge() {
@@ -334,7 +357,8 @@ package final class Server {
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     keys.maintain()
     checkOtherLanes()
-    clients.tableCalls.releaseIdleThreads()
+    clients.tableCalls.releaseIdleWorkers()
+    fibers.releaseUnused(at: now)
     if phase == .serving {
       clients.access.auditor.tick(at: now, isWritable: lanes.isFirst && node.isReady && !node.catalog.isFenced)
     }
@@ -450,7 +474,7 @@ package final class Server {
     case .datacenter: for event in linkTransport?.complete(result) ?? [] { step(event) }
     case .profile:
       if let done = diagnostics.profiler.taskFinished(result) { lanes.respond(done.reply, to: done.request) }
-    case .sessions: sql.complete(result, at: now)
+    case .sessions: fibers.complete(result, at: now)
     case .lanes: lanes.receive(result)
     case .signal: handleSignal(result)
     case nil: preconditionFailure("a completion carries a known token")

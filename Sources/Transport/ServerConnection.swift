@@ -24,7 +24,7 @@ package final class ServerConnection {
     case http(ServerSession.Event)
     /// Frames from another node may have arrived. Call `nextFrame` until it returns nil before doing anything else.
     case frames
-    /// Bytes of PostgreSQL's protocol have arrived. Call `takeBytes`.
+    /// Bytes of PostgreSQL's protocol have arrived. Call `takeBytes` or `moveBytes`.
     case bytes
     /// The connection is unusable. Send the remaining output (an alert, a GOAWAY or an error message), then close.
     case failed(Failure)
@@ -70,7 +70,7 @@ package final class ServerConnection {
   @exclusivity(unchecked) private var closesAfterOutput = false
   private var isChannelClosed = false
   @exclusivity(unchecked) private var preface = PostgreSQLPreface()
-  private var receivedBytes: [UInt8] = []
+  @exclusivity(unchecked) private var receivedBytes: [UInt8] = []
 
   /// Creates a connection, in plaintext if `context` is nil.
   package init(
@@ -132,6 +132,12 @@ package final class ServerConnection {
 
   /// Returns the bytes of PostgreSQL's protocol that have arrived since the last call.
   package func takeBytes() -> [UInt8] { exchange(&receivedBytes, with: []) }
+
+  /// Like `takeBytes`, but appends to `buffer`. If that is empty, the two buffers are exchanged, and so both are reused.
+  package func moveBytes(to buffer: inout [UInt8]) {
+    guard !buffer.isEmpty else { return swap(&buffer, &receivedBytes) }
+    buffer += takeBytes()
+  }
 
   /// Whether the data is protected by TLS. A PostgreSQL client can speak to a TLS port without it.
   package var isEncrypted: Bool { channel.isSecure && preface.state != .plaintext }

@@ -279,7 +279,7 @@ class Tools(Case):
                 done.set()
             query.result()
         self.assertRegex(read("n1.folded"), r"(?m)^event loop;.*Server\.run\(\);.* \d+$")
-        self.assertRegex(read("n1.folded"), r"(?m)^SQL and background threads;.*SessionThread.* \d+$")
+        self.assertRegex(read("n1.folded"), r"(?m)^SQL and background threads;.*Backend\.run.* \d+$")
         self.assertNotIn(";$s", read("n1.folded"))
         titles = [one.text for one in xml.etree.ElementTree.fromstring(read("n1.svg")).findall(".//{*}title")]
         self.assertRegex(titles[0].replace(" ", ""), rf"^all\({summary['samples']}samples,100.0%\)")

@@ -185,7 +185,7 @@ package final class SessionAccess {
       recorded.append((requirement.object.key, audited))
       var record = AuditRecord(.tableAccess, audited.names.joined(separator: ", "), by: session)
       (record.object, record.statement) = (requirement.object.name, statement())
-      session.engine.audit.add(record)
+      write(record)
     }
   }
 
@@ -210,7 +210,13 @@ package final class SessionAccess {
   /// Records an error in the audit log if it is a denial.
   package func audit(_ error: SQLError) {
     guard error.state == .insufficientPrivilege, session.engine.policies.latest.isAuditing else { return }
-    session.engine.audit.add(AuditRecord(.denied, error.message, by: session))
+    write(AuditRecord(.denied, error.message, by: session))
+  }
+
+  /// Blocks until the record is on the disk.
+  private func write(_ record: AuditRecord) {
+    session.leaveLane()
+    session.engine.audit.add(record)
   }
 
   // MARK: - Other sessions

@@ -38,14 +38,15 @@ final class AccessCallHandler {
     let request = PendingRequest(
       connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: handle,
       startedAt: view.startedAt)
-    let deliver = { [lanes] (message: SessionThread.Message) in
+    let deliver = { [lanes] (message: SessionFiber.Message) in
       if case .replied(let reply) = message { lanes.respond(reply, to: request) }
     }
     if let problem = availability.endOfService { return replies.respond(problem, to: handle, session) }
     guard statements.canStart(view, connection),
-      (try? sql.start(.statement, deliver: deliver) { [call = known] thread, engine, _ in
-        thread.reply(
-          AccessService(engine: engine, host: thread, user: user, timeout: .milliseconds(timeout)).serve(call))
+      (try? sql.start(.statement, deliver: deliver) { [call = known] fiber, engine, _ in
+        fiber.leaveLane()
+        fiber.reply(
+          AccessService(engine: engine, host: fiber, user: user, timeout: .milliseconds(timeout)).serve(call))
       }) != nil
     else { return replies.respond(.overloaded("too many SQL statements are running"), to: handle, session) }
     session.dropBody(handle)

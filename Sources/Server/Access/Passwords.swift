@@ -46,8 +46,9 @@ final class Passwords {
       return conclude(result.matches, user, from: address, at: now)
     }
     guard running.count < Self.threadsMax, !running.contains(key) else { return .pending }
-    let hasStarted = sessions.runInBackground { _, _ in
-      verifier.matches(password)
+    let hasStarted = sessions.runInBackground { fiber, _ in
+      fiber.leaveLane()
+      return verifier.matches(password)
     } then: { [unowned self] matches in
       if results.count >= Self.resultsMax { results = [:] }
       (_, results[key]) = (running.remove(key), (verifier, matches))

@@ -3,7 +3,7 @@ import FSSQL
 import FSSQLSession
 import FSSchema
 
-/// The access policy of the node's thread. It is read again on another thread when a request needs that, so an idle node does
+/// The access policy of the node's thread. It is read again in the background when a request needs that, so an idle node does
 /// no work.
 final class PolicyLease {
   private let sessions: SQLSessions
@@ -71,8 +71,8 @@ final class PolicyLease {
 
   private func read(at now: Instant) {
     guard !isReading, failedAt.map({ now >= $0 + Self.retryInterval }) ?? true else { return }
-    isReading = sessions.runInBackground { thread, engine in
-      (try? AccessService(engine: engine, host: thread, timeout: Self.readTime).refreshPolicy()) != nil
+    isReading = sessions.runInBackground { fiber, engine in
+      (try? AccessService(engine: engine, host: fiber, timeout: Self.readTime).refreshPolicy()) != nil
     } then: { [unowned self] hasSucceeded in
       (isReading, failedAt) = (false, hasSucceeded ? nil : clock.now)
       if hasSucceeded { adopt(sessions.engine.policy, readAt: now) }

@@ -32,7 +32,7 @@ final class InputScheduler {
     case shed(ShedReason)
   }
 
-  /// The time in each turn for the input of connections, and again for the messages of SQL sessions.
+  /// The time in each turn for the input of connections, and again for SQL sessions.
   static let turnTime = Nanoseconds.milliseconds(2)
   /// About one turn. A shorter delay is ignored, and a request with less time left cannot be answered in time.
   static let delayMin = Nanoseconds.milliseconds(5)

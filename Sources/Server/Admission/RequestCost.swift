@@ -14,7 +14,7 @@ struct RequestCost: Equatable {
   static let base = Nanoseconds.microseconds(4)
   private static let nanosecondsPerRowRead = 250
   private static let nanosecondsPerRowWritten = 2000
-  /// An SQL statement over HTTP or gRPC starts a thread and makes several requests.
+  /// An SQL statement over HTTP or gRPC starts a session and makes several requests.
   private static let nanosecondsPerStatement = 100_000
 
   static var get: Self { Self(nanoseconds: 0, bytes: 0) }

@@ -52,7 +52,8 @@ final class Auditor {
 
   private func flush() {
     guard !isFlushing, queue.needsFlush else { return }
-    isFlushing = sessions.runInBackground { [queue] _, _ in
+    isFlushing = sessions.runInBackground { [queue] fiber, _ in
+      fiber.leaveLane()
       queue.flush()
       return true
     } then: { [unowned self] _ in
@@ -68,9 +69,12 @@ final class Auditor {
     if now >= recentUntil { (recent, recentUntil) = ([], now + .seconds(60)) }
     flush()
     guard isWritable, !isDraining, now >= nextDrain, !queue.isEmpty else { return }
-    isDraining = sessions.runInBackground { [queue] thread, engine in
-      (try? queue.drain { try AccessService(engine: engine, host: thread, timeout: .seconds(10)).appendToAuditLog($0) })
-        != nil
+    isDraining = sessions.runInBackground { [queue] fiber, engine in
+      fiber.leaveLane()
+      let drained: Void? = try? queue.drain {
+        try AccessService(engine: engine, host: fiber, timeout: .seconds(10)).appendToAuditLog($0)
+      }
+      return drained != nil
     } then: { [unowned self] hasSucceeded in
       (isDraining, nextDrain) = (false, hasSucceeded ? .zero : now + .seconds(2))
     }

@@ -351,7 +351,7 @@ package enum Boot {
     let tracing = try Tracing(configuration, log: log)
     let faults = configuration.faults ? InjectedFaults() : nil
     let sql = SQLSessions(
-      ring: ring, inbox: inbox, node: node.settings.me.node, shared: plan.group.sessions, limits: limits,
+      ring: ring, inbox: inbox, node: node, shared: plan.group.sessions, limits: limits,
       tracing: tracing)
     let clients = Clients(
       ClientParts(

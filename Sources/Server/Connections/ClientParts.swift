@@ -31,7 +31,7 @@ struct ClientParts {
 }
 
 extension Clients {
-  /// For benchmarks: the connections of a node with one lane and no `Server`. No SQL thread runs, so `policy` applies for ever.
+  /// For benchmarks: the connections of a node with one lane and no `Server`. No SQL session runs, so `policy` applies for ever.
   package convenience init(
     ring: Ring, node: Node, inbox: Inbox, log: Logger, context: TLSContext?, responder: Responder,
     authenticator: Authenticator, hello: Hello, policy: AccessPolicy
@@ -40,7 +40,7 @@ extension Clients {
     let me = node.settings.me.node
     let group = try LaneGroup(count: 1, activeCount: 1, eventLog: EventLog(), sessions: SharedSessionState())
     let lanes = Lanes(me.lane, in: group, ring: ring, inbox: inbox, queuedBytesMax: 0)
-    let sql = SQLSessions(ring: ring, inbox: inbox, node: me, shared: group.sessions, limits: limits, tracing: nil)
+    let sql = SQLSessions(ring: ring, inbox: inbox, node: node, shared: group.sessions, limits: limits, tracing: nil)
     self.init(
       ClientParts(
         ring: ring, node: node, inbox: inbox, lanes: lanes, log: log, limits: limits, context: context,

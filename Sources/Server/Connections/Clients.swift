@@ -118,7 +118,7 @@ package final class Clients {
     arrivals = PeerArrivals(
       hello: parts.hello, node: parts.node, inbox: parts.inbox, lanes: lanes, log: log, connections: connections,
       faults: parts.faults)
-    let workers = SQLTableWorkers(sessions: sql, inbox: parts.inbox, threadsMax: limits.sqlRequestsMax)
+    let workers = SQLTableWorkers(sessions: sql, inbox: parts.inbox, workersMax: limits.sqlRequestsMax)
     tableCalls = SQLTableDispatcher(
       inbox: parts.inbox, connections: connections, identities: identities, workers: workers)
     parts.faults?.isPeer = { [weak connections] slot in connections?.slots[slot]?.peer != nil }
@@ -394,7 +394,7 @@ package final class Clients {
       log.write(.info, "closed a connection: handshake timed out")
       return connections.end(connection)
     }
-    if let state = connection.postgreSQL, state.thread != nil {
+    if let state = connection.postgreSQL, state.fiber != nil {
       postgreSQL.checkCredentials(state, connection)
       // Its client may pause for any time, as pg_dump does when its output is not read, unless others need the buffer.
       guard admission.isBufferFull else { return }

@@ -85,7 +85,7 @@ final class Connection {
   static func lane(of number: UInt64) -> LaneID { LaneID(UInt16(number >> 56)) }
 
   /// An SQL session counts as one.
-  var openStreams: Int { transport.session?.openStreams ?? (postgreSQL?.thread == nil ? 0 : 1) }
+  var openStreams: Int { transport.session?.openStreams ?? (postgreSQL?.fiber == nil ? 0 : 1) }
 }
 
 /// A peer's connection on its way to another lane. Only one thread at a time uses `transport`.

@@ -36,7 +36,7 @@ struct ConnectionReserve {
 
   /// Whether another superuser may start an SQL session, which then stays in the reserve until it ends.
   var admitsSuperuserSession: Bool {
-    admitsOperatorRequest && connections.count { $0.postgreSQL?.thread != nil } < Self.superuserSessionsMax
+    admitsOperatorRequest && connections.count { $0.postgreSQL?.fiber != nil } < Self.superuserSessionsMax
   }
 
   mutating func add(_ connection: Connection) {

@@ -104,8 +104,8 @@ final class ConnectionTable {
     if !connection.isEnding {
       connection.isEnding = true
       if connection.move == nil { connection.transport.inputEnded() }
-      connection.postgreSQL?.thread?.terminate(isDisconnected: true)
-      for response in connection.statements.values { response.thread?.terminate(isDisconnected: true) }
+      connection.postgreSQL?.fiber?.terminate(isDisconnected: true)
+      for response in connection.statements.values { response.fiber?.terminate(isDisconnected: true) }
       connection.streams = [:]
       connection.feeds = [:]
       connection.statements = [:]

@@ -38,7 +38,7 @@ package struct EdgeLimits: Sendable {
   package var linkBytesMax = 32 << 20
   /// The memory that all SQL statements may hold together.
   package var sqlBytesMax = 256 << 20
-  /// The SQL statements from HTTP and gRPC that may run at once. Each has a thread.
+  /// The SQL statements from HTTP and gRPC that may run at once. Each has a fiber.
   package var sqlRequestsMax = 256
   /// The further statements that only superusers may run.
   package var superuserRequestsMax = 8

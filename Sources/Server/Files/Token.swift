@@ -18,7 +18,7 @@ package enum TokenKind: UInt8 {
   case peersWrite
   /// Background tasks have finished.
   case lookup, certificates, datacenter, profile
-  /// The threads of SQL sessions have sent messages.
+  /// SQL sessions have returned from worker threads.
   case sessions
   /// Other lanes have sent messages.
   case lanes

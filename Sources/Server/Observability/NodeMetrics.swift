@@ -53,6 +53,10 @@ struct NodeMetrics {
   func addTransactions(_ page: inout Exposition) {
     let statistics = node.statistics
     let gauges = node.transactionGauges
+    page.gauge("sql_worker_threads", "Threads for long SQL statements.", UInt64(sql.scheduler.workerCount))
+    page.counter(
+      "sql_worker_moves_total", "Times that an SQL session moved from the event loop to a worker thread.",
+      sql.scheduler.moveCount)
     page.gauge("sql_sessions", "SQL sessions, including statements over HTTP and gRPC.", UInt64(sql.count))
     page.gauge(
       "sql_memory_bytes", "Memory that SQL statements hold.", UInt64(sql.engine.reservedBytes), across: .first)

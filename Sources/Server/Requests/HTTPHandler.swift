@@ -63,7 +63,7 @@ final class HTTPHandler {
       connection.feeds[handle.rawValue] = nil
       connection.healthWatches.remove(handle)
       if !connection.statements.isEmpty {
-        connection.statements.removeValue(forKey: handle.rawValue)?.thread?.terminate(isDisconnected: true)
+        connection.statements.removeValue(forKey: handle.rawValue)?.fiber?.terminate(isDisconnected: true)
       }
     case .part(let handle): calls.serve(handle, connection, session)
     case .drained(let handle):

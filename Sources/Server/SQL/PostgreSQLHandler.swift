@@ -9,7 +9,7 @@ import FSTransport
 /// The state of a connection that speaks PostgreSQL's protocol.
 final class PostgreSQLConnection {
   fileprivate var handshake: Handshake? = Handshake()
-  fileprivate(set) var thread: SessionThread?
+  fileprivate(set) var fiber: SessionFiber?
   fileprivate var credentials = Credentials.certificate
   /// Whether the handshake waits for the access policy.
   fileprivate var isWaiting = false
@@ -41,7 +41,7 @@ private enum Credentials {
 ///
 ///     open ─► handshake: startup message, token, certificate or SCRAM ─► session ─► close
 ///
-/// The lane's thread does the handshake and TLS. After that it only moves bytes to and from the session's thread, with backpressure in
+/// The handler does the handshake. After that it only moves bytes to and from the session's fiber, with backpressure in
 /// both directions, and ends the session when its credentials are no longer valid. It uses nothing of the HTTP request path.
 final class PostgreSQLHandler {
   private let lanes: Lanes
@@ -81,12 +81,13 @@ final class PostgreSQLHandler {
 
   /// Handles the bytes that have arrived on a connection.
   func receive(_ connection: Connection) {
-    let bytes = connection.transport.takeBytes()
     guard let state = connection.postgreSQL else { return }
-    guard state.handshake != nil else {
-      state.isInputFull = state.thread?.deliver(input: bytes) == false
+    if let fiber = state.fiber {
+      state.isInputFull = !fiber.deliverInput { connection.transport.moveBytes(to: &$0) }
       return
     }
+    let bytes = connection.transport.takeBytes()
+    guard state.handshake != nil else { return }
     state.handshake?.receive(bytes)
     guard !state.isWaiting else {
       state.isInputFull = state.handshake?.input.count ?? 0 > Self.handshakeBytesMax
@@ -131,7 +132,7 @@ final class PostgreSQLHandler {
 
   private func close(_ state: PostgreSQLConnection, _ connection: Connection) {
     state.handshake = nil
-    state.thread = nil
+    state.fiber = nil
     state.isInputFull = false
     connection.transport.finish()
     connections.markDirty(connection)
@@ -271,20 +272,20 @@ final class PostgreSQLHandler {
         hint: "Connect to another node. A superuser can end sessions with `fscluster sql` and pg_terminate_backend.")
     }
     let request = withDefaultParameters(request)
-    let thread: SessionThread
+    let fiber: SessionFiber
     let credential = state.credentials.kind
     do {
-      thread = try sql.start(.connection, deliver: { [unowned self] in deliver($0, state, connection) }) {
-        thread, engine, key in
-        Backend(thread, host: thread).run(
+      fiber = try sql.start(.connection, deliver: { [unowned self] in deliver($0, state, connection) }) {
+        fiber, engine, key in
+        Backend(fiber, host: fiber).run(
           engine: engine, user: request.user, credential: credential, request: request, key: key)
       }
     } catch { throw SQLError(.tooManyConnections, "could not start a session: \(error)") }
     sendHandshakeOutput(state, connection)
     state.handshake = nil
-    state.thread = thread
+    state.fiber = fiber
     connection.isOpened = true
-    state.isInputFull = !thread.deliver(input: handshake.input)
+    state.isInputFull = !fiber.deliverInput { $0 += handshake.input }
   }
 
   /// Puts the node's defaults before the client's parameters, which then take precedence.
@@ -300,7 +301,7 @@ final class PostgreSQLHandler {
     return request
   }
 
-  private func deliver(_ message: SessionThread.Message, _ state: PostgreSQLConnection, _ connection: Connection) {
+  private func deliver(_ message: SessionFiber.Message, _ state: PostgreSQLConnection, _ connection: Connection) {
     guard !connection.isEnding else { return }
     switch message {
     case .output(let bytes):
@@ -308,7 +309,7 @@ final class PostgreSQLHandler {
       state.unacknowledgedBytes += bytes.count
     case .resumedInput: state.isInputFull = false
     case .finished: close(state, connection)
-    case .event, .sweepRequested, .completed, .replied: preconditionFailure("these messages are not for the client")
+    case .completed, .replied: preconditionFailure("these messages are not for the client")
     }
     connections.markDirty(connection)
   }
@@ -316,13 +317,13 @@ final class PostgreSQLHandler {
   /// Lets the session continue once its output has been sent. Called after each flush.
   func acknowledgeOutput(_ state: PostgreSQLConnection, _ connection: Connection) {
     guard state.unacknowledgedBytes > 0, !connection.socket.isSending else { return }
-    state.thread?.acknowledge(bytes: exchange(&state.unacknowledgedBytes, with: 0))
+    state.fiber?.acknowledge(bytes: exchange(&state.unacknowledgedBytes, with: 0))
   }
 
   /// Ends a session whose token or certificate has expired or was revoked, or whose role can no longer log in. Called once a
   /// second.
   func checkCredentials(_ state: PostgreSQLConnection, _ connection: Connection) {
-    guard let thread = state.thread else { return }
+    guard let fiber = state.fiber else { return }
     // This renews the lease for the next call.
     if !connection.cachedToken.isAdministrator { _ = access.lease.isValid(at: now) }
     let role = access.lease.policy.role(named: state.user)
@@ -330,7 +331,7 @@ final class PostgreSQLHandler {
       credentialsProblem(state.user, state, connection) != nil || role?.canLogIn != true
         || role?.incarnation != state.incarnation
     else { return }
-    thread.terminate(isDisconnected: false)
+    fiber.terminate(isDisconnected: false)
   }
 
   /// Checks all sessions at once. Called after a change of the access policy.

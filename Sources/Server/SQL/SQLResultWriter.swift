@@ -6,14 +6,14 @@ import FSSQLSession
 import FSSQLTypes
 import FSSchema
 
-/// Runs an `SQLRequest` on a session's thread, and encodes its result.
+/// Runs an `SQLRequest` on a session's fiber, and encodes its result.
 ///
 ///     json      {"columns":[{"name":"n","type":"integer"}],"rows":[[1],[2]],"affected":2}
 ///     lines     {"columns":[…]}, then one array per row, then {"affected":2}
 ///     messages  `ExecuteResponse` messages; the first has the columns, and the last has `affected`
 final class SQLResultWriter {
   private let format: SQLRequest.Format
-  private let thread: SessionThread
+  private let fiber: SessionFiber
   private var output: [UInt8] = []
   private var message = ProtoWriter()
   private var hasColumns = false
@@ -25,26 +25,29 @@ final class SQLResultWriter {
     .featureNotSupported, "COPY is not supported in this interface",
     hint: "Use psql, a PostgreSQL driver or `fscluster import`.")
 
-  private init(_ format: SQLRequest.Format, _ thread: SessionThread) { (self.format, self.thread) = (format, thread) }
+  private init(_ format: SQLRequest.Format, _ fiber: SessionFiber) {
+    self.format = format
+    self.fiber = fiber
+  }
 
   /// Sends `output` messages, and finally `completed`.
   static func run(
     _ request: SQLRequest, user: String, credential: LoginCredential, timeoutMilliseconds: UInt64, engine: SQLEngine,
-    thread: SessionThread,
+    fiber: SessionFiber,
     processID: Int32
   ) {
-    let writer = SQLResultWriter(request.format, thread)
+    let writer = SQLResultWriter(request.format, fiber)
     var session: Session?
     do {
       session = try Session(
-        engine: engine, host: thread, client: writer, user: user, database: request.database,
+        engine: engine, host: fiber, client: writer, user: user, database: request.database,
         parameters: [("statement_timeout", "\(timeoutMilliseconds)")], processID: processID, credential: credential)
       try session?.runAlone(request.statement, parameters: request.parameters, begin: writer.begin)
-      thread.complete(.success(writer.output))
+      fiber.complete(.success(writer.output))
     } catch {
       let failure = session?.abort(because: error) ?? SQLError(error)
-      thread.spans?.fail(failure.state)
-      thread.complete(.failure(failure))
+      fiber.spans?.fail(failure.state)
+      fiber.complete(.failure(failure))
     }
     withExtendedLifetime(writer) { session?.close() }
   }
@@ -54,7 +57,7 @@ final class SQLResultWriter {
   private func flushIfFull() throws {
     guard output.count + message.bytes.count >= Self.chunkBytes else { return }
     if format == .messages { endMessage() }
-    guard thread.write(exchange(&output, with: [])) else {
+    guard fiber.write(exchange(&output, with: [])) else {
       throw SQLError(.connectionFailure, "connection to client lost")
     }
   }

@@ -1,5 +1,5 @@
-import DequeModule
 import FSAPI
+import FSFiber
 import FSNode
 import FSPGWire
 import FSPrimitives
@@ -7,10 +7,11 @@ import FSRing
 import FSSQL
 import FSSQLSession
 import FSSQLSystemCatalog
+import FSSQLTypes
 
-/// The threads of this lane's SQL sessions. It passes their requests to the node and the replies back, and runs the sweeper.
+/// This lane's SQL sessions, each of which is a fiber. It starts them, routes replies and signals to them, and runs the sweeper.
 ///
-/// Invariant: a thread is listed until it has finished, so its requests are answered even after its connection has closed.
+/// Invariant: a session is listed until its fiber has finished, so its requests are answered even after its connection has closed.
 final class SQLSessions {
   enum Kind: Int, CaseIterable {
     /// A client of PostgreSQL's protocol.
@@ -23,25 +24,17 @@ final class SQLSessions {
 
   private struct Entry {
     let kind: Kind
-    let thread: SessionThread
+    let fiber: SessionFiber
     let key: CancelKey
-    /// Receives the messages that concern the client.
-    let deliver: (SessionThread.Message) -> Void
   }
 
   let engine: SQLEngine
   let shared: SharedSessionState
   var auditQueue: AuditQueue { shared.auditQueue }
   private let tracing: Tracing?
-  private let ring: Ring
+  let scheduler: FiberScheduler
+  private let node: Node
   private let inbox: Inbox
-  /// Created with the first session, so that a node without any needs no descriptor for it.
-  private var queue: MessageQueue<(SessionID, SessionThread.Message)>?
-  /// The messages that wait for a turn. A session blocks for each reply and for space for its output, which bounds
-  /// their number.
-  private var backlog = Deque<(id: SessionID, message: SessionThread.Message, arrivedAt: Instant)>()
-  /// The time that each message has waited.
-  private(set) var delays = Histogram()
   /// Iterated only where the order does not matter.
   private var entries: [SessionID: Entry] = [:]
   private var counts = Kind.allCases.map { _ in 0 }
@@ -51,7 +44,7 @@ final class SQLSessions {
   private var lastProcessNumber: Int32 = 0
   /// Never iterated.
   private var sessionsByProcessID: [Int32: SessionID] = [:]
-  private var sweeper: SessionThread?
+  private var sweeper: SessionFiber?
   private var nextSweep = Instant.zero
 
   /// Storage whose session died before it could ask for a sweep is found within this time.
@@ -61,18 +54,20 @@ final class SQLSessions {
   /// range.
   private static let processIDsPerNode: Int32 = 1_000_000
 
-  init(ring: Ring, inbox: Inbox, node: NodeID, shared: SharedSessionState, limits: EdgeLimits, tracing: Tracing?) {
-    self.ring = ring
+  init(ring: Ring, inbox: Inbox, node: Node, shared: SharedSessionState, limits: EdgeLimits, tracing: Tracing?) {
+    let me = node.settings.me.node
+    scheduler = FiberScheduler(ring: ring, stacks: StackPool(stackBytes: SQLLimits.stackBytes))
+    self.node = node
     self.inbox = inbox
     self.shared = shared
     self.tracing = tracing
-    let audit = AuditSink(node: "\(node.host)") { [auditQueue = shared.auditQueue] in
+    let audit = AuditSink(node: "\(me.host)") { [auditQueue = shared.auditQueue] in
       auditQueue.add($0)
       auditQueue.flush()
     }
     processIDCount = Self.processIDsPerNode / Int32(limits.laneCount)
     firstProcessID =
-      Int32(node.host.rawValue % 2_000) * Self.processIDsPerNode + Int32(node.lane.index) * processIDCount
+      Int32(me.host.rawValue % 2_000) * Self.processIDsPerNode + Int32(me.lane.index) * processIDCount
     engine = SQLEngine(
       version: Boot.version, builtIns: SystemCatalog(), budget: shared.statementBudget,
       resultCacheBytes: shared.resultCacheBytes / limits.laneCount,
@@ -83,41 +78,57 @@ final class SQLSessions {
   /// The number of clients' sessions.
   var count: Int { count(of: .connection) + count(of: .statement) }
 
-  /// The number of threads, including those whose clients have left.
+  /// The number of sessions, including those whose clients have left.
   func count(of kind: Kind) -> Int { counts[kind.rawValue] }
 
-  /// Starts a session that runs `body`. Throws if the process cannot have another thread.
+  /// Starts a session that runs `body`, beginning on the lane. `deliver` is always called on the lane, between steps of the node.
+  /// Throws if the process cannot have another fiber.
   func start(
-    _ kind: Kind, deliver: @escaping (SessionThread.Message) -> Void,
-    _ body: @escaping @Sendable (SessionThread, SQLEngine, CancelKey) -> Void
-  ) throws(SystemError) -> SessionThread {
-    if queue == nil {
-      queue = try MessageQueue(ring: ring, token: Token(.sessions).rawValue)
-      queue?.poll()
-    }
-    guard let sender = queue?.sender else { preconditionFailure("the queue exists") }
+    _ kind: Kind, deliver: @escaping (SessionFiber.Message) -> Void,
+    _ body: @escaping @Sendable (SessionFiber, SQLEngine, CancelKey) -> Void
+  ) throws(SystemError) -> SessionFiber {
     lastID += 1
-    let thread = SessionThread(SessionID(lastID), queue: sender, spans: tracing.map(SessionTracer.init))
+    let id = SessionID(lastID)
+    let scheduled = ScheduledFiber(queue: scheduler.queue)
+    let fiber = SessionFiber(
+      id, fiber: scheduled, node: node.localSession(id), spans: tracing.map(SessionTracer.init), notifyClient: deliver,
+      notifySweeper: { [unowned self] in sweep() })
     let key = CancelKey(processID: nextProcessID(), secret: .random(in: .min ... .max))
-    try thread.start { [engine] in body($0, engine, key) }
-    entries[thread.id] = Entry(kind: kind, thread: thread, key: key, deliver: deliver)
-    sessionsByProcessID[key.processID] = thread.id
+    do throws(SystemError) {
+      try scheduler.start(scheduled) { [unowned self, engine] in
+        body(fiber, engine, key)
+        fiber.finish { remove(id) }
+      }
+    } catch {
+      remove(id)
+      throw error
+    }
+    entries[id] = Entry(kind: kind, fiber: fiber, key: key)
+    sessionsByProcessID[key.processID] = id
     counts[kind.rawValue] += 1
-    return thread
+    return fiber
   }
 
-  /// Runs `work` on a thread of its own, and then calls `done` with its result on the node's thread. Returns false, and does
-  /// neither, if the process cannot have another thread.
+  private func remove(_ id: SessionID) {
+    inbox.put(.session(id, .closed))
+    if sweeper?.id == id { sweeper = nil }
+    guard let entry = entries.removeValue(forKey: id) else { return }
+    counts[entry.kind.rawValue] -= 1
+    sessionsByProcessID[entry.key.processID] = nil
+  }
+
+  /// Runs `work` in a session of its own, and then calls `done` with its result on the lane. The work must leave the lane before it
+  /// blocks or computes for long. Returns false, and does neither, if the process cannot have another fiber.
   func runInBackground(
-    _ work: @escaping @Sendable (SessionThread, SQLEngine) -> Bool, then done: @escaping (Bool) -> Void
+    _ work: @escaping @Sendable (SessionFiber, SQLEngine) -> Bool, then done: @escaping (Bool) -> Void
   ) -> Bool {
-    func deliver(_ message: SessionThread.Message) {
+    func deliver(_ message: SessionFiber.Message) {
       if case .replied(let reply) = message { done(reply.outcome == .done) }
     }
-    let thread = try? start(.service, deliver: deliver) { thread, engine, _ in
-      thread.reply(Reply(outcome: work(thread, engine) ? .done : .failed))
+    let fiber = try? start(.service, deliver: deliver) { fiber, engine, _ in
+      fiber.reply(Reply(outcome: work(fiber, engine) ? .done : .failed))
     }
-    return thread != nil
+    return fiber != nil
   }
 
   private func nextProcessID() -> Int32 {
@@ -127,38 +138,12 @@ final class SQLSessions {
     return firstProcessID + lastProcessNumber
   }
 
-  /// Handles a completion with the token `sessions`, by queuing the messages.
-  func complete(_ result: Int32, at now: Instant) {
-    for (id, message) in queue?.take(result) ?? [] { backlog.append((id, message, now)) }
-    queue?.poll()
-  }
+  /// Returns how long a session currently waits for the lane.
+  func queueDelay(at now: Instant) -> Nanoseconds { scheduler.queue.delay(at: now) }
 
-  var hasQueuedMessages: Bool { !backlog.isEmpty }
+  func deliver(_ reply: SessionReply, to id: SessionID) { entries[id]?.fiber.deliver(reply) }
 
-  /// Returns how long the oldest queued message has waited.
-  func queueDelay(at now: Instant) -> Nanoseconds { now - (backlog.first?.arrivedAt ?? now) }
-
-  /// Handles the oldest queued message. Each session has one request at a time, so the sessions take turns.
-  func handleQueuedMessage(at now: Instant) {
-    let (id, message, arrivedAt) = backlog.removeFirst()
-    delays.record(now - arrivedAt)
-    switch message {
-    case .event(let event): inbox.put(.session(id, event))
-    case .sweepRequested: sweep()
-    case .output, .resumedInput, .completed, .replied: entries[id]?.deliver(message)
-    case .finished:
-      inbox.put(.session(id, .closed))
-      if sweeper?.id == id { sweeper = nil }
-      guard let entry = entries.removeValue(forKey: id) else { return }
-      counts[entry.kind.rawValue] -= 1
-      sessionsByProcessID[entry.key.processID] = nil
-      entry.deliver(message)
-    }
-  }
-
-  func deliver(_ reply: SessionReply, to id: SessionID) { entries[id]?.thread.deliver(reply) }
-
-  func cancel(_ key: CancelKey) { entries.values.first { $0.key == key }?.thread.cancel() }
+  func cancel(_ key: CancelKey) { entries.values.first { $0.key == key }?.fiber.cancel() }
 
   func processID(of id: SessionID) -> Int32? { entries[id].flatMap { $0.kind == .service ? nil : $0.key.processID } }
 
@@ -167,13 +152,13 @@ final class SQLSessions {
   func signal(processID: Int32, terminates: Bool) {
     guard let entry = sessionsByProcessID[processID].flatMap({ entries[$0] }), entry.kind != .service else { return }
     if terminates {
-      entry.thread.terminate(isDisconnected: false)
+      entry.fiber.terminate(isDisconnected: false)
     } else if engine.monitor.isRunningStatement(processID: processID) {
-      entry.thread.cancel()
+      entry.fiber.cancel()
     }
   }
 
-  func terminateAll() { for entry in entries.values { entry.thread.terminate(isDisconnected: false) } }
+  func terminateAll() { for entry in entries.values { entry.fiber.terminate(isDisconnected: false) } }
 
   // MARK: - Sweeping
 
@@ -184,16 +169,17 @@ final class SQLSessions {
     sweep()
   }
 
-  /// Any input makes the sweeper's thread run until nothing is left to remove.
+  /// Makes the sweeper run until nothing is left to remove.
   private func sweep() {
     if sweeper == nil {
-      sweeper = try? start(.service, deliver: { _ in }) { thread, engine, _ in
-        let sweeper = Maintenance(engine: engine, host: thread)
-        while thread.read() != nil {
-          repeat { thread.sleep(.seconds(1)) } while thread.interruption == nil && sweeper.run()
+      sweeper = try? start(.service, deliver: { _ in }) { fiber, engine, _ in
+        fiber.leaveLane()
+        let sweeper = Maintenance(engine: engine, host: fiber)
+        while fiber.waitForSignal() {
+          repeat { fiber.sleep(.seconds(1)) } while fiber.interruption == nil && sweeper.run()
         }
       }
     }
-    if sweeper?.hasInput == false { _ = sweeper?.deliver(input: [0]) }
+    sweeper?.signal()
   }
 }

@@ -19,7 +19,7 @@ final class SQLTableDispatcher {
     self.workers = workers
   }
 
-  /// Passes a call of the row API to SQL's threads, with its user. The user is missing if the call was authorized for a table of
+  /// Passes a call of the row API to SQL, with its user. The user is missing if the call was authorized for a table of
   /// the row API, which has been converted or replaced since.
   func run(_ call: SQLTableRequest, id: RequestID) {
     guard call.scope.user == nil, let request = call.client.flatMap({ connections.pending[$0] }),
@@ -37,5 +37,5 @@ final class SQLTableDispatcher {
   }
 
   /// Call once a second.
-  func releaseIdleThreads() { workers.releaseIdleThreads() }
+  func releaseIdleWorkers() { workers.releaseIdleWorkers() }
 }

@@ -6,7 +6,7 @@ import FSTransport
 /// The state of one statement's response.
 final class SQLResponse {
   fileprivate let format: SQLRequest.Format
-  fileprivate(set) var thread: SessionThread?
+  fileprivate(set) var fiber: SessionFiber?
   fileprivate var hasBegun = false
   /// The session's output that the client has not read.
   fileprivate var unacknowledgedBytes = 0
@@ -14,7 +14,7 @@ final class SQLResponse {
   fileprivate init(_ format: SQLRequest.Format) { self.format = format }
 
   /// Lets the session produce more output.
-  func drained() { thread?.acknowledge(bytes: exchange(&unacknowledgedBytes, with: 0)) }
+  func drained() { fiber?.acknowledge(bytes: exchange(&unacknowledgedBytes, with: 0)) }
 }
 
 /// Serves SQL statements over HTTP and gRPC. Each runs in a session of its own, and a slow client holds back that session.
@@ -71,14 +71,14 @@ final class StatementHandler {
     let response = SQLResponse(request.format)
     let parent = view.traceParent
     do {
-      response.thread = try sql.start(
+      response.fiber = try sql.start(
         .statement, deliver: { [unowned self] in deliver($0, response, handle, connection) }
       ) {
-        thread, engine, key in
-        thread.spans?.beginSpan("sql", under: parent)
-        defer { thread.spans?.endSpan() }
+        fiber, engine, key in
+        fiber.spans?.beginSpan("sql", under: parent)
+        defer { fiber.spans?.endSpan() }
         SQLResultWriter.run(
-          request, user: user, credential: credential, timeoutMilliseconds: timeout, engine: engine, thread: thread,
+          request, user: user, credential: credential, timeoutMilliseconds: timeout, engine: engine, fiber: fiber,
           processID: key.processID)
       }
     } catch { return replies.respond(tooMany, to: handle, session) }
@@ -86,7 +86,7 @@ final class StatementHandler {
     session.dropBody(handle)
   }
 
-  /// Whether a thread is available for this request's statement. Some are reserved for superusers.
+  /// Whether this request's statement may start. Some capacity is reserved for superusers.
   func canStart(_ view: RequestView, _ connection: Connection) -> Bool {
     let running = sql.count(of: .statement)
     return running < limits.sqlRequestsMax
@@ -94,7 +94,7 @@ final class StatementHandler {
   }
 
   private func deliver(
-    _ message: SessionThread.Message, _ response: SQLResponse, _ handle: StreamHandle, _ connection: Connection
+    _ message: SessionFiber.Message, _ response: SQLResponse, _ handle: StreamHandle, _ connection: Connection
   ) {
     guard connection.statements[handle.rawValue] === response, let session = connection.transport.session else {
       return
@@ -120,7 +120,7 @@ final class StatementHandler {
         replies.respond(problem(for: error), sqlState: error.state.code, to: handle, session)
       }
     case .finished: connection.statements[handle.rawValue] = nil
-    case .event, .sweepRequested, .resumedInput, .replied: preconditionFailure("these messages are not for the client")
+    case .resumedInput, .replied: preconditionFailure("these messages are not for the client")
     }
     connections.markDirty(connection)
   }

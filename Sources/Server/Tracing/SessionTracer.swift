@@ -4,7 +4,7 @@ import FSRing
 import FSSQLSession
 import FSSQLTypes
 
-/// Records the spans of one SQL session. Only the session's thread uses it.
+/// Records the spans of one SQL session. Only the session's fiber uses it.
 final class SessionTracer: StatementTracer {
   private let tracing: Tracing
   /// The open spans, outermost first. They are nil if the work is not sampled.

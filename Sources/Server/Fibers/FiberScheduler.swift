@@ -1,0 +1,59 @@
+import FSFiber
+import FSPrimitives
+import FSRing
+
+/// Runs the fibers of one lane, one slice at a time, and sends them to workers. `ScheduledFiber` has their states.
+///
+///     scheduler.queue.advance(to: now)                                // in each turn
+///     while !scheduler.queue.isEmpty { scheduler.runNext(at: now) }   // while the turn has time
+final class FiberScheduler {
+  let queue = RunQueue()
+  private let ring: Ring
+  private let stacks: StackPool
+  /// Created with the first fiber, so that a lane without any needs no descriptor for it.
+  private var workers: WorkerPool?
+  /// The number of times that a fiber has been sent to a worker.
+  private(set) var moveCount: UInt64 = 0
+
+  private static let workerIdleTime = Nanoseconds.seconds(10)
+  /// The pause after a worker could not be started.
+  private static let retryInterval = Nanoseconds.milliseconds(50)
+
+  init(ring: Ring, stacks: StackPool) {
+    self.ring = ring
+    self.stacks = stacks
+  }
+
+  var workerCount: Int { workers?.threadCount ?? 0 }
+
+  /// Makes a new fiber ready to run `body`. Throws if the process has no memory or no descriptor for it.
+  func start(_ fiber: ScheduledFiber, _ body: @escaping () -> Void) throws(SystemError) {
+    if workers == nil { workers = try WorkerPool(ring: ring) }
+    try fiber.start(stacks: stacks, body)
+  }
+
+  /// Runs one slice of the fiber that has been ready for longest.
+  func runNext(at now: Instant) {
+    guard let fiber = queue.popFirst(at: now) else { return }
+    switch fiber.resumeOnLane() {
+    case .waits: break
+    case .yields: queue.append(fiber)
+    case .needsWorker:
+      guard workers?.run(fiber) == true else { return fiber.park(until: now + Self.retryInterval) }
+      moveCount += 1
+    case .finished: fiber.recycleStack(into: stacks)
+    }
+  }
+
+  /// Handles a completion with the token `sessions`.
+  func complete(_ result: Int32, at now: Instant) { workers?.complete(result, at: now, into: queue) }
+
+  /// Frees the threads and stacks that are no longer needed. Call once a second.
+  func releaseUnused(at now: Instant) {
+    workers?.stopIdle(for: Self.workerIdleTime, at: now)
+    stacks.releaseUnused()
+  }
+
+  /// Ends the idle workers, because the lane has stopped.
+  func stop(at now: Instant) { workers?.stopIdle(for: .zero, at: now) }
+}

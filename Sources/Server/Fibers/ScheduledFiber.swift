@@ -1,0 +1,134 @@
+import FSFiber
+import FSPrimitives
+import FSRing
+
+/// A fiber that runs on its lane's thread, and on a worker thread for long work (Docs/Decisions/0087).
+///
+///                 wake, deadline             move(to: .worker)
+///     waiting ────────────────► ready ─► running ────────────► on a worker
+///        ▲                        ▲ ▲  yield │ │                    │
+///        │                        │ └────────┘ │                    │ move(to: .lane)
+///        └──────────wait──────────┼────────────┘                    │
+///                                 └─────────────────────────────────┘
+///
+/// A worker only computes. To wait, or to use anything that belongs to the lane, the fiber first moves back (`onLane`). So the lane
+/// and its fibers share state without a lock, and a fiber that waits occupies no thread.
+///
+/// Nothing preempts a fiber on the lane. It counts its work instead, and leaves once one *slice*, the time from a resume to the
+/// next suspension, has used its budget. The count does not depend on a clock, so neither the machine's load nor a profiler changes
+/// where a statement runs.
+final class ScheduledFiber: @unchecked Sendable {
+  enum Place {
+    case lane, worker
+  }
+
+  /// Why the body has given the lane's thread back.
+  enum Suspension {
+    case waits, yields, needsWorker, finished
+  }
+
+  /// The units of work in a slice, which take about 200 µs. `WorkCounter` defines the unit.
+  static let sliceWork = 8_192
+
+  private let queue: RunQueue
+  /// Set for the whole time in which the body can run.
+  private var fiber: Fiber?
+
+  // Only the thread that runs the body uses these.
+  private(set) var place = Place.lane
+  private var suspension = Suspension.finished
+  private var work = 0
+
+  // Only the lane uses these.
+  private var isWaiting = false
+  /// The position of the fiber's deadline in `RunQueue`.
+  var timerIndex: Int?
+
+  init(queue: RunQueue) { self.queue = queue }
+
+  // MARK: - Called by the lane
+
+  /// Makes the fiber ready to run `body`. Throws if the process cannot have another stack.
+  func start(stacks: StackPool, _ body: @escaping () -> Void) throws(SystemError) {
+    fiber = try Fiber(stacks: stacks) { [self] in
+      body()
+      move(to: .lane)
+      suspension = .finished
+    }
+    queue.append(self)
+  }
+
+  /// Ends the current `wait`, if there is one.
+  func wake() {
+    guard isWaiting else { return }
+    isWaiting = false
+    if timerIndex != nil { queue.removeTimer(of: self) }
+    queue.append(self)
+  }
+
+  /// Runs one slice.
+  func resumeOnLane() -> Suspension {
+    place = .lane
+    work = 0
+    fiber?.resume()
+    return suspension
+  }
+
+  /// Leaves a suspended fiber alone until it is woken, or until the deadline on the lane's clock.
+  func park(until deadline: Instant) {
+    isWaiting = true
+    if deadline != .never { queue.addTimer(for: self, at: deadline) }
+  }
+
+  func recycleStack(into stacks: StackPool) { fiber.take()?.recycleStack(into: stacks) }
+
+  // MARK: - Called by a worker
+
+  /// Runs the body until it needs the lane.
+  func resumeOnWorker() {
+    place = .worker
+    fiber?.resume()
+  }
+
+  // MARK: - Called by the body
+
+  /// Suspends until `wake`, or until the deadline on the lane's clock. The caller must check its condition again.
+  func wait(until deadline: Instant = .never) {
+    precondition(place == .lane, "a fiber waits on its lane")
+    park(until: deadline)
+    suspend(.waits)
+  }
+
+  func move(to destination: Place) {
+    // The loop repeats if no worker could be started.
+    while place != destination { suspend(destination == .worker ? .needsWorker : .yields) }
+  }
+
+  /// Runs `body` on the lane, and then continues in the previous place.
+  @inline(__always) func onLane<Result>(_ body: () -> Result) -> Result {
+    let origin = place
+    if origin == .worker { move(to: .lane) }
+    let result = body()
+    if origin == .worker { move(to: .worker) }
+    return result
+  }
+
+  /// Counts work, and moves to a worker if the slice has used its budget.
+  func charge(work units: Int) {
+    guard place == .lane else { return }
+    work += units
+    if work > Self.sliceWork { move(to: .worker) }
+  }
+
+  /// Counts a short step that has ended on the lane. If the slice is half over, lets the other fibers run, so that a series of
+  /// short steps neither holds the lane nor moves to a worker.
+  func yieldIfDue(afterWork units: Int) {
+    work += units
+    if work > Self.sliceWork / 2 { suspend(.yields) }
+  }
+
+  private func suspend(_ reason: Suspension) {
+    suspension = reason
+    fiber?.suspend()
+  }
+}

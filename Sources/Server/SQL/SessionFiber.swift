@@ -1,0 +1,280 @@
+import FSAPI
+import FSNode
+import FSPGWire
+import FSPrimitives
+import FSRing
+import FSSQLSession
+import FSSQLTypes
+import Synchronization
+
+/// Connects the fiber of one SQL session to its node and its client.
+///
+/// The lane stores input, replies and interruptions here, and wakes the fiber. The fiber calls the node and the client's handler
+/// itself, always on the lane's thread. Only `interruptionLevel` is also read on a worker, so nothing here needs a lock.
+final class SessionFiber: @unchecked Sendable {
+  /// What the session tells the handler of its client.
+  enum Message {
+    case output([UInt8])
+    /// The session has taken input that had reached its limit.
+    case resumedInput
+    /// The last output of an `SQLRequest`, or its error.
+    case completed(Result<[UInt8], SQLError>)
+    /// The reply to an `SQLTableRequest`.
+    indirect case replied(Reply)
+    /// The fiber is about to end.
+    case finished
+  }
+
+  let id: SessionID
+  /// Nil if tracing is off. Only the session's fiber uses it.
+  let spans: SessionTracer?
+  private let fiber: ScheduledFiber
+  private let node: any LocalSession
+  private var notifyClient: (Message) -> Void
+  private let notifySweeper: () -> Void
+  /// 0, or 1 after a cancel request, or 2 after termination.
+  private let interruptionLevel = Atomic(0)
+  private var generator = SystemRandomNumberGenerator()
+
+  private var input: [UInt8] = []
+  /// The bytes at the start of `input` that the session has read.
+  private var inputOffset = 0
+  private var isInputFull = false
+  private var reply: SessionReply?
+  private var tableRequest: SQLTableRequest?
+  private var isSignalled = false
+  private var unsentBytes = 0
+  private var isDisconnected = false
+
+  /// The bytes that may wait in each direction.
+  private static let bufferBytesMax = 128 << 10
+  /// A larger input buffer is freed once it is empty.
+  private static let idleInputBytesMax = 4 << 10
+  /// The lane copies and encrypts at most this much of a session's output in one step.
+  private static let pieceBytesMax = 512 << 10
+  /// A terminated session may exceed the limit by a message of this size, so that the client can read why it has ended.
+  private static let lastMessageBytesMax = 1 << 10
+  /// The work of a request that the node answers at once, such as a page of a scan, and of a system call (`WorkCounter`).
+  private static let workOfRequest = 1_024
+  private static let workOfSystemCall = 16
+
+  init(
+    _ id: SessionID, fiber: ScheduledFiber, node: any LocalSession, spans: SessionTracer?,
+    notifyClient: @escaping (Message) -> Void, notifySweeper: @escaping () -> Void
+  ) {
+    self.id = id
+    self.fiber = fiber
+    self.node = node
+    self.spans = spans
+    self.notifyClient = notifyClient
+    self.notifySweeper = notifySweeper
+  }
+
+  // MARK: - Called by the session
+
+  func complete(_ result: Result<[UInt8], SQLError>) { fiber.onLane { notifyClient(.completed(result)) } }
+
+  /// Ends a call, and so returns to the lane.
+  func reply(_ reply: Reply) {
+    fiber.move(to: .lane)
+    notifyClient(.replied(reply))
+    fiber.yieldIfDue(afterWork: 0)
+  }
+
+  /// Blocks until there is a request. Returns nil if the session has to end.
+  func nextTableRequest() -> SQLTableRequest? {
+    fiber.onLane {
+      while tableRequest == nil, !isTerminated { fiber.wait() }
+      return tableRequest.take()
+    }
+  }
+
+  /// Blocks until `signal` has been called. Returns false if the session has to end.
+  func waitForSignal() -> Bool {
+    fiber.onLane {
+      while !isSignalled, !isTerminated { fiber.wait() }
+      isSignalled = false
+      return !isTerminated
+    }
+  }
+
+  /// Returns to the lane for good, and releases the client's handler, which holds this object.
+  func finish(after cleanUp: () -> Void) {
+    fiber.move(to: .lane)
+    cleanUp()
+    notifyClient(.finished)
+    notifyClient = { _ in }
+  }
+
+  private var isTerminated: Bool { interruption == .terminated }
+
+  /// Waits until the fiber is woken. Returns false at once if the deadline has passed. It is on the session's clock.
+  private func wait(until deadline: Instant) -> Bool {
+    let remaining = deadline - now
+    guard remaining > .zero else { return false }
+    fiber.wait(until: bootTime() + remaining)
+    return true
+  }
+
+  // MARK: - Called by the lane
+
+  func deliver(_ request: SQLTableRequest) {
+    tableRequest = request
+    fiber.wake()
+  }
+
+  func deliver(_ reply: SessionReply) {
+    self.reply = reply
+    fiber.wake()
+  }
+
+  func signal() {
+    isSignalled = true
+    fiber.wake()
+  }
+
+  /// Lets `append` add to the unread input. Returns false if no more should be received until `resumedInput`.
+  @inline(__always) func deliverInput(_ append: (inout [UInt8]) -> Void) -> Bool {
+    if inputOffset > 0 { input.removeFirst(exchange(&inputOffset, with: 0)) }
+    append(&input)
+    isInputFull = input.count >= Self.bufferBytesMax
+    fiber.wake()
+    return !isInputFull
+  }
+
+  /// Reports that output has left the node.
+  func acknowledge(bytes: Int) {
+    if unsentBytes > Self.bufferBytesMax { fiber.wake() }
+    unsentBytes -= bytes
+  }
+
+  func cancel() {
+    _ = interruptionLevel.max(1, ordering: .relaxed)
+    fiber.wake()
+  }
+
+  /// Makes the session end. Unless the client is gone, it can still send its last messages.
+  func terminate(isDisconnected: Bool) {
+    interruptionLevel.store(2, ordering: .relaxed)
+    if isDisconnected { self.isDisconnected = true }
+    fiber.wake()
+  }
+}
+
+extension SessionFiber: SessionHost {
+  var local: (any LocalSession)? { fiber.place == .lane ? node : nil }
+
+  func execute(_ request: SessionRequest) -> SessionReply {
+    var request = request
+    request.trace = spans?.current
+    return fiber.onLane {
+      guard let reply = node.start(request) else { return waitForReply() }
+      fiber.yieldIfDue(afterWork: Self.workOfRequest)
+      return reply
+    }
+  }
+
+  private func waitForReply() -> SessionReply {
+    var hasCancelled = false
+    while true {
+      if let reply = reply.take() { return reply }
+      if interruption != nil, !hasCancelled {
+        hasCancelled = true
+        node.cancel()
+      }
+      fiber.wait()
+    }
+  }
+
+  func rollBack(_ slot: SessionRequest.Slot) { fiber.onLane { node.rollBack(slot) } }
+  func requestSweep() { fiber.onLane(notifySweeper) }
+
+  func sleep(_ duration: Nanoseconds) {
+    let end = now + duration
+    fiber.onLane { while interruption == nil, wait(until: end) {} }
+  }
+
+  func random() -> UInt64 {
+    fiber.charge(work: Self.workOfSystemCall)
+    return generator.next()
+  }
+
+  func charge(work: Int) { fiber.charge(work: work) }
+  func leaveLane() { fiber.move(to: .worker) }
+
+  var tracer: (any StatementTracer)? { spans }
+  var now: Instant { Condition.now }
+  var wallTime: Int64 { Int64(FSRing.wallTime() / 1_000) }
+
+  var interruption: Interruption? {
+    switch interruptionLevel.load(ordering: .relaxed) {
+    case 0: nil
+    case 1: .cancelled
+    default: .terminated
+    }
+  }
+
+  func clearCancellation() {
+    guard interruption == .cancelled else { return }
+    _ = interruptionLevel.compareExchange(expected: 1, desired: 0, ordering: .relaxed)
+  }
+}
+
+extension SessionFiber: WireStream {
+  func read(into buffer: UnsafeMutableRawBufferPointer, until deadline: Instant?) -> WireInput {
+    fiber.onLane {
+      while input.isEmpty, !isTerminated {
+        guard let deadline else {
+          fiber.wait()
+          continue
+        }
+        guard wait(until: deadline) else { return .timedOut }
+      }
+      return isTerminated ? .closed : .received(count: takeInput(into: buffer))
+    }
+  }
+
+  private func takeInput(into buffer: UnsafeMutableRawBufferPointer) -> Int {
+    let start = inputOffset
+    let count = min(buffer.count, input.count - start)
+    input.withUnsafeBytes { buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[start..<start + count])) }
+    inputOffset += count
+    guard inputOffset == input.count else { return count }
+    inputOffset = 0
+    input.removeAll(keepingCapacity: input.count <= Self.idleInputBytesMax)
+    if exchange(&isInputFull, with: false) { notifyClient(.resumedInput) }
+    return count
+  }
+
+  func write(_ bytes: [UInt8]) -> Bool {
+    fiber.onLane { bytes.count <= Self.pieceBytesMax ? writePiece(bytes) : writeInPieces(bytes) }
+  }
+
+  private func writeInPieces(_ bytes: [UInt8]) -> Bool {
+    for start in stride(from: 0, to: bytes.count, by: Self.pieceBytesMax) {
+      guard writePiece(Array(bytes[start...].prefix(Self.pieceBytesMax))) else {
+        // The client could not find the start of another message.
+        if start > 0 { isDisconnected = true }
+        return false
+      }
+      fiber.yieldIfDue(afterWork: ScheduledFiber.sliceWork)
+    }
+    return true
+  }
+
+  private func writePiece(_ bytes: [UInt8]) -> Bool {
+    // A terminated session does not wait for a client that has stopped reading.
+    while unsentBytes > Self.bufferBytesMax, !isTerminated { fiber.wait() }
+    guard !isDisconnected, unsentBytes <= Self.bufferBytesMax || bytes.count <= Self.lastMessageBytesMax else {
+      return false
+    }
+    unsentBytes += bytes.count
+    notifyClient(.output(bytes))
+    return true
+  }
+
+  func endStatement() {
+    fiber.move(to: .lane)
+    fiber.yieldIfDue(afterWork: 0)
+  }
+}
