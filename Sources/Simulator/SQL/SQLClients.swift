@@ -1,5 +1,6 @@
 import FSAPI
 import FSEncoding
+import FSFiber
 import FSNode
 import FSPrimitives
 import FSSQL
@@ -12,6 +13,7 @@ import FSTables
 /// The clients that run SQL, and the storage sweeper. This file schedules them; `SQLWorkload` has the statements and the checks.
 final class SQLClients: ScriptedClient {
   private var coroutines: [Coroutine] = []
+  private let stacks = StackPool(stackBytes: SQLLimits.stackBytes)
   private var connections: [SQLConnection] = []
   /// The engine of each machine's current process. Never iterated.
   private var engines: [Int: (generation: UInt64, engine: SQLEngine)] = [:]
@@ -113,7 +115,7 @@ final class SQLClients: ScriptedClient {
     world.sendAsOperator(.job(request), of: machine, after: .microseconds(100))
   }
 
-  /// Ends all threads. From now on, nothing blocks.
+  /// Ends all coroutines. From now on, nothing blocks.
   override func stop() {
     isStopped = true
     while let coroutine = coroutines.popLast() { coroutine.resume() }
@@ -131,7 +133,7 @@ final class SQLClients: ScriptedClient {
 
   private func spawn(after pause: Nanoseconds, _ body: @escaping (Coroutine) -> Void) {
     weak var this: Coroutine?
-    let coroutine = Coroutine { this.map(body) }
+    let coroutine = Coroutine(stacks: stacks) { this.map(body) }
     this = coroutine
     coroutines.append(coroutine)
     after(pause, coroutine.resume)

@@ -9,6 +9,9 @@ import FSSQLTypes
 
 /// A real SQL session on one process of a simulated machine. Its methods are called by a coroutine.
 ///
+/// As in the server, a statement begins on the lane, where it calls the node directly and nothing else runs until it suspends. It may
+/// then move to a worker, and return for each request. Here the seed decides when it moves or yields, instead of its count of work.
+///
 /// A real session dies with its process. This one continues, but all its requests fail with an unknown outcome.
 final class SQLConnection {
   let id: SessionID
@@ -20,8 +23,10 @@ final class SQLConnection {
   private let generation: UInt64
   let engine: SQLEngine
   private var session: Session?
-  /// The events that the node has not received yet.
-  private var outbox: [SessionEvent] = []
+  /// The handle on the node. It is set only during a slice, in which the coroutine runs within `Node.runLocalSessions`.
+  private(set) var local: (any LocalSession)?
+  /// The session leaves the lane at one in this many charges of work.
+  private let movePeriod: UInt64
   private var reply: SessionReply?
   private var isWaiting = false
   private var isTerminated = false
@@ -29,8 +34,13 @@ final class SQLConnection {
   private var rows: [[String]] = []
 
   init(_ id: SessionID, to machine: Machine, engine: SQLEngine, _ clients: SQLClients, _ coroutine: Coroutine) {
-    (self.id, self.machine, self.generation) = (id, machine, machine.generation)
-    (self.engine, self.clients, self.coroutine) = (engine, clients, coroutine)
+    self.id = id
+    self.machine = machine
+    self.engine = engine
+    self.clients = clients
+    self.coroutine = coroutine
+    generation = machine.generation
+    movePeriod = 1 << (2 * clients.random.below(4))
   }
 
   var isLost: Bool { clients.isStopped || machine.generation != generation || machine.node?.isOpen != true }
@@ -38,12 +48,15 @@ final class SQLConnection {
   var isUsable: Bool { !isLost && !isTerminated }
 
   /// Interrupts the session, as a server does when its client disconnects.
-  func terminate() { if !exchange(&isTerminated, with: true), isWaiting, reply == nil { send(.cancelled) } }
+  func terminate() { if !exchange(&isTerminated, with: true) { wake() } }
 
   /// Runs a simple query, and returns its rows as text. After an error, the transaction has been rolled back or, with 40003, may
   /// have committed.
   @discardableResult func query(_ text: String) throws(SQLError) -> [[String]] {
     clients.world.trace.log(clients.world.now, "session \(id.rawValue) on \(machine.id): \(text)")
+    if !clients.random.chance(1, outOf: 4 * movePeriod) { enterLane() }
+    // The workload must not run within a slice.
+    defer { leaveLane() }
     do {
       session =
         try session
@@ -64,50 +77,96 @@ final class SQLConnection {
   /// Disconnects, which rolls back an open transaction.
   func close() {
     session.take()?.close()
-    send(.closed)
+    whenRunning { [self] in if !isLost { clients.world.stepNode(machine, .session(id, .closed)) } }
   }
 
   /// Called by the simulation.
   func receive(_ reply: SessionReply) {
-    (self.reply, directory) = (reply, reply.directory)
-    clients.after(.microseconds(5 + clients.random.below(50))) { self.wake() }
+    self.reply = reply
+    directory = reply.directory
+    wake()
   }
 
-  /// Lets the coroutine continue if it waits for a reply that has arrived or never will.
-  func wake() { if isWaiting, reply != nil || isLost { coroutine.resume() } }
+  /// Lets a coroutine that waits for a reply continue, and see whether the reply has arrived or never will.
+  func wake() { if exchange(&isWaiting, with: false) { whenRunning(runSlice) } }
 
-  private func send(_ event: SessionEvent) {
-    outbox.append(event)
-    if outbox.count == 1 { clients.after(.microseconds(5 + clients.random.below(50))) { self.flush() } }
+  // MARK: - The lane
+
+  /// Calls `action` after a short delay, or else once the process is no longer paused or has ended.
+  private func whenRunning(_ action: @escaping () -> Void) {
+    let pause: Nanoseconds =
+      !isLost && clients.world.isPaused(machine) ? .milliseconds(50) : .microseconds(5 + clients.random.below(50))
+    clients.after(pause) { [self] in
+      if !isLost, clients.world.isPaused(machine) { whenRunning(action) } else { action() }
+    }
   }
 
-  private func flush() {
-    guard !isLost else { return wake() }
-    guard !clients.world.isPaused(machine) else { return clients.after(.milliseconds(50)) { self.flush() } }
-    for event in exchange(&outbox, with: []) { clients.world.stepNode(machine, .session(id, event)) }
+  /// Resumes the coroutine on the lane, unless the process has ended.
+  private func runSlice() {
+    guard !isLost, let node = machine.node else { return coroutine.resume() }
+    local = node.localSession(id)
+    node.runLocalSessions(at: machine.clock(clients.world.now), into: &machine.effects) { coroutine.resume() }
+    local = nil
+    clients.world.observe(machine)
+    clients.world.scheduleTurn(machine)
+  }
+
+  /// Continues in a new slice.
+  private func yieldLane() {
+    guard !isLost else { return }
+    whenRunning(runSlice)
+    coroutine.suspend()
+  }
+
+  private func enterLane() { if local == nil { yieldLane() } }
+
+  /// Runs `body` on the lane, and then continues in the previous place. In `body`, `local` is nil only if the process has ended.
+  private func onLane(_ body: () -> Void) {
+    let isOnWorker = local == nil
+    enterLane()
+    body()
+    if isOnWorker { leaveLane() }
+  }
+
+  private func waitForReply() {
+    var hasCancelled = false
+    while reply == nil, !isLost {
+      if isTerminated, !exchange(&hasCancelled, with: true) { local?.cancel() }
+      isWaiting = true
+      coroutine.suspend()
+    }
+    isWaiting = false
   }
 }
 
 extension SQLConnection: SessionHost {
   func execute(_ request: SessionRequest) -> SessionReply {
-    if !isLost {
-      send(.requested(request))
-      if isTerminated { send(.cancelled) }
-      isWaiting = true
-      coroutine.suspend()
-      isWaiting = false
+    onLane {
+      guard !isLost else { return }
+      reply = local?.start(request)
+      guard let reply else { return waitForReply() }
+      directory = reply.directory
+      if clients.random.chance(1, outOf: 4) { yieldLane() }
     }
     let lost = SessionFailure.problem(Problem(.outcomeUnknown, "The process has ended."))
     return reply.take() ?? SessionReply(results: [], failure: lost, directory: directory, oldestTransaction: nil)
   }
 
-  func rollBack(_ slot: SessionRequest.Slot) { send(.rolledBack(slot)) }
-  func sleep(_ duration: Nanoseconds) { clients.sleep(duration, coroutine) }
+  func rollBack(_ slot: SessionRequest.Slot) { onLane { local?.rollBack(slot) } }
+
+  func sleep(_ duration: Nanoseconds) {
+    let isOnLane = local != nil
+    clients.sleep(duration, coroutine)
+    if isOnLane { enterLane() }
+  }
+
+  func charge(work: Int) { if local != nil, clients.random.chance(1, outOf: movePeriod) { leaveLane() } }
+
+  func leaveLane() { if local != nil { clients.sleep(.microseconds(5 + clients.random.below(200)), coroutine) } }
+
   func random() -> UInt64 { clients.random.next() }
   /// The sweeper runs continually.
   func requestSweep() {}
-  func charge(work: Int) {}
-  func leaveLane() {}
 
   var now: Instant { machine.clock(clients.world.now) }
   var wallTime: Int64 { 1_768_478_400_000_000 + Int64(now.nanoseconds / 1_000) }
