@@ -239,7 +239,7 @@ let package = Package(
       "budgets",
       [
         "FSServer", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSRing",
-        "FSTransport", "FSPrimitives", "FSCLinux", "FSSQL",
+        "FSTransport", "FSPrimitives", "FSCLinux", "FSSQL", "FSFiber",
         "BudgetMeter", argumentParser, logging,
       ], path: "Tests/Budgets/Program"),
 

@@ -1,4 +1,5 @@
 import FSAPI
+import FSFiber
 import FSNode
 import FSPrimitives
 import FSSQL
@@ -8,7 +9,7 @@ import FSSQLSession
 import FSSQLSystemCatalog
 import FSSQLTypes
 
-/// An SQL session on the leader of a `Trio`. The nodes run on the session's thread while it waits for a reply.
+/// An SQL session on the leader of a `Trio`. As in the server, it runs on a fiber and calls its node directly.
 final class SQLConnection {
   private let host: TrioHost
   private let client = FormattingClient()
@@ -23,9 +24,14 @@ final class SQLConnection {
       autoAnalyze: false)
     self.host = host
     session = mustSucceed("a session opens") {
-      try Session(
-        engine: engine, host: host, client: client, user: Role.administratorName, database: nil, parameters: [],
-        processID: 1)
+      var opened: Session?
+      try host.run {
+        opened = try Session(
+          engine: engine, host: host, client: client, user: Role.administratorName, database: nil, parameters: [],
+          processID: 1)
+      }
+      guard let opened else { preconditionFailure("the session exists") }
+      return opened
     }
   }
 
@@ -34,7 +40,7 @@ final class SQLConnection {
 
   /// Runs a simple query.
   func query(_ text: [UInt8]) {
-    mustSucceed("a query runs") {
+    run("a query runs") {
       try session.query(text)
       try session.sync()
     }
@@ -43,7 +49,7 @@ final class SQLConnection {
   func query(_ text: String) { query(Array(text.utf8)) }
 
   func prepare(_ text: String, as name: String) {
-    mustSucceed("a statement is prepared") {
+    run("a statement is prepared") {
       try session.parse(name: name, text: Array(text.utf8), parameterTypes: [])
       try session.sync()
     }
@@ -51,12 +57,14 @@ final class SQLConnection {
 
   /// Runs a prepared statement as the messages Bind, Execute and Sync do. The values are in the text format.
   func execute(_ name: String, _ values: [[UInt8]?]) {
-    mustSucceed("a prepared statement runs") {
+    run("a prepared statement runs") {
       try session.bind(portal: "", statement: name, formats: [], values: values, resultFormats: [])
       _ = try session.execute(portal: "", rowsMax: .max, commits: true)
       try session.sync()
     }
   }
+
+  private func run(_ expectation: String, _ body: () throws -> Void) { mustSucceed(expectation) { try host.run(body) } }
 
   /// Lets the nodes finish the work that follows a reply.
   func settle() { host.trio.settle() }
@@ -67,24 +75,68 @@ private final class TrioHost: SessionHost {
   private let machine: Machine
   private let id = SessionID(1)
   private var generator = SeededRandom(seed: 1)
+  let local: (any LocalSession)?
+  private var fiber: Fiber?
+  /// The work that the fiber has not finished, and the error of the last one.
+  private var job: (() throws -> Void)?
+  private var failure: (any Error)?
+  /// While the fiber sleeps: until when. Otherwise a suspended job waits for a reply.
+  private var wakesAt: Instant?
+  private var reply: SessionReply?
 
-  init() { machine = trio.leader }
+  init() {
+    machine = trio.leader
+    local = machine.node.localSession(id)
+    fiber = mustSucceed("a fiber starts") {
+      try Fiber(stacks: StackPool(stackBytes: SQLLimits.stackBytes)) { [unowned self] in
+        while true {
+          do { try job?() } catch { failure = error }
+          job = nil
+          fiber?.suspend()
+        }
+      }
+    }
+  }
 
-  func execute(_ request: SessionRequest) -> SessionReply {
-    machine.turn([.session(id, .requested(request))], trio.nextTime())
+  /// Runs `body` on the fiber, with one turn of the leader for each slice. The cluster runs while the session waits.
+  func run(_ body: () throws -> Void) throws {
+    try withoutActuallyEscaping(body) { body in
+      job = body
+      while job != nil {
+        let time = trio.nextTime()
+        machine.node.runLocalSessions(at: time, into: &machine.effects) { fiber?.resume() }
+        machine.turn([], time)
+        if job != nil { advanceUntilReady() }
+      }
+      if let failure = failure.take() { throw failure }
+    }
+  }
+
+  private func advanceUntilReady() {
+    if let end = wakesAt.take() {
+      while trio.now < end { trio.advance() }
+      return
+    }
     let deadline = trio.now + .seconds(10)
     while machine.effects.sessionReplies.isEmpty {
       expect(trio.now < deadline, "the node replies to a session in ten seconds")
       trio.advance()
     }
-    return machine.effects.sessionReplies.removeLast().reply
+    reply = machine.effects.sessionReplies.removeLast().reply
   }
 
-  func rollBack(_ slot: SessionRequest.Slot) { machine.turn([.session(id, .rolledBack(slot))], trio.nextTime()) }
+  func execute(_ request: SessionRequest) -> SessionReply {
+    if let reply = local?.start(request) { return reply }
+    fiber?.suspend()
+    guard let reply = reply.take() else { preconditionFailure("the fiber is resumed with its reply") }
+    return reply
+  }
+
+  func rollBack(_ slot: SessionRequest.Slot) { local?.rollBack(slot) }
 
   func sleep(_ duration: Nanoseconds) {
-    let end = trio.now + duration
-    while trio.now < end { trio.advance() }
+    wakesAt = trio.now + duration
+    fiber?.suspend()
   }
 
   func random() -> UInt64 { generator.next() }
