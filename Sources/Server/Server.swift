@@ -265,6 +265,7 @@ package final class Server {
   private func runSessions() {
     serve(.sqlSessions, while: !fibers.queue.isEmpty) { time in
       node.runLocalSessions(at: time, into: &effects) { fibers.runNext(at: time) }
+      busyUntil = time + Self.busyTime
     }
   }
 
