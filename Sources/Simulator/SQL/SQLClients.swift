@@ -75,7 +75,8 @@ final class SQLClients: ScriptedClient {
       while !isStopped, !connected(coroutine, workload.checkAtTheEnd) { sleep(.milliseconds(200), coroutine) }
       while !isStopped, !connected(coroutine, access.checkAtTheEnd) { sleep(.milliseconds(200), coroutine) }
     }
-    wait(for: "unused storage is removed and the SQL tables are read", within: .seconds(90)) {
+    // The sweeper waits 60 seconds for an abandoned index build, and 95 for the pin of a standby's copy whose release was lost.
+    wait(for: "unused storage is removed and the SQL tables are read", within: .seconds(180)) {
       coroutines.allSatisfy(\.isFinished)
     }
   }
