@@ -79,6 +79,17 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     #expect(history.totals.map(\.count) == [6, 1] && history.totalTime == .milliseconds(143))
   }
 
+  @Test mutating func onlyCPUTimeMakesATurnLong() {
+    for milliseconds: UInt64 in [50, 70, 51, 3] {
+      _ = history.record(
+        Stall(
+          began: at(0), duration: .seconds(1), activity: .phase(.sqlSessions), activityTime: .seconds(1),
+          cpuTime: .milliseconds(milliseconds)))
+    }
+    #expect(history.longTurnCount == 2)
+    #expect(history.cpuTimeMax == .milliseconds(70))
+  }
+
   @Test mutating func longStallsAreKeptForAMinute() {
     _ = record(at: 0, 99)
     _ = record(at: 1000, 100)

@@ -50,13 +50,17 @@ class Mutator:
         return " ".join(tokens)
 
 
-def run(settings, seed, count):
-    """Returns the statements that caused an internal error. Raises `ConnectionError` if one ends the session."""
-    mutator, connection, problems = Mutator(seed), Connection(settings), []
+def create_schema(connection, mutator):
     connection.use_empty_schema("mutations")
     tables, indexes = mutator.generator.schema()
     for statement in tables + indexes[::5] + [line for line in mutator.scripted if line.startswith(("create table", "create seq", "insert"))]:
         connection.run(statement)
+
+
+def run(settings, seed, count):
+    """Returns the statements that caused an internal error. Raises `ConnectionError` if one ends the session."""
+    mutator, connection, problems = Mutator(seed), Connection(settings), []
+    create_schema(connection, mutator)
     for _ in range(count):
         statement = mutator.statement()
         connection.require("begin; set search_path = mutations; set statement_timeout = 300")

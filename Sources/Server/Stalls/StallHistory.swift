@@ -15,9 +15,14 @@ struct StallHistory {
   /// How long a long stall is kept, and how often a stall is logged.
   static let period = Nanoseconds.seconds(60)
   static let recentMax = 100
+  /// No work of a client may keep the thread busy for longer than this.
+  static let turnCPUTimeMax = Nanoseconds.milliseconds(50)
 
   private(set) var totals: [Total] = []
   private(set) var totalTime = Nanoseconds.zero
+  /// The most CPU time of any stall, and the number of stalls that have exceeded `turnCPUTimeMax`.
+  private(set) var cpuTimeMax = Nanoseconds.zero
+  private(set) var longTurnCount: UInt64 = 0
   private var longStalls = Deque<Stall>()
   private var lastLogged: Stall?
   private var unloggedCount = 0
@@ -32,6 +37,8 @@ struct StallHistory {
       totals.append(Total(activity: stall.activity, cause: stall.cause, count: 1))
     }
     totalTime = totalTime + stall.duration
+    cpuTimeMax = max(cpuTimeMax, stall.cpuTime)
+    if stall.cpuTime > Self.turnCPUTimeMax { longTurnCount += 1 }
     if stall.duration >= Self.longTime {
       if longStalls.count == Self.recentMax { longStalls.removeFirst() }
       longStalls.append(stall)

@@ -98,6 +98,10 @@ final class StallMonitor {
       "loop_stalls_total", "Times that the event loop was held for over 10 ms.",
       by: history.totals.map { ("activity=\"\($0.activity.name)\",cause=\"\($0.cause.rawValue)\"", $0.count) })
     page.seconds("loop_stall_seconds_total", "Duration of those stalls.", nanoseconds: history.totalTime.rawValue)
+    page.counter("loop_long_turns_total", "Stalls that used over 50 ms of CPU time.", history.longTurnCount)
+    page.seconds(
+      "loop_stall_cpu_max_seconds", "The most CPU time that one stall has used.", kind: "gauge",
+      nanoseconds: history.cpuTimeMax.rawValue, across: .max)
   }
 }
 
