@@ -34,9 +34,11 @@
 //
 // # Threads
 //
-// Each session runs on a thread of its own, and the code is synchronous. Its only I/O is spilling and reading time zones.
-// `SessionHost` passes its requests to the node's thread and blocks until the reply. No statement can therefore delay the
-// node's heartbeats. Sessions share only `SQLEngine` and `ZoneDatabase`, whose contents are immutable or locked.
+// Each session runs on a fiber, and the code is synchronous. Its only I/O is spilling and reading time zones. `SessionHost` passes
+// its requests to the node, and suspends the fiber until the reply. A statement begins on the node's thread and moves to a worker
+// thread before it could delay the node's heartbeats, so **new code must count its work or leave the lane** (`WorkCounter`).
+// Sessions share only `SQLEngine` and `ZoneDatabase`, whose contents are immutable or locked. No lock may be held across a call that
+// can suspend.
 //
 // # Storage
 //

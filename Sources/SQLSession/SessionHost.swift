@@ -1,7 +1,7 @@
 import FSAPI
 import FSPrimitives
 
-/// What a session needs from its surroundings. All methods are called on the session's thread, and may block it.
+/// What a session needs from its surroundings. All methods are called on the session's fiber, and may suspend it.
 package protocol SessionHost: AnyObject {
   /// Sends a request to the node and waits for the reply. An interruption cancels a read or a lock wait.
   func execute(_ request: SessionRequest) -> SessionReply

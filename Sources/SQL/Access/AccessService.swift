@@ -18,7 +18,7 @@ package enum AccessCall: Equatable, Sendable {
 
 /// Serves `AccessCall`s, and does the server's work on the policy and the audit log.
 ///
-/// It must be called on one thread with a stack of `SQLLimits.stackBytes`.
+/// It must be called on one fiber or thread with a stack of `SQLLimits.stackBytes`.
 package final class AccessService {
   private struct TokenDescription: Encodable {
     var token: String?

@@ -8,7 +8,7 @@ import FSTables
 
 /// Serves the row API for the tables of SQL, with their indexes, defaults and constraints (Docs/Decisions/0055).
 ///
-/// It must be called on one thread with a stack of `SQLLimits.stackBytes`.
+/// It must be called on one fiber or thread with a stack of `SQLLimits.stackBytes`.
 package final class TableService {
   private let session: SessionState
   private let tables: RowTables

@@ -4,7 +4,7 @@ import Glibc
 /// The per-thread state of libpg_query.
 ///
 /// The library's own initialization leaks a thread-specific data key for each thread, and a process has only 1,024 keys.
-/// Each session has a thread, so this type initializes the library instead, with one key for all threads.
+/// Worker threads come and go, so this type initializes the library instead, with one key for all threads.
 enum ParserThread {
   private static let key: pthread_key_t = {
     var key = pthread_key_t()

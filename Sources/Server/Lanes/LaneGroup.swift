@@ -4,7 +4,7 @@
 //     lane 0    listens, handles signals and certificates, and passes each connection to the least busy lane
 //     lane k    ◄── mailbox ── payloads of other lanes and nodes, connections, and calls from other lanes
 //
-// A request never takes a lock. What the lanes do share, such as the audit queue, is also used by the threads of SQL sessions.
+// A request never takes a lock. What the lanes do share, such as the audit queue, is also used by the workers of SQL sessions.
 
 import FSPrimitives
 import FSRaft

@@ -1,7 +1,7 @@
 import FSSQLSession
 import FSSQLTypes
 
-/// What the sessions of all lanes share. The threads of the sessions use it too.
+/// What the sessions of all lanes share. Their worker threads use it too.
 package final class SharedSessionState: Sendable {
   let auditQueue: AuditQueue
   let latencies = StatementLatencies()

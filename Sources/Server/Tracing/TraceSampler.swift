@@ -2,7 +2,7 @@ import FSAPI
 import FSPrimitives
 import Synchronization
 
-/// Decides which requests are traced. The event loop and the threads of SQL sessions share it without a lock.
+/// Decides which requests are traced. The event loop and the workers of SQL sessions share it without a lock.
 ///
 /// It follows the client's decision, like OpenTelemetry's `ParentBased` sampler, but only up to a rate. Beyond that
 /// rate, and without a `traceparent`, it samples by ratio.
