@@ -23,9 +23,12 @@ package enum TextFormat {
     case .interval:
       return .interval(try IntervalParser.parse(text, modifier: modifier, style: context.dateTimeStyle.intervals))
     case .json:
+      context.charge(work: text.count / 4)
       _ = try JSONDocument(text, decodesStrings: false)
       return .bytes(text)
-    case .jsonb: return .jsonb(try JSONB(text: text))
+    case .jsonb:
+      context.charge(work: text.count / 4)
+      return noted(.jsonb(try JSONB(text: text)), context)
     case .oid: return .int(try integer(text, as: type))
     case .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole:
       if !text.isEmpty, text.allSatisfy(\.isDigit) { return .int(try integer(text, as: .oid)) }
@@ -40,8 +43,18 @@ package enum TextFormat {
     default:
       if type.isEnum, let enumeration = type.enumeration { return try enumeration.value(of: text) }
       guard let element = type.element else { throw SQLError.unsupported("input of type \(type.displayName)") }
-      return .array(try ArrayText.parse(text, of: element) { try parse($0, as: element, modifier: modifier, context) })
+      let array = try ArrayText.parse(text, of: element) {
+        context.charge(work: 8)
+        return noted(try parse($0, as: element, modifier: modifier, context), context)
+      }
+      return .array(array)
     }
+  }
+
+  /// Reports a value's size, because a text as short as `1e100000` can stand for a large one (`WorkCounter`).
+  private static func noted(_ value: Datum, _ context: any TypeContext) -> Datum {
+    context.noteValue(bytes: value.byteCount)
+    return value
   }
 
   /// The value must not be null.

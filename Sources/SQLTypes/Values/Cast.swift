@@ -86,11 +86,12 @@ package enum Cast {
     case .float(let value): return try convert(value, from: source, to: target)
     case .numeric(let number): return try convert(number, to: target)
     case .interval(let interval): return .int(interval.microseconds.floorDivided(by: Microseconds.day).remainder)
-    case .bytes(let text):
-      return source == .byte ? .integer(Int8(bitPattern: text.first ?? 0)) : .jsonb(try JSONB(text: text))
+    case .bytes(let text) where source == .byte: return .integer(Int8(bitPattern: text.first ?? 0))
+    case .bytes(let text): return try TextFormat.parse(text, as: .jsonb, context)
     case .jsonb(let json): return try convert(json, to: target)
     case .array(var array):
       guard let element = target.element else { preconditionFailure("an array is cast to an array") }
+      context.charge(work: 8 * array.elements.count)
       try array.convertElements { [source = array.elementType] in try convert($0, from: source, to: element, context) }
       array.elementType = element
       if target == .oidvector || target == .int2vector {
