@@ -6,7 +6,7 @@ import FSTables
 /// instead, which act on the same transactions.
 ///
 /// A *direct call* does its work at once, or declines without any effect. The session then sends a request.
-package protocol LocalSession: LocalReads {
+package protocol LocalSession: LocalReads, LocalWrites {
   /// Starts a request. The session must have no other request in progress.
   ///
   /// - Returns: The reply, or nil if it will be among the node's effects later.

@@ -17,6 +17,9 @@ package struct SessionID: Hashable, Comparable, Sendable {
 package enum SessionCall: Sendable {
   /// Begins a transaction, whose begin timestamp is also its first snapshot. The result is `began`.
   case begin(Isolation, user: String)
+  /// Begins a read committed transaction that has no snapshot until `takeSnapshot` or `useSnapshot`, and so need not wait for
+  /// the oracle. The result is `began`, with a timestamp that only identifies the transaction.
+  case beginWithoutSnapshot(user: String)
   /// Continues a transaction of the row API that this node coordinates. The session cannot end it. The result is `began`.
   case join(TransactionID)
   /// Makes later reads see everything that has committed by now. The result is `snapshot`.
@@ -78,6 +81,14 @@ extension SessionCall {
   package var usesSnapshot: Bool {
     switch self {
     case .get, .scan, .evaluate, .checkUnchanged, .expect(_, _, .snapshot), .inspect(_, .snapshot): true
+    default: false
+    }
+  }
+
+  /// Whether the call locks rows.
+  package var locks: Bool {
+    switch self {
+    case .lock, .expect(_, _, .locked), .inspect(_, .locked): true
     default: false
     }
   }

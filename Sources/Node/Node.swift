@@ -170,11 +170,12 @@ package final class Node {
     transactions = Transactions(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
       renderer: renderer, router: router, readPath: readPath, directReads: directReads, proposer: proposer,
-      writePath: writePath)
+      writePath: writePath, timestamps: timestamps)
     sessions = SessionService(
       lane: lane, client: transactions.client, coordinator: transactions.coordinator,
       statements: transactions.statements, writePath: writePath, monitor: transactions.monitor,
-      sequences: transactions.sequences, directReads: directReads, heldSnapshots: transactions.heldSnapshots)
+      sequences: transactions.sequences, directReads: directReads, heldSnapshots: transactions.heldSnapshots,
+      participant: transactions.participant)
     feeds = ChangeFeeds(lane: lane, router: router, client: transactions.client, renderer: renderer.subscriptions)
     changeRetention = ChangeRetention(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, timestamps: timestamps, proposer: proposer,

@@ -66,7 +66,7 @@ package enum CatalogKey: Hashable {
 }
 
 /// The stored table that holds a database's catalog.
-package struct CatalogTable {
+package struct CatalogTable: Equatable {
   private let prefix: [UInt8]
 
   /// Returns nil if the directory has no such table.

@@ -6,7 +6,7 @@ import Testing
 
 /// Transactions are numbered, and each has one request, whose handle has the same number.
 @Suite struct LockTableTests {
-  private let locks = LockTable(epoch: 1)
+  private let locks = LockTable(epoch: 1, seed: 1, counter: LockCounter())
   private let key: [UInt8] = [1]
 
   private func id(_ number: UInt64) -> TransactionID {
@@ -79,8 +79,48 @@ import Testing
     _ = locks.acquire(LockRequest.Row(key: key, isHeld: false), .share, for: id(1), generation: 0)
     _ = locks.acquire(LockRequest.Row(key: key, isHeld: true), .update, for: id(1), generation: 1)
     _ = locks.acquire(LockRequest.Row(key: other, isHeld: false), .update, for: id(1), generation: 1)
-    locks.release(of: id(1)) { _, generation in generation == 1 }
+    locks.release(of: id(1), generations: 1..<2)
     #expect(locks.holders(of: key) == [id(1)] && locks.count == 1)
+  }
+
+  /// The model has the generation of each holder of each key. All locks are shared, so that none is refused.
+  @Test func theTableAgreesWithADictionary() {
+    let counter = LockCounter()
+    let locks = LockTable(epoch: 1, seed: 2, counter: counter)
+    var model: [[UInt8]: [UInt64: UInt32]] = [:]
+    var random = SeededRandom(seed: 3)
+    func release(_ number: UInt64, where matches: (UInt32) -> Bool) {
+      for (key, holders) in model where holders[number].map(matches) == true { model[key]?[number] = nil }
+      model = model.filter { !$0.value.isEmpty }
+    }
+    for step in 0..<3_000 {
+      let number = 1 + random.below(3)
+      let key = [UInt8](repeating: UInt8(random.below(40)), count: 1 + Int(random.below(20)))
+      let generation = UInt32(random.below(4))
+      switch random.below(200) {
+      case 0:
+        locks.releaseAll(of: id(number))
+        release(number) { _ in true }
+      case 1, 2:
+        locks.release(of: id(number), generations: generation..<generation + 2)
+        release(number) { (generation..<generation + 2).contains($0) }
+      case 3..<30:
+        locks.release([key], of: id(number))
+        model[key]?[number] = nil
+        if model[key]?.isEmpty == true { model[key] = nil }
+      default:
+        _ = locks.acquire(LockRequest.Row(key: key, isHeld: false), .share, for: id(number), generation: generation)
+        model[key, default: [:]][number] = generation
+      }
+      guard step % 100 == 0 else { continue }
+      locks.checkInvariants()
+      let agrees = model.allSatisfy { key, holders in
+        Set(locks.holders(of: key).map(\.begin.rawValue)) == Set(holders.keys)
+      }
+      #expect(agrees && locks.count == model.count && counter.count == model.count)
+    }
+    locks.close()
+    #expect(counter.count == 0)
   }
 }
 

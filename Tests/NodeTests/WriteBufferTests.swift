@@ -11,12 +11,12 @@ extension WriteBuffer {
     write([key], [value])
   }
 
-  fileprivate func value(_ key: UInt8) -> UInt8? { self[[key]]?.state.row?.first }
+  fileprivate func value(_ key: UInt8) -> UInt8? { self[[key] as [UInt8]]?.state.row?.first }
 }
 
 @Suite struct WriteBufferTests {
   @Test func aRollbackRestoresEarlierWritesAndUnlocksLaterRows() {
-    var buffer = WriteBuffer()
+    var buffer = WriteBuffer(seed: 1)
     buffer.put(1, 10)
     let bytes = (all: buffer.byteCount, writes: buffer.writeBytes)
     buffer.addSavepoint("s")
@@ -34,7 +34,7 @@ extension WriteBuffer {
   }
 
   @Test func aSavepointHidesAnEarlierOneOfTheSameNameUntilItIsReleased() {
-    var buffer = WriteBuffer()
+    var buffer = WriteBuffer(seed: 1)
     for value: UInt8 in [10, 11] {
       buffer.put(1, value)
       buffer.addSavepoint("s")
@@ -50,7 +50,7 @@ extension WriteBuffer {
   }
 
   @Test func storedWritesAreUndoneByDiscardingTheirGenerations() {
-    var buffer = WriteBuffer()
+    var buffer = WriteBuffer(seed: 1)
     buffer.put(1, 9)
     buffer.put(1, 10)
     buffer.addSavepoint("s")
@@ -66,5 +66,51 @@ extension WriteBuffer {
     let discarded = buffer.discarded
     let areDiscarded = generations.map { generation in discarded.contains { $0.contains(generation) } }
     #expect(areDiscarded == [false, true, false])
+  }
+
+  /// The model copies all writes at each savepoint. Every third key has a stored row.
+  @Test(arguments: 1...4 as ClosedRange<UInt64>) func theBufferAgreesWithADictionary(seed: UInt64) {
+    var buffer = WriteBuffer(seed: seed)
+    var random = SeededRandom(seed: seed)
+    var writes: [UInt8: [UInt8]?] = [:]
+    var saved: [[UInt8: [UInt8]?]] = []
+    for _ in 0..<600 {
+      let key = UInt8(random.below(60))
+      switch random.below(20) {
+      case 0, 1:
+        buffer.addSavepoint("\(saved.count)")
+        saved.append(writes)
+      case 2 where !saved.isEmpty:
+        let index = Int(random.below(UInt64(saved.count)))
+        _ = buffer.rollBack(toSavepoint: "\(index)")
+        writes = saved[index]
+        saved.removeSubrange((index + 1)...)
+      case 3 where !saved.isEmpty:
+        saved.removeLast()
+        _ = buffer.release(savepoint: "\(saved.count)")
+      case 4 where random.below(8) == 0:
+        _ = buffer.takeWrites()
+        writes = [:]
+        saved = saved.map { _ in [:] }
+      default:
+        buffer.noteLocked([key], .update, RowState(version: nil, storedBytes: 0, row: nil, isOwn: false))
+        guard random.below(4) > 0 else { break }
+        let row: [UInt8]? = random.below(4) == 0 ? nil : [UInt8(random.below(200))]
+        buffer.write([key], row)
+        writes[key] = .some(row)
+      }
+      let range = KeyRange(lower: [key / 2], upper: [key + 1], isDescending: random.below(2) == 0)
+      compare(buffer, with: writes, in: range, limit: 1 + Int(random.below(20)))
+    }
+  }
+
+  private func compare(_ buffer: WriteBuffer, with writes: [UInt8: [UInt8]?], in range: KeyRange, limit: Int) {
+    var stored = (range.lower[0]..<range.upper[0]).filter { $0 % 3 == 0 }.map { KeyedRow(key: [$0], row: [255]) }
+    if range.isDescending { stored.reverse() }
+    let expected = range.overlay(stored, with: writes.map { (key: [$0.key], row: $0.value) })
+    let covered = expected.count > limit ? range.through(expected[limit - 1].key) : range
+    let found = buffer.overlay(stored, in: range, limit: limit)
+    let agrees = found.rows == Array(expected.prefix(limit)) && found.covered == covered
+    #expect(agrees && (buffer.writeBytes == 0) == writes.isEmpty)
   }
 }

@@ -143,7 +143,7 @@ final class MemoryHost: SessionHost {
   private func execute(_ call: SessionCall, _ transaction: inout Transaction) -> SessionResult? {
     func read(_ keys: [[UInt8]]) -> [[UInt8]?] { keys.map { transaction.writes[$0] ?? node.rows[$0] } }
     switch call {
-    case .begin: return .began(node.takeTimestamp())
+    case .begin, .beginWithoutSnapshot: return .began(node.takeTimestamp())
     case .takeSnapshot: return .snapshot(node.takeTimestamp())
     case .expect(let key, let row, _): guard read([key])[0] == row else { return nil }
     case .get(let keys): return .rows(read(keys))

@@ -116,7 +116,7 @@ extension LinkSession {
     let coordinator = runner.coordinator
     var rest = rows
     while let (key, row) = rest.first, !coordinator.isBufferFull(transaction) {
-      var merged = transaction.buffer[key]?.writes.last?.row?.withBytes { ReplicatedRow($0) } ?? ReplicatedRow(nil)
+      var merged = transaction.buffer[key]?.write?.row?.withBytes { ReplicatedRow($0) } ?? ReplicatedRow(nil)
       merged.change = row.change ?? merged.change
       merged.records += row.records
       guard case let bytes = merged.encoded, bytes.count <= ReplicatedRow.bytesMax else { break }

@@ -93,6 +93,13 @@ final class TimestampClient {
     return takeTimestamps(count)
   }
 
+  /// Returns a timestamp if this node runs the oracle.
+  func takeFromLocalOracle() -> Timestamp? {
+    guard system.isLeader, system.raft.canServeRead(at: lane.now), knowsFence else { return nil }
+    hasServed = true
+    return takeTimestamps(1)
+  }
+
   private func takeTimestamps(_ count: Int) -> Timestamp? {
     guard let committed = system.raft.committedInTerm else { return nil }
     return oracle.take(count, at: committed, in: system.raft.term, upperHalf: lane.catalog.usesUpperTimestamps)

@@ -48,7 +48,7 @@ final class DirectReads {
   }
 
   /// Returns the replica that has a row, if it can serve a read at `timestamp`.
-  private func leader(of key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> Replica? {
+  func leader(of key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> Replica? {
     if !recent.machine.owns(key) || !canServe(recent) {
       guard let replica = replicaSet.replica(shard(of: key)), replica.machine.owns(key), canServe(replica) else {
         return nil
@@ -75,11 +75,11 @@ final class DirectReads {
     return replica
   }
 
-  @inline(__always) private func reader(_ replica: Replica) -> DirectReader {
+  @inline(__always) func reader(_ replica: Replica) -> DirectReader {
     replica.machine.directReader(store: store, latestVersion: replica.latestVersion)
   }
 
-  private func count(_ replica: Replica, _ key: UnsafeRawBufferPointer, isScan: Bool, bytes: Int) {
+  func count(_ replica: Replica, _ key: UnsafeRawBufferPointer, isScan: Bool, bytes: Int) {
     lane.statistics.reads += 1
     activity.countDirectCall(replica, key: key, isScan: isScan)
     activity.countLoad(replica, bytes: bytes)

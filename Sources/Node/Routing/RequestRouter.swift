@@ -292,6 +292,15 @@ final class RequestRouter {
     deliver(request.origin, reply)
   }
 
+  /// Removes an untraced call of `ShardClient`, whose result the caller delivers without a `Reply`. Returns the call's number, or
+  /// nil and does nothing for any other request.
+  func finishCall(_ handle: RequestHandle) -> UInt64? {
+    guard !tracer.isActive, case .call(let number, _)? = requests.origin(of: handle) else { return nil }
+    _ = requests.remove(handle)
+    lane.statistics.replies += 1
+    return number
+  }
+
   func deliver(_ origin: Origin, _ reply: Reply) {
     lane.statistics.replies += 1
     if tracer.isActive { tracer.delivered(origin, reply.problem?.code, at: lane.now) }

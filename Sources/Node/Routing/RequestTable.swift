@@ -201,6 +201,9 @@ struct RequestTable {
   /// The request, or nil if it has finished.
   subscript(handle: RequestHandle) -> PendingRequest? { holds(handle) ? slots[handle.slot].request : nil }
 
+  /// Like `self[handle]?.origin`, without copying the request.
+  func origin(of handle: RequestHandle) -> Origin? { holds(handle) ? slots[handle.slot].request?.origin : nil }
+
   /// A slot's generation matches the handle exactly while the request occupies the slot.
   private func holds(_ handle: RequestHandle) -> Bool {
     handle.slot < slots.count && self.handle(handle.slot) == handle

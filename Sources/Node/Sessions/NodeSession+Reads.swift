@@ -39,7 +39,7 @@ extension NodeSession: LocalReads {
   ) rethrows -> Bool {
     if let transaction = slot(name).transaction {
       guard transaction.allowsDirectReads else { return false }
-      if transaction.buffer.writeBytes > 0, let state = transaction.buffer[Array(key)]?.state, state.isOwn {
+      if transaction.buffer.writeBytes > 0, let state = transaction.buffer[key]?.state, state.isOwn {
         guard state.row?.count ?? 0 <= DirectReader.rowBytesMax else { return false }
         if let row = state.row { try row.withUnsafeBytes(visit) } else { try visit(nil) }
         return true

@@ -17,6 +17,7 @@ final class NodeSession: LocalSession {
     let sequences: SequenceService
     let directories: DirectoryCache
     let directReads: DirectReads
+    let directWrites: DirectWrites
     let heldSnapshots: HeldSnapshots
   }
 
@@ -136,7 +137,7 @@ final class NodeSession: LocalSession {
     guard !run.isCancelled || !call.isInterruptible else { return finish(run, .cancelled) }
     let slot = slot(run.request.slot)
     switch call {
-    case .begin, .join: rollBackTransaction(in: slot)
+    case .begin, .beginWithoutSnapshot, .join: rollBackTransaction(in: slot)
     default: break
     }
     if run.request.freesSpace, lane.catalog.clusterVersion >= .second { slot.owned?.freesSpace = true }

@@ -53,6 +53,9 @@ final class SessionCalls {
         slot.snapshot = transaction.id.begin
         done(.success(.began(transaction.id.begin)))
       }
+    case .beginWithoutSnapshot(let user):
+      if let id = beginWithoutSnapshot(in: slot, user: user) { return done(.success(.began(id))) }
+      execute(.begin(.readCommitted, user: user), in: slot, limits, then: done)
     case .join(let id):
       guard let transaction = coordinator.transaction(id) else { return finish(.expired("has ended")) }
       slot.transaction = transaction
@@ -102,13 +105,20 @@ final class SessionCalls {
     }
   }
 
+  /// Begins a transaction in an empty slot if that needs no wait, and returns its timestamp.
+  func beginWithoutSnapshot(in slot: TransactionSlot, user: String) -> Timestamp? {
+    guard let transaction = coordinator.beginWithoutSnapshot(user: user) else { return nil }
+    transaction.isBusy = true
+    slot.transaction = transaction
+    return transaction.id.begin
+  }
+
   /// Returns a stand-in for the transaction of a slot that has only a local snapshot. Nil if the call needs a real one.
   private func reader(for call: SessionCall, in slot: TransactionSlot) -> Transaction? {
     guard call.onlyReads, slot.hold.timestamp != nil else { return nil }
     return Transaction(
       id: .placeholder(on: lane.settings.me.node), user: "", isolation: .readCommitted, isReadOnly: true,
-      firstNewTable: lane.catalog.nextTable,
-      now: lane.now)
+      firstNewTable: lane.catalog.nextTable, now: lane.now, seed: lane.settings.seed)
   }
 
   /// Returns nil for a transaction that is active or has committed.
@@ -206,7 +216,8 @@ final class SessionCalls {
         }
       }
     case .commitOnce(let write, let result): commit(transaction, as: write, result, then: done)
-    case .begin, .join, .perform, .getLatest, .createTable, .dropTable, .refreshDirectory, .sequence:
+    case .begin, .beginWithoutSnapshot, .join, .perform, .getLatest, .createTable, .dropTable, .refreshDirectory,
+      .sequence:
       preconditionFailure("these calls need no transaction")
     }
   }

@@ -22,13 +22,15 @@ final class SessionService {
   init(
     lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner,
     writePath: WritePath, monitor: TransactionMonitor, sequences: SequenceService, directReads: DirectReads,
-    heldSnapshots: HeldSnapshots
+    heldSnapshots: HeldSnapshots, participant: TransactionParticipant
   ) {
     let calls = SessionCalls(
       lane: lane, client: client, coordinator: coordinator, statements: statements, writePath: writePath)
+    let directWrites = DirectWrites(lane: lane, reads: directReads, coordinator: coordinator, participant: participant)
     components = NodeSession.Components(
       lane: lane, client: client, coordinator: coordinator, monitor: monitor, calls: calls, sequences: sequences,
-      directories: DirectoryCache(lane: lane), directReads: directReads, heldSnapshots: heldSnapshots)
+      directories: DirectoryCache(lane: lane), directReads: directReads, directWrites: directWrites,
+      heldSnapshots: heldSnapshots)
   }
 
   /// Returns a session, and creates it at its first use.

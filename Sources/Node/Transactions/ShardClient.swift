@@ -13,13 +13,36 @@ final class ShardClient {
   typealias Completion = (Problem?) -> Void
   private typealias TimestampWaiter = (deadline: Instant, done: (Result<Timestamp, Problem>) -> Void)
 
+  typealias ResponseHandler = (Result<ShardResponse, Problem>) -> Void
+
+  /// A request in flight.
+  private final class Call {
+    enum Handler {
+      case reply((Reply) -> Void)
+      /// For `Operation.shard`.
+      case response(ResponseHandler)
+    }
+
+    let operation: Operation
+    let deadline: Instant
+    let span: SpanContext?
+    let handler: Handler
+
+    init(_ operation: Operation, deadline: Instant, span: SpanContext?, _ handler: Handler) {
+      self.operation = operation
+      self.deadline = deadline
+      self.span = span
+      self.handler = handler
+    }
+  }
+
   private let lane: Lane
   private let replicaSet: ReplicaSet
   private let router: RequestRouter
   private let directReads: DirectReads
 
-  /// The completions of the requests in flight. Never iterated.
-  private var calls: [UInt64: (Reply) -> Void] = [:]
+  /// Never iterated.
+  private var calls: [UInt64: Call] = [:]
   private var lastCall: UInt64 = 0
   /// Those who need a timestamp in this turn.
   private var timestampWaiters: [TimestampWaiter] = []
@@ -38,44 +61,53 @@ final class ShardClient {
   // MARK: - Requests
 
   /// Sends a request to the leader of its shard. A failure has `retry: unknown` if a write may have been executed.
-  func send(
-    _ request: ShardRequest, until deadline: Instant, then done: @escaping (Result<ShardResponse, Problem>) -> Void
-  ) {
+  func send(_ request: ShardRequest, until deadline: Instant, then done: @escaping ResponseHandler) {
     if lane.tracer.current == nil, lane.now < deadline, let response = directReads.response(to: request) {
       return lane.tasks.soon { done(.success(response)) }
     }
-    call(.shard(request), until: deadline) { [self] reply in
+    start(.shard(request), until: deadline, .response(done))
+  }
+
+  /// Executes an operation, and repeats it while the node is overloaded or not ready.
+  func call(_ operation: Operation, until deadline: Instant, then done: @escaping (Reply) -> Void) {
+    start(operation, until: deadline, .reply(done))
+  }
+
+  private func start(_ operation: Operation, until deadline: Instant, _ handler: Call.Handler) {
+    let span = lane.tracer.current
+    lastCall += 1
+    calls[lastCall] = Call(operation, deadline: deadline, span: span, handler)
+    router.admit(
+      PendingRequest(
+        origin: .call(lastCall, isEssential: Self.isEssential(operation)), deadline: deadline,
+        shard: replicaSet.shard(of: operation), operation: operation,
+        stage: .waitingForLeader), under: span)
+  }
+
+  private func complete(_ call: Call, _ reply: Reply) {
+    if let problem = reply.problem, mayRepeat(call, after: problem) {
+      return lane.resume(at: lane.now + Self.retryPause) {
+        self.start(call.operation, until: call.deadline, call.handler)
+      }
+    }
+    switch call.handler {
+    case .reply(let done): done(reply)
+    case .response(let done):
       if let problem = reply.problem {
-        // Storing an intent twice has no further effect, and a standby's transaction can be expensive to repeat.
-        if problem.retry == .unknown, case .write(let write) = request.action, write.isReplicated, lane.now < deadline {
-          return lane.resume(at: lane.now + Self.retryPause) { self.send(request, until: deadline, then: done) }
-        }
-        return done(isLost(problem, .shard(request)) ? .success(.shardLost) : .failure(problem))
+        return done(isLost(problem, call.operation) ? .success(.shardLost) : .failure(problem))
       }
       let response = try? decode(reply.body) { (reader) throws(DecodeError) in try ShardResponse(from: &reader) }
       done(response.map { .success($0) } ?? .failure(.unexpectedResponse))
     }
   }
 
-  /// Executes an operation, and repeats it while the node is overloaded or not ready.
-  func call(_ operation: Operation, until deadline: Instant, then done: @escaping (Reply) -> Void) {
-    lastCall += 1
-    calls[lastCall] = { [self] reply in
-      guard let problem = reply.problem, [.overloaded, .draining, .notReady].contains(problem.code),
-        !isLost(problem, operation), problem.code == .overloaded || !operation.isNodeLevel,
-        lane.now + Self.retryPause < deadline
-      else { return done(reply) }
-      lane.resume(at: lane.now + Self.retryPause) { self.call(operation, until: deadline, then: done) }
+  private func mayRepeat(_ call: Call, after problem: Problem) -> Bool {
+    // Storing an intent twice has no further effect, and a standby's transaction can be expensive to repeat.
+    if problem.retry == .unknown, case .shard(let request) = call.operation, case .write(let write) = request.action {
+      return write.isReplicated && lane.now < call.deadline
     }
-    let span = lane.tracer.current
-    if span != nil, let replied = calls[lastCall] {
-      calls[lastCall] = { [lane] reply in lane.tracer.within(span) { replied(reply) } }
-    }
-    router.admit(
-      PendingRequest(
-        origin: .call(lastCall, isEssential: Self.isEssential(operation)), deadline: deadline,
-        shard: replicaSet.shard(of: operation), operation: operation,
-        stage: .waitingForLeader), under: span)
+    return [.overloaded, .draining, .notReady].contains(problem.code) && !isLost(problem, call.operation)
+      && (problem.code == .overloaded || !call.operation.isNodeLevel) && lane.now + Self.retryPause < call.deadline
   }
 
   private static func isEssential(_ operation: Operation) -> Bool {
@@ -91,9 +123,20 @@ final class ShardClient {
     problem.code == .notReady && problem == .unrecoverable(replicaSet.shard(of: operation))
   }
 
-  func replied(to call: UInt64, _ reply: Reply) {
-    guard let done = calls.removeValue(forKey: call) else { return }
-    lane.tasks.soon { done(reply) }
+  func replied(to number: UInt64, _ reply: Reply) {
+    guard let call = calls.removeValue(forKey: number) else { return }
+    lane.tasks.soon { [self] in lane.tracer.within(call.span) { complete(call, reply) } }
+  }
+
+  /// Finishes a request to a shard that this node leads. If this client has sent it, the response is not encoded.
+  func respond(to handle: RequestHandle, with response: ShardResponse) {
+    if case .wrongShard = response { return router.finish(handle, .staleRoute) }
+    guard let number = router.finishCall(handle) else { return router.finish(handle, Reply(response)) }
+    guard let call = calls.removeValue(forKey: number) else { return }
+    switch call.handler {
+    case .response(let done): lane.tasks.soon { done(.success(response)) }
+    case .reply(let done): lane.tasks.soon { done(Reply(response)) }
+    }
   }
 
   /// Drops all completions, which hold references to the components that are waiting.

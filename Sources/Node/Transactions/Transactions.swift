@@ -41,16 +41,16 @@ final class Transactions {
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, peerSet: PeerSet,
     renderer: ReplyRenderer, router: RequestRouter, readPath: ReadPath, directReads: DirectReads, proposer: Proposer,
-    writePath: WritePath
+    writePath: WritePath, timestamps: TimestampClient
   ) {
     client = ShardClient(lane: lane, replicaSet: replicaSet, router: router, directReads: directReads)
     participant = TransactionParticipant(
-      lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer)
+      lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer, client: client)
     resolver = TransactionResolver(lane: lane, pageLoader: pageLoader, client: client, participant: participant)
     let committer = TransactionCommitter(lane: lane, client: client)
     coordinator = TransactionCoordinator(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, client: client, committer: committer,
-      participant: participant)
+      participant: participant, ids: TransactionIDSource(lane: lane, client: client, timestamps: timestamps))
     statements = StatementRunner(lane: lane, client: client, coordinator: coordinator)
     heldSnapshots = HeldSnapshots(lane: lane)
     monitor = TransactionMonitor(

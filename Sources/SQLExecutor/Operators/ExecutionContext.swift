@@ -36,7 +36,9 @@ package final class ExecutionContext {
   }
 
   package var writes: WriteSet {
-    let writes = writeSet ?? WriteSet(environment)
+    if let writeSet { return writeSet }
+    let writes = WriteSet()
+    writes.begin(environment)
     writeSet = writes
     return writes
   }

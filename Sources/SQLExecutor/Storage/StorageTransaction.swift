@@ -32,13 +32,23 @@ package protocol StorageSession: WorkCounter {
 
 /// A session's handle on one transaction of the node.
 ///
-/// Every request wakes another thread, so calls whose results are not needed wait for the next request.
+/// It calls the node directly where it can. A request costs far more, so other calls whose results are not needed wait for the
+/// next one.
 ///
 /// Invariant: if a deferred call fails, the transaction can only be rolled back.
 package final class StorageTransaction {
+  private enum State {
+    case usable
+    case rolledBack
+    /// A deferred call has failed.
+    indirect case failed(SQLError)
+  }
+
   unowned let session: any StorageSession
   let slot: SessionRequest.Slot
-  package let isolation: Isolation
+  package private(set) var isolation: Isolation
+  /// Set once the node's transaction has begun. It is unique in the cluster. If a read committed transaction has begun with a
+  /// lock, it is only an ID, and may be older than commits that preceded the transaction.
   package private(set) var beginTimestamp: Timestamp?
   /// Writes and savepoints of statements that have already succeeded.
   private var deferred: [SessionCall] = []
@@ -50,7 +60,8 @@ package final class StorageTransaction {
   var localSnapshot: LocalSnapshot?
   /// Whether the node protects a local snapshot for this slot, which it does until the slot is rolled back.
   var holdsSnapshot = false
-  private var mustCommit = false
+  /// Whether the transaction may have locks or writes.
+  var mustCommit = false
   /// The transaction of the row API of which this one is a part, enclosed in a savepoint.
   let outer: TransactionID?
   /// The timestamp of all reads, if the client has chosen one.
@@ -58,30 +69,64 @@ package final class StorageTransaction {
   /// Whether each statement takes a new snapshot, although the transaction's level keeps the first.
   private var readsNewSnapshots = false
   package private(set) var commitTimestamp: Timestamp?
-  private var failure: SQLError?
+  private var state = State.usable
   /// The timestamp of the last read, as of the last reply.
   private(set) var snapshot: Timestamp?
   /// Includes writes that were rolled back to a savepoint. Never iterated.
-  private var writtenTables: Set<TableID> = []
+  var writtenTables: Set<TableID> = []
   /// Notes the reads of the current statement.
   package var footprint: ReadFootprint?
 
-  private static let ended = SQLError(.inFailedTransaction, "the transaction has been rolled back")
   /// No client can use this name.
   private static let outerSavepoint = String(repeating: "s", count: TableLimits.nameBytesMax + 1)
   private static let deferredBytesMax = 256 << 10
+  private static let reusedTablesMax = 32
+  private static let commitCalls = [SessionCall.commit]
 
   package init(
     _ slot: SessionRequest.Slot, isolation: Isolation, within outer: TransactionID? = nil, _ session: any StorageSession
   ) {
-    (self.slot, self.isolation, self.outer, self.session) = (slot, isolation, outer, session)
+    self.slot = slot
+    self.isolation = isolation
+    self.outer = outer
+    self.session = session
+  }
+
+  /// Makes the handle as new, for another transaction. The previous one must have been committed or rolled back.
+  package func reset(isolation: Isolation) {
+    precondition(beginTimestamp == nil && outer == nil, "only a transaction of its own that has ended is reset")
+    self.isolation = isolation
+    if !deferred.isEmpty { deferred = [] }
+    deferredBytes = 0
+    if !preconditions.isEmpty { preconditions = [] }
+    needsSnapshot = false
+    localSnapshot = nil
+    holdsSnapshot = false
+    mustCommit = false
+    fixedSnapshot = nil
+    readsNewSnapshots = false
+    commitTimestamp = nil
+    state = .usable
+    snapshot = nil
+    if !writtenTables.isEmpty { writtenTables.removeAll(keepingCapacity: writtenTables.count <= Self.reusedTablesMax) }
+    footprint = nil
+  }
+
+  private var isUsable: Bool { if case .usable = state { true } else { false } }
+
+  private func checkUsable() throws {
+    switch state {
+    case .usable: break
+    case .rolledBack: throw SQLError(.inFailedTransaction, "the transaction has been rolled back")
+    case .failed(let error): throw error
+    }
   }
 
   package var hasPreconditions: Bool { !preconditions.isEmpty }
 
   /// Whether a request has to precede the next read, or the transaction has failed.
   var hasPendingCalls: Bool {
-    !preconditions.isEmpty || !deferred.isEmpty || failure != nil || outer != nil && beginTimestamp == nil
+    !preconditions.isEmpty || !deferred.isEmpty || !isUsable || outer != nil && beginTimestamp == nil
   }
 
   /// Whether the transaction may have writes, to any table or to this one.
@@ -122,6 +167,30 @@ package final class StorageTransaction {
     if case .locked = read { mustCommit = true }
   }
 
+  /// The handle for direct writes. Nil if the session is not on the lane, or deferred calls have to come first.
+  var directWrites: (any LocalSession)? { isUsable && deferred.isEmpty && beginTimestamp != nil ? session.local : nil }
+
+  /// Returns the handle for direct locks, and begins the node's transaction if necessary. Returns nil if a request is needed.
+  func beginDirectLocks() -> (any LocalSession)? {
+    guard !hasPendingCalls, let local = session.local else { return nil }
+    if beginTimestamp == nil {
+      guard mayBeginWithoutSnapshot, let id = local.beginWithoutSnapshot(in: slot, user: session.loginUser) else {
+        return nil
+      }
+      noteBeginWithoutSnapshot(id)
+    }
+    return local
+  }
+
+  private var mayBeginWithoutSnapshot: Bool {
+    isolation == .readCommitted && outer == nil && fixedSnapshot == nil && deferred.isEmpty
+  }
+
+  private func noteBeginWithoutSnapshot(_ id: Timestamp) {
+    beginTimestamp = id
+    if localSnapshot == nil { needsSnapshot = true }
+  }
+
   package func addDeferred(_ call: SessionCall, bytes: Int = 256) throws {
     deferred.append(call)
     deferredBytes += bytes
@@ -139,10 +208,10 @@ package final class StorageTransaction {
 
   /// With a local snapshot, the node's transaction does not begin until a call needs it.
   private func execute(_ calls: [SessionCall], needsTransaction: Bool) throws -> [SessionResult] {
-    if let failure { throw failure }
+    try checkUsable()
     let mayOmitBegin =
       localSnapshot != nil && !needsTransaction && deferred.isEmpty && preconditions.allSatisfy(\.onlyReads)
-    var essential = beginTimestamp == nil && !mayOmitBegin ? opening + deferred : deferred
+    var essential = beginTimestamp == nil && !mayOmitBegin ? opening(before: calls) + deferred : deferred
     if let localSnapshot {
       for range in calls.flatMap({ $0.snapshotRanges ?? [] }) {
         try checkSnapshotCovers(StateKey.table(of: range.lower))
@@ -157,23 +226,37 @@ package final class StorageTransaction {
     let reply = session.send(SessionRequest(slot, prefix + calls))
     for (call, result) in zip(prefix, reply.results) {
       switch (call, result) {
-      case (_, .began(let timestamp)): (beginTimestamp, snapshot) = (timestamp, timestamp)
+      case (.beginWithoutSnapshot, .began(let id)): noteBeginWithoutSnapshot(id)
+      case (_, .began(let timestamp)):
+        beginTimestamp = timestamp
+        snapshot = timestamp
       case (_, .snapshot(let timestamp)), (.useSnapshot(let timestamp), _): snapshot = timestamp
       default: break
       }
     }
     footprint?.add(calls, at: snapshot)
-    (deferred, deferredBytes) = ([], 0)
-    if reply.results.count >= prefix.count { (needsSnapshot, preconditions) = (needsSnapshot && !refreshes, []) }
+    deferred = []
+    deferredBytes = 0
+    if reply.results.count >= prefix.count {
+      if refreshes { needsSnapshot = false }
+      preconditions = []
+    }
     guard let cause = reply.failure else { return Array(reply.results.dropFirst(prefix.count)) }
     let error = session.error(for: cause)
-    if reply.results.count < essential.count { failure = SQLError(error) }
+    if reply.results.count < essential.count { state = .failed(SQLError(error)) }
     throw error
   }
 
-  private var opening: [SessionCall] {
-    outer.map { [.join($0), .savepoint(Self.outerSavepoint)] }
-      ?? [.begin(isolation, user: session.loginUser)] + (fixedSnapshot.map { [.useSnapshot($0)] } ?? [])
+  /// Returns the calls that begin the node's transaction.
+  private func opening(before calls: [SessionCall]) -> [SessionCall] {
+    if let outer { return [.join(outer), .savepoint(Self.outerSavepoint)] }
+    let first = preconditions + calls
+    if mayBeginWithoutSnapshot, first.contains(where: \.locks),
+      localSnapshot != nil || !first.contains(where: \.usesSnapshot)
+    {
+      return [.beginWithoutSnapshot(user: session.loginUser)]
+    }
+    return [.begin(isolation, user: session.loginUser)] + (fixedSnapshot.map { [.useSnapshot($0)] } ?? [])
   }
 
   package func inspect(_ keys: [[UInt8]], _ read: SessionRead) throws -> [RowState] {
@@ -181,12 +264,6 @@ package final class StorageTransaction {
     return try divided(keys, { .inspect($0, read) }) { result in
       if case .states(let states) = result { states } else { preconditionFailure("the call returns states") }
     }
-  }
-
-  /// Locks rows and returns their latest versions.
-  package func lock(_ keys: [[UInt8]], _ lock: SessionLock) throws -> [[UInt8]?] {
-    mustCommit = true
-    return try rows(keys) { .lock($0, lock) }
   }
 
   func rows(_ keys: [[UInt8]], _ call: ([[UInt8]]) -> SessionCall) throws -> [[UInt8]?] {
@@ -206,14 +283,6 @@ package final class StorageTransaction {
     }
   }
 
-  /// Writes rows that are locked for update.
-  package func write(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws {
-    guard !changes.isEmpty else { return }
-    for change in changes { writtenTables.insert(StateKey.table(of: change.key)) }
-    try session.noteWrites(changes)
-    try addDeferred(.write(changes), bytes: changes.reduce(0) { $0 + $1.key.count + ($1.row?.count ?? 0) + 64 })
-  }
-
   package func rollBack(toSavepoint name: String) throws {
     preconditions = []
     try execute([.rollBackTo(savepoint: name)])
@@ -227,14 +296,21 @@ package final class StorageTransaction {
 
   /// Throws 40003 if the outcome is unknown. After any other error, the transaction was rolled back.
   package func commit() throws {
-    if let failure { throw failure }
-    preconditions = []
+    try checkUsable()
+    if !preconditions.isEmpty { preconditions = [] }
     // Without locks or writes, there is nothing to validate.
     guard mustCommit else { return rollBack() }
-    if case .committed(let timestamp) = try execute([outer == nil ? .commit : .release(savepoint: Self.outerSavepoint)]
-    )[0] {
-      commitTimestamp = timestamp
+    let results: [SessionResult]
+    if outer != nil {
+      results = try execute([.release(savepoint: Self.outerSavepoint)])
+    } else if beginTimestamp == nil || !deferred.isEmpty {
+      results = try execute(Self.commitCalls)
+    } else {
+      let reply = session.send(SessionRequest(slot, Self.commitCalls))
+      if let failure = reply.failure { throw session.error(for: failure) }
+      results = reply.results
     }
+    if case .committed(let timestamp) = results[0] { commitTimestamp = timestamp }
     beginTimestamp = nil
   }
 
@@ -260,7 +336,7 @@ package final class StorageTransaction {
     }
     holdsSnapshot = false
     localSnapshot = nil
-    failure = failure ?? Self.ended
+    if isUsable { state = .rolledBack }
   }
 }
 

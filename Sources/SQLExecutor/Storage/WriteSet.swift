@@ -1,57 +1,133 @@
 import FSAPI
+import FSEncoding
 import FSSQLTypes
 import FSTables
 
 /// The locks and writes of one statement. Writes stay here until they are flushed, so that the statement's own reads do not
 /// see them.
+///
+/// It only refers to the keys and rows, which the transaction's write buffer then takes over. It can be used for any number of
+/// statements, and allocates nothing for those that lock few rows.
 package final class WriteSet {
-  private let environment: any ExecutionEnvironment
-  private let memory: MemoryReservation
-  /// The current row of each key that was locked since the last flush. Never iterated.
-  private var rows: [[UInt8]: [UInt8]?] = [:]
-  private var changes: [(key: [UInt8], row: [UInt8]?)] = []
-
-  init(_ environment: any ExecutionEnvironment) {
-    self.environment = environment
-    memory = MemoryReservation(environment.memory)
+  private struct Entry {
+    let key: [UInt8]
+    /// The current row: the locked version, or the last write.
+    var row: [UInt8]?
+    var isWritten = false
   }
 
-  private var storage: StorageTransaction { environment.storage }
+  /// Hashes all bytes at once, whereas an array hashes them one by one.
+  private struct HashedKey: Hashable {
+    let bytes: [UInt8]
+
+    func hash(into hasher: inout Hasher) { bytes.withUnsafeBytes { hasher.combine(bytes: $0) } }
+    static func == (a: Self, b: Self) -> Bool { withBytes(a.bytes, b.bytes) { $0.equals($1) } }
+  }
+
+  /// Nil between statements.
+  private var environment: (any ExecutionEnvironment)?
+  /// The memory of the entries. It is reserved once it exceeds `unreservedBytesMax`.
+  private var byteCount = 0
+  private var memory: MemoryReservation?
+  /// The keys that were locked since the last flush.
+  private var entries: [Entry] = []
+  /// The position of each entry, once there are more than `searchedMax`. Never iterated.
+  private var positions: [HashedKey: Int] = [:]
+  /// Buffers that are empty between calls.
+  private var missing: [[UInt8]] = []
+  private var changes: [(key: [UInt8], row: [UInt8]?)] = []
+
+  private static let searchedMax = 8
+  private static let unreservedBytesMax = 4 << 10
+
+  /// Binds the set to a statement.
+  func begin(_ environment: any ExecutionEnvironment) { self.environment = environment }
+
+  /// Discards the writes that have not been flushed, and releases the statement.
+  func end() {
+    discard()
+    environment = nil
+  }
+
+  private var storage: StorageTransaction {
+    guard let environment else { preconditionFailure("a write set is used only during a statement") }
+    return environment.storage
+  }
+
+  /// Throws 53200.
+  private func reserve(_ bytes: Int) throws {
+    byteCount += bytes
+    guard byteCount > Self.unreservedBytesMax else { return }
+    if memory == nil, let environment { memory = MemoryReservation(environment.memory) }
+    try memory?.resize(to: byteCount)
+  }
 
   /// Locks keys for update. For new keys, an existing row is a duplicate and not a serialization failure.
   package func lock(_ keys: [[UInt8]], areNew: Bool = false) throws {
-    let missing = keys.filter { rows[$0] == nil }
-    let lock = SessionLock(.update, ignoresSnapshot: areNew && storage.isolation == .repeatableRead)
-    for (key, row) in zip(missing, try storage.lock(missing, lock)) {
-      rows[key] = .some(row)
-      try memory.add(key.count + (row?.count ?? 0) + 128)
+    defer { missing.removeAll(keepingCapacity: keys.count <= Self.searchedMax) }
+    for key in keys where position(of: key) == nil { missing.append(key) }
+    guard !missing.isEmpty else { return }
+    let storage = storage
+    try storage.lock(missing, Self.request(isNew: areNew, in: storage)) { index, row in
+      // A key may be listed twice.
+      if missing.count == 1 || position(of: missing[index]) == nil { try add(missing[index], row) }
     }
   }
 
   /// Locks one key for update, and returns its current row.
   @discardableResult package func lock(_ key: [UInt8], isNew: Bool = false) throws -> [UInt8]? {
-    try lock([key], areNew: isNew)
-    return self[key]
+    if let position = position(of: key) { return entries[position].row }
+    let storage = storage
+    let row = try storage.lock(key: key, Self.request(isNew: isNew, in: storage))
+    try add(key, row)
+    return row
+  }
+
+  private static func request(isNew: Bool, in storage: StorageTransaction) -> SessionLock {
+    SessionLock(.update, ignoresSnapshot: isNew && storage.isolation == .repeatableRead)
+  }
+
+  private func add(_ key: [UInt8], _ row: [UInt8]?) throws {
+    try reserve(key.count + (row?.count ?? 0) + 128)
+    entries.append(Entry(key: key, row: row))
+    guard entries.count > Self.searchedMax else { return }
+    for position in positions.count..<entries.count { positions[HashedKey(bytes: entries[position].key)] = position }
+  }
+
+  private func position(of key: [UInt8]) -> Int? {
+    guard entries.count <= Self.searchedMax else { return positions[HashedKey(bytes: key)] }
+    return key.withBytes { key in
+      for position in entries.indices where entries[position].key.withBytes({ $0.equals(key) }) { return position }
+      return nil
+    }
   }
 
   /// The row of a locked key.
-  package subscript(key: [UInt8]) -> [UInt8]? { rows[key] ?? nil }
+  package subscript(key: [UInt8]) -> [UInt8]? { position(of: key).flatMap { entries[$0].row } }
 
   package func write(_ key: [UInt8], _ row: [UInt8]?) throws {
-    precondition(rows.updateValue(row, forKey: key) != nil, "a key is locked before it is written")
-    changes.append((key, row))
-    try memory.add((row?.count ?? 0) + 64)
+    guard let position = position(of: key) else { preconditionFailure("a key is locked before it is written") }
+    entries[position].row = row
+    entries[position].isWritten = true
+    try reserve((row?.count ?? 0) + 64)
   }
 
+  /// Passes the last write of each key to the transaction.
   package func flush() throws {
+    guard !entries.isEmpty else { return }
+    defer { discard() }
+    for entry in entries where entry.isWritten { changes.append((entry.key, entry.row)) }
     try storage.write(changes)
-    discard()
   }
 
   /// Forgets the rows and the writes that have not been flushed. The transaction keeps the locks.
   package func discard() {
-    rows = [:]
-    changes = []
-    memory.releaseAll()
+    guard byteCount > 0 else { return }
+    let isSmall = entries.count <= Self.searchedMax
+    entries.removeAll(keepingCapacity: isSmall)
+    changes.removeAll(keepingCapacity: isSmall)
+    if !isSmall { positions = [:] }
+    byteCount = 0
+    memory = nil
   }
 }

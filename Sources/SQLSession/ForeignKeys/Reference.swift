@@ -81,7 +81,7 @@ package final class Reference {
   private func hasParent(_ values: [Datum], locks: Bool) throws -> Bool {
     guard let key = parentKey(values) else { return false }
     let storage = session.transaction.storage
-    if locks { _ = try storage.lock([Self.lock(for: key)], SessionLock(.share)) }
+    if locks { _ = try storage.lock(key: Self.lock(for: key), SessionLock(.share)) }
     return try storage.getLatest([key])[0] != nil
   }
 

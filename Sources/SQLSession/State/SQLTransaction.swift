@@ -41,9 +41,7 @@ package final class SQLTransaction {
   private var isCatalogChecked = false
   /// Whether any statement has checked the catalog's version.
   private var hasCheckedVersion = false
-  /// The descriptors that are locked, and those that the next request locks, each with its stored row. Never iterated.
-  private var lockedTables: [OID: [UInt8]?] = [:]
-  private var pendingLocks: [(table: OID, row: [UInt8]?)] = []
+  private var descriptorLocks = DescriptorLocks()
   package private(set) lazy var foreignKeys = ForeignKeyChecks(session)
   /// The number of rows that were written in each table. Iterated only where the order does not matter.
   package var changedRows: [OID: Int] = [:]
@@ -183,13 +181,20 @@ package final class SQLTransaction {
     if plan.needsSnapshot { takeLocalSnapshot(for: plan) }
     guard let location = try catalogLocation() else { return }
     guard readsLatest || !plan.lockedTables.isEmpty else { return expectCatalog(at: location) }
-    let written = plan.lockedTables.filter { $0.table.native == nil }.map(\.table.oid)
     // The lock on a descriptor shows that it is current, so a plan that uses nothing else needs no check of the version.
-    if readsLatest, hasCheckedVersion, plan.namedObjects.allSatisfy({ written.contains($0) || isLocked($0) }) {
-      isCatalogChecked = true
-    }
+    if readsLatest, hasCheckedVersion, locksAllObjects(of: plan) { isCatalogChecked = true }
     expectCatalog(at: location)
-    for oid in written { expectDescriptor(oid, in: location.table, .share) }
+    for (table, _) in plan.lockedTables where table.native == nil {
+      descriptorLocks.lock(table.oid, .share, in: location.table, as: stored, storage)
+    }
+  }
+
+  /// Whether the descriptor of each object that a plan names is locked, or will be by the plan.
+  private func locksAllObjects(of plan: StatementPlan) -> Bool {
+    plan.namedObjects.allSatisfy { oid in
+      plan.lockedTables.contains { $0.table.oid == oid && $0.table.native == nil }
+        || descriptorLocks.isLocked(oid, in: stored)
+    }
   }
 
   /// Spares the statement the oracle if all that its plan reads is in one shard, and this lane leads that shard.
@@ -201,21 +206,7 @@ package final class SQLTransaction {
     storage.takeLocalSnapshot(of: tables.ids(in: session.engine.directory))
   }
 
-  private func isLocked(_ oid: OID) -> Bool { lockedTables[oid] == .some(stored.row(of: oid)) }
-
-  private func expectDescriptor(_ oid: OID, in table: CatalogTable, _ mode: LockMode) {
-    guard mode == .update || !isLocked(oid) && !pendingLocks.contains(where: { $0.table == oid }) else { return }
-    #if PLANTED_BUGS
-      if PlantedBug.descriptorNotLocked.isPlanted { return }
-    #endif
-    storage.expect(table.key(.object(oid)), row: stored.row(of: oid), .locked(mode))
-    pendingLocks.append((oid, stored.row(of: oid)))
-  }
-
-  private func notePendingLocks() {
-    if !storage.hasPreconditions { for (table, row) in pendingLocks { lockedTables[table] = .some(row) } }
-    pendingLocks = []
-  }
+  private func notePendingLocks() { descriptorLocks.settlePending(areTaken: !storage.hasPreconditions) }
 
   private func expectCatalog(at location: CatalogLocation) {
     if !isCatalogChecked { storage.expect(location.versionKey, row: stored.version, versionRead) }
@@ -275,7 +266,10 @@ package final class SQLTransaction {
   package func lockDescriptors(_ tables: [OID], _ mode: LockMode = .share) throws {
     for _ in 0..<Self.plansMax {
       notePendingLocks()
-      for oid in tables { expectDescriptor(oid, in: try catalogTable(), mode) }
+      for oid in tables {
+        let table = try catalogTable()
+        descriptorLocks.lock(oid, mode, in: table, as: stored, storage)
+      }
       do { return try checkPreconditions() } catch is StaleCatalog { try reloadCatalog() }
     }
     throw StaleCatalog()
@@ -396,8 +390,7 @@ package final class SQLTransaction {
     )
     convertedNative = savepoints[position].convertedNative
     session.settingsVersion += 1
-    lockedTables = [:]
-    pendingLocks = []
+    descriptorLocks.forgetLocks()
     needsReload = changesCatalog
     policyChange = savepoints[position].policyChange
     foreignKeys.restore(savepoints[position].foreignKeys)
@@ -450,6 +443,7 @@ package final class SQLTransaction {
   }
 
   private func finish(with settings: Settings, hasCommitted: Bool) {
+    descriptorLocks.forgetLocks()
     session.cursors.transactionEnded(hasCommitted: hasCommitted)
     session.advisoryLocks.transactionEnded()
     if changesCatalog || auditRecordCount > 0 { session.host.requestSweep() }

@@ -34,6 +34,14 @@ package enum DirectRow {
   case found(UnsafeRawBufferPointer)
 }
 
+/// The latest version of a row that is about to be locked.
+package struct LockableRow {
+  /// Its row is empty if there is one.
+  package let state: RowState
+  /// Nil if there is no row. The bytes are valid until the next call to the store.
+  package let bytes: UnsafeRawBufferPointer?
+}
+
 /// What a direct scan has done.
 package struct DirectPage {
   /// The rows that were visited, and their total size.
@@ -104,6 +112,31 @@ package struct DirectReader {
       return stored.count <= Self.rowBytesMax ? .found(StoredValue.row(stored)) : .declined
     } catch {
       return .declined
+    }
+  }
+
+  /// Reads a row that the shard owns, for a direct lock. Declines with nil if any transaction has an intent on the row, or if the
+  /// row has changed after `since`.
+  package func rowToLock(_ key: UnsafeRawBufferPointer, since: Timestamp?) -> LockableRow? {
+    guard canRead(at: since) else { return nil }
+    #if PLANTED_BUGS
+      let checksIntents = hasParticipants && !PlantedBug.directLockIgnoresIntents.isPlanted
+    #else
+      let checksIntents = hasParticipants
+    #endif
+    do throws(PageMissing) {
+      if checksIntents, try transactions.writer(of: key) != nil { return nil }
+      guard let stored = try applied.get(key) else {
+        if let since, try applied.snapshot(at: since).nextTombstone(key) != nil { return nil }
+        return LockableRow(state: RowState(version: nil, storedBytes: 0, row: nil, isOwn: false), bytes: nil)
+      }
+      let version = StoredValue.version(stored)
+      guard stored.count <= Self.rowBytesMax, version <= since ?? version else { return nil }
+      let state = RowState(
+        version: version, storedBytes: stored.count, row: [], isOwn: false, origin: StoredValue.origin(stored))
+      return LockableRow(state: state, bytes: StoredValue.row(stored))
+    } catch {
+      return nil
     }
   }
 

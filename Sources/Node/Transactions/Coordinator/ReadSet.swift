@@ -66,7 +66,8 @@ struct ReadSet {
 
   /// Returns the checks for the rows that `isLocked` does not already cover, in no particular order.
   func checks(unless isLocked: ([UInt8]) -> Bool) -> [SizedCheck] {
-    rows.filter { !isLocked($0.key) }.map {
+    guard !rows.isEmpty else { return [] }
+    return rows.filter { !isLocked($0.key) }.map {
       SizedCheck(
         check: RowCheck(key: $0.key, version: $0.value.version, isLocked: false), storedBytes: $0.value.storedBytes)
     }
@@ -80,4 +81,11 @@ struct SizedCheck {
 
   /// See `SizedWrite.weight`.
   var weight: Int { check.key.count + 16 + storedBytes / 8 }
+}
+
+extension SizedCheck {
+  /// The check of a row that is locked but not written.
+  init(locked key: [UInt8], _ entry: WriteBuffer.Entry) {
+    self.init(check: RowCheck(key: key, version: entry.version, isLocked: true), storedBytes: entry.storedBytes)
+  }
 }

@@ -25,7 +25,7 @@ final class StatementRunner {
   private let coordinator: TransactionCoordinator
 
   /// The rows that one transaction may have locked without having written them.
-  private static let locksMax = 100_000
+  static let locksMax = 100_000
   /// The requests to shards that one page of a scan may take.
   private static let scanRequestsMax = 64
 
@@ -90,7 +90,7 @@ final class StatementRunner {
   }
 
   private func unwritten(_ keys: [[UInt8]], in transaction: Transaction) -> [[UInt8]] {
-    sorted(keys).filter { transaction.buffer[$0]?.writes.isEmpty ?? true }
+    sorted(keys).filter { transaction.buffer[$0]?.isWritten != true }
   }
 
   /// Takes the rows that the transaction has written from its buffer, and the others from `read`.
@@ -174,7 +174,7 @@ final class StatementRunner {
           return rows.count
         }
         for (row, state) in zip(rows, states) {
-          if let held = transaction.buffer[row.key], held.base.version != state.version {
+          if let held = transaction.buffer[row.key], held.version != state.version {
             failure = Problem(Conflict(.changed, key: row.key, committedAt: state.version), lane.catalog)
           }
           transaction.buffer.noteLocked(row.key, wanted.mode, state)
@@ -257,14 +257,10 @@ final class StatementRunner {
     let (transaction, wanted) = (scan.transaction, scan.limit - scan.rows.count)
     let request = transaction.request(.scan(range, limit: wanted, at: scan.timestamp))
     client.send(request, until: scan.deadline) { [self] result in
-      guard case .success(.page(let stored, var covered)) = result else {
+      guard case .success(.page(let stored, let examined)) = result else {
         return done(client.problem(result, for: request))
       }
-      var rows = covered.overlay(stored, with: transaction.buffer.writes(in: covered))
-      if rows.count > wanted {
-        rows.removeLast(rows.count - wanted)
-        covered = covered.through(rows[wanted - 1].key)
-      }
+      let (rows, covered) = transaction.buffer.overlay(stored, in: examined, limit: wanted)
       if scan.isTracked { transaction.reads.add(covered, countMax: lane.settings.transactions.readSetMax) }
       scan.rows += rows
       scan.bytes += rows.reduce(0) { $0 + $1.key.count + $1.row.count }
@@ -285,7 +281,7 @@ final class StatementRunner {
     let found = operations.contains { $0.kind == .patch } ? Found() : nil
     let keys = sorted(operations.map(\.key)).filter { key in
       guard let entry = transaction.buffer[key], entry.mode == .update else { return true }
-      return found != nil && entry.writes.isEmpty
+      return found != nil && !entry.isWritten
     }
     lock(keys, SessionLock(.update), in: transaction, into: found, until: deadline) { [self] problem in
       if let problem = problem ?? (isWanted() ? nil : .deadlinePassed(executed: false)) {

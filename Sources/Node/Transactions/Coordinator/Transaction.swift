@@ -9,9 +9,9 @@ enum TransactionEnd {
   /// The client asked for the rollback.
   case rolledBack
   /// The transaction was rolled back for this reason.
-  case aborted(Problem)
+  indirect case aborted(Problem)
   /// A batch was not executed, or failed, and this is the reply for its idempotency key.
-  case notExecuted(CommandResult)
+  indirect case notExecuted(CommandResult)
   /// The anchor did not respond. Only the shards know the outcome.
   case inDoubt
 }
@@ -36,12 +36,12 @@ final class Transaction {
   /// See `ShardRequest.freesSpace`.
   var freesSpace = false
   var end: TransactionEnd?
-  /// Called when a running commit ends.
+  /// The repetitions of a running commit, which are called when it ends.
   var waitingForEnd: [(TransactionEnd) -> Void] = []
 
   /// The tables of its statements so far. Their order is never used.
   var tables: [TableID: Table] = [:]
-  var buffer = WriteBuffer()
+  var buffer: WriteBuffer
   var reads = ReadSet()
   /// The size of all keys and rows written so far, including those that were overwritten or rolled back.
   var writtenBytes = 0
@@ -54,9 +54,19 @@ final class Transaction {
   /// The shards that have stored intents, each with one of its keys.
   private(set) var participants: [(shard: ShardID, key: [UInt8])] = []
 
-  init(id: TransactionID, user: String, isolation: Isolation, isReadOnly: Bool, firstNewTable: TableID, now: Instant) {
-    (self.id, self.user, self.isolation, self.isReadOnly) = (id, user, isolation, isReadOnly)
-    (self.firstNewTable, beganAt, usedAt) = (firstNewTable, now, now)
+  /// See `WriteBuffer` for the seed.
+  init(
+    id: TransactionID, user: String, isolation: Isolation, isReadOnly: Bool, firstNewTable: TableID, now: Instant,
+    seed: UInt64
+  ) {
+    self.id = id
+    self.user = user
+    self.isolation = isolation
+    self.isReadOnly = isReadOnly
+    self.firstNewTable = firstNewTable
+    beganAt = now
+    usedAt = now
+    buffer = WriteBuffer(seed: seed)
   }
 
   /// The timestamp of all reads, or nil if each statement has its own.

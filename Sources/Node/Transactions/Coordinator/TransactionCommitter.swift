@@ -28,23 +28,13 @@ final class TransactionCommitter {
     _ transaction: Transaction, until deadline: Instant, result: ((Timestamp) -> RecordedResult)?,
     then done: @escaping Ending
   ) {
-    let entries = transaction.buffer.sorted
-    let writes = entries.compactMap { key, entry in entry.writes.last.map { SizedWrite(key, entry, $0) } }
-    var checks = entries.filter(\.value.writes.isEmpty).map { key, entry in
-      SizedCheck(
-        check: RowCheck(key: key, version: entry.base.version, isLocked: true), storedBytes: entry.base.storedBytes)
+    guard let request = onePhaseCommit(of: transaction) else {
+      return commitInSteps(transaction, until: deadline, result: result, then: done)
     }
-    guard let anchor = transaction.anchor ?? writes.first?.write.key else {
-      // Without writes, the transaction is serialized at its snapshot. Only its locks must still be held.
-      return validate(checks, ranges: [], of: transaction, through: nil, until: deadline) { problem in
-        done(problem.map { .aborted($0) } ?? .committed(transaction.id.begin))
-      }
+    client.send(request, until: deadline) { [self] response in
+      guard case .success(.spansShards) = response else { return conclude(request, response, then: done) }
+      commitInSteps(transaction, until: deadline, result: result, then: done)
     }
-    checks += transaction.reads.checks { transaction.buffer[$0] != nil }
-    checks.sort { [UInt8].precedes($0.check.key, $1.check.key) }
-    let plan = Plan(transaction: transaction, anchor: anchor, writes: writes, checks: checks, result: result)
-    guard fitsOneCommand(plan) else { return prepare(plan, until: deadline, then: done) }
-    commitInOnePhase(plan, until: deadline, then: done)
   }
 
   private struct Plan {
@@ -55,33 +45,88 @@ final class TransactionCommitter {
     let result: ((Timestamp) -> RecordedResult)?
 
     var ranges: [KeyRange] { transaction.reads.ranges }
+  }
 
-    /// A search for the transaction's status may have run before the anchor's table existed. It leaves a record in the
-    /// system shard for this case.
-    var hasNewAnchor: Bool { StateKey.table(of: anchor) >= transaction.firstNewTable }
+  /// A search for the transaction's status may have run before the anchor's table existed. It leaves a record in the
+  /// system shard for this case.
+  private func isNew(anchor: [UInt8], of transaction: Transaction) -> Bool {
+    StateKey.table(of: anchor) >= transaction.firstNewTable
   }
 
   // MARK: - One shard
 
-  private func fitsOneCommand(_ plan: Plan) -> Bool {
-    let keys = plan.writes.map(\.write.key) + plan.checks.map(\.check.key)
-    guard plan.transaction.anchor == nil, plan.ranges.isEmpty, !plan.hasNewAnchor,
-      keys.count <= lane.settings.transactions.commandRows
-    else { return false }
-    let shard = client.shard(of: plan.anchor)
-    let weight = plan.writes.reduce(0) { $0 + $1.weight } + plan.checks.reduce(0) { $0 + $1.weight }
-    return (keys.count == 1 || weight <= ShardClient.requestBytes) && keys.allSatisfy { client.shard(of: $0) == shard }
-  }
-
-  private func commitInOnePhase(_ plan: Plan, until deadline: Instant, then done: @escaping Ending) {
-    let request = plan.transaction.request(.commit(plan.writes.map(\.write), plan.checks.map(\.check)))
-    client.send(request, until: deadline) { [self] result in
-      if case .success(.spansShards) = result { return prepare(plan, until: deadline, then: done) }
-      conclude(request, result, then: done)
+  /// Returns the command that commits the transaction alone, or nil if it has no writes or needs several commands.
+  private func onePhaseCommit(of transaction: Transaction) -> ShardRequest? {
+    let count = transaction.buffer.count
+    let countMax = lane.settings.transactions.commandRows
+    guard transaction.anchor == nil, transaction.buffer.writeBytes > 0, transaction.reads.ranges.isEmpty,
+      count <= countMax
+    else { return nil }
+    var writes: [RowWrite] = []
+    var checks: [RowCheck] = []
+    var weight = 0
+    writes.reserveCapacity(count)
+    checks.reserveCapacity(count)
+    transaction.buffer.forEach { key, entry in
+      if let write = entry.write {
+        let sized = SizedWrite(key, entry, write)
+        weight += sized.weight
+        writes.append(sized.write)
+      } else {
+        let sized = SizedCheck(locked: key, entry)
+        weight += sized.weight
+        checks.append(sized.check)
+      }
     }
+    let reads = transaction.reads.checks { transaction.buffer[$0] != nil }
+    if !reads.isEmpty {
+      weight += reads.reduce(0) { $0 + $1.weight }
+      checks += reads.map(\.check)
+      checks.sort { [UInt8].precedes($0.key, $1.key) }
+    }
+    let total = count + reads.count
+    guard total <= countMax, total == 1 || weight <= ShardClient.requestBytes,
+      !isNew(anchor: writes[0].key, of: transaction)
+    else { return nil }
+    // The rows were in one shard when they were locked. If they no longer are, that shard responds with `spansShards`.
+    if transaction.lockedShards.count != 1 || !reads.isEmpty {
+      let shard = client.shard(of: writes[0].key)
+      guard writes.allSatisfy({ client.shard(of: $0.key) == shard }),
+        checks.allSatisfy({ client.shard(of: $0.key) == shard })
+      else { return nil }
+    }
+    return transaction.request(.commit(writes, checks))
   }
 
   // MARK: - Several shards
+
+  private func commitInSteps(
+    _ transaction: Transaction, until deadline: Instant, result: ((Timestamp) -> RecordedResult)?,
+    then done: @escaping Ending
+  ) {
+    var writes: [SizedWrite] = []
+    var checks: [SizedCheck] = []
+    transaction.buffer.forEach { key, entry in
+      if let write = entry.write {
+        writes.append(SizedWrite(key, entry, write))
+      } else {
+        checks.append(SizedCheck(locked: key, entry))
+      }
+    }
+    guard let anchor = transaction.anchor ?? writes.first?.write.key else {
+      // Without writes, the transaction is serialized at its snapshot. Only its locks must still be held.
+      return validate(checks, ranges: [], of: transaction, through: nil, until: deadline) { problem in
+        done(problem.map { .aborted($0) } ?? .committed(transaction.id.begin))
+      }
+    }
+    let reads = transaction.reads.checks { transaction.buffer[$0] != nil }
+    if !reads.isEmpty {
+      checks += reads
+      checks.sort { [UInt8].precedes($0.check.key, $1.check.key) }
+    }
+    let plan = Plan(transaction: transaction, anchor: anchor, writes: writes, checks: checks, result: result)
+    prepare(plan, until: deadline, then: done)
+  }
 
   private func prepare(_ plan: Plan, until deadline: Instant, then done: @escaping Ending) {
     let transaction = plan.transaction
@@ -170,7 +215,7 @@ final class TransactionCommitter {
   ) {
     validate(plan.checks, ranges: plan.ranges, of: plan.transaction, through: timestamp, until: deadline) {
       [self] problem in
-      guard problem == nil, plan.hasNewAnchor else { return done(problem) }
+      guard problem == nil, isNew(anchor: plan.anchor, of: plan.transaction) else { return done(problem) }
       let request = plan.transaction.request(.checkActive(StateKey.systemShardKey))
       client.send(request, until: deadline) {
         done($0 == .success(.done) ? nil : self.client.problem($0, for: request))

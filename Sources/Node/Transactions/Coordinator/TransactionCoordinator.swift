@@ -1,4 +1,3 @@
-import DequeModule
 import FSAPI
 import FSPrimitives
 import FSSchema
@@ -17,28 +16,28 @@ final class TransactionCoordinator {
   private let client: ShardClient
   private let committer: TransactionCommitter
   private let participant: TransactionParticipant
+  private let ids: TransactionIDSource
 
   /// Iterated only where the order does not matter, or followed by a sort.
   private var active: [TransactionID: Transaction] = [:]
-  /// The most recent ends, which spare a repeated call the search through all shards.
-  private var ended: [TransactionID: TransactionEnd] = [:]
-  private var endedOrder: Deque<TransactionID> = []
+  private var ended = EndedTransactions()
   private(set) var memoryBytes = 0
 
-  private static let endedMax = 8_192
   private static let savepointsMax = 10_000
-  private var settings: TransactionSettings { lane.settings.transactions }
+  private let settings: TransactionSettings
 
   init(
     lane: Lane, replicaSet: ReplicaSet, peerSet: PeerSet, client: ShardClient, committer: TransactionCommitter,
-    participant: TransactionParticipant
+    participant: TransactionParticipant, ids: TransactionIDSource
   ) {
     self.lane = lane
+    settings = lane.settings.transactions
     self.replicaSet = replicaSet
     self.peerSet = peerSet
     self.client = client
     self.committer = committer
     self.participant = participant
+    self.ids = ids
   }
 
   var count: Int { active.count }
@@ -48,12 +47,13 @@ final class TransactionCoordinator {
   func transaction(_ id: TransactionID) -> Transaction? { active[id] }
   func end(of id: TransactionID) -> TransactionEnd? { ended[id] }
 
+  /// Begins a transaction with a new timestamp, which can serve as its snapshot.
   func begin(
     user: String, _ isolation: Isolation, isReadOnly: Bool, until deadline: Instant,
     then done: @escaping (Result<Transaction, Problem>) -> Void
   ) {
     let firstNewTable = lane.catalog.nextTable
-    client.takeTimestamp(until: deadline) { [self] result in
+    let finish: (Result<Timestamp, Problem>) -> Void = { [self] result in
       done(
         result.flatMap { timestamp in
           guard active.count < settings.activeMax else {
@@ -62,15 +62,34 @@ final class TransactionCoordinator {
               Problem(
                 .overloaded, "This node has \(settings.activeMax) open transactions. End some, or use another node."))
           }
-          let id = TransactionID(begin: timestamp, coordinator: lane.settings.me.node, user: user)
-          let transaction = Transaction(
-            id: id, user: user, isolation: isolation, isReadOnly: isReadOnly, firstNewTable: firstNewTable,
-            now: lane.now)
-          active[id] = transaction
-          lane.hooks.startTransactionTimer()
-          return .success(transaction)
+          return .success(add(timestamp, user: user, isolation, isReadOnly: isReadOnly, firstNewTable: firstNewTable))
         })
     }
+    #if PLANTED_BUGS
+      if PlantedBug.prefetchedSnapshot.isPlanted, let timestamp = ids.take() {
+        return lane.resumeSoon { finish(.success(timestamp)) }
+      }
+    #endif
+    client.takeTimestamp(until: deadline, then: finish)
+  }
+
+  /// Begins a read committed transaction at once, or returns nil if it has to wait for `begin`. Its timestamp is only an ID: see
+  /// `TransactionIDSource`.
+  func beginWithoutSnapshot(user: String) -> Transaction? {
+    guard active.count < settings.activeMax, let timestamp = ids.take() else { return nil }
+    return add(timestamp, user: user, .readCommitted, isReadOnly: false, firstNewTable: lane.catalog.nextTable)
+  }
+
+  private func add(
+    _ timestamp: Timestamp, user: String, _ isolation: Isolation, isReadOnly: Bool, firstNewTable: TableID
+  ) -> Transaction {
+    let id = TransactionID(begin: timestamp, coordinator: lane.settings.me.node, user: user)
+    let transaction = Transaction(
+      id: id, user: user, isolation: isolation, isReadOnly: isReadOnly, firstNewTable: firstNewTable, now: lane.now,
+      seed: lane.settings.seed)
+    active[id] = transaction
+    lane.hooks.startTransactionTimer()
+    return transaction
   }
 
   // MARK: - Memory
@@ -101,8 +120,9 @@ final class TransactionCoordinator {
     if isBufferFull(transaction) { storeBuffer(of: transaction, until: deadline, then: done) } else { done(nil) }
   }
 
-  func isBufferFull(_ transaction: Transaction) -> Bool {
-    let bytes = transaction.buffer.writeBytes
+  /// Returns whether the buffer has to be stored, now or after `more` bytes of further writes.
+  func isBufferFull(_ transaction: Transaction, adding more: Int = 0) -> Bool {
+    let bytes = transaction.buffer.writeBytes + more
     return bytes > settings.bufferBytes || bytes > 0 && memoryBytes > settings.memoryBytes
   }
 
@@ -160,10 +180,9 @@ final class TransactionCoordinator {
     _ transaction: Transaction, until deadline: Instant, result: ((Timestamp) -> RecordedResult)? = nil,
     then done: @escaping (TransactionEnd) -> Void
   ) {
-    transaction.waitingForEnd.append(done)
-    guard !transaction.isCommitting else { return }
+    guard !transaction.isCommitting else { return transaction.waitingForEnd.append(done) }
     transaction.isCommitting = true
-    committer.commit(transaction, until: deadline, result: result) { self.finish(transaction, $0) }
+    committer.commit(transaction, until: deadline, result: result) { self.finish(transaction, $0, then: done) }
   }
 
   func rollBack(_ transaction: Transaction) { if !transaction.isCommitting { finish(transaction, .rolledBack) } }
@@ -185,7 +204,7 @@ final class TransactionCoordinator {
     }
   }
 
-  private func finish(_ transaction: Transaction, _ end: TransactionEnd) {
+  private func finish(_ transaction: Transaction, _ end: TransactionEnd, then done: ((TransactionEnd) -> Void)? = nil) {
     guard active.removeValue(forKey: transaction.id) != nil else { return }
     transaction.end = end
     switch end {
@@ -204,17 +223,15 @@ final class TransactionCoordinator {
     remember(end, of: transaction.id)
     let waiting = transaction.waitingForEnd
     transaction.waitingForEnd = []
-    for done in waiting { done(end) }
+    done?(end)
+    for other in waiting { other(end) }
   }
 
   private func remember(_ end: TransactionEnd, of id: TransactionID) {
     switch end {
-    case .inDoubt, .notExecuted: return
-    case .committed, .rolledBack, .aborted: break
+    case .inDoubt, .notExecuted: break
+    case .committed, .rolledBack, .aborted: ended.add(end, of: id)
     }
-    if endedOrder.count == Self.endedMax { ended[endedOrder.removeFirst()] = nil }
-    endedOrder.append(id)
-    ended[id] = end
   }
 
   /// Tells the leaders of the locked shards to release locks. Those that the message does not reach expire.

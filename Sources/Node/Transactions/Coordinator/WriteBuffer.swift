@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 import FSTables
 
@@ -6,25 +7,48 @@ import FSTables
 /// The *generation* increases at every savepoint and whenever the writes are taken to be stored as intents. A rollback
 /// to a savepoint drops the locks and writes from its generation on. Intents cannot be dropped here, so their generations
 /// are listed in `discarded`, which the shards honour.
+///
+/// Finding or adding a row takes O(log n) steps. The rows are kept in key order, so a scan visits only its range and a commit
+/// sorts nothing. They are also kept in the order in which they were locked, and so a rollback visits only what it undoes.
 struct WriteBuffer {
+  struct Write {
+    let generation: UInt32
+    /// Nil is a deletion.
+    let row: [UInt8]?
+  }
+
   struct Entry {
     var mode: LockMode
     let lockedIn: UInt32
-    /// The row when it was locked. Its contents are not kept.
-    let base: RowState
-    /// At most one for each generation, oldest first. A nil row is a deletion.
-    var writes: [(generation: UInt32, row: [UInt8]?)] = []
+    /// The committed row when it was locked. See `RowState`.
+    let version: Timestamp?
+    let storedBytes: Int
+    fileprivate let origin: Timestamp?
+    /// Whether the transaction saw a row when it took the lock, and whether that was its own intent.
+    fileprivate let exists: Bool
+    fileprivate let isIntent: Bool
+    fileprivate(set) var write: Write?
+    /// The writes that a rollback to a savepoint can restore, oldest first. There is at most one for each generation.
+    fileprivate var earlierWrites: [Write] = []
 
-    /// The row as the transaction sees it. Its contents are known only if `writes` is not empty.
+    var isWritten: Bool { write != nil }
+
+    /// The row when it was locked. Its contents are not kept.
+    var base: RowState {
+      RowState(version: version, storedBytes: storedBytes, row: exists ? [] : nil, isOwn: isIntent, origin: origin)
+    }
+
+    /// The row as the transaction sees it. Its contents are known only if it is written.
     var state: RowState {
-      guard let last = writes.last else { return base }
-      return RowState(version: base.version, storedBytes: base.storedBytes, row: last.row, isOwn: true)
+      guard let write else { return base }
+      return RowState(version: version, storedBytes: storedBytes, row: write.row, isOwn: true)
     }
   }
 
-  /// Iterated only where the order does not matter, or followed by a sort.
-  private var entries: [[UInt8]: Entry] = [:]
+  private var entries: OrderedKeyMap<Entry>
   private var savepoints: [(name: String, generation: UInt32)] = []
+  /// The undo log: each row's first write after each savepoint, oldest first.
+  private var undoLog: [(generation: UInt32, position: Int)] = []
   private(set) var generation: UInt32 = 0
   private(set) var discarded: [Range<UInt32>] = []
   /// The generations below this one may have intents.
@@ -33,71 +57,154 @@ struct WriteBuffer {
   private(set) var byteCount = 0
   private(set) var writeBytes = 0
 
-  private static let entryBytes = 160
+  /// The memory of an entry apart from its key and its rows, in bytes.
+  static let entryBytes = 160
+
+  /// Clients must not be able to learn `seed`. It affects only the speed.
+  init(seed: UInt64) { entries = OrderedKeyMap(seed: seed) }
 
   var count: Int { entries.count }
   var savepointCount: Int { savepoints.count }
 
-  subscript(key: [UInt8]) -> Entry? { entries[key] }
+  // MARK: Single rows
+
+  subscript(key: [UInt8]) -> Entry? { key.withBytes { self[$0] } }
+  subscript(key: UnsafeRawBufferPointer) -> Entry? { entries.position(of: key).map { entries[$0] } }
+
+  private func position(of key: [UInt8]) -> Int? { key.withBytes { entries.position(of: $0) } }
 
   mutating func noteLocked(_ key: [UInt8], _ mode: LockMode, _ state: RowState) {
-    guard entries[key] == nil else {
-      if mode == .update { entries[key]?.mode = mode }
+    if let position = position(of: key) {
+      if mode == .update { entries[position].mode = mode }
       return
     }
-    var base = state
-    base.row = state.row.map { _ in [] }
-    entries[key] = Entry(mode: mode, lockedIn: generation, base: base)
+    let entry = Entry(
+      mode: mode, lockedIn: generation, version: state.version, storedBytes: state.storedBytes, origin: state.origin,
+      exists: state.row != nil, isIntent: state.isOwn)
+    entries.append(key, entry)
     byteCount += key.count + Self.entryBytes
   }
 
   /// Buffers a write of a row that is locked for update.
   mutating func write(_ key: [UInt8], _ row: [UInt8]?) {
-    guard var entry = entries.removeValue(forKey: key), entry.mode == .update else {
+    guard let position = position(of: key), entries[position].mode == .update else {
       preconditionFailure("a row is locked before it is written")
     }
     // An earlier write is needed only if a savepoint lies in between.
-    while let last = entry.writes.last, savepoints.last?.generation ?? 0 <= last.generation {
-      count(key, entry.writes.removeLast().row, sign: -1)
+    let isLogged = removeWrites(at: position, from: savepoints.last?.generation ?? 0)
+    if !isLogged, !savepoints.isEmpty { undoLog.append((generation, position)) }
+    if let earlier = entries[position].write { entries[position].earlierWrites.append(earlier) }
+    entries[position].write = Write(generation: generation, row: row)
+    count(keyBytes: key.count, rowBytes: row?.count ?? 0, sign: 1)
+  }
+
+  /// Removes a row's writes of a generation and later ones. Returns whether there were any.
+  @discardableResult private mutating func removeWrites(at position: Int, from generation: UInt32) -> Bool {
+    var hasRemoved = false
+    while let write = entries[position].write, write.generation >= generation {
+      count(keyBytes: entries.key(at: position).count, rowBytes: write.row?.count ?? 0, sign: -1)
+      let earlier = entries[position].earlierWrites.popLast()
+      entries[position].write = earlier
+      hasRemoved = true
     }
-    entry.writes.append((generation, row))
-    count(key, row, sign: 1)
-    entries[key] = entry
+    return hasRemoved
   }
 
-  private mutating func count(_ key: [UInt8], _ row: [UInt8]?, sign: Int) {
-    writeBytes += sign * (key.count + (row?.count ?? 0) + Self.entryBytes)
-    byteCount += sign * ((row?.count ?? 0) + 32)
+  private mutating func count(keyBytes: Int, rowBytes: Int, sign: Int) {
+    writeBytes += sign * (keyBytes + rowBytes + Self.entryBytes)
+    byteCount += sign * (rowBytes + 32)
   }
 
-  private mutating func remove(_ key: [UInt8]) {
-    guard let entry = entries.removeValue(forKey: key) else { return }
-    for write in entry.writes { count(key, write.row, sign: -1) }
-    byteCount -= key.count + Self.entryBytes
+  // MARK: Ranges
+
+  /// Calls `visit` with each entry, in key order.
+  @inline(__always) func forEach(_ visit: (_ key: [UInt8], Entry) -> Void) {
+    var next = entries.first
+    while let position = next {
+      visit(entries.key(at: position), entries[position])
+      next = entries.next(after: position)
+    }
   }
 
-  /// Returns the latest write of each row in `range`, in no particular order.
-  func writes(in range: KeyRange) -> [(key: [UInt8], row: [UInt8]?)] {
-    guard writeBytes > 0 else { return [] }
-    return entries.compactMap { key, entry in range.contains(key) ? entry.writes.last.map { (key, $0.row) } : nil }
+  /// Applies the buffered writes to the stored rows of a range.
+  ///
+  /// - Parameter stored: All stored rows of the range, in scan order.
+  /// - Returns: The first `limit` rows that the transaction sees, in scan order, and the part of the range that they cover.
+  func overlay(_ stored: [KeyedRow], in range: KeyRange, limit: Int) -> (rows: [KeyedRow], covered: KeyRange) {
+    var next = writeBytes > 0 ? nextWrite(in: range, after: nil) : nil
+    guard next != nil || stored.count > limit else { return (stored, range) }
+    var rows: [KeyedRow] = []
+    var rest = stored[...]
+    // One row more than the limit shows whether the range is exhausted.
+    while rows.count <= limit {
+      guard let position = next else {
+        rows += rest.prefix(limit + 1 - rows.count)
+        break
+      }
+      if let row = rest.first {
+        let order = row.key.withBytes { entries.compare(position, with: $0) }
+        let isStoredFirst = range.isDescending ? order < 0 : order > 0
+        if isStoredFirst || order == 0 { rest.removeFirst() }
+        if isStoredFirst {
+          rows.append(row)
+          continue
+        }
+      }
+      if let row = entries[position].write?.row { rows.append(KeyedRow(key: entries.key(at: position), row: row)) }
+      next = nextWrite(in: range, after: position)
+    }
+    guard rows.count > limit else { return (rows, range) }
+    rows.removeLast()
+    return (rows, range.through(rows[limit - 1].key))
   }
 
-  /// All entries, sorted by key.
-  var sorted: [(key: [UInt8], value: Entry)] { entries.sorted { [UInt8].precedes($0.key, $1.key) } }
+  /// Returns the next written row of a range in scan order, or the first one if `previous` is nil.
+  private func nextWrite(in range: KeyRange, after previous: Int?) -> Int? {
+    func step(from position: Int) -> Int? {
+      range.isDescending ? entries.previous(before: position) : entries.next(after: position)
+    }
+    return withBytes(range.lower, range.upper) { (lower, upper) -> Int? in
+      var next: Int?
+      if let previous {
+        next = step(from: previous)
+      } else {
+        next = range.isDescending ? entries.neighbours(of: upper).before : entries.neighbours(of: lower).atOrAfter
+      }
+      while let position = next,
+        range.isDescending ? entries.compare(position, with: lower) >= 0 : entries.compare(position, with: upper) < 0
+      {
+        if entries[position].isWritten { return position }
+        next = step(from: position)
+      }
+      return nil
+    }
+  }
+
+  // MARK: Intents
 
   /// Removes the written rows, whose intents replace their locks. Returns the writes in rounds that are stored one after
   /// another. Each round is sorted by key and has a row at most once.
   mutating func takeWrites() -> [[SizedWrite]] {
     var rounds: [[SizedWrite]] = []
-    for (key, entry) in sorted where !entry.writes.isEmpty {
-      for (round, write) in entry.writes.enumerated() {
-        if round == rounds.count { rounds.append([]) }
-        var sized = SizedWrite(key, entry, write)
-        sized.write.releasesLock = round == entry.writes.count - 1
-        rounds[round].append(sized)
-      }
-      remove(key)
+    var remainingBytes = 0
+    func add(_ write: SizedWrite, toRound round: Int) {
+      if round == rounds.count { rounds.append([]) }
+      rounds[round].append(write)
     }
+    forEach { key, entry in
+      guard let latest = entry.write else {
+        remainingBytes += key.count + Self.entryBytes
+        return
+      }
+      for (round, write) in entry.earlierWrites.enumerated() { add(SizedWrite(key, entry, write), toRound: round) }
+      var last = SizedWrite(key, entry, latest)
+      last.write.releasesLock = true
+      add(last, toRound: entry.earlierWrites.count)
+    }
+    if !rounds.isEmpty { entries.keep { !$0.isWritten } }
+    undoLog = []
+    byteCount = remainingBytes
+    writeBytes = 0
     generation += 1
     storedBefore = generation
     return rounds
@@ -122,6 +229,7 @@ struct WriteBuffer {
   mutating func release(savepoint name: String) -> Bool {
     guard let index = index(ofSavepoint: name) else { return false }
     savepoints.removeSubrange(index...)
+    if savepoints.isEmpty { undoLog.removeAll(keepingCapacity: true) }
     return true
   }
 
@@ -132,17 +240,17 @@ struct WriteBuffer {
   )? {
     guard let index = index(ofSavepoint: name) else { return nil }
     let undone = savepoints[index].generation..<generation + 1
+    while let last = undoLog.last, last.generation >= undone.lowerBound {
+      removeWrites(at: last.position, from: undone.lowerBound)
+      undoLog.removeLast()
+    }
     var unlocked: [(key: [UInt8], base: RowState)] = []
-    for (key, var entry) in sorted {
-      guard entry.lockedIn < undone.lowerBound else {
-        unlocked.append((key, entry.base))
-        remove(key)
-        continue
-      }
-      while let last = entry.writes.last, last.generation >= undone.lowerBound {
-        count(key, entry.writes.removeLast().row, sign: -1)
-      }
-      entries[key] = entry
+    while case let last = entries.count - 1, last >= 0, entries[last].lockedIn >= undone.lowerBound {
+      assert(!entries[last].isWritten, "the undo log has every write after a savepoint")
+      let key = entries.key(at: last)
+      unlocked.append((key, entries[last].base))
+      byteCount -= key.count + Self.entryBytes
+      entries.removeLast()
     }
     if storedBefore > undone.lowerBound {
       discarded = discarded.filter { $0.lowerBound < undone.lowerBound } + [undone]
@@ -163,9 +271,9 @@ struct SizedWrite {
   var write: RowWrite
   let storedBytes: Int
 
-  init(_ key: [UInt8], _ entry: WriteBuffer.Entry, _ write: (generation: UInt32, row: [UInt8]?)) {
-    self.write = RowWrite(key: key, version: entry.base.version, row: write.row, generation: write.generation)
-    storedBytes = entry.base.storedBytes
+  init(_ key: [UInt8], _ entry: WriteBuffer.Entry, _ write: WriteBuffer.Write) {
+    self.write = RowWrite(key: key, version: entry.version, row: write.row, generation: write.generation)
+    storedBytes = entry.storedBytes
   }
 
   /// The share of a request's size limit. Old rows are not sent, so they count less.

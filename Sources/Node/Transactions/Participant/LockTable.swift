@@ -1,4 +1,5 @@
 import DequeModule
+import FSEncoding
 import FSPrimitives
 import FSTables
 
@@ -17,21 +18,17 @@ struct LockWait {
   }
 }
 
+/// The number of row locks in all lock tables of a lane.
+final class LockCounter {
+  fileprivate(set) var count = 0
+}
+
 /// The row locks of one shard and the requests that wait there, in the leader's memory.
 ///
 /// Requests for a row are granted in order of arrival, except that a holder who upgrades its lock goes first. The
 /// dictionaries are iterated only in sorted order, so that simulations are repeatable.
 final class LockTable {
-  /// A transaction that has acquired locks in this shard.
-  final class Holder {
-    /// The locked keys, with the generation in which each was acquired.
-    fileprivate var keys: [[UInt8]: UInt32] = [:]
-    /// Whether a command of the transaction may be on its way through the log.
-    var hasProposed = false
-    /// Whether the locks stay until the transaction's intents are resolved.
-    var isPrepared = false
-    var silentChecks = 0
-  }
+  typealias Holder = RowLocks.Holder
 
   struct Waiter {
     enum Cause: Equatable {
@@ -48,18 +45,11 @@ final class LockTable {
     let since: Instant
   }
 
-  private final class Lock {
-    var holders: [TransactionID] = []
-    var mode = LockMode.share
-    var queue: Deque<RequestHandle> = []
-
-    func admits(_ id: TransactionID?, _ wanted: LockMode) -> Bool {
-      holders.allSatisfy { $0 == id } || mode == .share && wanted == .share
-    }
-  }
-
-  private var locks: [[UInt8]: Lock] = [:]
+  private var locks: RowLocks
+  private let counter: LockCounter
   private(set) var holders: [TransactionID: Holder] = [:]
+  /// The result of the last lookup in `holders`. A transaction usually takes several locks in a row.
+  private var recentHolder: Holder?
   private(set) var waiters: [RequestHandle: Waiter] = [:]
   /// The waiters for each transaction's intents.
   private var parked: [Timestamp: [RequestHandle]] = [:]
@@ -74,34 +64,55 @@ final class LockTable {
   /// No further transaction may store intents until this time.
   var drainUntil = Instant.zero
 
-  init(epoch: UInt64) { self.epoch = epoch }
+  /// The table's locks count in `counter` until `close`. See `RowLocks` for the seed.
+  init(epoch: UInt64, seed: UInt64, counter: LockCounter) {
+    self.epoch = epoch
+    self.counter = counter
+    locks = RowLocks(seed: seed)
+  }
+
+  /// Ends the table's use.
+  func close() { counter.count -= locks.count }
 
   var count: Int { locks.count }
-  var isEmpty: Bool { locks.isEmpty && holders.isEmpty && waiters.isEmpty && barriers.isEmpty }
+  var isEmpty: Bool { locks.count == 0 && holders.isEmpty && waiters.isEmpty && barriers.isEmpty }
   var hasReleased: Bool { !released.isEmpty }
 
-  func isHeld(_ key: [UInt8], by id: TransactionID) -> Bool { holders[id]?.keys[key] != nil }
-  func holders(of key: [UInt8]) -> [TransactionID] { locks[key]?.holders ?? [] }
+  private func find(_ key: [UInt8]) -> RowLocks.Index? { key.withBytes { locks.find($0) } }
+
+  func isHeld(_ key: UnsafeRawBufferPointer) -> Bool { locks.find(key).map { locks.hasHolders($0) } ?? false }
+  func isHeld(_ key: [UInt8], by id: TransactionID) -> Bool { find(key).map { locks.isHeld($0, by: id) } ?? false }
+  func holders(of key: [UInt8]) -> [TransactionID] { find(key).map { locks.holders(of: $0) } ?? [] }
+
+  /// Returns nil if the transaction has acquired no lock here.
+  func holder(_ id: TransactionID) -> Holder? {
+    if let recentHolder, recentHolder.id == id { return recentHolder }
+    return holders[id]
+  }
 
   // MARK: Acquiring
 
   /// Acquires or upgrades a lock if that needs no wait.
   func acquire(_ row: LockRequest.Row, _ mode: LockMode, for id: TransactionID, generation: UInt32) -> Bool {
-    let lock = locks[row.key] ?? Lock()
-    let isHolder = lock.holders.contains(id)
-    guard isHolder || lock.queue.isEmpty, lock.admits(id, mode) else { return false }
-    locks[row.key] = lock
+    let countBefore = locks.count
+    let lock = locks.findOrAdd(row.key)
+    counter.count += locks.count - countBefore
+    guard locks[queueOf: lock].isEmpty || locks.isHeld(lock, by: id), locks.admits(id, mode, to: lock) else {
+      return false
+    }
     // A lock that the coordinator does not know of is left from a failed statement, perhaps before a savepoint.
-    grant(lock, row.key, mode, to: id, generation: row.isHeld ? nil : generation)
+    locks.grant(lock, mode, to: activeHolder(id), generation: generation, keepsGeneration: row.isHeld)
     return true
   }
 
-  private func grant(_ lock: Lock, _ key: [UInt8], _ mode: LockMode, to id: TransactionID, generation: UInt32?) {
-    let holder = holders[id] ?? Holder()
-    (holders[id], holder.silentChecks) = (holder, 0)
-    if let generation { holder.keys[key] = generation }
-    if lock.holders.isEmpty || mode == .update { lock.mode = mode }
-    if !lock.holders.contains(id) { lock.holders.append(id) }
+  /// Returns the holder for a transaction that is being granted a lock.
+  private func activeHolder(_ id: TransactionID) -> Holder {
+    let known = holder(id)
+    let holder = known ?? Holder(id)
+    if known == nil { holders[id] = holder }
+    holder.silentChecks = 0
+    recentHolder = holder
+    return holder
   }
 
   func add(_ handle: RequestHandle, _ waiter: Waiter) {
@@ -109,9 +120,9 @@ final class LockTable {
     waiters[handle] = waiter
     switch waiter.cause {
     case .lock:
-      guard let lock = locks[waiter.key] else { preconditionFailure("a request waits only for a lock that exists") }
-      let isUpgrade = waiter.transaction.map(lock.holders.contains) ?? false
-      if isUpgrade { lock.queue.prepend(handle) } else { lock.queue.append(handle) }
+      guard let lock = find(waiter.key) else { preconditionFailure("a request waits only for a lock that exists") }
+      let isUpgrade = waiter.transaction.map { locks.isHeld(lock, by: $0) } ?? false
+      if isUpgrade { locks[queueOf: lock].insert(handle, at: 0) } else { locks[queueOf: lock].append(handle) }
     case .intent(let begin, _): parked[begin, default: []].append(handle)
     case .drain: break
     }
@@ -122,18 +133,19 @@ final class LockTable {
     if case .intent(let begin, _) = waiter.cause {
       parked[begin]?.removeAll { $0 == handle }
       if parked[begin]?.isEmpty == true { parked[begin] = nil }
-    } else if let lock = locks[waiter.key], let index = lock.queue.firstIndex(of: handle) {
-      lock.queue.remove(at: index)
-      settle(waiter.key, lock)
+    } else if let lock = find(waiter.key), let index = locks[queueOf: lock].firstIndex(of: handle) {
+      locks[queueOf: lock].remove(at: index)
+      settle(lock)
     }
   }
 
   /// Returns the waiters that match, oldest first.
   func handles(where matches: (Waiter) -> Bool) -> [RequestHandle] {
-    waiters.filter { matches($0.value) }.sorted {
-      ($0.value.since, $0.key.rawValue) < ($1.value.since, $1.key.rawValue)
-    }
-    .map(\.key)
+    var found: [(since: Instant, handle: RequestHandle)] = []
+    for (handle, waiter) in waiters where matches(waiter) { found.append((waiter.since, handle)) }
+    guard !found.isEmpty else { return [] }
+    found.sort { $0.since != $1.since ? $0.since < $1.since : $0.handle.rawValue < $1.handle.rawValue }
+    return found.map { $0.handle }
   }
 
   /// Returns the waiters for a transaction's intents, in order of arrival.
@@ -143,17 +155,20 @@ final class LockTable {
   /// the caller must propose it before calling again. Waiters for which `isWaiting` is false are dropped.
   func nextGranted(isWaiting: (RequestHandle) -> Bool) -> RequestHandle? {
     while let key = released.first {
-      guard let lock = locks[key], let handle = lock.queue.first, let waiter = waiters[handle],
-        case .lock(let mode, let generation) = waiter.cause, !isWaiting(handle) || lock.admits(waiter.transaction, mode)
+      let found = find(key)
+      guard let lock = found, let handle = locks[queueOf: lock].first, let waiter = waiters[handle],
+        case .lock(let mode, let generation) = waiter.cause,
+        !isWaiting(handle) || locks.admits(waiter.transaction, mode, to: lock)
       else {
         released.removeFirst()
-        if let lock = locks[key], lock.holders.isEmpty, lock.queue.isEmpty { locks[key] = nil }
+        if let found { removeIfUnused(found) }
         continue
       }
-      (waiters[handle], _) = (nil, lock.queue.removeFirst())
+      waiters[handle] = nil
+      locks[queueOf: lock].removeFirst()
       guard isWaiting(handle) else { continue }
       if let id = waiter.transaction {
-        grant(lock, key, mode, to: id, generation: isHeld(key, by: id) ? nil : generation)
+        locks.grant(lock, mode, to: activeHolder(id), generation: generation, keepsGeneration: true)
       }
       return handle
     }
@@ -163,40 +178,48 @@ final class LockTable {
   // MARK: Releasing
 
   func release(_ keys: some Sequence<[UInt8]>, of id: TransactionID) {
-    guard let holder = holders[id] else { return }
+    guard let holder = holder(id) else { return }
     for key in keys {
-      guard holder.keys.removeValue(forKey: key) != nil, let lock = locks[key] else { continue }
-      lock.holders.removeAll { $0 == id }
-      settle(key, lock)
+      if let lock = find(key), locks.revoke(lock, from: holder) { settle(lock) }
     }
   }
 
-  /// Releases the transaction's locks for which `matches`, given the key and the generation, is true.
-  func release(of id: TransactionID, where matches: ([UInt8], UInt32) -> Bool) {
-    let keys = holders[id]?.keys.filter { matches($0.key, $0.value) }.map(\.key) ?? []
-    let (contended, free) = (keys.filter(hasWaiters), keys.filter { !hasWaiters($0) })
-    release(free + contended.sorted { $0.lexicographicallyPrecedes($1) }, of: id)
+  /// Releases the locks that a transaction has acquired in these generations.
+  func release(of id: TransactionID, generations: Range<UInt32>) {
+    guard let holder = holder(id) else { return }
+    while let lock = locks.revokeNewest(from: holder, in: generations) { settle(lock) }
+  }
+
+  /// Releases the transaction's locks on the keys for which `matches` is true.
+  func release(of id: TransactionID, where matches: ([UInt8]) -> Bool) {
+    guard let holder = holder(id) else { return }
+    release(locks.locks(of: holder).map { locks.key(of: $0) }.filter(matches), of: id)
   }
 
   func releaseAll(of id: TransactionID) {
-    release(of: id) { _, _ in true }
-    holders[id] = nil
+    guard let holder = holders.removeValue(forKey: id) else { return }
+    if recentHolder === holder { recentHolder = nil }
+    while let lock = locks.revokeNewest(from: holder, in: nil) { settle(lock) }
   }
 
-  private func hasWaiters(_ key: [UInt8]) -> Bool { locks[key]?.queue.isEmpty == false }
+  private func settle(_ lock: RowLocks.Index) {
+    if locks[queueOf: lock].isEmpty { removeIfUnused(lock) } else { released.append(locks.key(of: lock)) }
+  }
 
-  private func settle(_ key: [UInt8], _ lock: Lock) {
-    if !lock.queue.isEmpty { released.append(key) } else if lock.holders.isEmpty { locks[key] = nil }
+  private func removeIfUnused(_ lock: RowLocks.Index) {
+    let countBefore = locks.count
+    locks.removeIfUnused(lock)
+    counter.count -= countBefore - locks.count
   }
 
   /// The transactions with locks, oldest first.
   var sortedHolders: [TransactionID] { holders.keys.sorted { $0.begin < $1.begin } }
 
   func checkInvariants() {
-    for (key, lock) in locks {
-      precondition(lock.mode == .share || lock.holders.count <= 1, "an update lock has one holder")
-      precondition(lock.holders.allSatisfy { isHeld(key, by: $0) }, "every holder lists its locks")
-      precondition(lock.queue.allSatisfy { waiters[$0]?.key == key }, "every queued request is a waiter")
+    locks.checkInvariants(holders: holders.values)
+    for lock in locks.all {
+      let key = locks.key(of: lock)
+      precondition(locks[queueOf: lock].allSatisfy { waiters[$0]?.key == key }, "every queued request is a waiter")
     }
   }
 }

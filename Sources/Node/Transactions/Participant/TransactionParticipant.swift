@@ -18,8 +18,10 @@ final class TransactionParticipant {
   private let router: RequestRouter
   private let readPath: ReadPath
   private let proposer: Proposer
+  private let client: ShardClient
 
   private var locking: [Replica] = []
+  private let counter = LockCounter()
 
   /// How long new intents are held back so that a split, merge or drop can proceed, and the pause between two attempts.
   private static let drainTime = Nanoseconds.milliseconds(600)
@@ -27,22 +29,26 @@ final class TransactionParticipant {
   /// The holders of a shared lock that a wait names. A deadlock with a later one is found when these have ended.
   private static let holdersMax = 6
 
-  init(lane: Lane, spaceBudget: SpaceBudget, router: RequestRouter, readPath: ReadPath, proposer: Proposer) {
+  init(
+    lane: Lane, spaceBudget: SpaceBudget, router: RequestRouter, readPath: ReadPath, proposer: Proposer,
+    client: ShardClient
+  ) {
     self.lane = lane
     self.spaceBudget = spaceBudget
     self.router = router
     self.readPath = readPath
     self.proposer = proposer
+    self.client = client
   }
 
   var isIdle: Bool { locking.isEmpty }
-  var lockCount: Int { locking.reduce(0) { $0 + ($1.locks?.count ?? 0) } }
+  var lockCount: Int { counter.count }
 
   /// Returns the shard's lock table, without the locks on rows that it no longer owns.
   private func locks(of replica: Replica) -> LockTable {
-    let epoch = replica.machine.span.epoch
+    let epoch = replica.machine.spanEpoch
     guard let locks = replica.locks else {
-      let locks = LockTable(epoch: epoch)
+      let locks = LockTable(epoch: epoch, seed: lane.settings.seed, counter: counter)
       replica.locks = locks
       locking.append(replica)
       lane.hooks.startTransactionTimer()
@@ -51,8 +57,9 @@ final class TransactionParticipant {
     guard locks.epoch != epoch else { return locks }
     // After two changes, a row may have left and returned.
     let keepsOwned = locks.epoch + 1 == epoch
-    (locks.epoch, locks.drainUntil) = (epoch, .zero)
-    for id in locks.sortedHolders { locks.release(of: id) { key, _ in !keepsOwned || !replica.machine.owns(key) } }
+    locks.epoch = epoch
+    locks.drainUntil = .zero
+    for id in locks.sortedHolders { locks.release(of: id) { !keepsOwned || !replica.machine.owns($0) } }
     grantSoon(replica)
     return locks
   }
@@ -106,6 +113,27 @@ final class TransactionParticipant {
     router.setStage(.waitingForLock, of: handle)
   }
 
+  /// Whether a lock can be granted without a request, in a shard that can serve reads. The applied state must have all earlier
+  /// writes that took no locks.
+  func canLockDirectly(in replica: Replica) -> Bool {
+    guard lockCount < lane.settings.transactions.locksMax else { return false }
+    #if PLANTED_BUGS
+      if PlantedBug.directLockSkipsBarrier.isPlanted { return true }
+    #endif
+    var barrier = replica.proposals.unlockedWrites
+    return replica.hasPassed(&barrier)
+  }
+
+  /// Grants a lock without a request, after `canLockDirectly`. Returns false, without an effect, if another transaction holds the
+  /// lock or waits for it, or if the transaction has lost it.
+  func acquireDirectly(
+    _ row: LockRequest.Row, _ mode: LockMode, for id: TransactionID, generation: UInt32, in replica: Replica
+  ) -> Bool {
+    let locks = locks(of: replica)
+    guard !row.isHeld || locks.isHeld(row.key, by: id) else { return false }
+    return locks.acquire(row, mode, for: id, generation: generation)
+  }
+
   /// Continues the lock requests whose earlier writes are applied. Called at the end of each turn in which the shard was
   /// active.
   func passBarriers(_ replica: Replica) {
@@ -125,7 +153,7 @@ final class TransactionParticipant {
   /// true if it waits.
   func waitsForLock(_ replica: Replica, _ handle: RequestHandle) -> Bool {
     let locks = locks(of: replica)
-    guard locks.count > 0, let key = lane.commands.firstRowKey(where: { !locks.holders(of: Array($0)).isEmpty }) else {
+    guard locks.count > 0, let key = lane.commands.firstRowKey(where: { locks.isHeld($0) }) else {
       return false
     }
     wait(replica, handle, nil, key, .lock(.update, generation: 0))
@@ -171,10 +199,11 @@ final class TransactionParticipant {
   func unlock(_ replica: Replica, _ id: TransactionID, generations: Range<UInt32>?) {
     guard let locks = replica.locks else { return }
     if let generations {
-      locks.release(of: id) { generations.contains($1) }
+      locks.release(of: id, generations: generations)
       return grantSoon(replica)
     }
-    if locks.holders[id]?.isPrepared != true { releaseEarly(id, in: replica) }
+    if locks.holder(id)?.isPrepared == false { releaseEarly(id, in: replica) }
+    guard !locks.waiters.isEmpty else { return }
     for handle in locks.handles(where: { $0.transaction == id }) {
       guard let key = locks.waiters[handle]?.key else { continue }
       fail(replica, handle, Conflict(.aborted, key: key))
@@ -183,7 +212,7 @@ final class TransactionParticipant {
 
   /// Releases locks although a command that relies on them may not be applied yet.
   private func releaseEarly(_ id: TransactionID, in replica: Replica) {
-    if replica.locks?.holders[id]?.hasProposed == true { replica.noteUnlockedWrites() }
+    if replica.locks?.holder(id)?.hasProposed == true { replica.noteUnlockedWrites() }
     replica.locks?.releaseAll(of: id)
     grantSoon(replica)
   }
@@ -207,7 +236,8 @@ final class TransactionParticipant {
 
   /// Drops the locks of a replica that no longer leads. The router reroutes the waiting requests.
   func lostLeadership(_ replica: Replica) {
-    guard replica.locks.take() != nil else { return }
+    guard let locks = replica.locks.take() else { return }
+    locks.close()
     locking.removeAll { $0 === replica }
   }
 
@@ -308,33 +338,49 @@ final class TransactionParticipant {
 
   private func propose(_ replica: Replica, _ handle: RequestHandle, _ request: ShardRequest) {
     guard !replica.raft.isTransferring else { return router.setStage(.waitingForLeader, of: handle) }
-    if let response = misrouting(of: request, at: replica) { return router.finish(handle, Reply(response)) }
+    if let response = misrouting(of: request, at: replica) { return client.respond(to: handle, with: response) }
     let id = request.transaction
     var request = request
-    var locked: [[UInt8]] = []
+    var obstacle: ShardResponse?
     switch request.action {
     case .write(var write):
       let fitting = write.rows.prefix(spaceBudget.storableRows(of: request, at: replica))
       write.rows = Array(fitting.prefix { replica.machine.owns($0.key) })
-      (request.action, locked) = (.write(write), write.isReplicated ? [] : write.rows.map(\.key))
+      request.action = .write(write)
       let locks = locks(of: replica)
-      if lane.now < locks.drainUntil, !write.rows.isEmpty, locks.holders[id]?.hasProposed != true {
+      if lane.now < locks.drainUntil, !write.rows.isEmpty, locks.holder(id)?.hasProposed != true {
         return wait(replica, handle, id, write.key, .drain)
       }
+      if !write.isReplicated { obstacle = lostLock(among: write.rows.map(\.key), of: id, replica) }
     case .commit(let writes, let checks):
-      guard (writes.map(\.key) + checks.map(\.key)).allSatisfy(replica.machine.owns),
-        writes.count == 1 || writes.count <= 2 * spaceBudget.storableRows(of: request, at: replica)
-      else {
-        return router.finish(handle, Reply(.spansShards))
-      }
-      locked = writes.map(\.key) + checks.filter(\.isLocked).map(\.key)
+      let fits = writes.count == 1 || writes.count <= 2 * spaceBudget.storableRows(of: request, at: replica)
+      obstacle = fits ? obstacleToCommit(writes, checks, of: id, in: replica) : .spansShards
     default: request.intentsMax = min(request.intentsMax, spaceBudget.resolvableIntents(at: replica))
     }
-    if let conflict = lostLock(among: locked, of: id, replica) { return router.finish(handle, Reply(conflict)) }
-    replica.locks?.holders[id]?.hasProposed = true
+    if let obstacle { return client.respond(to: handle, with: obstacle) }
+    replica.locks?.holder(id)?.hasProposed = true
     lane.commands.transaction(request)
     lane.commands.usesReserve = request.freesSpace && addsOnlyMetadata(request, in: replica)
     proposer.appendLocked(replica, handle)
+  }
+
+  /// Returns the response to a commit in one phase if the shard does not own all its rows, or a lock has been lost.
+  private func obstacleToCommit(_ writes: [RowWrite], _ checks: [RowCheck], of id: TransactionID, in replica: Replica)
+    -> ShardResponse?
+  {
+    let machine = replica.machine
+    let locks = locks(of: replica)
+    var lost: [UInt8]?
+    // A locked row is almost always owned. Applying makes the final decision.
+    for write in writes where !locks.isHeld(write.key, by: id) {
+      guard machine.owns(write.key) else { return .spansShards }
+      lost = lost ?? write.key
+    }
+    for check in checks where !check.isLocked || !locks.isHeld(check.key, by: id) {
+      guard machine.owns(check.key) else { return .spansShards }
+      if check.isLocked { lost = lost ?? check.key }
+    }
+    return lost.map { .conflict(Conflict(.lockLost, key: $0)) }
   }
 
   /// Whether all rows that the request stores belong to SQL's catalogs, its access policy or its audit log.
@@ -357,11 +403,11 @@ final class TransactionParticipant {
     if case .written(let count, _, _) = response, case .shard(let request)? = router.requests[handle]?.operation,
       case .write(let write) = request.action
     {
-      if write.prepares { replica.locks?.holders[id]?.isPrepared = true }
+      if write.prepares { replica.locks?.holder(id)?.isPrepared = true }
       replica.locks?.release(write.rows.prefix(count).filter(\.releasesLock).map(\.key), of: id)
       grantSoon(replica)
     }
-    router.finish(handle, Reply(response))
+    client.respond(to: handle, with: response)
   }
 
   /// Briefly delays new intents, because a split, merge, drop or table lock waits for the existing ones to be resolved.

@@ -54,9 +54,13 @@ final class TransactionResolver {
 
   /// Continues a transaction after one of its commands was applied.
   func commandApplied(_ replica: Replica, _ id: TransactionID, _ response: ShardResponse) {
-    if replica.machine.totals.transactions.participants > 0 { watch(replica) }
+    let hasParticipants = replica.machine.totals.transactions.participants > 0
+    if hasParticipants { watch(replica) }
     switch response {
     case .written, .blocked, .wrongShard, .spansShards: break
+    // A shard without participants has nothing to examine. Waiters for intents must not run while a command is being applied.
+    case _ where !hasParticipants && replica.locks?.handles(behind: id.begin).isEmpty != false:
+      participant.finished(id, in: replica)
     default: examineSoon(replica, id)
     }
   }

@@ -1,0 +1,25 @@
+import FSPrimitives
+import FSTables
+
+/// The direct locks and writes of a session (Docs/Decisions/0091). Each call declines unless it can succeed at once, so only
+/// requests wait or report errors.
+package protocol LocalWrites: AnyObject {
+  /// Like `SessionCall.beginWithoutSnapshot`. Declines with nil.
+  func beginWithoutSnapshot(in slot: SessionRequest.Slot, user: String) -> Timestamp?
+
+  /// Locks a row in a shard that this lane leads, and returns its latest version or the transaction's own write.
+  func lock(_ key: [UInt8], _ lock: SessionLock, in slot: SessionRequest.Slot) -> DirectLock
+
+  /// Like `lock`, if the key has this row. Returns false to decline.
+  func lock(_ key: [UInt8], _ mode: LockMode, expecting row: [UInt8]?, in slot: SessionRequest.Slot) -> Bool
+
+  /// Buffers a write of a row that is locked for update. A nil row is a deletion. Returns false to decline, because the buffer
+  /// is full or the transaction has ended.
+  func write(_ key: [UInt8], _ row: [UInt8]?, in slot: SessionRequest.Slot) -> Bool
+}
+
+package enum DirectLock {
+  case declined
+  /// Nil if there is no row.
+  case locked(row: [UInt8]?)
+}

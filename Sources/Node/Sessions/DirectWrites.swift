@@ -1,0 +1,126 @@
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSTables
+
+/// Serves the direct locks and writes of sessions (Docs/Decisions/0091).
+///
+/// A lock request is granted, waits for earlier writes, reads the row and may then find an intent or a conflict. A direct lock
+/// checks all of that first and is granted last. Nothing happens in between, so the result is the same, and a call that declines
+/// has nothing to undo.
+final class DirectWrites {
+  /// A row whose bytes have been compared with the stored version.
+  private struct ConfirmedRow {
+    let key: [UInt8]
+    let row: [UInt8]
+    let version: Timestamp
+  }
+
+  private let lane: Lane
+  private let reads: DirectReads
+  private let coordinator: TransactionCoordinator
+  private let participant: TransactionParticipant
+
+  /// Indexed by the hash of the key. Every statement that writes expects the descriptor of its table, and the sessions of a lane
+  /// share one array for it. While the version and the array are the same, the bytes are too.
+  private var confirmedRows = [ConfirmedRow?](repeating: nil, count: 64)
+
+  init(lane: Lane, reads: DirectReads, coordinator: TransactionCoordinator, participant: TransactionParticipant) {
+    self.lane = lane
+    self.reads = reads
+    self.coordinator = coordinator
+    self.participant = participant
+  }
+
+  /// A request reports the end of a transaction, and aborts one that holds too much memory.
+  private func canContinue(_ transaction: Transaction) -> Bool {
+    transaction.end == nil && !transaction.isCommitting && !coordinator.isOverMemory
+  }
+
+  // MARK: - Locks
+
+  func lock(_ key: [UInt8], _ request: SessionLock, in transaction: Transaction) -> DirectLock {
+    let held = transaction.buffer[key]
+    if let write = held?.write {
+      let isSmall = write.row?.count ?? 0 <= DirectReader.rowBytesMax
+      return isSmall && canLock(in: transaction) ? .locked(row: write.row) : .declined
+    }
+    let since = request.ignoresSnapshot ? nil : transaction.snapshot
+    guard let (replica, found) = read(key, since: since, held: held, in: transaction) else { return .declined }
+    let row = found.bytes.map { Array($0) }
+    return acquire(key, request.mode, found, isHeld: held != nil, at: replica, in: transaction)
+      ? .locked(row: row) : .declined
+  }
+
+  func lock(_ key: [UInt8], _ mode: LockMode, expecting row: [UInt8]?, in transaction: Transaction) -> Bool {
+    let held = transaction.buffer[key]
+    guard held?.isWritten != true,
+      let (replica, found) = read(key, since: transaction.snapshot, held: held, in: transaction),
+      matches(found, key: key, row: row)
+    else { return false }
+    return acquire(key, mode, found, isHeld: held != nil, at: replica, in: transaction)
+  }
+
+  /// Once a transaction has stored intents, each request also checks that its anchor has not aborted it.
+  private func canLock(in transaction: Transaction) -> Bool {
+    canContinue(transaction) && transaction.anchor == nil && transaction.buffer.count < StatementRunner.locksMax
+  }
+
+  /// Returns the shard's leader and the row, unless something other than the lock table requires a request.
+  private func read(_ key: [UInt8], since: Timestamp?, held: WriteBuffer.Entry?, in transaction: Transaction)
+    -> (Replica, LockableRow)?
+  {
+    guard canLock(in: transaction) else { return nil }
+    return key.withBytes { key -> (Replica, LockableRow)? in
+      guard let replica = reads.leader(of: key, at: nil), participant.canLockDirectly(in: replica),
+        let found = reads.reader(replica).rowToLock(key, since: since)
+      else { return nil }
+      if let held, held.version != found.state.version { return nil }
+      return (replica, found)
+    }
+  }
+
+  private func acquire(
+    _ key: [UInt8], _ mode: LockMode, _ found: LockableRow, isHeld: Bool, at replica: Replica,
+    in transaction: Transaction
+  ) -> Bool {
+    let row = LockRequest.Row(key: key, isHeld: isHeld)
+    let generation = transaction.buffer.generation
+    guard participant.acquireDirectly(row, mode, for: transaction.id, generation: generation, in: replica) else {
+      return false
+    }
+    transaction.noteLocks(in: replica.shard)
+    transaction.buffer.noteLocked(key, mode, found.state)
+    coordinator.recount(transaction)
+    key.withBytes { reads.count(replica, $0, isScan: false, bytes: 0) }
+    return true
+  }
+
+  private func matches(_ found: LockableRow, key: [UInt8], row: [UInt8]?) -> Bool {
+    guard let stored = found.bytes, let version = found.state.version, let row else {
+      return found.bytes == nil && row == nil
+    }
+    let index = Int(key.withBytes { stableHash($0) } % UInt64(confirmedRows.count))
+    if let known = confirmedRows[index], known.version == version, withBytes(known.key, key, { $0.equals($1) }),
+      withBytes(known.row, row, { $0.baseAddress == $1.baseAddress })
+    {
+      return true
+    }
+    guard row.withBytes({ $0.equals(stored) }) else { return false }
+    confirmedRows[index] = ConfirmedRow(key: key, row: row, version: version)
+    return true
+  }
+
+  // MARK: - Writes
+
+  func write(_ key: [UInt8], _ row: [UInt8]?, in transaction: Transaction) -> Bool {
+    let bytes = key.count + (row?.count ?? 0)
+    guard canContinue(transaction), transaction.writtenBytes + bytes <= lane.settings.transactions.writtenBytesMax,
+      !coordinator.isBufferFull(transaction, adding: bytes + WriteBuffer.entryBytes)
+    else { return false }
+    transaction.writtenBytes += bytes
+    transaction.buffer.write(key, row)
+    coordinator.recount(transaction)
+    return true
+  }
+}

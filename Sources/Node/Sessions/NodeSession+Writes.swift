@@ -1,0 +1,28 @@
+import FSAPI
+import FSPrimitives
+import FSTables
+
+extension NodeSession: LocalWrites {
+  func beginWithoutSnapshot(in name: SessionRequest.Slot, user: String) -> Timestamp? {
+    // The slot of an advisory lock is created and removed by requests.
+    if case .advisory = name { return nil }
+    let slot = slot(name)
+    guard slot.transaction == nil, components.lane.fault == nil, !components.lane.isClosing else { return nil }
+    return components.calls.beginWithoutSnapshot(in: slot, user: user)
+  }
+
+  func lock(_ key: [UInt8], _ lock: SessionLock, in name: SessionRequest.Slot) -> DirectLock {
+    guard let transaction = slot(name).transaction else { return .declined }
+    return components.directWrites.lock(key, lock, in: transaction)
+  }
+
+  func lock(_ key: [UInt8], _ mode: LockMode, expecting row: [UInt8]?, in name: SessionRequest.Slot) -> Bool {
+    guard let transaction = slot(name).transaction else { return false }
+    return components.directWrites.lock(key, mode, expecting: row, in: transaction)
+  }
+
+  func write(_ key: [UInt8], _ row: [UInt8]?, in name: SessionRequest.Slot) -> Bool {
+    guard let transaction = slot(name).transaction else { return false }
+    return components.directWrites.write(key, row, in: transaction)
+  }
+}
