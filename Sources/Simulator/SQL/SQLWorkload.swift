@@ -28,6 +28,7 @@ final class SQLWorkload {
   private unowned let clients: SQLClients
   private let log: TransferLog
   let conversions: ConversionWorkload
+  private lazy var locks = LockWorkload(clients)
   private let sequences: SequenceWorkload
 
   private static let accounts: UInt64 = 5
@@ -59,13 +60,14 @@ final class SQLWorkload {
   func act(_ connection: SQLConnection) throws(SQLError) {
     guard clients.phase == .primary || below(4) == 0 else { return try check(connection) }
     if below(7) == 0 { return try sequences.act(connection) }
-    switch below(22) {
+    switch below(24) {
     case 0..<5: try transfer(connection)
     case 5..<9: try connection.query(change())
     case 9..<14: try changeInBlock(connection)
     case 14, 15: try changeSchema(connection)
     case 16, 17: try checkCache(connection)
     case 18, 19: try conversions.act(connection)
+    case 22, 23: try locks.act(connection)
     default: try check(connection)
     }
   }

@@ -46,7 +46,7 @@ extension Simulation {
   /// The additional tables, according to a running member.
   var tableNames: [String] {
     (members.lazy.compactMap(\.node).first?.tableNames ?? []).filter {
-      $0 != Workload.table && !SQLWorkload.isStorage($0) && !ConversionWorkload.owns($0)
+      $0 != Workload.table && !SQLWorkload.isStorage($0) && !ConversionWorkload.owns($0) && $0 != LockWorkload.table
     }
   }
 

@@ -1,0 +1,64 @@
+import FSAPI
+import FSNode
+import FSPrimitives
+import FSSQLTypes
+import FSTables
+
+/// Updates one row through SQL while the row API writes it without a lock.
+///
+/// A commit checks the versions of its rows, so a lock that is granted too early loses no update. It shows as a serialization
+/// failure instead, which read committed never has while one leader holds the lock.
+final class LockWorkload {
+  private struct Leadership: Equatable {
+    let shard: ShardID
+    let term: Term
+    let span: ShardSpan
+  }
+
+  private unowned let clients: SQLClients
+  private var isCreated = false
+
+  static let table = "locked"
+
+  init(_ clients: SQLClients) { self.clients = clients }
+
+  func act(_ connection: SQLConnection) throws(SQLError) {
+    guard isCreated else { return create() }
+    if clients.random.chance(1, outOf: 2) {
+      let put = ClientOperation.put(RowPath(table: Self.table, key: Array("0".utf8)), body: Array("{}".utf8), .none)
+      clients.call(put, at: connection.machine.index) { _ in }
+      connection.sleep(.microseconds(clients.random.below(2_000)))
+    }
+    let before = leadership(of: connection)
+    do throws(SQLError) {
+      // The query stores the write as an intent if the buffer is small. The intent then replaces the lock.
+      try connection.query("begin; update \(Self.table) set v = 1 where k = 0; select v from \(Self.table) where k = 0")
+      connection.sleep(.milliseconds(clients.random.below(200)))
+      try connection.query("commit")
+    } catch {
+      if let detail = error.detail, detail.hasPrefix("The transaction depends on"), before != nil,
+        before == leadership(of: connection)
+      {
+        clients.world.fail("a locked row does not change", detail)
+      }
+      throw error
+    }
+  }
+
+  /// Returns nil unless the connection's node leads the table's only shard. A linked cluster also has writes that ignore locks.
+  private func leadership(of connection: SQLConnection) -> Leadership? {
+    guard clients.world.site == nil, !connection.isLost, let node = connection.machine.node,
+      let table = node.table(named: Self.table), !node.catalog.isSplit(table.id),
+      case let shard = node.catalog.firstShard(of: table.id), let view = node.view(of: shard), view.isLeader
+    else { return nil }
+    return Leadership(shard: shard, term: view.raft.term, span: view.span)
+  }
+
+  private func create() {
+    let columns = #"[{"name":"k","type":"int64"},{"name":"v","type":"int64","nullable":true}]"#
+    let json = #"{"name":"\#(Self.table)","columns":\#(columns),"primary_key":["k"]}"#
+    clients.call(.createTable(body: Array(json.utf8)), at: clients.anyNode()) { [weak self] reply in
+      if let reply, reply.problem?.code ?? .tableExists == .tableExists { self?.isCreated = true }
+    }
+  }
+}
