@@ -48,8 +48,8 @@
 //
 // # Invariants
 //
-// 1. A statement's plan is valid for the catalog at the statement's snapshot. It is made with a cached catalog, and the first
-//    request to the node checks that catalog's version.
+// 1. A statement's plan is valid for the catalog at the statement's snapshot. It is made with a cached catalog, whose version
+//    is checked before the statement reads or writes a row.
 // 2. A transaction that writes to a table holds a shared lock on its descriptor, so its indexes cannot change before the commit.
 // 3. A statement does not see its own writes.
 // 4. All errors are `SQLError`s, and no input causes a trap or unbounded recursion (`SQLLimits`, `StackGuard`).

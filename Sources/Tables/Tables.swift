@@ -45,7 +45,7 @@
 //
 //     folder         stages commands                                 reads
 //     Apply          RowOperations
-//     Reads                                                          RowReader
+//     Reads                                                          RowReader, DirectReader
 //     Catalog        TableCommands, MembershipCommands, SystemRows
 //     MVCC           VersionWriter, HistoryCollector, PinCommands    Snapshot
 //     Idempotency    IdempotentWrites                                IdempotencyReader

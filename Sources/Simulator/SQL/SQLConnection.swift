@@ -94,6 +94,15 @@ final class SQLConnection {
 
   /// Calls `action` after a short delay, or else once the process is no longer paused or has ended.
   private func whenRunning(_ action: @escaping () -> Void) {
+    // A process can also be paused just before it runs its sessions, which are then the first to continue.
+    let end = machine.pausedUntil
+    let left = end > clients.world.now ? end - clients.world.now : .zero
+    if !isLost, left > .microseconds(1), left <= .milliseconds(51), clients.random.chance(1, outOf: 2) {
+      return clients.after(Nanoseconds(left.rawValue - 1_000)) { [self] in
+        if machine.pausedUntil == end { machine.pausedUntil = clients.world.now }
+        if !isLost, clients.world.isPaused(machine) { whenRunning(action) } else { action() }
+      }
+    }
     let pause: Nanoseconds =
       !isLost && clients.world.isPaused(machine) ? .milliseconds(50) : .microseconds(5 + clients.random.below(50))
     clients.after(pause) { [self] in

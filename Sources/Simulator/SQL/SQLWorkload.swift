@@ -11,6 +11,7 @@ final class TransferLog {
   fileprivate var finalConversions: [String] = []
   let conversions = ConversionLog()
   let sequences = SequenceLog()
+  let snapshots = SnapshotLog()
   /// Whether a promotion may have lost committed transfers.
   var mayHaveLosses = false
   let access = AccessLog()
@@ -30,6 +31,7 @@ final class SQLWorkload {
   let conversions: ConversionWorkload
   private lazy var locks = LockWorkload(clients)
   private let sequences: SequenceWorkload
+  private let snapshots: SnapshotWorkload
 
   private static let accounts: UInt64 = 5
   private static let items: UInt64 = 24
@@ -40,6 +42,7 @@ final class SQLWorkload {
     self.log = log
     conversions = ConversionWorkload(clients, log: log.conversions)
     sequences = SequenceWorkload(clients, log: log.sequences)
+    snapshots = SnapshotWorkload(clients, log: log.snapshots)
   }
 
   private var world: Simulation { clients.world }
@@ -53,12 +56,16 @@ final class SQLWorkload {
       create table if not exists items (id integer primary key, tag integer not null, code integer unique);
       create table if not exists notes (id integer primary key, item integer references items on update cascade on delete cascade);
       \(SequenceWorkload.schema);
+      \(SnapshotWorkload.schema);
       insert into accounts select id, 0 from generate_series(0, \(Self.accounts - 1)) id on conflict do nothing
       """)
   }
 
   func act(_ connection: SQLConnection) throws(SQLError) {
-    guard clients.phase == .primary || below(4) == 0 else { return try check(connection) }
+    guard clients.phase == .primary || below(4) == 0 else {
+      return try below(2) == 0 ? check(connection) : snapshots.check(connection)
+    }
+    if below(5) == 0 { return try snapshots.act(connection) }
     if below(7) == 0 { return try sequences.act(connection) }
     switch below(24) {
     case 0..<5: try transfer(connection)
@@ -225,12 +232,13 @@ final class SQLWorkload {
     )
     require(wrong.isEmpty, "the balances equal the ledger", "\(wrong)")
     log.finalRows = try allRows(connection)
+    snapshots.checkAtTheEnd(mayHaveLosses: log.mayHaveLosses)
     sequences.checkAtTheEnd(mayHaveLosses: log.mayHaveLosses)
     try conversions.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     log.finalConversions = try conversions.convertedTables(connection)
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
     let expected =
-      try 5 + AccessWorkload.storedTables + log.finalConversions.count
+      try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + log.finalConversions.count
       + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
     require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")
