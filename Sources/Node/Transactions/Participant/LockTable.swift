@@ -20,7 +20,9 @@ struct LockWait {
 
 /// The number of row locks in all lock tables of a lane.
 final class LockCounter {
-  fileprivate(set) var count = 0
+  private(set) var count = 0
+
+  fileprivate func add(_ change: Int) { count += change }
 }
 
 /// The row locks of one shard and the requests that wait there, in the leader's memory.
@@ -72,7 +74,7 @@ final class LockTable {
   }
 
   /// Ends the table's use.
-  func close() { counter.count -= locks.count }
+  func close() { counter.add(-locks.count) }
 
   var count: Int { locks.count }
   var isEmpty: Bool { locks.count == 0 && holders.isEmpty && waiters.isEmpty && barriers.isEmpty }
@@ -96,7 +98,7 @@ final class LockTable {
   func acquire(_ row: LockRequest.Row, _ mode: LockMode, for id: TransactionID, generation: UInt32) -> Bool {
     let countBefore = locks.count
     let lock = locks.findOrAdd(row.key)
-    counter.count += locks.count - countBefore
+    counter.add(locks.count - countBefore)
     guard locks[queueOf: lock].isEmpty || locks.isHeld(lock, by: id), locks.admits(id, mode, to: lock) else {
       return false
     }
@@ -209,7 +211,7 @@ final class LockTable {
   private func removeIfUnused(_ lock: RowLocks.Index) {
     let countBefore = locks.count
     locks.removeIfUnused(lock)
-    counter.count -= countBefore - locks.count
+    counter.add(locks.count - countBefore)
   }
 
   /// The transactions with locks, oldest first.
