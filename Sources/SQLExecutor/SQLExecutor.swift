@@ -15,8 +15,8 @@
 // # Writes
 //
 // A modification runs to its end before it returns a row. `TableWriter` computes each row's key and index entries, locks them,
-// checks uniqueness, and collects the writes in a `WriteSet`. `StorageTransaction` then defers them until the next request that
-// needs a reply, so that a short transaction sends few requests.
+// checks uniqueness, and collects the writes in a `WriteSet`. `StorageTransaction` then passes them to the node's write buffer:
+// by a direct call on the lane, and otherwise with the next request that needs a reply.
 //
 // # The environment
 //
