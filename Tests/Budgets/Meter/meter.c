@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stddef.h>
+#include <unistd.h>
 
 // The package also builds without valgrind, but then nothing can be counted.
 #if __has_include(<valgrind/callgrind.h>)
@@ -13,6 +14,8 @@
 
 static int is_counting;
 static uint64_t allocations;
+
+int fs_budget_fork(void) { return fork(); }
 
 void fs_budget_instrument(void) { CALLGRIND_START_INSTRUMENTATION; }
 

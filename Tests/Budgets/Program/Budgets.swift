@@ -1,5 +1,6 @@
 import ArgumentParser
 import BudgetMeter
+import Glibc
 
 /// # budgets: runs the hot paths under valgrind
 ///
@@ -10,6 +11,9 @@ import BudgetMeter
 /// **How it works.** A path (`HotPath`) prepares its state, warms up until all buffers are allocated, and then runs the
 /// requested number of operations. Only the work inside `Meter` is counted; clients, disks and, except for SQL, other
 /// nodes run outside it. Time is virtual, and a turn takes 25 µs.
+///
+/// Starting valgrind and filling a cluster cost more than most paths. One process therefore builds each `Fixture` once,
+/// and forks a child for each path, so no path sees the changes of another.
 ///
 /// **What is measured.** For GET, all code from the client's socket to the response: the ring, connections, TLS,
 /// HTTP/2, authorization, routing, node, tables and store. For PUT and followers, the node and all layers below it,
@@ -24,10 +28,11 @@ import BudgetMeter
 @main
 struct Budgets: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "budgets", abstract: "Runs one hot path, to be counted by valgrind (Tests/Budgets/run).")
+    commandName: "budgets", abstract: "Runs hot paths, to be counted by valgrind (Tests/Budgets/run).")
 
-  @Argument(help: "The path.") var path: String?
+  @Argument(help: "The paths.") var paths: [String] = []
   @Option(help: "How many operations are counted.") var operations: Int?
+  @Option(help: "How many paths run at once.") var jobs = 1
   @Flag(help: "List the paths, one per line.") var list = false
 
   func run() throws {
@@ -35,9 +40,31 @@ struct Budgets: ParsableCommand {
       for entry in PathEntry.all { print(entry.name) }
       return
     }
-    guard let entry = PathEntry.all.first(where: { $0.name == path }) else {
-      throw ValidationError("Specify one of these paths: \(PathEntry.all.map(\.name).joined(separator: ", ")).")
+    let entries = PathEntry.all.filter { paths.contains($0.name) }
+    guard !entries.isEmpty, entries.count == Set(paths).count else {
+      throw ValidationError("Specify some of these paths: \(PathEntry.all.map(\.name).joined(separator: ", ")).")
     }
+    var running = 0
+    var hasFailed = false
+    func awaitChild() {
+      var status: Int32 = 0
+      if wait(&status) < 0 || status != 0 { hasFailed = true }
+      running -= 1
+    }
+    for entry in entries {
+      if running >= max(1, jobs) { awaitChild() }
+      entry.fixture?.build()
+      let child = fs_budget_fork()
+      expect(child >= 0, "a process can be forked")
+      if child == 0 { return measure(entry) }
+      running += 1
+    }
+    while running > 0 { awaitChild() }
+    if hasFailed { throw ExitCode.failure }
+  }
+
+  /// Runs a path, and prints its result with the ID of the process, after which callgrind names its output.
+  private func measure(_ entry: PathEntry) {
     let hot = entry.make()
     // Leak the path, because a connection must not be freed while the kernel still uses its buffers.
     _ = Unmanaged.passRetained(hot as AnyObject)
@@ -46,7 +73,7 @@ struct Budgets: ParsableCommand {
     fs_budget_instrument()
     for _ in 0..<count { hot.operate(Meter(isCounting: true)) }
     print(
-      "{\"path\":\"\(entry.name)\",\"unit\":\"\(entry.unit)\",\"units\":\(count * hot.units),"
+      "{\"path\":\"\(entry.name)\",\"process\":\(getpid()),\"unit\":\"\(entry.unit)\",\"units\":\(count * hot.units),"
         + "\"allocations\":\(fs_budget_allocations())}")
   }
 }

@@ -7,7 +7,7 @@ import Glibc
 /// the turn that sees the send complete.
 final class GetPath: HotPath {
   let units: Int
-  private let trio = Trio()
+  private let trio = Fixture.oneTableTrio
   private let edge: Edge
   private let client: Client
   private var number = 0

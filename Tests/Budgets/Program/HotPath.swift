@@ -32,31 +32,49 @@ struct PathEntry {
   let unit: String
   let warmUp: Int
   let operations: Int
+  /// The shared cluster that the path uses, if any.
+  var fixture: Fixture?
   let make: () -> any HotPath
 
   static var all: [PathEntry] {
     [
-      PathEntry(name: "get", unit: "request", warmUp: 200, operations: 1000) { GetPath(atOnce: 1, isSecure: false) },
-      PathEntry(name: "get-16", unit: "request", warmUp: 50, operations: 100) { GetPath(atOnce: 16, isSecure: false) },
-      PathEntry(name: "get-16-literal", unit: "request", warmUp: 50, operations: 100) {
+      PathEntry(name: "get", unit: "request", warmUp: 200, operations: 1000, fixture: .oneTable) {
+        GetPath(atOnce: 1, isSecure: false)
+      },
+      PathEntry(name: "get-16", unit: "request", warmUp: 50, operations: 100, fixture: .oneTable) {
+        GetPath(atOnce: 16, isSecure: false)
+      },
+      PathEntry(name: "get-16-literal", unit: "request", warmUp: 50, operations: 100, fixture: .oneTable) {
         GetPath(atOnce: 16, isSecure: false, token: .literal)
       },
-      PathEntry(name: "get-16-fst1", unit: "request", warmUp: 50, operations: 100) {
+      PathEntry(name: "get-16-fst1", unit: "request", warmUp: 50, operations: 100, fixture: .oneTable) {
         GetPath(atOnce: 16, isSecure: false, token: .literalJSON)
       },
-      PathEntry(name: "get-tls", unit: "request", warmUp: 200, operations: 1000) { GetPath(atOnce: 1, isSecure: true) },
-      PathEntry(name: "put-1", unit: "command", warmUp: 200, operations: 1000) { PutPath(atOnce: 1) },
-      PathEntry(name: "put-64", unit: "command", warmUp: 20, operations: 40) { PutPath(atOnce: 64) },
-      PathEntry(name: "put-tables", unit: "command", warmUp: 20, operations: 40) { PutPath(atOnce: 64, tables: 64) },
+      PathEntry(name: "get-tls", unit: "request", warmUp: 200, operations: 1000, fixture: .oneTable) {
+        GetPath(atOnce: 1, isSecure: true)
+      },
+      PathEntry(name: "put-1", unit: "command", warmUp: 200, operations: 1000, fixture: .oneTable) {
+        PutPath(atOnce: 1, on: Fixture.oneTableTrio)
+      },
+      PathEntry(name: "put-64", unit: "command", warmUp: 20, operations: 40, fixture: .oneTable) {
+        PutPath(atOnce: 64, on: Fixture.oneTableTrio)
+      },
+      PathEntry(name: "put-tables", unit: "command", warmUp: 20, operations: 40, fixture: .manyTables) {
+        PutPath(atOnce: 64, on: Fixture.manyTablesTrio)
+      },
       PathEntry(name: "put-history", unit: "command", warmUp: 20, operations: 40) {
-        PutPath(atOnce: 64, retainsHistory: true)
+        PutPath(atOnce: 64, on: Trio(retention: .seconds(3600)))
       },
-      PathEntry(name: "follower-1", unit: "command", warmUp: 200, operations: 1000) { FollowerPath(atOnce: 1) },
-      PathEntry(name: "follower-64", unit: "command", warmUp: 20, operations: 40) { FollowerPath(atOnce: 64) },
-      PathEntry(name: "follower-tables", unit: "command", warmUp: 20, operations: 40) {
-        FollowerPath(atOnce: 64, tables: 64)
+      PathEntry(name: "follower-1", unit: "command", warmUp: 200, operations: 1000, fixture: .oneTable) {
+        FollowerPath(atOnce: 1, on: Fixture.oneTableTrio)
       },
-      PathEntry(name: "scan-row", unit: "row", warmUp: 20, operations: 100) { ScanPath() },
+      PathEntry(name: "follower-64", unit: "command", warmUp: 20, operations: 40, fixture: .oneTable) {
+        FollowerPath(atOnce: 64, on: Fixture.oneTableTrio)
+      },
+      PathEntry(name: "follower-tables", unit: "command", warmUp: 20, operations: 40, fixture: .manyTables) {
+        FollowerPath(atOnce: 64, on: Fixture.manyTablesTrio)
+      },
+      PathEntry(name: "scan-row", unit: "row", warmUp: 20, operations: 100, fixture: .oneTable) { ScanPath() },
       PathEntry(name: "batch-row", unit: "row", warmUp: 20, operations: 100) { BatchPath() },
       PathEntry(name: "journal-record", unit: "record", warmUp: 50, operations: 200) { JournalPath() },
       PathEntry(name: "store-insert", unit: "row", warmUp: 500, operations: 4000) { StoreInsertPath() },
@@ -65,31 +83,45 @@ struct PathEntry {
       PathEntry(name: "store-scan", unit: "row", warmUp: 10, operations: 500) { StoreScanPath() },
       PathEntry(name: "peer-encode", unit: "message", warmUp: 50, operations: 2000) { EncodePath() },
       PathEntry(name: "peer-decode", unit: "message", warmUp: 50, operations: 2000) { DecodePath() },
-      PathEntry(name: "sql-point", unit: "statement", warmUp: 50, operations: 200) {
+      PathEntry(name: "sql-point", unit: "statement", warmUp: 50, operations: 200, fixture: .sql) {
         PreparedSQLPath("select owner, balance from accounts where id = $1", tag: "SELECT 1") { ["\(Accounts.id($0))"] }
       },
-      PathEntry(name: "sql-index", unit: "statement", warmUp: 50, operations: 200) {
+      PathEntry(name: "sql-index", unit: "statement", warmUp: 50, operations: 200, fixture: .sql) {
         PreparedSQLPath("select id, balance from accounts where owner = $1", tag: "SELECT 1") {
           ["owner \(Accounts.id($0))"]
         }
       },
-      PathEntry(name: "sql-insert", unit: "statement", warmUp: 20, operations: 100) {
+      PathEntry(name: "sql-range", unit: "statement", warmUp: 5, operations: 20, fixture: .sql) {
+        PreparedSQLPath("select owner from accounts where id between $1 and $1 + 99 order by owner", tag: "SELECT 100")
+        {
+          ["\(Accounts.id($0) % (Accounts.count - 99))"]
+        }
+      },
+      PathEntry(name: "sql-insert", unit: "statement", warmUp: 20, operations: 100, fixture: .sql) {
         PreparedSQLPath("insert into accounts values ($1, 1, $2, 0)", tag: "INSERT 0 1") {
           ["\(Accounts.count + $0)", "owner \(Accounts.count + $0)"]
         }
       },
-      PathEntry(name: "sql-update", unit: "transaction", warmUp: 20, operations: 100) {
-        PreparedSQLPath("update accounts set balance = balance + 1 where id = $1", tag: "UPDATE 1", isInBlock: true) {
+      PathEntry(name: "sql-serial", unit: "statement", warmUp: 50, operations: 100, fixture: .sql) {
+        PreparedSQLPath("insert into payments (account, amount) values ($1, 5)", tag: "INSERT 0 1") {
           ["\(Accounts.id($0))"]
         }
       },
-      PathEntry(name: "sql-unprepared", unit: "statement", warmUp: 50, operations: 200) { UnpreparedSQLPath() },
-      PathEntry(name: "sql-aggregate", unit: "row", warmUp: 3, operations: 10) {
+      PathEntry(name: "sql-update", unit: "transaction", warmUp: 20, operations: 100, fixture: .sql) {
+        PreparedSQLPath([.begin, .updateAccount, .commit])
+      },
+      PathEntry(name: "sql-tpcb", unit: "transaction", warmUp: 20, operations: 50, fixture: .sql) {
+        PreparedSQLPath(MeasuredStatement.tpcb)
+      },
+      PathEntry(name: "sql-unprepared", unit: "statement", warmUp: 50, operations: 200, fixture: .sql) {
+        UnpreparedSQLPath()
+      },
+      PathEntry(name: "sql-aggregate", unit: "row", warmUp: 3, operations: 10, fixture: .sql) {
         PreparedSQLPath(
           "select branch, count(*), sum(balance) from accounts where balance >= 0 group by branch",
           tag: "SELECT \(Accounts.branches)", units: Accounts.count)
       },
-      PathEntry(name: "sql-join", unit: "row", warmUp: 3, operations: 10) {
+      PathEntry(name: "sql-join", unit: "row", warmUp: 3, operations: 10, fixture: .sql) {
         PreparedSQLPath(
           "select b.name, max(upper(a.owner)), sum(a.balance + b.id) from accounts a join branches b on b.id = a.branch "
             + "group by b.name order by b.name", tag: "SELECT \(Accounts.branches)", units: Accounts.count)

@@ -9,10 +9,10 @@ final class PutPath: HotPath {
   private let trio: Trio
   private var number = 0
 
-  /// With `retainsHistory`, each replaced version is retained. Its garbage collection is not measured.
-  init(atOnce: Int, tables: Int = 1, retainsHistory: Bool = false) {
+  /// If the trio retains replaced versions, their garbage collection is not measured.
+  init(atOnce: Int, on trio: Trio) {
     units = atOnce
-    trio = Trio(tables: tables, retention: retainsHistory ? .seconds(3600) : .zero)
+    self.trio = trio
   }
 
   func operate(_ count: Meter) {
@@ -46,7 +46,10 @@ final class FollowerPath: HotPath {
   private let trio: Trio
   private var number = 0
 
-  init(atOnce: Int, tables: Int = 1) { (units, trio) = (atOnce, Trio(tables: tables)) }
+  init(atOnce: Int, on trio: Trio) {
+    units = atOnce
+    self.trio = trio
+  }
 
   func operate(_ count: Meter) {
     let (leader, follower) = (trio.leader, trio.followers[0])
@@ -80,7 +83,7 @@ final class FollowerPath: HotPath {
 /// A page of 100 rows as JSON, on the leader.
 final class ScanPath: HotPath {
   let units = 100
-  private let trio = Trio()
+  private let trio = Fixture.oneTableTrio
   private var number = 0
 
   func operate(_ count: Meter) {

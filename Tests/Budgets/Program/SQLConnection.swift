@@ -85,6 +85,7 @@ private final class TrioHost: SessionHost {
   private var reply: SessionReply?
 
   init() {
+    trio.finalize()
     machine = trio.leader
     local = machine.node.localSession(id)
     fiber = mustSucceed("a fiber starts") {

@@ -4,6 +4,7 @@ import FSNode
 import FSPrimitives
 import FSRaft
 import FSStore
+import FSTables
 
 /// Three in-memory nodes that hold the items. Time advances with each turn.
 ///
@@ -76,6 +77,17 @@ final class Trio {
       now = max(now, first.sleepsUntil)
       first.turn([], nextTime())
     }
+  }
+
+  /// Raises the cluster version to that of a new cluster.
+  func finalize() {
+    for machine in machines { machine.turn([.clusterVersionHeard(VersionRange.release.newest)], nextTime()) }
+    let deadline = now + .seconds(10)
+    while machines.contains(where: { $0.node.catalog.clusterVersion < VersionRange.release.newest }) {
+      expect(now < deadline, "all nodes have the cluster version in ten seconds")
+      advance()
+    }
+    settle()
   }
 
   private func deliver(_ machine: Machine) {

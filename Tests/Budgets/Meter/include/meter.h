@@ -2,6 +2,9 @@
 #pragma once
 #include <stdint.h>
 
+/// Calls `fork`, which Swift does not import.
+int fs_budget_fork(void);
+
 /// Starts callgrind's instrumentation. Until then, the program runs many times faster.
 void fs_budget_instrument(void);
 
