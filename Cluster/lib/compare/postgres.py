@@ -24,13 +24,15 @@ def programs(path):
 
 
 class Postgres:
-    """A running cluster in the empty `directory`. Each server has `memory_mib` MiB of shared buffers.
+    """A running cluster in the empty `directory`. Each server has `memory_mib` MiB of shared buffers, and
+    admits `connections` clients.
 
     Clients connect to `url`, and need `environment` for the password and for the matching psql and pgbench.
     """
 
-    def __init__(self, programs, directory, processes, memory_mib):
+    def __init__(self, programs, directory, processes, memory_mib, connections=100):
         self.programs, self.directory, self.processes, self.memory_mib = programs, directory, processes, memory_mib
+        self.connections = connections
         ports = free_ports(3, first=23600)
         self.url = f"postgresql://compare@127.0.0.1:{ports[0]}/postgres"
         password = secrets.token_hex(16)
@@ -61,7 +63,7 @@ class Postgres:
         """Starts a server. A standby reports `name` to the primary."""
         arguments = self.command(
             "postgres", "-D", name, f"--port={port}", f"--cluster_name={name}", "--listen_addresses=127.0.0.1",
-            "--unix_socket_directories=", f"--shared_buffers={self.memory_mib}MB", *settings)
+            "--unix_socket_directories=", f"--shared_buffers={self.memory_mib}MB", f"--max_connections={self.connections}", *settings)
         self.processes.start(f"postgres {name}", arguments, os.path.join(self.directory, f"{name}.log"), self.directory)
 
     def command(self, program, *arguments):
