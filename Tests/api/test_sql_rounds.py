@@ -1,0 +1,112 @@
+"""Counts the Raft commands and the requests to the oracle that SQL needs with default settings.
+
+FS_SCALE sets pgbench's scale, which is 1 by default. At 10, the accounts are larger than the size at which a table of the row
+API leaves its shared shard.
+
+Leaders also propose commands and take timestamps periodically, for example to collect old versions. Their number depends on how
+long a test takes, so the tests allow for them. Such commands have a counter of their own, which may grow with the time.
+Requests to the oracle are counted around short series of reads, one of which must see none.
+"""
+
+import os
+import tempfile
+import time
+import unittest
+
+import postgres
+from cluster import Cluster
+
+SCALE = int(os.environ.get("FS_SCALE", "1"))
+TRANSACTIONS = 1000
+COMMANDS_MAX = 1050
+# The two shards collect old versions and records about once a second, with a few commands each time.
+PERIODIC_COMMANDS_PER_SECOND = 10
+NODES = (1, 2, 3)
+cluster = None
+
+
+def setUpModule():
+    global cluster
+    cluster = Cluster("rounds")
+    unittest.addModuleCleanup(cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
+    # `Cluster` sets another value for the other tests.
+    cluster.settings = {node: {"FILESTORED_HISTORY_RETENTION": "10s"} for node in NODES}
+    cluster.start()
+    cluster.wait_ready()
+    postgres.run(cluster, "pgbench", "--initialize", f"--scale={SCALE}", timeout=900 * SCALE)
+    with postgres.connect(cluster) as connection:
+        connection.execute("create table events (id serial primary key, code integer, filler text)")
+        connection.execute("create table lookups (id integer primary key, code integer); create index on lookups (code)")
+        connection.execute("insert into lookups select n, -n from generate_series(1, 1000) n")
+        # This also waits until the rows of the large transactions are written.
+        connection.execute("analyze")
+
+
+def leader():
+    return cluster.leader_of("sql.catalog")
+
+
+def total(name):
+    return sum(cluster.metric(node, f"filestore_{name}_total") for node in NODES)
+
+
+def commands(node):
+    """Returns the numbers of clients' and of internal commands that a node has applied, in all shards."""
+    return [cluster.metric(node, f"filestore_{kind}_applied_total") for kind in ("commands", "internal_commands")]
+
+
+class Commands(unittest.TestCase):
+    def assert_one_command_each(self, *arguments):
+        node = leader()
+        two_phase_commits = total("two_phase_commits")
+        start = time.monotonic()
+        before, internal_before = commands(node)
+        output = postgres.run(
+            cluster, "pgbench", "--no-vacuum", "--protocol=prepared", "--client=4", f"--transactions={TRANSACTIONS // 4}",
+            "--max-tries=100", *arguments, node=node)
+        self.assertIn(f"actually processed: {TRANSACTIONS}/{TRANSACTIONS}", output)
+        # After a change of leader, the node may be behind.
+        cluster.wait(lambda: commands(node)[0] - before >= TRANSACTIONS, "the commits are applied")
+        after, internal_after = commands(node)
+        periodic_max = PERIODIC_COMMANDS_PER_SECOND * (time.monotonic() - start)
+        self.assertLessEqual(after - before + max(0, internal_after - internal_before - periodic_max), COMMANDS_MAX)
+        self.assertEqual(total("two_phase_commits"), two_phase_commits)
+
+    def test_a_tpcb_transaction_is_one_command(self):
+        self.assert_one_command_each("--builtin=tpcb-like")
+
+    def test_an_insert_with_a_serial_key_is_one_command(self):
+        with tempfile.NamedTemporaryFile("w") as script:
+            script.write("insert into events (code, filler) values (1, 'inserted');\n")
+            script.flush()
+            self.assert_one_command_each(f"--file={script.name}")
+
+
+class Reads(unittest.TestCase):
+    def assert_no_request_to_the_oracle(self, query):
+        requests = []
+        with postgres.connect(cluster, node=leader()) as connection:
+            connection.execute("set enable_result_cache = off")
+            connection.execute(query, [1], prepare=True)
+
+            def finds_quiet_reads():
+                before = total("oracle_requests")
+                for key in range(2, 22):
+                    self.assertEqual(len(connection.execute(query, [key], prepare=True).fetchall()), 1)
+                requests.append(total("oracle_requests") - before)
+                return requests[-1] == 0
+
+            self.assertTrue(any(finds_quiet_reads() for _ in range(30)), f"the requests during each 20 reads: {requests}")
+
+    def test_a_read_by_key_on_the_leader_does_not_ask_the_oracle(self):
+        self.assert_no_request_to_the_oracle("select abalance from pgbench_accounts where aid = %s")
+
+    def test_a_read_by_index_on_the_leader_does_not_ask_the_oracle(self):
+        self.assert_no_request_to_the_oracle("select id from lookups where code = -%s::integer")
+
+    def test_the_counter_sees_a_read_that_takes_a_snapshot(self):
+        with postgres.connect(cluster, node=leader()) as connection:
+            before = total("oracle_requests")
+            for _ in range(20):
+                connection.execute("begin isolation level serializable; select code from lookups where id = 1; commit")
+            self.assertGreaterEqual(total("oracle_requests") - before, 20)
