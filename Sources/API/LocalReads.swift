@@ -20,6 +20,9 @@ package protocol LocalReads: AnyObject {
     visit: (UnsafeRawBufferPointer?) throws -> Void
   ) rethrows -> Bool
 
+  /// Reads the latest version of a row, outside any transaction.
+  func committedRow(_ key: UnsafeRawBufferPointer) -> DirectRow
+
   /// Returns true if the key is known to have this row. The check does not count as load.
   func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, at timestamp: Timestamp?, in slot: SessionRequest.Slot) -> Bool
 

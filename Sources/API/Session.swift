@@ -32,7 +32,7 @@ package enum SessionCall: Sendable {
   case get([[UInt8]])
   /// Reads rows with their versions. The result is `states`.
   case inspect([[UInt8]], SessionRead)
-  /// Reads the latest version of each row separately, outside any transaction. The result is `rows`.
+  /// Reads the latest version of each row separately, outside any transaction. The result is `states`.
   case getLatest([[UInt8]])
   /// Locks rows and reads their latest versions. The result is `rows`.
   case lock([[UInt8]], SessionLock)

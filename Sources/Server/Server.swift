@@ -288,9 +288,16 @@ package final class Server {
 
   private func takeEventsAndFlushIfLarge() {
     takeEvents()
+    // These calls then run in this turn, and their replies need no second end of the node's turn.
+    if !effects.sqlTableRequests.isEmpty { passTableCalls() }
     guard node.touchedReplicas >= Self.turnReplicasMax else { return }
     endTurn()
     ring.submit()
+  }
+
+  private func passTableCalls() {
+    for (id, request) in effects.sqlTableRequests { clients.tableCalls.run(request, id: id) }
+    effects.sqlTableRequests.removeAll(keepingCapacity: true)
   }
 
   private func takeEvents() {
@@ -560,7 +567,7 @@ package final class Server {
     if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
     for (id, reply) in effects.sessionReplies { sql.deliver(reply, to: id) }
-    for (id, request) in effects.sqlTableRequests { clients.tableCalls.run(request, id: id) }
+    if !effects.sqlTableRequests.isEmpty { passTableCalls() }
     for query in effects.diagnosticQueries { reporter.answer(query) }
     if !effects.spans.isEmpty { tracing?.export(ofTurn: effects.spans) }
     for notice in effects.notices { report(notice) }

@@ -59,8 +59,8 @@ import Testing
     }
 
     func stored() throws -> Int64? {
-      guard case .rows(let rows) = try run([.getLatest([key])])[0] else { return nil }
-      return rows[0].flatMap(SequenceCounter.init(row:))?.value
+      guard case .states(let states) = try run([.getLatest([key])])[0] else { return nil }
+      return states[0].row.flatMap(SequenceCounter.init(row:))?.value
     }
 
     var commits: UInt64 { harness.machines.reduce(0) { $0 + $1.node.statistics.transactionsCommitted } }

@@ -142,15 +142,16 @@ final class MemoryHost: SessionHost {
 
   private func execute(_ call: SessionCall, _ transaction: inout Transaction) -> SessionResult? {
     func read(_ keys: [[UInt8]]) -> [[UInt8]?] { keys.map { transaction.writes[$0] ?? node.rows[$0] } }
+    func states(_ rows: [[UInt8]?]) -> SessionResult {
+      .states(rows.map { RowState(version: $0.map { _ in Timestamp(1) }, storedBytes: 0, row: $0, isOwn: false) })
+    }
     switch call {
     case .begin, .beginWithoutSnapshot: return .began(node.takeTimestamp())
     case .takeSnapshot: return .snapshot(node.takeTimestamp())
     case .expect(let key, let row, _): guard read([key])[0] == row else { return nil }
     case .get(let keys): return .rows(read(keys))
-    case .inspect(let keys, _):
-      return .states(
-        read(keys).map { RowState(version: $0.map { _ in Timestamp(1) }, storedBytes: 0, row: $0, isOwn: false) })
-    case .getLatest(let keys): return .rows(keys.map { node.rows[$0] })
+    case .inspect(let keys, _): return states(read(keys))
+    case .getLatest(let keys): return states(keys.map { node.rows[$0] })
     case .lock(let keys, let lock):
       if lock.mode == .update { transaction.locks.formUnion(keys) }
       return .rows(read(keys))

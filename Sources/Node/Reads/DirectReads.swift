@@ -146,7 +146,7 @@ final class DirectReads {
     switch row {
     case .declined: break
     case .missing: count(replica, key, isScan: false, bytes: 0)
-    case .found(let bytes): count(replica, key, isScan: false, bytes: bytes.count)
+    case .found(let bytes, _): count(replica, key, isScan: false, bytes: bytes.count)
     }
     return row
   }

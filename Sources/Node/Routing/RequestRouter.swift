@@ -108,7 +108,7 @@ final class RequestRouter {
     if let problem = rejection(of: request) { return deliver(request.origin, Reply(problem)) }
     if request.shard == system.shard, case .client = request.origin, lane.hooks.sqlTables.concernsSQL(request.operation)
     {
-      return enqueue(request).map(lane.hooks.sqlTables.run) ?? ()
+      return lane.hooks.sqlTables.admit(request)
     }
     if let replica = replicaSet.replica(request.shard), lane.hooks.serveAtOnce(replica, request) { return }
     guard let handle = enqueue(request) else { return }

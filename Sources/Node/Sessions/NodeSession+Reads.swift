@@ -19,6 +19,10 @@ extension NodeSession: LocalReads {
     try get(key, at: timestamp, in: name, isCounted: true, visit: visit)
   }
 
+  func committedRow(_ key: UnsafeRawBufferPointer) -> DirectRow {
+    components.directReads.row(key, at: nil, isCounted: true)
+  }
+
   func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, at timestamp: Timestamp?, in name: SessionRequest.Slot) -> Bool {
     var isEqual = false
     _ = key.withBytes { key in
@@ -48,7 +52,7 @@ extension NodeSession: LocalReads {
     switch components.directReads.row(key, at: timestamp, isCounted: isCounted) {
     case .declined: return false
     case .missing: try visit(nil)
-    case .found(let row): try visit(row)
+    case .found(let row, _): try visit(row)
     }
     return true
   }

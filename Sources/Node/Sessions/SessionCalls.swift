@@ -262,7 +262,7 @@ final class SessionCalls {
 
   /// Adjacent keys of one shard share a request.
   private func getLatest(_ keys: [[UInt8]], until deadline: Instant, then done: @escaping Completion) {
-    var rows = [[UInt8]?](repeating: nil, count: keys.count)
+    var rows = Array(repeating: RowState(version: nil, storedBytes: 0, row: nil, isOwn: false), count: keys.count)
     let reader = TransactionID.placeholder(on: lane.settings.me.node)
     let runs = client.partition(Array(keys.indices), countMax: TransactionLimits.keysMax) {
       keys[$0]
@@ -274,13 +274,13 @@ final class SessionCalls {
         ShardRequest(reader, .get($0.map { keys[$0] }, at: nil))
       } take: { response, positions in
         guard case .rows(let states, _) = response else { return nil }
-        for (position, state) in zip(positions, states) { rows[position] = state.row }
+        for (position, state) in zip(positions, states) { rows[position] = state }
         return states.count
       } then: {
         next($0)
       }
     } then: {
-      done($0.map { .failure(.problem($0)) } ?? .success(.rows(rows)))
+      done($0.map { .failure(.problem($0)) } ?? .success(.states(rows)))
     }
   }
 

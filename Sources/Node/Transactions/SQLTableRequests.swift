@@ -10,7 +10,7 @@ final class SQLTableRequests {
   private let lane: Lane
   private let router: RequestRouter
   private let client: ShardClient
-  /// Never iterated.
+  /// Only the calls within a transaction have one. Never iterated.
   private var completions: [RequestID: (Reply) -> Void] = [:]
 
   init(lane: Lane, router: RequestRouter, client: ShardClient) {
@@ -69,35 +69,52 @@ final class SQLTableRequests {
     return true
   }
 
-  /// Passes on a request, and finishes it with the reply.
-  func run(_ handle: RequestHandle) {
+  /// Passes on a new request for the system shard, and finishes it with the reply.
+  func admit(_ request: PendingRequest) {
+    guard let handle = router.enqueue(request) else { return }
+    pass(request.operation.unscoped, of: handle, request, in: nil)
+  }
+
+  /// Like `admit`, for a request that has already been routed.
+  private func run(_ handle: RequestHandle) {
     guard let request = router.detach(handle) else { return }
     var operation = request.operation.unscoped
     // A timestamp that this node has chosen may be older than the table's conversion.
     if request.rewrites.contains(.addedSnapshot), case .snapshot(_, let read) = operation { operation = read }
-    run(operation, of: handle, request, in: nil) { self.router.finish(handle, $0, isFinal: true) }
+    pass(operation, of: handle, request, in: nil)
   }
 
   /// `done` is called even if the request has ended, because only then has the driver stopped using the transaction.
   func run(
     _ operation: Operation, of handle: RequestHandle, _ request: PendingRequest,
-    in transaction: SQLTableRequest.Transaction?, then done: @escaping (Reply) -> Void
+    in transaction: SQLTableRequest.Transaction, then done: @escaping (Reply) -> Void
+  ) {
+    completions[RequestID(handle.rawValue)] = done
+    pass(operation, of: handle, request, in: transaction)
+  }
+
+  private func pass(
+    _ operation: Operation, of handle: RequestHandle, _ request: PendingRequest,
+    in transaction: SQLTableRequest.Transaction?
   ) {
     router.setStage(.coordinating(mayTakeEffect: operation.isWrite), of: handle)
     // The driver's timeout is slightly shorter, so that its definite reply replaces an unknown outcome.
     let left = (request.deadline - lane.now).rawValue
     var passed = SQLTableRequest(
       operation, in: request.operation.scope ?? TableScope(), timeout: Nanoseconds(left - min(left / 8, 100_000_000)))
-    (passed.transaction, passed.responseBytesMax) = (transaction, request.responseBytesMax)
+    passed.transaction = transaction
+    passed.responseBytesMax = request.responseBytesMax
     // The server may have authorized the call only for a table of the row API that had this name.
     if case .transaction(let call) = request.operation.unscoped { passed.scope.user = call.user }
     if case .client(let id) = request.origin { passed.client = id }
     passed.trace = lane.tracer.context(of: handle)
-    completions[RequestID(handle.rawValue)] = done
     lane.effects.sqlTableRequests.append((RequestID(handle.rawValue), passed))
   }
 
-  func replied(_ id: RequestID, _ reply: Reply) { completions.removeValue(forKey: id)?(reply) }
+  func replied(_ id: RequestID, _ reply: Reply) {
+    if !completions.isEmpty, let done = completions.removeValue(forKey: id) { return done(reply) }
+    router.finish(RequestHandle(id.rawValue), reply, isFinal: true)
+  }
 
   /// Drops the completions, which hold references to the components that are waiting.
   func cancelAll() { completions = [:] }

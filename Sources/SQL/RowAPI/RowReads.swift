@@ -259,8 +259,3 @@ struct RowReads {
     return range
   }
 }
-
-extension RowState {
-  /// Nil if there is no row, or if it is not committed yet.
-  var etag: Timestamp? { isOwn || row == nil ? nil : origin ?? version }
-}

@@ -261,9 +261,7 @@ package final class StorageTransaction {
 
   package func inspect(_ keys: [[UInt8]], _ read: SessionRead) throws -> [RowState] {
     if case .locked = read { mustCommit = true }
-    return try divided(keys, { .inspect($0, read) }) { result in
-      if case .states(let states) = result { states } else { preconditionFailure("the call returns states") }
-    }
+    return try divided(keys, { .inspect($0, read) }) { $0.states }
   }
 
   func rows(_ keys: [[UInt8]], _ call: ([[UInt8]]) -> SessionCall) throws -> [[UInt8]?] {
@@ -347,6 +345,10 @@ extension SessionResult {
     case .states(let states): states.map(\.row)
     default: preconditionFailure("the call returns rows")
     }
+  }
+
+  package var states: [RowState] {
+    if case .states(let states) = self { states } else { preconditionFailure("the call returns states") }
   }
 
   package var page: (rows: [KeyedRow], rest: KeyRange?) {

@@ -82,7 +82,7 @@ package final class Reference {
     guard let key = parentKey(values) else { return false }
     let storage = session.transaction.storage
     if locks { _ = try storage.lock(key: Self.lock(for: key), SessionLock(.share)) }
-    return try storage.getLatest([key])[0] != nil
+    return try key.withUnsafeBytes { try storage.getLatest($0) { _ in } }
   }
 
   /// Returns the values that the referenced table does not have now. With `locks`, the others cannot be removed any more.

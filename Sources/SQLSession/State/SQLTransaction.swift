@@ -245,6 +245,14 @@ package final class SQLTransaction {
     do { try checkPreconditions() } catch is StaleCatalog { try reloadCatalog() }
   }
 
+  /// Like `confirmCatalog`, for a statement at read committed that reads only the rows that it locks. It takes no snapshot
+  /// unless the catalog has changed.
+  package func confirmLatestCatalog() throws {
+    session.statement.readMode = .latest
+    defer { session.statement.readMode = .snapshot }
+    try confirmCatalog()
+  }
+
   /// Loads the catalog after `StaleCatalog`. At read committed, the statement starts again with a new snapshot.
   package func reloadCatalog() throws {
     needsReload = true
@@ -319,7 +327,7 @@ package final class SQLTransaction {
   /// the same request.
   func get(_ keys: [[UInt8]], _ mode: StatementContext.ReadMode) throws -> [[UInt8]?] {
     guard mode == .withoutTransaction else { return try mode == .latest ? storage.getLatest(keys) : storage.get(keys) }
-    guard keys.count == 1 else { return try requestLatest(keys) }
+    guard keys.count == 1 else { return try requestLatest(keys).map(\.row) }
     var row: [UInt8]?
     _ = try keys[0].withUnsafeBytes { key in try get(key, mode) { row = Array($0) } }
     return [row]
@@ -333,20 +341,40 @@ package final class SQLTransaction {
     case .snapshot: return try storage.get(key, visit: visit)
     case .latest: return try storage.getLatest(key, visit: visit)
     case .withoutTransaction:
-      let isCurrent = try catalogLocation().map { storage.hasRow($0.versionKey, equalTo: stored.version, .latest) }
-      if isCurrent ?? true, let isFound = try storage.getLatestDirectly(key, visit: visit) { return isFound }
-      guard let row = try requestLatest([Array(key)])[0] else { return false }
+      if try isCatalogKnownToBeLatest(), let isFound = try storage.getLatestDirectly(key, visit: visit) {
+        return isFound
+      }
+      guard let row = try requestLatest([Array(key)])[0].row else { return false }
       try row.withUnsafeBytes(visit)
       return true
     }
   }
 
+  /// Reads the latest version of a row outside any transaction. Returns nil if there is none. Throws `StaleCatalog`.
+  package func committedRow(_ key: [UInt8]) throws -> (row: [UInt8], etag: Timestamp)? {
+    if try isCatalogKnownToBeLatest(), let local = session.local {
+      switch key.withBytes(local.committedRow) {
+      case .found(let row, let etag): return (Array(row), etag)
+      case .missing: return nil
+      case .declined: break
+      }
+    }
+    let state = try requestLatest([key])[0]
+    guard let row = state.row, let etag = state.etag else { return nil }
+    return (row, etag)
+  }
+
+  /// Checks the catalog's version without a request.
+  private func isCatalogKnownToBeLatest() throws -> Bool {
+    try catalogLocation().map { storage.hasRow($0.versionKey, equalTo: stored.version, .latest) } ?? true
+  }
+
   /// Reads rows outside any transaction. Throws `StaleCatalog`.
-  private func requestLatest(_ keys: [[UInt8]]) throws -> [[UInt8]?] {
-    guard let location = try catalogLocation() else { return try session.perform(.getLatest(keys)).rows }
-    let rows = try session.perform(.getLatest([location.versionKey] + keys)).rows
-    guard rows[0] == stored.version else { throw StaleCatalog() }
-    return Array(rows.dropFirst())
+  private func requestLatest(_ keys: [[UInt8]]) throws -> [RowState] {
+    guard let location = try catalogLocation() else { return try session.perform(.getLatest(keys)).states }
+    let states = try session.perform(.getLatest([location.versionKey] + keys)).states
+    guard states[0].row == stored.version else { throw StaleCatalog() }
+    return Array(states.dropFirst())
   }
 
   // MARK: - Savepoints

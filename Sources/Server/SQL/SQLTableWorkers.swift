@@ -32,6 +32,7 @@ final class SQLTableWorkers {
   }
 
   func run(_ request: SQLTableRequest, id: RequestID) {
+    if waiting.isEmpty, let worker = idle.popLast() { return assign(request, id: id, to: worker) }
     waiting.append((id, request, Condition.now))
     assignWaiting()
   }
@@ -52,9 +53,13 @@ final class SQLTableWorkers {
       }
       var request = next.request
       request.timeout = (next.since + request.timeout) - Condition.now
-      worker.request = id
-      worker.fiber?.deliver(request)
+      assign(request, id: id, to: worker)
     }
+  }
+
+  private func assign(_ request: SQLTableRequest, id: RequestID, to worker: Worker) {
+    worker.request = id
+    worker.fiber?.deliver(request)
   }
 
   private func startWorker() -> Worker? {
@@ -86,6 +91,6 @@ final class SQLTableWorkers {
       workerCount -= 1
     default: preconditionFailure("a worker has no client")
     }
-    assignWaiting()
+    if !waiting.isEmpty { assignWaiting() }
   }
 }

@@ -31,7 +31,7 @@ package enum DirectRow {
   case declined
   case missing
   /// The bytes are valid until the next call to the store.
-  case found(UnsafeRawBufferPointer)
+  case found(UnsafeRawBufferPointer, etag: Timestamp)
 }
 
 /// The latest version of a row that is about to be locked.
@@ -109,7 +109,8 @@ package struct DirectReader {
         stored = try applied.snapshot(at: timestamp).value(key, newest: stored)
       }
       guard let stored else { return .missing }
-      return stored.count <= Self.rowBytesMax ? .found(StoredValue.row(stored)) : .declined
+      guard stored.count <= Self.rowBytesMax else { return .declined }
+      return .found(StoredValue.row(stored), etag: StoredValue.etag(stored))
     } catch {
       return .declined
     }

@@ -60,6 +60,9 @@ package struct RowState: Hashable, Sendable {
 
   /// The version of `row`. An own write has no version before the commit, and zero stands for it.
   package var visibleVersion: Timestamp? { row == nil ? nil : isOwn ? .zero : origin ?? version }
+
+  /// Nil if there is no row, or if it is not committed yet.
+  package var etag: Timestamp? { isOwn ? nil : visibleVersion }
 }
 
 package struct KeyedRow: Hashable, Sendable {
