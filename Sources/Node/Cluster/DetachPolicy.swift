@@ -37,7 +37,12 @@ final class DetachPolicy {
     if let table = isDatabase ? saturatingTable(of: replica) : busyTable(of: replica, load: replica.place.load) {
       return table.id
     }
-    guard bytes >= (isDatabase ? databaseBytesMax : lane.settings.placement.splitBytes) else {
+    // The rows of a dropped table count until they are purged, and must not make a database lose another table.
+    let isLarge =
+      isDatabase
+      ? bytes >= databaseBytesMax && replica.machine.catalog.dropping.isEmpty
+      : bytes >= lane.settings.placement.splitBytes
+    guard isLarge else {
       replica.sizeSurvey = nil
       return nil
     }
