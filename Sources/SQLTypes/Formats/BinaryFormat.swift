@@ -67,6 +67,16 @@ package enum BinaryFormat {
     }
   }
 
+  /// Like the other `parse`, but an integer needs no copy.
+  package static func parse(untrusted bytes: UnsafeRawBufferPointer, as type: SQLType) throws -> Datum {
+    switch type {
+    case .int4 where bytes.count == 4: .integer(bytes.bigEndian(0, as: Int32.self))
+    case .int8 where bytes.count == 8: .int(bytes.bigEndian(0))
+    case .int2 where bytes.count == 2: .integer(bytes.bigEndian(0, as: Int16.self))
+    default: try parse(Array(bytes), as: type)
+    }
+  }
+
   /// Parses untrusted bytes. Throws 22P03, or the error of a value that is out of range.
   package static func parse(_ bytes: [UInt8], as type: SQLType) throws -> Datum {
     switch type {

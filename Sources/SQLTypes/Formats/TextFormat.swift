@@ -1,4 +1,5 @@
 import FSEncoding
+import FSPrimitives
 
 /// The text forms of values, which are those of PostgreSQL's input and output functions.
 package enum TextFormat {
@@ -55,6 +56,33 @@ package enum TextFormat {
   private static func noted(_ value: Datum, _ context: any TypeContext) -> Datum {
     context.noteValue(bytes: value.byteCount)
     return value
+  }
+
+  /// Validates and parses a client's bytes. Throws 22021 if they are not UTF-8.
+  package static func parse(untrusted text: UnsafeRawBufferPointer, as type: SQLType, _ context: any TypeContext) throws
+    -> Datum
+  {
+    if let integer = plainInteger(text, as: type) { return .int(integer) }
+    return try parse(Array(text).validatedText(), as: type, context)
+  }
+
+  /// Returns nil unless the type is an integer type, and the text is a value of it without spaces or a plus sign.
+  private static func plainInteger(_ text: UnsafeRawBufferPointer, as type: SQLType) -> Int64? {
+    guard type.isInteger, let value = Int64(decimal: text) else { return nil }
+    return type == .int8 || (type == .int4 ? Int32(exactly: value) != nil : Int16(exactly: value) != nil) ? value : nil
+  }
+
+  /// Like `format`, but the most common types need no memory of their own.
+  package static func append(_ value: Datum, as type: SQLType, to out: inout [UInt8], _ context: any TypeContext) throws
+  {
+    switch value {
+    case .int(let integer) where type.isInteger: appendInt64(integer, to: &out)
+    case .bytes(let text) where type == .text || type == .varchar, .padded(let text):
+      text.withBytes { out.appendBytes($0) }
+    case .numeric(let number): number.appendText(to: &out)
+    case .bool(let isTrue): out.append(UInt8(ascii: isTrue ? "t" : "f"))
+    default: try format(value, as: type, context).withBytes { out.appendBytes($0) }
+    }
   }
 
   /// The value must not be null.
@@ -130,6 +158,7 @@ package enum TextFormat {
   }
 
   package static func integer(_ text: [UInt8], as type: SQLType) throws -> Int64 {
+    if let integer = text.withBytes({ plainInteger($0, as: type) }) { return integer }
     var scanner = TextScanner(text)
     scanner.skipSpaces()
     let isNegative = scanner.takeSign()

@@ -62,8 +62,18 @@ package struct Magnitude: Equatable, Sendable {
   /// The ASCII digits; none for zero.
   var digits: [UInt8] {
     var out: [UInt8] = []
-    for (position, limb) in limbs.reversed().enumerated() { out.append(number: limb, width: position == 0 ? 1 : 9) }
+    appendDigits(width: 0, to: &out)
     return out
+  }
+
+  /// Appends the digits, with leading zeros if there are fewer than `width`.
+  func appendDigits(width: Int, to out: inout [UInt8]) {
+    guard let leading = large.last else {
+      if word > 0 || width > 0 { out.append(number: word, width: width) }
+      return
+    }
+    out.append(number: leading, width: width - 9 * (large.count - 1))
+    for limb in large.dropLast().reversed() { out.append(number: limb, width: 9) }
   }
 
   /// The number of zeros at the end of the digits.

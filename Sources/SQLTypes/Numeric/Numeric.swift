@@ -68,15 +68,20 @@
   }
 
   package var text: [UInt8] {
+    var out: [UInt8] = []
+    appendText(to: &out)
+    return out
+  }
+
+  func appendText(to out: inout [UInt8]) {
     switch kind {
-    case .nan: return Array("NaN".utf8)
-    case .infinity: return Array("Infinity".utf8)
-    case .negativeInfinity: return Array("-Infinity".utf8)
+    case .nan: out.append("NaN")
+    case .infinity: out.append("Infinity")
+    case .negativeInfinity: out.append("-Infinity")
     case .finite:
-      var digits = magnitude.digits
-      digits.insert(contentsOf: repeatElement(0x30, count: max(0, scale + 1 - digits.count)), at: 0)
-      if scale > 0 { digits.insert(UInt8(ascii: "."), at: digits.count - scale) }
-      return isNegative ? [UInt8(ascii: "-")] + digits : digits
+      if isNegative { out.append(UInt8(ascii: "-")) }
+      magnitude.appendDigits(width: scale + 1, to: &out)
+      if scale > 0 { out.insert(UInt8(ascii: "."), at: out.count - scale) }
     }
   }
 

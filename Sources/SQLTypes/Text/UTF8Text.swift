@@ -1,4 +1,5 @@
 import FSEncoding
+import FSPrimitives
 
 // Text is held as valid UTF-8 without NUL. A character is a Unicode code point, as in PostgreSQL.
 
@@ -34,14 +35,28 @@ extension Sequence<UInt8> {
 extension Array where Element == UInt8 {
   package func compare(_ other: [UInt8]) -> Int { withUnsafeBytes { a in other.withUnsafeBytes { a.order($0) } } }
 
-  @usableFromInline package mutating func append(_ text: String) { append(contentsOf: text.utf8) }
+  @usableFromInline package mutating func append(_ text: String) { withText(text) { appendBytes($0) } }
 
   /// Appends a number with leading zeros.
   @inlinable package mutating func append(number: some BinaryInteger, width: Int = 1) {
+    if number < 0 { append(UInt8(ascii: "-")) }
+    if let small = UInt64(exactly: number.magnitude) { return append(digitsOf: small, width: width) }
     let digits = String(number.magnitude)
-    if number < 0 { append("-") }
     append(contentsOf: repeatElement(0x30, count: Swift.max(0, width - digits.utf8.count)))
     append(digits)
+  }
+
+  @usableFromInline mutating func append(digitsOf number: UInt64, width: Int) {
+    var zeros = width - 1
+    var rest = number / 10
+    while zeros > 0, rest > 0 {
+      zeros -= 1
+      rest /= 10
+    }
+    appendFields(bytesMax: Swift.max(zeros, 0) + FieldWriter.decimalBytesMax) { fields in
+      for _ in 0..<Swift.max(zeros, 0) { fields.write(UInt8(ascii: "0")) }
+      fields.writeDecimal(number)
+    }
   }
 
   package var withoutPadding: [UInt8] {
@@ -109,6 +124,21 @@ extension Array where Element == UInt8 {
     let offset = indices.first { self[$0] == 0 || self[$0] != repaired[$0] } ?? count - 1
     throw SQLError(
       .characterNotInRepertoire, "invalid byte sequence for encoding \"UTF8\": 0x\(Hex.encode([self[offset]]))")
+  }
+}
+
+extension Int64 {
+  /// Reads digits after an optional minus sign. Returns nil if the text has anything else, or if the number does not fit.
+  package init?(decimal text: UnsafeRawBufferPointer) {
+    let isNegative = text.first?.is("-") == true
+    guard text.count > (isNegative ? 1 : 0) else { return nil }
+    var magnitude: UInt64 = 0
+    for offset in (isNegative ? 1 : 0)..<text.count {
+      guard text[offset].isDigit, magnitude <= UInt64(Int64.max) / 10 else { return nil }
+      magnitude = 10 * magnitude + UInt64(text[offset] - 0x30)
+    }
+    guard magnitude <= UInt64(Int64.max) + (isNegative ? 1 : 0) else { return nil }
+    self.init(truncatingIfNeeded: isNegative ? 0 &- magnitude : magnitude)
   }
 }
 
