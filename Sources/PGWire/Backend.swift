@@ -14,6 +14,9 @@ package final class Backend {
   private let host: any SessionHost
   private var input = InputBuffer()
   private var output = MessageWriter()
+  private var descriptions = RowDescriptions()
+  /// Where the values of the current Bind message are. It is kept for its capacity.
+  private var values: [Range<Int>?] = []
   private var session: Session?
   /// Counts a large message against the node's memory while it is processed.
   private var messageMemory: AnyObject?
@@ -27,6 +30,7 @@ package final class Backend {
   private static let flushBytes = 32 << 10
   /// An idle session keeps an output buffer of at most this size.
   private static let idleOutputBytesMax = 16 << 10
+  private static let idleValuesMax = 256
   /// The work that a message counts as, apart from its length (`WorkCounter`).
   private static let workOfMessage = 32
   private static let closed = SQLError(.connectionFailure, "connection to client lost").with(severity: .fatal)
@@ -133,7 +137,7 @@ package final class Backend {
     guard !skipsToSync || type == "S" else { return true }
     let endsCycle = type == "Q" || type == "S" || type == "F"
     do {
-      var reader = MessageReader(ArraySlice(body))
+      var reader = MessageReader(body)
       try serve(type, &reader, session)
       try flushIfFull()
     } catch {
@@ -156,16 +160,17 @@ package final class Backend {
       try session.query(text)
       try session.sync()
     case "P":
-      let (name, text, types) = (
-        try reader.name(), try reader.terminated(), try reader.list { try $0.number(OID.self) }
-      )
+      let name = try reader.name()
+      let text = try reader.terminated()
+      let types = try (0..<reader.count()).map { _ in try reader.number(OID.self) }
       try reader.finish()
       try session.parse(name: name, text: text, parameterTypes: types)
       output.message("1")
     case "B": try bind(&reader, session)
     case "D": try describe(&reader, session)
     case "E":
-      let (name, limit) = (try reader.name(), try reader.number(Int32.self))
+      let name = try reader.name()
+      let limit = try reader.number(Int32.self)
       let isSyncNext = input.count > 0 && input.bytes[0] == UInt8(ascii: "S")
       if try !session.execute(portal: name, rowsMax: limit > 0 ? Int(limit) : .max, commits: isSyncNext) {
         output.message("s")
@@ -186,15 +191,19 @@ package final class Backend {
   }
 
   private func bind(_ reader: inout MessageReader, _ session: Session) throws {
-    let (portal, statement, formats) = (try reader.name(), try reader.name(), try reader.formats())
-    let values = try reader.list { reader -> [UInt8]? in
+    let portal = try reader.name()
+    let statement = try reader.name()
+    let formats = try reader.formats()
+    defer { values.removeAll(keepingCapacity: values.count <= Self.idleValuesMax) }
+    for _ in 0..<(try reader.count()) {
       let length = Int(try reader.number(Int32.self))
-      return length == -1 ? nil : Array(try reader.bytes(length))
+      values.append(length == -1 ? nil : try reader.range(ofCount: length))
     }
     let resultFormats = try reader.formats()
     try reader.finish()
     try session.bind(
-      portal: portal, statement: statement, formats: formats, values: values, resultFormats: resultFormats)
+      portal: portal, statement: statement, formats: formats, values: values, in: reader.body,
+      resultFormats: resultFormats)
     output.message("2")
   }
 
@@ -208,19 +217,19 @@ package final class Backend {
     let (isStatement, name) = try target(&reader)
     guard isStatement else {
       let (columns, formats) = try session.describe(portal: name)
-      return output.describe(columns, formats: formats)
+      return descriptions.append(columns, formats: formats, to: &output)
     }
     let (parameters, columns) = try session.describe(statement: name)
     output.message("t") { out in
       out.appendBigEndian(UInt16(parameters.count))
       for type in parameters { out.appendBigEndian(type.oid) }
     }
-    output.describe(columns)
+    descriptions.append(columns, formats: .text, to: &output)
   }
 }
 
 extension Backend: SessionClient {
-  package func begin(_ columns: [ResultColumn]) { output.describe(columns) }
+  package func begin(_ columns: [ResultColumn]) { descriptions.append(columns, formats: .text, to: &output) }
 
   package func send(_ rows: ResultRows) throws {
     for row in 0..<rows.count {
@@ -229,8 +238,8 @@ extension Backend: SessionClient {
     }
   }
 
-  package func complete(tag: String?) {
-    if let tag { output.message("C") { $0.append(terminated: tag) } } else { output.message("I") }
+  package func complete(tag: CommandTag?) {
+    if let tag { output.complete(tag) } else { output.message("I") }
   }
 
   package func notify(_ notice: SQLError) { output.report(notice) }

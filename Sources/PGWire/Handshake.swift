@@ -56,11 +56,16 @@ package struct Handshake {
       throw MessageReader.malformed
     }
     guard input.count >= start + length else { return nil }
-    var reader = MessageReader(input[(start + 4)..<(start + length)])
+    let body = Array(input[(start + 4)..<(start + length)])
     input.removeFirst(start + length)
+    return try body.withUnsafeBytes { try event(in: $0) }
+  }
+
+  private mutating func event(in body: UnsafeRawBufferPointer) throws -> Event? {
+    var reader = MessageReader(body)
     if let request {
       guard expected != .password else { return .password(try reader.terminated(), request) }
-      guard expected == .scramFirst else { return .scram(Array(try reader.bytes(length - 4)), request) }
+      guard expected == .scramFirst else { return .scram(Array(body), request) }
       guard try reader.string() == ScramExchange.mechanism else {
         throw SQLError(.protocolViolation, "client selected an invalid SASL authentication mechanism")
       }

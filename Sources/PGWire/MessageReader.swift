@@ -1,50 +1,66 @@
 import FSEncoding
+import FSSQLSession
 import FSSQLTypes
 
-/// Reads the fields of one message from a client. All methods throw 08P01 if the message is malformed.
+/// Reads the fields of one message from a client, whose memory it borrows. All methods throw 08P01 if the message is malformed.
 struct MessageReader {
-  private var rest: ArraySlice<UInt8>
+  let body: UnsafeRawBufferPointer
+  private var offset = 0
 
   static let malformed = SQLError(.protocolViolation, "invalid message format")
+  private static var nameBytesMax: Int { 63 }
 
-  init(_ body: ArraySlice<UInt8>) { rest = body }
+  init(_ body: UnsafeRawBufferPointer) { self.body = body }
 
-  var isAtEnd: Bool { rest.isEmpty }
+  /// Skips bytes, and returns their place in `body`.
+  mutating func range(ofCount count: Int) throws -> Range<Int> {
+    guard count >= 0, count <= body.count - offset else { throw Self.malformed }
+    offset += count
+    return (offset - count)..<offset
+  }
 
-  mutating func bytes(_ count: Int) throws -> ArraySlice<UInt8> {
-    guard count >= 0, count <= rest.count else { throw Self.malformed }
-    defer { rest = rest.dropFirst(count) }
-    return rest.prefix(count)
+  mutating func bytes(_ count: Int) throws -> UnsafeRawBufferPointer {
+    body.part(try range(ofCount: count).lowerBound, count)
   }
 
   mutating func number<Number: FixedWidthInteger>(_: Number.Type = Number.self) throws -> Number {
-    try bytes(MemoryLayout<Number>.size).withUnsafeBytes { $0.bigEndian(0) }
+    body.bigEndian(try range(ofCount: MemoryLayout<Number>.size).lowerBound)
   }
 
   /// Reads up to a zero byte.
-  mutating func terminated() throws -> [UInt8] {
-    guard let end = rest.firstIndex(of: 0) else { throw Self.malformed }
-    return Array(try bytes(end - rest.startIndex + 1).dropLast())
+  private mutating func terminatedBytes() throws -> UnsafeRawBufferPointer {
+    var end = offset
+    while end < body.count, body[end] != 0 { end += 1 }
+    let count = end - offset
+    return try bytes(count + 1).part(0, count)
   }
+
+  mutating func terminated() throws -> [UInt8] { Array(try terminatedBytes()) }
 
   mutating func string() throws -> String { String(utf8: try terminated().validatedText()) }
 
   /// Reads the name of a statement or a portal, of which 63 bytes count.
-  mutating func name() throws -> String { String(utf8: try terminated().prefix(63)) }
-
-  /// Reads a 16-bit count and that many items.
-  mutating func list<Item>(_ item: (inout MessageReader) throws -> Item) throws -> [Item] {
-    try (0..<number(UInt16.self)).map { _ in try item(&self) }
+  mutating func name() throws -> String {
+    let bytes = try terminatedBytes()
+    return bytes.isEmpty ? "" : String(decoding: bytes.part(0, min(bytes.count, Self.nameBytesMax)), as: UTF8.self)
   }
 
-  /// Returns whether each format is binary.
-  mutating func formats() throws -> [Bool] {
-    try list { reader in
-      let code = try reader.number(Int16.self)
-      guard code == 0 || code == 1 else { throw SQLError(.invalidParameterValue, "unsupported format code: \(code)") }
-      return code == 1
+  /// Reads the number of items in a list.
+  mutating func count() throws -> Int { Int(try number(UInt16.self)) }
+
+  mutating func formats() throws -> Formats {
+    switch try count() {
+    case 0: .text
+    case 1: try isBinary() ? .binary : .text
+    case let count: .each(isBinary: try (0..<count).map { _ in try isBinary() })
     }
   }
 
-  func finish() throws { guard isAtEnd else { throw Self.malformed } }
+  private mutating func isBinary() throws -> Bool {
+    let code = try number(Int16.self)
+    guard code == 0 || code == 1 else { throw SQLError(.invalidParameterValue, "unsupported format code: \(code)") }
+    return code == 1
+  }
+
+  func finish() throws { guard offset == body.count else { throw Self.malformed } }
 }

@@ -1,6 +1,8 @@
 import FSEncoding
+import FSPrimitives
 import FSSQL
 import FSSQLPlanner
+import FSSQLSession
 import FSSQLTypes
 
 /// Encodes messages to a client.
@@ -10,12 +12,17 @@ package struct MessageWriter {
   package init() {}
 
   /// Appends a message without a body.
-  mutating func message(_ type: Unicode.Scalar) { message(type) { _ in } }
+  mutating func message(_ type: Unicode.Scalar) {
+    bytes.appendFields(bytesMax: 5) { fields in
+      fields.write(UInt8(ascii: type))
+      fields.write(Int32(4).byteSwapped)
+    }
+  }
 
   /// Appends a message with its type and length. Nothing is appended if `body` throws.
   mutating func message(_ type: Unicode.Scalar, _ body: (inout [UInt8]) throws -> Void) rethrows {
     let start = bytes.count
-    bytes += [UInt8(ascii: type), 0, 0, 0, 0]
+    message(type)
     do { try body(&bytes) } catch {
       bytes.removeSubrange(start...)
       throw error
@@ -42,9 +49,8 @@ package struct MessageWriter {
     }
   }
 
-  /// Appends RowDescription, or NoData.
-  mutating func describe(_ columns: [ResultColumn]?, formats: [Bool] = []) {
-    guard let columns else { return message("n") }
+  /// Appends RowDescription.
+  fileprivate mutating func describe(_ columns: [ResultColumn], formats: Formats) {
     message("T") { out in
       out.appendBigEndian(UInt16(columns.count))
       for (position, column) in columns.enumerated() {
@@ -62,25 +68,76 @@ package struct MessageWriter {
   /// Appends DataRow. Throws 54000 if the row is larger than `bytesMax`.
   mutating func row(_ row: Int, of rows: ResultRows, bytesMax: Int) throws {
     try message("D") { out in
-      let first = out.count
       out.appendBigEndian(UInt16(rows.columns.count))
-      for column in rows.columns.indices {
-        let start = out.count
-        out.appendBigEndian(Int32(-1))
-        guard !rows[row, column].isNull else { continue }
-        try rows.append(row: row, column: column, to: &out)
-        guard out.count - first <= bytesMax else {
-          throw SQLError(.programLimitExceeded, "a row of the result is larger than \(bytesMax) bytes")
+      try rows.appendSized(row: row, to: &out, bytesMax: bytesMax)
+    }
+  }
+
+  /// Appends CommandComplete.
+  mutating func complete(_ tag: CommandTag) {
+    message("C") { out in
+      withText(tag.name) { name in
+        out.appendFields(bytesMax: name.count + FieldWriter.decimalBytesMax + 2) { fields in
+          fields.writeBytes(name)
+          if let count = tag.count {
+            fields.write(UInt8(ascii: " "))
+            fields.writeDecimal(UInt64(count))
+          }
+          fields.write(UInt8(0))
         }
-        out.patch(Int32(out.count - start - 4).byteSwapped, at: start)
       }
+    }
+  }
+}
+
+/// The RowDescription messages that a connection has sent recently.
+///
+/// All statements that share a plan share one array of columns, so comparing the addresses of the arrays finds a message.
+struct RowDescriptions {
+  private struct Entry {
+    /// It is kept so that no other array gets its address.
+    let columns: [ResultColumn]
+    let formats: Formats
+    let message: [UInt8]
+  }
+
+  private var entries: [Entry] = []
+  private var addresses: [UnsafeRawPointer?] = []
+  /// The entry that is replaced next.
+  private var oldest = 0
+
+  private static var countMax: Int { 16 }
+  private static var messageBytesMax: Int { 2 << 10 }
+
+  /// Appends RowDescription, or NoData.
+  mutating func append(_ columns: [ResultColumn]?, formats: Formats, to output: inout MessageWriter) {
+    guard let columns else { return output.message("n") }
+    let address = columns.withUnsafeBufferPointer { UnsafeRawPointer($0.baseAddress) }
+    for position in 0..<addresses.count where addresses[position] == address && entries[position].formats == formats {
+      return entries[position].message.withBytes { output.bytes.appendBytes($0) }
+    }
+    let start = output.bytes.count
+    output.describe(columns, formats: formats)
+    guard output.bytes.count - start <= Self.messageBytesMax else { return }
+    let entry = Entry(columns: columns, formats: formats, message: Array(output.bytes[start...]))
+    if entries.count < Self.countMax {
+      entries.append(entry)
+      addresses.append(address)
+    } else {
+      entries[oldest] = entry
+      addresses[oldest] = address
+      oldest = (oldest + 1) % Self.countMax
     }
   }
 }
 
 extension Array where Element == UInt8 {
   mutating func append(terminated text: String) {
-    append(contentsOf: text.utf8.lazy.filter { $0 != 0 })
-    append(0)
+    withText(text) { text in
+      appendFields(bytesMax: text.count + 1) { fields in
+        for byte in text where byte != 0 { fields.write(byte) }
+        fields.write(UInt8(0))
+      }
+    }
   }
 }

@@ -160,11 +160,6 @@ package struct CatalogSnapshot {
     self.context = context
   }
 
-  /// Whether a plan that was made with the other catalog is valid for this one.
-  package func isSame(as other: CatalogSnapshot) -> Bool {
-    stored === other.stored && directory === other.directory && hidden == other.hidden
-  }
-
   package func schema(_ oid: OID) -> SchemaDescriptor? { stored.schemas.first { $0.oid == oid } }
   package func schema(named name: String) -> SchemaDescriptor? { stored.schemas.first { $0.name == name } }
 

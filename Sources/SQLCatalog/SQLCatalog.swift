@@ -6,7 +6,7 @@
 //
 // Each database keeps its descriptors in one key-value table. Every transaction that changes a descriptor also rewrites the row
 // `CatalogKey.version`, so a single read shows whether a `StoredCatalog` is current. A `StoredCatalog` is immutable, and the
-// sessions of a lane share it. A plan is valid for as long as its snapshot `isSame` as the transaction's.
+// sessions of a lane share it. A plan is valid only with the very `StoredCatalog` for which it was made.
 //
 // This module only describes objects. SQLSession reads and locks the rows, and SQLDefinitions changes them.
 //

@@ -19,12 +19,17 @@
 // the scans. It then chooses an index for each scan (`AccessChooser`) and an order for the joins (`JoinOrder`), by the costs that
 // `Estimator` derives from statistics. Last, `PushdownPlanner` compiles the filters and aggregates that shards can compute.
 //
+// # Literals
+//
+// With a `LiteralTracker`, both steps treat the statement's literals as parameters whose values they know. The resulting
+// `LiteralTemplate` tells whether the plan also serves a statement with other literals.
+//
 // - Plans/: `Plan`, `Expression`, and their form as SQL text.
-// - Binder/, Optimizer/ and Pushdown/: the steps above.
+// - Binder/, Optimizer/, Pushdown/ and Literals/: the steps above.
 //
 // # Invariants
 //
 // 1. Planning takes no locks, and reads only the catalog and the access policy. A `PlanningContext` gives no access to rows.
-// 2. A plan does not depend on the values of its parameters. If it depends on the session in any way other than by the catalog,
-//    the search path and the date style, it `hasSessionValues` and is not cached.
-// 3. The executor does not change a plan.
+// 2. A plan does not depend on the values of its statement's parameters. It depends on the session only by the database, the
+//    catalog, the search path and the settings of `TypeContext`. If it depends on the time, it `hasClockValues` and is not cached.
+// 3. Nothing changes a plan after the optimizer, so sessions on several threads can share it.

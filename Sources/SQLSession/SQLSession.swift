@@ -2,7 +2,7 @@
 //
 // # Four lifetimes
 //
-//     SQLEngine              a lane         the cached catalogs and policy, the result cache, memory
+//     SQLEngine              a lane         the cached catalogs and policy, plans, results, memory
 //     └ SessionState         a connection   the user, settings, cursors, advisory locks, sequences' last values
 //       ├ SQLTransaction     a transaction  its catalog, its locks on descriptors, savepoints, deferred checks
 //       └ StatementContext   a statement    how it reads, the role as which it acts, its counters
@@ -20,6 +20,7 @@
 //
 // - State/: the engine, the session, the transaction, settings, cursors and advisory locks.
 // - Statement/: prepared statements, portals, contexts and the timer.
+// - PlanCache/: the plans that the sessions of a lane share, and the scopes in which they are valid.
 // - Access/: the access policy, and the checks of privileges.
 // - Audit/: the audit log.
 // - ForeignKeys/: the checks and actions of foreign keys.

@@ -7,7 +7,8 @@
 // result into Swift values, which have only the constructs that FileStore implements. Any other construct becomes the error
 // 0A000, which names it.
 //
-// - Parser/: the calls of libpg_query, and the conversion of each family of nodes.
+// - Parser/: the calls of libpg_query, and the conversion of each family of nodes. `StatementShape` recognizes, without parsing,
+//   texts that differ only in their literals.
 // - Tree/: the syntax tree, and the options that statements share with the catalog, such as `ForeignKeyOptions`.
 //
 // # Invariants

@@ -18,9 +18,6 @@ package final class TableService {
     tables = RowTables(session)
   }
 
-  /// The plans of these statements refer back to the session.
-  deinit { session.internalStatements = [:] }
-
   /// Returns the final reply. Errors are replies too.
   package func serve(_ request: SQLTableRequest) -> Reply {
     var request = request

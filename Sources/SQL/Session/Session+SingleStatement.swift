@@ -32,6 +32,20 @@ package enum UntypedParameter: Equatable, Sendable {
 }
 
 extension Session {
+  /// Binds the unnamed portal, with parameters and results in the text format.
+  package func bind(statement: String, texts: [[UInt8]?]) throws {
+    var bytes: [UInt8] = []
+    let ranges = texts.map { text in
+      text.map { text in
+        bytes += text
+        return (bytes.count - text.count)..<bytes.count
+      }
+    }
+    try bytes.withUnsafeBytes {
+      try bind(portal: "", statement: statement, formats: .text, values: ranges, in: $0, resultFormats: .text)
+    }
+  }
+
   /// Runs one statement as a transaction of its own, for a client that has no session. `begin` is called if it returns rows.
   /// Throws the statement's error, and 0A000 for a statement that would leave a transaction open.
   package func runAlone(_ text: [UInt8], parameters: [UntypedParameter], begin: ([ResultColumn]) throws -> Void) throws
@@ -42,7 +56,7 @@ extension Session {
       throw SQLError(.syntaxError, "the statement has \(types.count) parameters, but \(parameters.count) were given")
     }
     let values = try zip(parameters, types).map { try $0.text(as: $1) }
-    try bind(portal: "", statement: "", formats: [], values: values, resultFormats: [])
+    try bind(statement: "", texts: values)
     try columns.map(begin)
     _ = try execute(portal: "", rowsMax: .max, commits: true)
     guard status == .idle else {

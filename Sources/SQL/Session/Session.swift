@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
@@ -12,18 +13,13 @@ import FSSQLTypes
 /// After a method has thrown, the caller reports the error that `abort` returns.
 package final class Session {
   private let state: SessionState
-  private unowned let client: any SessionClient
+  private unowned(unsafe) let client: any SessionClient
   private let blocks: TransactionBlocks
   private let dispatcher: StatementDispatcher
   private let tracker: StatementTracker
-  /// The empty name is the unnamed portal. Iterated only in sorted order.
-  private var portals: [String: Portal] = [:]
-  /// The most recent short simple queries, so that repeating one needs no parsing or planning.
-  private var recentQueries: [(text: [UInt8], statement: PreparedStatement)] = []
+  private var portals = NamedObjects<Portal>()
   private var reportedValues: [String: String] = [:]
   private var reportedState: (settings: Int, isStandby: Bool)?
-
-  private static let recentQueriesMax = 16
 
   /// Throws 3D000 if the database does not exist, 42501 if the user may not connect to it, and the errors of SET for the parameters.
   package init(
@@ -39,7 +35,7 @@ package final class Session {
     dispatcher = StatementDispatcher(state, blocks: blocks, client: client)
     tracker = StatementTracker(state, blocks: blocks)
     defer { tracker.noteIdle() }
-    for (name, value) in parameters { try state.initialSettings.set(name, to: value) }
+    for (name, value) in parameters { state.initialSettings = try state.initialSettings.setting(name, to: value) }
     state.settings = (state.initialSettings, state.initialSettings)
     try state.perform(.refreshDirectory)
     if let database, database != state.database.name { try use(database) }
@@ -106,7 +102,7 @@ package final class Session {
   package func abort(because error: any Error) -> SQLError {
     state.timer.stop()
     state.host.clearCancellation()
-    portals = [:]
+    portals.removeAll()
     state.cursors.closeUnfinished()
     blocks.fail()
     tracker.noteIdle()
@@ -118,10 +114,9 @@ package final class Session {
 
   /// Rolls back the transaction, because the client is gone.
   package func close() {
-    portals = [:]
-    recentQueries = []
+    portals.removeAll()
     blocks.rollBack()
-    dispatcher.statements = [:]
+    dispatcher.statements.removeAll()
     state.internalStatements = [:]
     try? state.cursors.close(nil)
     state.advisoryLocks.releaseAll()
@@ -140,16 +135,12 @@ package final class Session {
     state.host.clearCancellation()
     dispatcher.statements[""] = nil
     portals[""] = nil
-    let statements =
-      try recentQueries.first { $0.text == text }.map { [$0.statement] } ?? PreparedStatement.parse(text, state)
-    if statements.count == 1, text.count <= 512, !recentQueries.contains(where: { $0.statement === statements[0] }) {
-      recentQueries = [(text, statements[0])] + recentQueries.prefix(Self.recentQueriesMax - 1)
-    }
+    let statements = try PreparedStatement.parse(text, state)
     for statement in statements {
       let isLast = statement === statements.last
       blocks.isInMultipleStatements = statements.count > 1
       defer { blocks.isInMultipleStatements = false }
-      let portal = try Portal(statement, parameters: [], formats: [], state)
+      let portal = try Portal(statement, parameters: [], formats: .text, state)
       _ = try execute(portal, rowsMax: .max, announcesColumns: true, commits: isLast)
     }
   }
@@ -163,7 +154,7 @@ package final class Session {
     guard statements.count == 1 else {
       throw SQLError(.syntaxError, "cannot insert multiple commands into a prepared statement")
     }
-    try blocks.checkUsable(for: statements[0].syntax)
+    try blocks.checkUsable(for: statements[0])
     let types = try parameterTypes.map { oid in
       guard let type = try oid == 0 ? .unknown : SQLType(oid: oid) ?? dispatcher.userType(oid), !type.isPolymorphic
       else {
@@ -172,40 +163,47 @@ package final class Session {
       return type
     }
     try state.statements.run {
+      state.startStatementTimer()
+      defer { state.timer.stop() }
       try working(on: statements[0]) { try dispatcher.prepare(statements[0], as: name, parameterTypes: types) }
     }
   }
 
-  /// The formats say which values are binary.
+  /// Each value is a range of `bytes`, or nil for null.
   package func bind(
-    portal name: String, statement statementName: String, formats: [Bool], values: [[UInt8]?], resultFormats: [Bool]
+    portal name: String, statement statementName: String, formats: Formats, values: [Range<Int>?],
+    in bytes: UnsafeRawBufferPointer, resultFormats: Formats
   ) throws {
     let statement = try dispatcher.statement(named: statementName)
     let types = statement.parameterTypes ?? []
-    let columnCount = statement.description??.count ?? 0
-    guard values.count == types.count, formats.count <= 1 || formats.count == values.count else {
+    guard values.count == types.count, formats.count ?? values.count == values.count else {
       throw SQLError(
         .protocolViolation,
         "bind message supplies \(values.count) parameters, but prepared statement \"\(statementName)\" requires \(types.count)"
       )
     }
-    guard resultFormats.count <= 1 || resultFormats.count == columnCount || columnCount == 0 else {
+    if let count = resultFormats.count, let columns = statement.description ?? nil, !columns.isEmpty,
+      count != columns.count
+    {
       throw SQLError(
-        .protocolViolation,
-        "bind message has \(resultFormats.count) result formats but query has \(columnCount) columns")
+        .protocolViolation, "bind message has \(count) result formats but query has \(columns.count) columns")
     }
-    try blocks.checkUsable(for: statement.syntax)
+    try blocks.checkUsable(for: statement)
     guard name.isEmpty || portals[name] == nil else {
       throw SQLError(.duplicateCursor, "cursor \"\(name)\" already exists")
     }
     state.startStatementTimer()
     defer { state.timer.stop() }
-    let parameters = try values.enumerated().map { position, bytes -> Datum in
-      guard let bytes else { return .null }
-      try SQLLimits.checkLength(bytes.count)
+    let parameters = try (0..<values.count).map { position -> Datum in
+      guard let range = values[position] else { return .null }
+      if range.count > SQLLimits.smallValueBytes {
+        try SQLLimits.checkLength(range.count)
+        state.noteValue(bytes: range.count)
+      }
+      let value = bytes.part(range.lowerBound, range.count)
       return formats.isBinary(position)
-        ? try BinaryFormat.parse(bytes, as: types[position])
-        : try TextFormat.parse(bytes.validatedText(), as: types[position], state)
+        ? try BinaryFormat.parse(untrusted: value, as: types[position])
+        : try TextFormat.parse(untrusted: value, as: types[position], state)
     }
     portals[name] = try Portal(statement, name: name, parameters: parameters, formats: resultFormats, state)
   }
@@ -216,112 +214,135 @@ package final class Session {
     return (statement.parameterTypes ?? [], statement.description ?? nil)
   }
 
-  package func describe(portal name: String) throws -> (columns: [ResultColumn]?, formats: [Bool]) {
-    if portals[name] == nil, let cursor = state.cursors[name] { return (cursor.columns, [cursor.isBinary]) }
-    let portal = try portal(named: name)
-    return (portal.statement.description ?? nil, portal.formats)
+  package func describe(portal name: String) throws -> (columns: [ResultColumn]?, formats: Formats) {
+    if let portal = portals[name] { return (portal.statement.description ?? nil, portal.formats) }
+    guard let cursor = state.cursors[name] else { throw SQLError.noPortal(name) }
+    return (cursor.columns, cursor.isBinary ? .binary : .text)
   }
 
   /// Runs a portal until it has sent `rowsMax` rows. Returns false if it is suspended. `commits` says that `sync` follows, so that
   /// a statement outside a transaction block can commit at once, and be retried if that fails.
   package func execute(portal name: String, rowsMax: Int, commits: Bool) throws -> Bool {
-    try execute(portal(named: name), rowsMax: rowsMax, announcesColumns: false, commits: commits)
+    guard let portal = portals[name] else { throw SQLError.noPortal(name) }
+    return try execute(portal, rowsMax: rowsMax, announcesColumns: false, commits: commits)
   }
 
   package func close(statement name: String) { dispatcher.statements[name] = nil }
   package func close(portal name: String) {
-    if portals.removeValue(forKey: name) == nil { try? state.cursors.close(name) }
+    if portals[name] == nil { try? state.cursors.close(name) } else { portals[name] = nil }
   }
 
   /// Commits the implicit transaction, if there is one.
   package func sync() throws {
     guard status == .idle else { return }
-    portals = [:]
+    portals.removeAll()
     if state.currentTransaction == nil { try blocks.commit() } else { try state.traced("COMMIT", blocks.commit) }
-  }
-
-  private func portal(named name: String) throws -> Portal {
-    guard let portal = portals[name] else { throw SQLError(.invalidCursorName, "portal \"\(name)\" does not exist") }
-    return portal
   }
 
   // MARK: - Execution
 
   /// Runs a portal in a context of its own, and records the execution. Returns false if the portal is suspended.
   private func execute(_ portal: Portal, rowsMax: Int, announcesColumns: Bool, commits: Bool) throws -> Bool {
-    try state.statements.run {
-      try tracker.track(portal) {
-        try run(portal, rowsMax: rowsMax, announcesColumns: announcesColumns, commits: commits)
-      }
-    }
-  }
-
-  /// Runs the work of one statement under its timeout. Suspended portals are completed first, because the statement may take a new
-  /// snapshot or write rows that they must not see.
-  private func working<Result>(on statement: PreparedStatement, resuming: Portal? = nil, _ body: () throws -> Result)
-    throws -> Result
-  {
-    state.startStatementTimer()
-    defer { state.timer.stop() }
-    defer { StackGuard.releaseUnusedPages() }
-    do {
-      for (_, portal) in portals.count > 1 ? portals.sorted(by: { $0.key < $1.key }) : Array(portals)
-      where portal !== resuming {
-        if case .running(let result) = portal.state, statement.syntax?.endsTransaction != true {
-          try result.execution?.materialize(defersErrors: true)
-        }
-      }
-      if statement.syntax?.disturbsCursors == true { try state.cursors.materialize() }
-      return try state.traced(resuming == nil ? "parse" : statement.syntax?.spanName ?? "statement", body)
-    } catch let error as SQLError { throw error.positioned(in: statement.text) }
-  }
-
-  private func run(_ portal: Portal, rowsMax: Int, announcesColumns: Bool, commits: Bool) throws -> Bool {
-    try blocks.checkUsable(for: portal.statement.syntax)
-    guard portal.statement.syntax != nil else {
+    guard portal.statement.kind != .empty else {
       try client.complete(tag: nil)
       return true
     }
-    let endings = blocks.endings
-    defer { if blocks.endings != endings { portals = portals.filter { $0.value === portal } } }
-    return try working(on: portal.statement, resuming: portal) {
-      var result: StatementResult
-      switch portal.state {
-      case .ready: result = try dispatcher.start(portal, rowsWanted: min(rowsMax, Batch.sizeMax), commits: commits)
-      case .running(let suspended): result = suspended
-      case .finished(let tag):
-        guard let tag else { throw SQLError(.objectNotInPrerequisiteState, "the portal cannot be run again") }
-        try client.complete(tag: tag)
-        return true
-      }
-      if case .transaction(.rollbackTo)? = portal.statement.syntax, let number = state.transaction.innermostSavepoint {
-        portals = portals.filter { $0.value === portal || $0.value.savepoint < number }
-      }
-      portal.state = .finished(tag: result.columns == nil ? nil : result.tag + (result.countsRows ? " 0" : ""))
-      try sendNotices()
-      var sent = 0
-      if let columns = result.columns {
-        if announcesColumns, case .cursor(.fetch(let name, _, _))? = portal.statement.syntax,
-          state.cursors[name]?.isBinary == true
-        {
-          throw SQLError.unsupported("a binary cursor in a simple query")
-        }
-        if announcesColumns { try client.begin(columns) }
-        while sent < rowsMax, let batch = try result.next(min(rowsMax - sent, Batch.sizeMax)) {
-          try client.send(ResultRows(columns: columns, batch: batch, formats: portal.formats, context: state))
-          sent += batch.count
+    state.startStatementTimer()
+    defer { state.timer.stop() }
+    if portal.largestValueBytes > SQLLimits.smallValueBytes { state.noteValue(bytes: portal.largestValueBytes) }
+    return try state.statements.run {
+      try tracker.track(portal) { start in
+        try blocks.checkUsable(for: portal.statement)
+        let endings = blocks.endings
+        defer { if blocks.endings != endings { portals.removeAll { $0 !== portal } } }
+        return try working(on: portal.statement, resuming: portal) {
+          try run(portal, at: start, rowsMax: rowsMax, announcesColumns: announcesColumns, commits: commits)
         }
       }
-      state.statement.counters.rows += sent
-      guard sent < rowsMax else {
-        try result.chargeRetention(state)
-        portal.state = .running(result)
-        return false
+    }
+  }
+
+  /// Runs the work of one statement. Suspended portals are completed first, because the statement may take a new snapshot or write
+  /// rows that they must not see.
+  private func working<Result>(on statement: PreparedStatement, resuming: Portal? = nil, _ body: () throws -> Result)
+    throws -> Result
+  {
+    defer { StackGuard.releaseUnusedPages() }
+    do {
+      if portals.hasNamed || portals.unnamed != nil && portals.unnamed !== resuming, !statement.endsTransaction {
+        try completeSuspendedPortals(except: resuming)
       }
-      if commits, status == .idle { try blocks.commit() }
-      try sendNotices()
-      try client.complete(tag: result.tag + (result.countsRows ? " \(sent)" : ""))
+      if state.cursors.hasUnfinished, statement.disturbsCursors {
+        state.leaveLane()
+        try state.cursors.materialize()
+      }
+      guard state.host.tracer != nil else { return try body() }
+      return try state.traced(resuming == nil ? "parse" : statement.spanName, body)
+    } catch let error as SQLError { throw error.positioned(in: statement.text) }
+  }
+
+  private func completeSuspendedPortals(except resuming: Portal?) throws {
+    for portal in portals.all where portal !== resuming {
+      guard case .running(let result) = portal.state, let execution = result.execution, !execution.isFinished else {
+        continue
+      }
+      state.leaveLane()
+      try execution.materialize(defersErrors: true)
+    }
+  }
+
+  private func run(_ portal: Portal, at start: Instant, rowsMax: Int, announcesColumns: Bool, commits: Bool) throws
+    -> Bool
+  {
+    var result: StatementResult
+    switch portal.state {
+    case .ready:
+      result = try dispatcher.start(portal, at: start, rowsWanted: min(rowsMax, Batch.sizeMax), commits: commits)
+    case .running(let suspended):
+      state.leaveLane()
+      result = suspended
+    case .finished(let tag):
+      guard let tag else { throw SQLError(.objectNotInPrerequisiteState, "the portal cannot be run again") }
+      try client.complete(tag: tag)
       return true
     }
+    if case .transaction(.rollbackTo)? = portal.statement.utility, let number = state.transaction.innermostSavepoint {
+      portals.removeAll { $0 !== portal && $0.savepoint >= number }
+    }
+    if result.countsRows { result.tag.count = 0 }
+    portal.state = .finished(tag: result.columns == nil ? nil : result.tag)
+    try sendNotices()
+    var sent = 0
+    if let columns = result.columns {
+      if announcesColumns { try announce(columns, of: portal.statement) }
+      while sent < rowsMax, let batch = try result.next(min(rowsMax - sent, Batch.sizeMax)) {
+        sent += batch.count
+        try client.send(ResultRows(columns: columns, batch: batch, formats: portal.formats, context: state))
+      }
+      state.statement.counters.rows += sent
+    }
+    guard sent < rowsMax else {
+      try result.chargeRetention(state)
+      portal.state = .running(result)
+      return false
+    }
+    if commits, status == .idle { try blocks.commit() }
+    try sendNotices()
+    if result.countsRows { result.tag.count = sent }
+    try client.complete(tag: result.tag)
+    return true
+  }
+
+  private func announce(_ columns: [ResultColumn], of statement: PreparedStatement) throws {
+    if case .cursor(.fetch(let name, _, _))? = statement.utility, state.cursors[name]?.isBinary == true {
+      throw SQLError.unsupported("a binary cursor in a simple query")
+    }
+    try client.begin(columns)
+  }
+}
+
+extension SQLError {
+  fileprivate static func noPortal(_ name: String) -> SQLError {
+    SQLError(.invalidCursorName, "portal \"\(name)\" does not exist")
   }
 }

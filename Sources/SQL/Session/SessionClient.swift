@@ -1,5 +1,7 @@
+import FSEncoding
 import FSSQLExecutor
 import FSSQLPlanner
+import FSSQLSession
 import FSSQLTypes
 
 /// Receives the results of statements, and provides the data of COPY. Methods may block, and throw if the client is gone.
@@ -8,7 +10,7 @@ package protocol SessionClient: AnyObject {
   func begin(_ columns: [ResultColumn]) throws
   func send(_ rows: ResultRows) throws
   /// Ends a statement. The tag is nil for an empty one.
-  func complete(tag: String?) throws
+  func complete(tag: CommandTag?) throws
   func notify(_ notice: SQLError) throws
 
   func beginCopy(isInput: Bool, isBinary: Bool, columnCount: Int) throws
@@ -23,7 +25,7 @@ package protocol SessionClient: AnyObject {
 package struct ResultRows {
   package let columns: [ResultColumn]
   let batch: Batch
-  let formats: [Bool]
+  let formats: Formats
   let context: any TypeContext
 
   package var count: Int { batch.count }
@@ -35,17 +37,28 @@ package struct ResultRows {
     if formats.isBinary(column) {
       try BinaryFormat.append(self[row, column], as: columns[column].type, to: &out)
     } else {
-      out += try TextFormat.format(self[row, column], as: columns[column].type, context)
+      try TextFormat.append(self[row, column], as: columns[column].type, to: &out, context)
     }
+  }
+
+  /// Appends a row's values, each after its length in four bytes, which is -1 for null. Throws 54000 if they exceed `bytesMax`.
+  package func appendSized(row: Int, to out: inout [UInt8], bytesMax: Int) throws {
+    let first = out.count
+    for column in 0..<columns.count {
+      let start = out.count
+      out.appendBigEndian(Int32(-1))
+      guard !self[row, column].isNull else { continue }
+      try append(row: row, column: column, to: &out)
+      guard out.count - first <= bytesMax else {
+        throw SQLError(.programLimitExceeded, "a row of the result is larger than \(bytesMax) bytes")
+      }
+      out.patch(Int32(out.count - start - 4).byteSwapped, at: start)
+    }
+    context.charge(work: 4 + columns.count)
   }
 
   /// Returns a value as `to_json` converts it.
   package func json(row: Int, column: Int) throws -> [UInt8] {
     try JSONWriter.text(self[row, column], of: columns[column].type, context)
   }
-}
-
-extension Array where Element == Bool {
-  /// Interprets a list of formats, in which one element applies to all values.
-  package func isBinary(_ position: Int) -> Bool { !isEmpty && self[count == 1 ? 0 : position] }
 }

@@ -1,4 +1,5 @@
 import FSAPI
+import FSPrimitives
 import FSSQLDefinitions
 import FSSQLExecutor
 import FSSQLPlanner
@@ -13,8 +14,7 @@ final class StatementDispatcher {
   private let session: SessionState
   private let blocks: TransactionBlocks
   private unowned let client: any SessionClient
-  /// The empty name is the unnamed statement. Never iterated.
-  var statements: [String: PreparedStatement] = [:]
+  var statements = NamedObjects<PreparedStatement>()
 
   init(_ session: SessionState, blocks: TransactionBlocks, client: any SessionClient) {
     self.session = session
@@ -42,17 +42,17 @@ final class StatementDispatcher {
       throw SQLError(.duplicatePreparedStatement, "prepared statement \"\(name)\" already exists")
     }
     statement.parameterTypes = parameterTypes
-    func described(_ syntax: Syntax.Statement) throws -> [ResultColumn]? {
-      try withCatalog(isCounted: false) { try statement.plan(syntax, session, isOptimized: false).result }
+    func described() throws -> [ResultColumn]? {
+      try withCatalog(isCounted: false) { try statement.resolveTypes(session) }
     }
     let columns: [ResultColumn]?
-    switch statement.syntax {
-    case .query, .modification: columns = try statement.syntax.flatMap(described)
-    case .explain(let inner, _):
-      _ = try described(inner)
+    switch statement.utility {
+    case nil: columns = statement.kind == .empty ? nil : try described()
+    case .explain:
+      _ = try described()
       columns = [ResultColumn(name: "QUERY PLAN", type: .text)]
-    case .cursor(.declare(_, let query, _, _, _)):
-      _ = try described(.query(query))
+    case .cursor(.declare):
+      _ = try described()
       columns = nil
     case .cursor(.fetch(let name, _, returnsRows: true)): columns = session.cursors[name]?.columns
     case .show(let name): columns = try show(name).columns
@@ -61,14 +61,13 @@ final class StatementDispatcher {
     default: columns = nil
     }
     if !name.isEmpty { try statement.chargeRegistration(as: name, columns: columns, session) }
-    (statement.description, statements[name]) = (.some(columns), statement)
+    statement.description = .some(columns)
+    statements[name] = statement
   }
 
   /// Runs a statement up to its first rows. With `commits`, a statement outside a transaction block is retried after a conflict.
-  func start(_ portal: Portal, rowsWanted: Int, commits: Bool) throws -> StatementResult {
-    let isRetried =
-      commits && blocks.isAlone && session.transaction.isUnused && portal.statement.syntax?.isRetryable == true
-    let start = session.host.now
+  func start(_ portal: Portal, at start: Instant, rowsWanted: Int, commits: Bool) throws -> StatementResult {
+    let isRetried = commits && blocks.isAlone && session.transaction.isUnused && portal.statement.isRetryable
     while true {
       do {
         let result = try run(portal.statement, portal.parameters, rowsWanted: rowsWanted)
@@ -94,16 +93,25 @@ final class StatementDispatcher {
   }
 
   private func run(_ statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int) throws -> StatementResult {
-    guard let syntax = statement.syntax else { preconditionFailure("an empty statement is not run") }
+    guard let syntax = statement.utility else {
+      return try withCatalog { try execute(statement, parameters, rowsWanted: rowsWanted) }
+    }
+    if case .transaction(let control) = syntax { return StatementResult(tag: try blocks.run(control)) }
+    if !syntax.isBounded { session.leaveLane() }
+    return try run(syntax, of: statement, parameters, rowsWanted: rowsWanted)
+  }
+
+  /// Its large frame is kept off the path of queries.
+  @inline(never) private func run(
+    _ syntax: Syntax.Statement, of statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int
+  ) throws -> StatementResult {
     switch syntax {
-    case .query, .modification:
-      return try withCatalog { try execute(syntax, of: statement, parameters, rowsWanted: rowsWanted) }
-    case .explain(let inner, let options):
-      return try withCatalog { try explain(inner, options, of: statement, parameters) }
+    case .query, .modification, .transaction: preconditionFailure("the caller runs these statements")
+    case .explain(_, let options): return try withCatalog { try explain(statement, options, parameters) }
     case .copy(let copy):
       let count = try self.copy(copy, of: statement)
       session.statement.counters.rows = count
-      return StatementResult(tag: "COPY \(count)")
+      return StatementResult(tag: "COPY", count: count)
     case .definition(.createDatabase), .definition(.dropDatabase): return try changeDatabases(syntax, of: statement)
     case .definition(let definition) where definition.isConcurrent:
       try blocks.requireNoBlock(definition.tag + " CONCURRENTLY")
@@ -115,7 +123,7 @@ final class StatementDispatcher {
       if case .drop(_, _, _, _, isConcurrent: true) = definition {
         try blocks.requireNoBlock("DROP INDEX CONCURRENTLY")
       }
-      return StatementResult(tag: try define(definition, of: statement))
+      return StatementResult(try define(definition, of: statement))
     case .access(let change):
       try withCatalog {
         try AuditLog(session).recording(
@@ -123,7 +131,6 @@ final class StatementDispatcher {
         ) { try change.run(session) }
       }
       return StatementResult(tag: change.tag)
-    case .transaction(let control): return StatementResult(tag: try blocks.run(control))
     case .set(let name, let values, let isLocal, let tag):
       try set(name, values, isLocal: isLocal)
       return StatementResult(tag: tag)
@@ -137,7 +144,7 @@ final class StatementDispatcher {
       return StatementResult(tag: "PREPARE")
     case .execute(let name, let arguments):
       let prepared = try self.statement(named: name)
-      guard prepared.syntax?.isRetryable == true, prepared.syntax?.isExecute == false else {
+      guard prepared.isRetryable, prepared.utility?.isExecute != true else {
         throw SQLError.unsupported("EXECUTE of this kind of statement")
       }
       let result = try run(prepared, values(of: arguments, for: prepared, named: name), rowsWanted: rowsWanted)
@@ -145,9 +152,10 @@ final class StatementDispatcher {
       return result
     case .deallocate(let name):
       if let name {
-        (_, statements[name]) = (try self.statement(named: name), nil)
+        _ = try self.statement(named: name)
+        statements[name] = nil
       } else {
-        statements = statements.filter(\.key.isEmpty)
+        statements.removeNamed()
       }
       return StatementResult(tag: name == nil ? "DEALLOCATE ALL" : "DEALLOCATE")
     case .maintenance(let tag, let tables, let analyzes):
@@ -173,8 +181,7 @@ final class StatementDispatcher {
     }
   }
 
-  /// Returns the command tag.
-  private func define(_ definition: Syntax.Definition, of statement: PreparedStatement) throws -> String {
+  private func define(_ definition: Syntax.Definition, of statement: PreparedStatement) throws -> CommandTag {
     try session.statement.freeingSpace(if: definition.freesSpace) {
       try withCatalog {
         try AuditLog(session).recording(
@@ -193,7 +200,7 @@ final class StatementDispatcher {
       try session.cursors.checkIsFree(name)
       let inner = statement.inner(.query(query))
       inner.parameterTypes = statement.parameterTypes
-      let result = try withCatalog { try execute(.query(query), of: inner, parameters, rowsWanted: nil) }
+      let result = try withCatalog { try execute(inner, parameters, rowsWanted: nil) }
       session.cursors.add(try Cursor(result, scrolling, isHeld: isHeld, isBinary: isBinary, session), as: name)
       return StatementResult(tag: "DECLARE CURSOR")
     case .fetch(let name, let movement, let returnsRows):
@@ -207,7 +214,7 @@ final class StatementDispatcher {
       result.countsRows = true
       guard !returnsRows else { return result }
       while let batch = try rows(Batch.sizeMax) { count += batch.count }
-      return StatementResult(tag: "MOVE \(count)")
+      return StatementResult(tag: "MOVE", count: count)
     case .close(let name):
       try session.cursors.close(name)
       return StatementResult(tag: name == nil ? "CLOSE CURSOR ALL" : "CLOSE CURSOR")
@@ -217,49 +224,51 @@ final class StatementDispatcher {
   // MARK: - Queries and modifications
 
   /// `rowsWanted` is nil for a cursor, which takes its snapshot but computes no row yet. Its rows end with the keys that it locks.
-  private func execute(
-    _ syntax: Syntax.Statement, of statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int?
-  ) throws -> StatementResult {
-    var plan = try statement.plan(syntax, session)
+  private func execute(_ statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int?) throws
+    -> StatementResult
+  {
+    var plan = try statement.plan(session)
     if rowsWanted == nil { plan = plan.atSnapshot(adding: plan.plan.lockedKeyColumns) }
     try session.access.authorize(plan, of: statement)
     if plan.readsSystemTables { try session.perform(.refreshDirectory) }
-    try session.transaction.prepare(for: plan)
-    var result: StatementResult
+    let transaction = session.transaction
+    try transaction.prepare(for: plan)
+    var result = StatementResult(tag: statement.kind == .insert ? "INSERT 0" : plan.verb)
+    result.columns = plan.result
+    result.countsRows = plan.result != nil
     do {
       try statement.check(plan.result)
-      let query = CachedQuery(statement, plan, parameters: parameters, session)
+      let query = CachedQuery.make(statement, plan, parameters: parameters, session)
       if let rows = try query?.find() {
         session.statement.counters.cacheHits = 1
-        result = StatementResult(tag: plan.verb)
-        (result.columns, result.fetch, result.countsRows) = (plan.result, rows.next, true)
+        result.fetch = rows.next
         return result
       }
-      let execution = try Execution(plan, parameters: parameters, session.statement)
-      execution.collector = query
-      if plan.result == nil { session.statement.counters.rows = execution.count }
-      result = StatementResult(
-        tag: plan.verb + (plan.verb == "INSERT" ? " 0" : "") + (plan.result == nil ? " \(execution.count)" : ""))
-      (result.columns, result.execution, result.countsRows) = (plan.result, execution, plan.result != nil)
-      if plan.result != nil, let rowsWanted { result.pending = try execution.next(rowsWanted) }
+      let execution = try statement.start(plan, parameters: parameters, session)
+      if let query { execution.collector = query }
+      result.execution = execution
+      if !result.countsRows {
+        session.statement.counters.rows = execution.count
+        result.tag.count = execution.count
+      } else if let rowsWanted {
+        result.pending = try execution.next(rowsWanted)
+      }
     } catch let error as SQLError where error.mayStemFromOldCatalog {
       // A default or a constraint is evaluated before the first request has checked the catalog.
-      try session.transaction.confirmPlan()
+      try transaction.confirmPlan()
       throw error
     }
-    try session.transaction.checkPreconditions()
-    if rowsWanted == nil, plan.usesCatalog { try session.transaction.storage.takeSnapshot() }
+    try transaction.checkPreconditions()
+    if rowsWanted == nil, plan.usesCatalog { try transaction.storage.takeSnapshot() }
     return result
   }
 
-  private func explain(
-    _ syntax: Syntax.Statement, _ options: [Syntax.Option], of statement: PreparedStatement, _ parameters: [Datum]
-  ) throws
+  private func explain(_ statement: PreparedStatement, _ options: [Syntax.Option], _ parameters: [Datum]) throws
     -> StatementResult
   {
     let options = try ExplainOptions(options)
     try session.transaction.confirmCatalog()
-    var plan = try statement.plan(syntax, session)
+    var plan = try statement.plan(session)
     var profile = Profile?.none
     try session.access.authorize(plan, of: statement)
     if options.analyzes {
@@ -298,7 +307,7 @@ final class StatementDispatcher {
             throw SQLError(
               .wrongObjectType, "cannot copy from \(kind.rawValue) \"\(name.name)\"", hint: "Use COPY (SELECT …) TO.")
           }
-          return try execute(inner, of: query, [], rowsWanted: Batch.sizeMax)
+          return try execute(query, [], rowsWanted: Batch.sizeMax)
         })
     case .from(let name, let columns):
       try session.perform(.refreshDirectory)
@@ -326,7 +335,7 @@ final class StatementDispatcher {
     session.currentTransaction = SQLTransaction(session, database: .standard)
     let tag = try define(definition, of: statement)
     try blocks.commit()
-    return StatementResult(tag: tag)
+    return StatementResult(tag)
   }
 
   // MARK: - Settings
@@ -334,11 +343,10 @@ final class StatementDispatcher {
   private func set(_ name: String?, _ values: [String]?, isLocal: Bool) throws {
     if isLocal { blocks.warnIfNoBlock("SET LOCAL") }
     guard let name else {
-      var settings = (current: session.initialSettings, committed: session.initialSettings)
-      try settings.current.set("role", to: session.settings.current.role ?? "none")
-      try settings.committed.set("role", to: session.settings.committed.role ?? "none")
+      let current = try session.initialSettings.setting("role", to: session.settings.current.role ?? "none")
+      let committed = try session.initialSettings.setting("role", to: session.settings.committed.role ?? "none")
       session.openTransaction()
-      session.settings = settings
+      session.settings = (current, committed)
       session.settingsVersion += 1
       return
     }
@@ -368,7 +376,7 @@ final class StatementDispatcher {
       try blocks.requireNoBlock("DISCARD ALL")
       try set("role", nil, isLocal: false)
       try set(nil, nil, isLocal: false)
-      statements = statements.filter(\.key.isEmpty)
+      statements.removeNamed()
       try session.cursors.close(nil)
       session.advisoryLocks.releaseAll()
     }
@@ -378,20 +386,11 @@ final class StatementDispatcher {
 }
 
 extension Syntax.Statement {
-  /// Whether running the statement again after a rollback has the same effect as running it once.
-  fileprivate var isRetryable: Bool {
+  /// Whether all of the statement's work is short or counted, so that it may run on the lane (`WorkCounter`).
+  fileprivate var isBounded: Bool {
     switch self {
-    case .query, .modification, .execute, .maintenance, .access: true
-    case .definition(let definition): !definition.isConcurrent
+    case .set, .show, .prepare, .execute, .deallocate(.some), .withoutEffect, .unsupported: true
     default: false
-    }
-  }
-
-  /// Whether the statement may take a new snapshot or write rows, which an open cursor must not see.
-  var disturbsCursors: Bool {
-    switch self {
-    case .cursor(.fetch), .cursor(.close): false
-    default: !endsTransaction
     }
   }
 

@@ -12,27 +12,33 @@ final class StatementTracker {
   private let activity: SessionActivity
   private let registration: UInt64
   /// The settings version and the status that `activity` shows.
-  private var published: (settings: Int, status: BlockStatus)?
+  private var publishedSettings: Int?
+  private var publishedStatus: BlockStatus?
+  private var databaseName: String
 
   init(_ session: SessionState, blocks: TransactionBlocks) {
     self.session = session
     self.blocks = blocks
     monitor = session.engine.monitor
     activity = SessionActivity(processID: session.processID, startedAt: session.host.wallTime)
-    activity.state.withLock { $0.user = session.loginUser }
+    databaseName = session.database.name
+    activity.state.withLock { state in
+      state.user = session.loginUser
+      state.database = session.database.name
+    }
     registration = monitor.register(activity)
   }
 
   deinit { monitor.unregister(registration) }
 
-  /// Shows the portal's statement as active while `body` runs it, and then records the execution.
-  func track(_ portal: Portal, _ body: () throws -> Bool) throws -> Bool {
-    guard portal.statement.syntax != nil else { return try body() }
-    let summary = portal.statement.summary(monitor.normalizer)
+  /// Shows the portal's statement as active while `body` runs it, and then records the execution. The statement's timer must have
+  /// been started. `body` gets the time of the start.
+  func track(_ portal: Portal, _ body: (Instant) throws -> Bool) throws -> Bool {
+    let summary = portal.statement.summary(session)
     let user = session.user
     let start = session.host.now
-    let startedAt = session.host.wallTime
-    let isResumed = if case .ready = portal.state { false } else { true }
+    let startedAt = session.timer.startTime + Microseconds.unixEpoch
+    let isResumed = !portal.isReady
     let transactionStart = transactionStart ?? startedAt
     activity.state.withLock { state in
       state.status = nil
@@ -45,13 +51,12 @@ final class StatementTracker {
     defer {
       let duration = session.host.now - start
       let record = StatementRecord(
-        summary: summary, database: session.database.name, user: user, processID: session.processID,
-        startedAt: startedAt, duration: duration, counters: session.statement.counters, sqlState: sqlState,
-        isResumed: isResumed)
+        summary: summary, database: databaseName, user: user, processID: session.processID, startedAt: startedAt,
+        duration: duration, counters: session.statement.counters, sqlState: sqlState, isResumed: isResumed)
       monitor.add(record, slowThreshold: session.settings.current.slowStatementThreshold)
       publish(at: startedAt + Int64(duration.rawValue / 1_000))
     }
-    do { return try body() } catch {
+    do { return try body(start) } catch {
       sqlState = (error is StaleCatalog ? .serializationFailure : SQLError(error).state).code
       session.statement.counters.rows = 0
       throw error
@@ -59,11 +64,15 @@ final class StatementTracker {
   }
 
   /// Shows the database to which the session has connected.
-  func noteDatabase() { publish(at: session.host.wallTime) }
+  func noteDatabase() {
+    let name = session.database.name
+    databaseName = name
+    activity.state.withLock { $0.database = name }
+  }
 
   /// Shows a change of state that happened outside a statement.
   func noteIdle() {
-    guard published.map({ $0 != (session.settingsVersion, blocks.status) }) ?? true else { return }
+    guard publishedSettings != session.settingsVersion || publishedStatus != blocks.status else { return }
     publish(at: session.host.wallTime)
   }
 
@@ -71,19 +80,15 @@ final class StatementTracker {
 
   private func publish(at time: Int64) {
     let status = blocks.status
-    let database = session.database.name
-    let user = session.loginUser
     let transactionStart = status == .idle ? nil : transactionStart
     let application =
-      published?.settings == session.settingsVersion
-      ? nil : try? session.settings.current.get("application_name").value
-    published = (session.settingsVersion, status)
+      publishedSettings == session.settingsVersion ? nil : try? session.settings.current.get("application_name").value
+    publishedSettings = session.settingsVersion
+    publishedStatus = status
     activity.state.withLock { state in
       state.status = status
       state.transactionStart = transactionStart
       state.changedAt = time
-      state.database = database
-      state.user = user
       if let application { state.application = application }
     }
   }

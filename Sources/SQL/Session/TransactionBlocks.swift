@@ -14,15 +14,17 @@ final class TransactionBlocks {
   private(set) var endings = 0
 
   private static let savepointsMax = 10_000
+  /// The settings that AND CHAIN keeps.
+  private static let characteristics = ["transaction_isolation", "transaction_read_only", "transaction_deferrable"]
 
   init(_ session: SessionState) { self.session = session }
 
   /// Whether the current statement is the whole transaction so far.
   var isAlone: Bool { status == .idle && !isInMultipleStatements }
 
-  func checkUsable(for statement: Syntax.Statement?) throws {
-    guard status == .failed, let statement, !statement.endsTransaction else { return }
-    if case .transaction(.rollbackTo) = statement { return }
+  func checkUsable(for statement: PreparedStatement) throws {
+    guard status == .failed, statement.kind != .empty, !statement.endsTransaction else { return }
+    if case .transaction(.rollbackTo)? = statement.utility { return }
     throw SQLError(
       .inFailedTransaction, "current transaction is aborted, commands ignored until end of transaction block")
   }
@@ -42,16 +44,18 @@ final class TransactionBlocks {
 
   /// After an error, the transaction has been rolled back, unless its outcome is unknown.
   func commit() throws {
-    do { try session.currentTransaction?.commit() } catch {
+    do { try session.commitTransaction() } catch {
       rollBack()
       throw error
     }
-    (session.currentTransaction, status, endings) = (nil, .idle, endings + 1)
+    status = .idle
+    endings += 1
   }
 
   func rollBack() {
     session.currentTransaction.take()?.rollBack()
-    (status, endings) = (.idle, endings + 1)
+    status = .idle
+    endings += 1
   }
 
   /// Releases at once the locks that no savepoint can return to, because the client may stay idle for long.
@@ -116,19 +120,9 @@ final class TransactionBlocks {
     if status == .idle {
       session.notify("there is no transaction in progress", .noActiveTransaction, severity: .warning)
     }
-    let characteristics = ["transaction_isolation", "transaction_read_only", "transaction_deferrable"]
-    let kept = chains ? try characteristics.map { ($0, try session.show($0).value) } : []
+    let kept = chains ? try Self.characteristics.map { ($0, try session.show($0).value) } : []
     if commits { try commit() } else { rollBack() }
     if chains { _ = try run(.begin(settings: kept, tag: "")) }
     return tag
-  }
-}
-
-extension Syntax.Statement {
-  var endsTransaction: Bool {
-    switch self {
-    case .transaction(.commit), .transaction(.rollback), .transaction(.prepare): true
-    default: false
-    }
   }
 }

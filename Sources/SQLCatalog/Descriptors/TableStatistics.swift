@@ -64,12 +64,15 @@ package struct ColumnStatistics: Codable, Sendable {
     if groups > 0 { histogram = (0...groups).map { others[$0 * (others.count - 1) / groups] } }
   }
 
+  /// If there are none, all values have the same share.
+  package var hasCommonValues: Bool { !commonValues.isEmpty }
+
   private var otherShare: Double { max(0, 1 - nullShare - commonShares.reduce(0, +)) }
 
   /// The share of all rows that have this value.
   package func share(equalTo value: Datum) -> Double {
     let start = Self.sample(value)
-    return zip(commonValues, commonShares).first { $0.0 == start }?.1
+    return zip(commonValues, commonShares).first { $0.0.compare(start) == 0 }?.1
       ?? max(otherShare / max(1, distinctValues - Double(commonValues.count)), 1e-9)
   }
 

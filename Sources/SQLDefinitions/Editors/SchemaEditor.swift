@@ -28,8 +28,7 @@ package struct SchemaEditor {
     try transaction.confirmCatalog()
   }
 
-  /// Returns the command tag.
-  package func run(_ definition: Syntax.Definition) throws -> String {
+  package func run(_ definition: Syntax.Definition) throws -> CommandTag {
     try begin(definition.tag)
     let tables = TableEditor(self)
     let indexes = IndexEditor(self)
@@ -38,7 +37,7 @@ package struct SchemaEditor {
       try tables.create(name, columns, constraints, ifNotExists: ifNotExists)
     case .createTableAs(let name, let columns, let query, let hasData, let ifNotExists):
       if let count = try tables.create(name, columns: columns, as: query, hasData: hasData, ifNotExists: ifNotExists) {
-        return "SELECT \(count)"
+        return CommandTag("SELECT", count: count)
       }
     case .alterTable(let name, let changes, let ifExists): try tables.alter(name, changes, ifExists: ifExists)
     case .truncate(let names, let restartsIdentity, let cascades):
@@ -65,7 +64,7 @@ package struct SchemaEditor {
       try createDatabase(name, owner: owner.name(in: session), locale: locale)
     case .dropDatabase(let name, let ifExists, let forces): try dropDatabase(name, ifExists: ifExists, forces: forces)
     }
-    return definition.tag
+    return CommandTag(definition.tag)
   }
 
   // MARK: - Locks and writes

@@ -46,12 +46,13 @@ extension Binder {
     switch kind {
     case .null: return Expression(.null, type: .unknown)
     case .bool(let value): return Expression(.bool(value), type: .bool)
-    case .string(let text): return Expression(.bytes(try Array(text.utf8).validatedText()), type: .unknown)
+    case .string(let text):
+      return literal(Expression(.bytes(try Array(text.utf8).validatedText()), type: .unknown), at: location)
     case .number(let text):
       guard let integer = Int64(text) else {
-        return Expression(.numeric(try Numeric(text: Array(text.utf8))), type: .numeric)
+        return literal(Expression(.numeric(try Numeric(text: Array(text.utf8))), type: .numeric), at: location)
       }
-      return Expression(.int(integer), type: Int32(exactly: integer) == nil ? .int8 : .int4)
+      return literal(Expression(.int(integer), type: Int32(exactly: integer) == nil ? .int8 : .int4), at: location)
     case .parameter(let number): return try parameter(number, at: location)
     case .column(let parts): return try column(parts, at: location, in: scope)
     case .star(let qualifiers): return wholeRow(of: try scope.requireRange(named: qualifiers, at: location))
@@ -107,6 +108,12 @@ extension Binder {
       return value
     case .exists, .scalarSubquery, .arraySubquery, .subqueryComparison: return try subquery(kind, in: scope)
     }
+  }
+
+  /// The locations in a view or a stored expression refer to another text.
+  private func literal(_ constant: Expression, at location: Int) -> Expression {
+    guard let literals, view == nil, !isBindingStored else { return constant }
+    return literals.parameter(for: constant, at: location)
   }
 
   private func parameter(_ number: Int, at location: Int) throws -> Expression {

@@ -37,6 +37,9 @@ extension Binder {
 
   /// Gives a literal or a parameter its type.
   private func typing(_ value: Expression, as type: SQLType, modifier: Int32) throws -> Expression {
+    if let literals = value.literals {
+      return try literals.typing(value, modifier: modifier) { try typing($0, as: type, modifier: modifier) }
+    }
     var typed = value
     if case .parameter(let number) = value.operation {
       guard let known = parameterTypes?[number], known == .unknown || known == type else {
@@ -52,7 +55,6 @@ extension Binder {
         // In an array, a backslash can precede any letter.
         let text = String(utf8: literal.bytes.filter { !$0.is("\\") }).asciiLowercased
         hasClockValues = hasClockValues || ["now", "today", "tomorrow", "yesterday"].contains { text.contains($0) }
-        hasSessionValues = hasSessionValues || hasClockValues || base == .timestamptz
       }
       if isBindingStored, base.isEnum, !literal.isNull { return try enumConstant(literal.bytes, as: type) }
       if type == .regclass, let known = view?.references.first(where: { $0.location == value.location }) {

@@ -19,6 +19,8 @@ package final class Binder {
 
   let context: any PlanningContext
   private let resolver: NameResolver
+  /// If set, the literals of the statement's own text become parameters.
+  let literals: LiteralTracker?
   package private(set) var columns: [ColumnInfo] = []
   /// The type of each parameter, which is `unknown` until its first use decides. Nil if the statement cannot have any.
   package var parameterTypes: [SQLType]?
@@ -32,7 +34,6 @@ package final class Binder {
   private(set) var requirements: [Requirement] = []
   package private(set) var usesCatalog = false
   var readsSystemTables = false
-  var hasSessionValues = false
   var hasClockValues = false
   /// A literal that would mean something else with the default `DateStyle` and `IntervalStyle`.
   package var styleDependentLiteral: String?
@@ -60,7 +61,11 @@ package final class Binder {
   private static let relationBytes = 2 << 10
   private static let unchargedBytesMax = 64 << 10
 
-  package init(_ context: any PlanningContext, names: NameResolver, parameterTypes: [SQLType]? = nil) {
+  package init(
+    _ context: any PlanningContext, names: NameResolver, parameterTypes: [SQLType]? = nil,
+    literals: LiteralTracker? = nil
+  ) {
+    self.literals = literals
     self.context = context
     resolver = names
     self.parameterTypes = parameterTypes
@@ -99,7 +104,7 @@ package final class Binder {
       plan: plan, result: verb == "SELECT" || !result.isEmpty ? result : nil, outputs: outputs, verb: verb,
       sideEffects: sideEffects,
       columns: columns, lockedTables: lockedTables, holdsWrites: !sideEffects.isEmpty || rereads && readsWhileWriting,
-      usesCatalog: usesCatalog, readsSystemTables: readsSystemTables, hasSessionValues: hasSessionValues,
+      usesCatalog: usesCatalog, readsSystemTables: readsSystemTables,
       hasClockValues: hasClockValues,
       namedObjects: references.map(\.oid), requirements: requirements, memory: memory,
       runsRowByRow: volatileCalls.dependOnOrder)
@@ -152,6 +157,7 @@ package final class Binder {
 
   func count(_ expression: Expression) throws {
     nodeCount += 1
+    context.charge(work: 8)
     guard nodeCount <= SQLLimits.expressionSizeMax, expression.size <= SQLLimits.expressionSizeMax,
       columns.count <= SQLLimits.expressionSizeMax
     else {

@@ -38,7 +38,8 @@ struct AccessChooser {
       restrictions.append(
         Restriction(target: left.withoutCasts, comparison: .equal, value: right, isList: true, source: condition))
     case .call(let function) where function.name == "~~" && left.type == .text:
-      guard case .bytes(let pattern)? = right.constant else { return }
+      let isIndexed = scan.indexes.contains { $0.keys.contains { $0.withoutCasts == left.withoutCasts } }
+      guard isIndexed, case .bytes(let pattern)? = right.pinValue() else { return }
       let start = Array(pattern.prefix { !"%_\\".utf8.contains($0) })
       guard let last = start.last else { return }
       // The upper bound need not be valid UTF-8, in which no byte is FF.
@@ -64,6 +65,8 @@ struct AccessChooser {
     var best = (scan: scan, cost: Double.infinity)
     let matching = max(1, estimator.rows(of: scan) * estimator.selectivity(of: conditions))
     let rules: [IndexRule?] = (scan.table.primaryKey == nil ? [nil] : []) + scan.indexes.map { $0 }
+    var candidates = 0
+    var contenders = 0
     for rule in rules {
       guard rule?.predicate.allSatisfy({ $0.isImplied(by: conditions) }) ?? true else { continue }
       var candidate = scan
@@ -77,7 +80,17 @@ struct AccessChooser {
       if direction != nil, isLimited { cost = min(cost, Cost.request + cost * 20 / matching) }
       if direction == nil, !order.isEmpty { cost += matching * Cost.sortedRow }
       if cost < best.cost { best = (candidate, cost) }
+      candidates += 1
+      // Reading a whole secondary index in no particular order never costs less than one range of the table.
+      if candidate.access.index == nil || !candidate.access.isWhole || direction != nil
+        || rule?.predicate.isEmpty == false
+      {
+        contenders += 1
+      }
     }
+    let hasList = restrictions.contains(where: \.isList)
+    let readsOneRow = best.scan.access.isPoint && !best.scan.access.prefix.contains(where: \.isList)
+    if !readsOneRow, (hasList ? candidates : contenders) > 1 { estimator.literals?.noteChoice() }
     return best
   }
 

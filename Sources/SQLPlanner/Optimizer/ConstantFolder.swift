@@ -53,10 +53,18 @@ struct ConstantFolder {
     case .cast: guard isNull || !Cast.isStable(from: folded.arguments[0].type, to: folded.type) else { return folded }
     default: break
     }
-    guard folded.arguments.allSatisfy({ $0.constant != nil }) else { return folded }
-    let value = try evaluate(folded)
+    guard folded.arguments.allSatisfy(\.isKnown) else { return folded }
+    guard let literals = folded.arguments.first(where: { $0.literals != nil })?.literals else {
+      return try compute(folded)
+    }
+    return try literals.folding(folded, by: compute)
+  }
+
+  /// Returns the result of an operation on constants.
+  private func compute(_ operation: Expression) throws -> Expression {
+    let value = try evaluate(operation)
     if case let bytes = value.byteCount, bytes > Self.smallValueBytes { try intermediates.add(bytes) }
-    return constant(value, like: folded)
+    return constant(value, like: operation)
   }
 
   /// Compares a date column with midnight as dates, so that its index and its statistics apply.
@@ -65,7 +73,7 @@ struct ConstantFolder {
     let right = comparison.arguments[1]
     guard case .cast = left.operation, left.type == .timestamp, left.arguments[0].type == .date,
       left.arguments[0].column != nil,
-      case .int(let time)? = right.constant, time % Microseconds.day == 0
+      case .int(let time)? = right.pinValue(), time % Microseconds.day == 0
     else { return nil }
     return comparison.with([left.arguments[0], Expression(.int(time / Microseconds.day), type: .date)])
   }
@@ -108,7 +116,7 @@ struct ConstantFolder {
 
   private func foldCoalesce(_ expression: Expression) throws -> Expression {
     var kept: [Expression] = []
-    for argument in expression.arguments where kept.last?.constant == nil {
+    for argument in expression.arguments where kept.last?.isKnown != true {
       let folded = try simplify(argument)
       if folded.constant?.isNull != true { kept.append(folded) }
     }

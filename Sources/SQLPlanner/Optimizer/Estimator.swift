@@ -26,11 +26,17 @@ struct Estimator {
   private var sources: [ColumnID: Source] = [:]
   /// The expected lengths of the arrays that index joins pass to their right input. Never iterated.
   var listLengths: [ColumnID: Double] = [:]
+  /// Records the estimates that depend on literals.
+  let literals: LiteralTracker?
+  /// Set while an estimate is repeated for the literals of another statement: the values of the parameters.
+  private var parameters: [Datum]?
 
   private static let tableRows = 10_000.0
   private static let distinctValues = 100.0
   private static let range = 0.3
   private static let other = 0.2
+
+  init(literals: LiteralTracker?) { self.literals = literals }
 
   /// Learns where the columns of a node come from. Its inputs must have been added.
   mutating func add(_ plan: Plan) {
@@ -52,10 +58,24 @@ struct Estimator {
 
   private func source(of value: Expression) -> Source? { value.underlyingColumn.flatMap { sources[$0] } }
 
+  /// Returns the value of a constant or a literal. `isRelevant` says that another value could give another estimate.
+  private func value(of expression: Expression, isRelevant: Bool) -> Datum? {
+    guard let number = expression.literalParameter else { return expression.constant }
+    if let parameters { return parameters[number] }
+    if isRelevant { literals?.noteEstimated(expression) }
+    return literals?.uncheckedValue(of: expression)
+  }
+
+  /// Whether some values are known to be more common than others.
+  private func isSkewed(_ target: Expression) -> Bool {
+    source(of: target).map { !$0.isUnique && $0.statistics?.hasCommonValues == true } ?? false
+  }
+
   func rows(of scan: Scan) -> Double { scan.statistics.map { max(1, $0.rows) } ?? Self.tableRows }
 
   func length(of list: Expression) -> Double {
-    if case .array(let array)? = list.constant { return Double(max(1, array.elements.count)) }
+    literals?.pinLength(of: list)
+    if case .array(let array)? = value(of: list, isRelevant: false) { return Double(max(1, array.elements.count)) }
     return list.column.flatMap { listLengths[$0] } ?? (list.operation == .array ? Double(list.arguments.count) : 5)
   }
 
@@ -67,12 +87,22 @@ struct Estimator {
   // MARK: - Conditions
 
   func selectivity(of conditions: [Expression]) -> Double {
+    let result = selectivity(ofAll: conditions)
+    literals?.finishEstimate(result) { [self] parameters in
+      var estimator = self
+      estimator.parameters = parameters
+      return estimator.selectivity(ofAll: conditions)
+    }
+    return result
+  }
+
+  private func selectivity(ofAll conditions: [Expression]) -> Double {
     var result = 1.0
     var bounds = [(column: ColumnID, isUpper: Bool, share: Double)]()
     for condition in conditions {
       let share = selectivity(of: condition)
       guard let (target, comparison, value) = comparison(in: condition), comparison != .equal, comparison != .notEqual,
-        value.constant != nil, let column = target.underlyingColumn, sources[column]?.statistics != nil
+        value.isKnown, let column = target.underlyingColumn, sources[column]?.statistics != nil
       else {
         result *= share
         continue
@@ -101,7 +131,7 @@ struct Estimator {
     let arguments = condition.arguments
     switch condition.operation {
     case .constant(let constant): return constant.value.isTrue ? 1 : 0
-    case .and: return selectivity(of: arguments)
+    case .and: return selectivity(ofAll: arguments)
     case .or: return 1 - arguments.reduce(1) { $0 * (1 - selectivity(of: $1)) }
     case .not: return 1 - selectivity(of: arguments[0])
     case .column: return source(of: condition)?.statistics?.share(equalTo: .bool(true)) ?? 0.5
@@ -110,7 +140,9 @@ struct Estimator {
       return isNegated ? 1 - nulls : nulls
     case .arrayComparison(let function, let isAll) where function.comparison == (isAll ? .notEqual : .equal):
       var share = length(of: arguments[1]) * self.share(of: arguments[0], equalTo: nil)
-      if case .array(let array)? = arguments[1].constant, array.elements.count <= 100 {
+      if case .array(let array)? = value(of: arguments[1], isRelevant: isSkewed(arguments[0])),
+        array.elements.count <= 100
+      {
         share = array.elements.reduce(0) { $0 + self.share(of: arguments[0], equalTo: $1) }
       }
       return isAll ? max(0, 1 - share) : min(1, share)
@@ -119,12 +151,16 @@ struct Estimator {
         ? 0.01 : function.name.hasPrefix("!~") ? 0.95 : function.name.hasPrefix("~") ? 0.05 : Self.other
     default: break
     }
-    guard let (target, comparison, value) = comparison(in: condition) else {
+    guard let (target, comparison, operand) = comparison(in: condition) else {
       return condition.subquery == nil ? Self.other : 0.5
     }
-    if comparison == .equal { return share(of: target, equalTo: value.constant) }
-    if comparison == .notEqual { return 1 - share(of: target, equalTo: value.constant) }
-    guard let statistics = source(of: target)?.statistics, let bound = value.constant, !bound.isNull else {
+    if comparison == .equal || comparison == .notEqual {
+      let equal = share(of: target, equalTo: value(of: operand, isRelevant: isSkewed(target)))
+      return comparison == .equal ? equal : 1 - equal
+    }
+    guard let statistics = source(of: target)?.statistics, let bound = value(of: operand, isRelevant: true),
+      !bound.isNull
+    else {
       return Self.range
     }
     let below =
@@ -174,10 +210,16 @@ struct Estimator {
         $0 * (distinctValues(of: Expression(.column($1), type: .unknown)) ?? max(1, input / 10))
       }
       return max(1, min(input, groups))
-    case .limit(let count, _, _): return min(input, count?.constant.flatMap { $0.isNull ? nil : Double($0.int) } ?? 100)
+    case .limit(let count, _, _): return min(input, count.flatMap(limit) ?? 100)
     case .setOperation(.union, _, _): return input + (plan.inputs[1].estimatedRows ?? 1)
     default: return input
     }
+  }
+
+  private func limit(_ count: Expression) -> Double? {
+    guard case .int(let rows)? = value(of: count, isRelevant: true) else { return nil }
+    if let number = count.literalParameter { literals?.finishEstimate(Double(rows)) { Double($0[number].int) } }
+    return Double(rows)
   }
 
   func rows(of join: Join, left: Double, right: Double) -> Double {

@@ -8,16 +8,19 @@ package final class Optimizer {
   private let folder: ConstantFolder
   private let context: any PlanningContext
   private var columns: [ColumnInfo]
-  private var estimator = Estimator()
+  private var estimator: Estimator
   private var nodeCount = 0
   private var used: Set<ColumnID> = []
   /// The subqueries and common tables that have been found, in the order in which they were first used.
   private var subqueries: [Subquery] = []
   private var commonTables: [CommonTable] = []
 
-  /// Changes a plan that the binder has just made, and returns it.
-  package static func optimize(_ statement: StatementPlan, _ context: any PlanningContext) throws -> StatementPlan {
-    let optimizer = Optimizer(columns: statement.columns, statement.memory, context)
+  /// Changes a plan that the binder has just made, and returns it. `literals` is the binder's tracker.
+  package static func optimize(
+    _ statement: StatementPlan, literals: LiteralTracker? = nil, _ context: any PlanningContext
+  ) throws -> StatementPlan {
+    guard let memory = statement.memory else { preconditionFailure("the plan has not been shared") }
+    let optimizer = Optimizer(columns: statement.columns, memory, literals, context)
     let result = statement
     optimizer.used = Set(statement.outputs)
     // A locked row is checked again with the original conditions, so these must stay as they are.
@@ -61,7 +64,10 @@ package final class Optimizer {
     return !plan.expressions.contains { $0.contains(where: \.dependsOnSession) } && plan.inputs.allSatisfy(isImmutable)
   }
 
-  private init(columns: [ColumnInfo], _ memory: MemoryReservation, _ context: any PlanningContext) {
+  private init(
+    columns: [ColumnInfo], _ memory: MemoryReservation, _ literals: LiteralTracker?, _ context: any PlanningContext
+  ) {
+    estimator = Estimator(literals: literals)
     self.columns = columns
     self.context = context
     folder = ConstantFolder(context, charging: memory)
@@ -214,6 +220,7 @@ package final class Optimizer {
       scan = AccessChooser(scan, conditions: conditions, estimator).choose(order: order, isLimited: isLimited).scan
       return Plan(.scan(scan)).filtered(by: Self.cheapestFirst(conditions))
     case .join(let join):
+      estimator.literals?.noteChoice()
       return join.kind == .inner
         ? try optimizeInnerJoins(plan, conditions)
         : try optimizeOuterJoin(join, plan, conditions, isLimited: isLimited && order.isEmpty)
@@ -465,7 +472,7 @@ extension Expression {
     guard operation == .or else { return nil }
     let branches = arguments.map { branch in
       branch.conjuncts.filter {
-        $0.function?.comparison != nil && $0.arguments[1].constant != nil
+        $0.function?.comparison != nil && $0.arguments[1].isKnown
           && $0.arguments[0].underlyingColumn.map(columns.contains) == true
       }
     }

@@ -56,6 +56,8 @@ package struct Expression: Equatable {
   /// The fields of a record, if they are known.
   package var fields: [Field] = []
   var location = -1
+  /// Set for a parameter that stands for a literal.
+  var literals: LiteralTracker?
   /// The number of nodes, counting shared ones repeatedly.
   let size: Int
 
@@ -73,9 +75,11 @@ package struct Expression: Equatable {
     self.init(.constant(Constant(value: value)), type: type, modifier: modifier)
   }
 
+  /// While a statement is planned, literals are compared by their values, and their tracker records the outcome.
   package static func == (a: Expression, b: Expression) -> Bool {
-    a.size == b.size && a.type == b.type && a.modifier == b.modifier
-      && (a.operation == b.operation || a.isPlainCast && b.isPlainCast) && a.arguments == b.arguments
+    guard a.size == b.size, a.type == b.type, a.modifier == b.modifier else { return false }
+    if let areIdentical = (a.literals ?? b.literals)?.haveIdenticalValues(a, b) { return areIdentical }
+    return (a.operation == b.operation || a.isPlainCast && b.isPlainCast) && a.arguments == b.arguments
   }
 
   /// Without a modifier, an explicit cast does the same as an implicit one. The catalog stores every cast as an explicit one.
@@ -114,6 +118,7 @@ package struct Expression: Equatable {
     copy.fields = fields
     copy.location = location
     copy.collation = collation
+    copy.literals = literals
     return copy
   }
 
@@ -187,7 +192,7 @@ package struct Expression: Equatable {
       guard let (operand, wanted, bound) = comparisonWithConstant,
         let (givenOperand, known, givenBound) = given.comparisonWithConstant,
         givenOperand == operand, givenBound.type == bound.type,
-        let value = givenBound.constant, let limit = bound.constant, !value.isNull, !limit.isNull
+        let value = givenBound.pinValue(), let limit = bound.pinValue(), !value.isNull, !limit.isNull
       else { return false }
       guard known != .equal else { return wanted.holds(for: value.compare(limit)) }
       // The direction in which the given values extend from their bound.
@@ -201,8 +206,8 @@ package struct Expression: Equatable {
   /// The parts of a comparison with a constant, as if the constant were written on the right.
   private var comparisonWithConstant: (operand: Expression, comparison: Comparison, bound: Expression)? {
     guard let comparison = function?.comparison else { return nil }
-    if arguments[1].constant != nil { return (arguments[0], comparison, arguments[1]) }
-    return arguments[0].constant == nil ? nil : (arguments[1], comparison.commuted, arguments[0])
+    if arguments[1].isKnown { return (arguments[0], comparison, arguments[1]) }
+    return arguments[0].isKnown ? (arguments[1], comparison.commuted, arguments[0]) : nil
   }
 
   var hasSubquery: Bool { contains { $0.subquery != nil } }

@@ -21,15 +21,13 @@ package final class StatementPlan {
   package let holdsWrites: Bool
   package let usesCatalog: Bool
   package let readsSystemTables: Bool
-  /// Whether the plan contains a value that depends on the time or on settings, such as `'today'::date`.
-  package let hasSessionValues: Bool
-  /// Whether one of those depends on the time.
-  let hasClockValues: Bool
+  /// Whether the plan contains a value that depends on the time, such as `'today'::date`.
+  package let hasClockValues: Bool
   /// The OIDs of the relations and types that the statement names.
   package let namedObjects: [OID]
   package let requirements: [Requirement]
-  /// Pays for the plan and its constants, for as long as a prepared statement or an execution holds it.
-  package let memory: MemoryReservation
+  /// Charges the session that has made the plan for it and its constants. It must be taken before the plan is shared.
+  package var memory: MemoryReservation?
   /// Whether the order of evaluation is observable (`VolatileCalls`).
   package let runsRowByRow: Bool
   /// False if the statement reads at most one row, by its primary key.
@@ -42,8 +40,8 @@ package final class StatementPlan {
   init(
     plan: Plan, result: [ResultColumn]?, outputs: [ColumnID], verb: String, sideEffects: [CommonTable],
     columns: [ColumnInfo], lockedTables: [(table: TableDescriptor, command: String)], holdsWrites: Bool,
-    usesCatalog: Bool, readsSystemTables: Bool, hasSessionValues: Bool, hasClockValues: Bool, namedObjects: [OID],
-    requirements: [Requirement], memory: MemoryReservation, runsRowByRow: Bool
+    usesCatalog: Bool, readsSystemTables: Bool, hasClockValues: Bool, namedObjects: [OID],
+    requirements: [Requirement], memory: MemoryReservation?, runsRowByRow: Bool
   ) {
     self.plan = plan
     self.result = result
@@ -55,7 +53,6 @@ package final class StatementPlan {
     self.holdsWrites = holdsWrites
     self.usesCatalog = usesCatalog
     self.readsSystemTables = readsSystemTables
-    self.hasSessionValues = hasSessionValues
     self.hasClockValues = hasClockValues
     self.namedObjects = namedObjects
     self.requirements = requirements
@@ -68,7 +65,7 @@ package final class StatementPlan {
     let copy = StatementPlan(
       plan: plan, result: result, outputs: outputs + more, verb: verb, sideEffects: sideEffects, columns: columns,
       lockedTables: lockedTables, holdsWrites: holdsWrites, usesCatalog: usesCatalog,
-      readsSystemTables: readsSystemTables, hasSessionValues: hasSessionValues, hasClockValues: hasClockValues,
+      readsSystemTables: readsSystemTables, hasClockValues: hasClockValues,
       namedObjects: namedObjects, requirements: requirements, memory: memory, runsRowByRow: runsRowByRow)
     copy.isCacheable = isCacheable
     copy.scannedTables = scannedTables

@@ -100,8 +100,9 @@ struct ProgramCompiler {
 
   private mutating func constant(_ expression: Expression) -> Operand? {
     guard expression.type.scanEncoding != .opaque else { return nil }
-    if !constants.contains(expression) { constants.append(expression) }
-    return constants.firstIndex(of: expression).map(Operand.constant)
+    if let known = constants.firstIndex(where: expression.hasSameLiterals) { return .constant(known) }
+    constants.append(expression)
+    return .constant(constants.count - 1)
   }
 
   private mutating func combine(_ conditions: [Expression], with opcode: ScanProgram.Opcode) -> Operand? {
@@ -140,6 +141,7 @@ extension Expression {
   /// The elements of an array, if their number is known before the statement runs.
   fileprivate var listElements: [Expression]? {
     if operation == .array { return arguments }
+    if let literals { return literals.elements(of: self, countMax: ScanProgram.listMax) }
     guard case .array(let array)? = constant else { return nil }
     return array.elements.map { Expression($0, type: array.elementType) }
   }

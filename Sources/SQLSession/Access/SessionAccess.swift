@@ -8,10 +8,12 @@ import FSSchema
 
 /// Checks the rights of one session. The checks throw 42501.
 package final class SessionAccess {
-  private unowned let session: SessionState
+  private unowned(unsafe) let session: SessionState
   /// Whether the policy has been read since the statement began.
   var isConfirmed = false
   private var cached: (principal: Principal, loginUser: String)?
+  /// Whether the directory of this generation has the policy's table.
+  private var policyTable: (generation: UInt64, exists: Bool)?
 
   init(_ session: SessionState) { self.session = session }
 
@@ -53,10 +55,16 @@ package final class SessionAccess {
 
   /// Returns a policy whose lease is valid, with the transaction's own changes.
   package func policy() throws -> AccessPolicy {
-    guard !isAdministrator || ServiceTable(AccessPolicy.tableName, session) != nil else {
-      return withChanges(AccessPolicy())
-    }
+    guard hasPolicyTable() || !isAdministrator else { return withChanges(AccessPolicy()) }
     return withChanges(try session.engine.policies.policy(at: session.host.now) ?? read())
+  }
+
+  private func hasPolicyTable() -> Bool {
+    let generation = session.directory.generation
+    if let policyTable, policyTable.generation == generation { return policyTable.exists }
+    let exists = ServiceTable(AccessPolicy.tableName, session) != nil
+    policyTable = (generation, exists)
+    return exists
   }
 
   /// Returns a policy that has every change that was committed before the statement began.
@@ -84,6 +92,7 @@ package final class SessionAccess {
   }
 
   private func load(_ table: ServiceTable, reusing previous: AccessPolicy) throws -> AccessPolicy {
+    session.leaveLane()
     let isRestoring = session.engine.directory.table(named: StorageName.restoreMarker) != nil
     return try session.autonomously { storage in
       var rows: [(key: String, value: [UInt8])] = []
@@ -157,16 +166,20 @@ package final class SessionAccess {
 
   /// Returns the first requirement that is not met.
   package func unmet(_ requirements: [Requirement]) throws -> Requirement? {
-    guard
-      !isAdministrator || requirements.contains(where: { $0.role ?? Role.administratorName != Role.administratorName })
-    else { return nil }
-    func unmet(in policy: AccessPolicy) -> Requirement? {
-      requirements.first { requirement in
-        let principal = requirement.role.map { Principal($0, in: policy) } ?? principal(in: policy)
-        return !principal.privileges(on: requirement.object).isSuperset(of: requirement.privileges)
-      }
+    guard needsCheck(requirements), unmet(requirements, in: try policy()) != nil else { return nil }
+    return unmet(requirements, in: try currentPolicy())
+  }
+
+  private func needsCheck(_ requirements: [Requirement]) -> Bool {
+    !requirements.isEmpty
+      && (!isAdministrator || requirements.contains { $0.role ?? Role.administratorName != Role.administratorName })
+  }
+
+  private func unmet(_ requirements: [Requirement], in policy: AccessPolicy) -> Requirement? {
+    requirements.first { requirement in
+      let principal = requirement.role.map { Principal($0, in: policy) } ?? principal(in: policy)
+      return !principal.privileges(on: requirement.object).isSuperset(of: requirement.privileges)
     }
-    return try requirements.isEmpty || unmet(in: policy()) == nil ? nil : unmet(in: currentPolicy())
   }
 
   /// Checks requirements, and records the accesses that are audited. `statement` has no constants.
@@ -191,11 +204,27 @@ package final class SessionAccess {
 
   /// Like `authorize`, for a plan that was made with a cached catalog. Throws `StaleCatalog` if that explains a denial.
   package func authorize(_ plan: StatementPlan, of statement: PreparedStatement) throws {
-    let planned = session.transaction.catalog
-    if try unmet(plan.requirements) != nil, try session.names().catalog.stored !== planned.stored {
-      throw StaleCatalog()
-    }
+    guard !plan.requirements.isEmpty else { return }
+    if let (instance, scope) = statement.instance(of: plan), try isCleared(instance, in: scope) { return }
+    let planned = session.transaction.stored
+    if try unmet(plan.requirements) != nil, try session.names().catalog.stored !== planned { throw StaleCatalog() }
     try authorize(plan.requirements, statement: statement.auditedText(hidesConstants: true))
+  }
+
+  /// Returns whether the session may run a plan without an audit record. The instance remembers that for one policy and role.
+  private func isCleared(_ instance: PlanInstance, in scope: PlanningScope) throws -> Bool {
+    let policy = try policy()
+    if let known = instance.clearance, known.scope.compare(scope.bytesWithUsers) == 0,
+      known.policyVersion == policy.version
+    {
+      return true
+    }
+    let requirements = instance.plan.requirements
+    guard !needsCheck(requirements) || unmet(requirements, in: policy) == nil,
+      requirements.allSatisfy({ policy.audited(on: $0.object).isDisjoint(with: $0.privileges) })
+    else { return false }
+    instance.clearance = PlanInstance.Clearance(policyVersion: policy.version, scope: scope.bytesWithUsers)
+    return true
   }
 
   private func denial(_ requirement: Requirement) -> SQLError {

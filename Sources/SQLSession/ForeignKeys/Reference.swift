@@ -161,11 +161,10 @@ package final class Reference {
     let transaction = session.transaction
     return try transaction.storage.withNewSnapshots {
       transaction.storage.beginStatement()
-      guard let syntax = statement.syntax else { preconditionFailure("the text is a statement") }
       let parameters = types.enumerated().map { position, type in Datum.list(rows.map { $0[position] }, of: type) }
       return try session.statements.run {
         try session.access.acting(asOwnerOf: child) {
-          try Execution(statement.plan(syntax, session), parameters: parameters, session.statement).next(1)
+          try statement.start(statement.plan(session), parameters: parameters, session).next(1)
         }
       }
     }

@@ -24,18 +24,19 @@ package final class StatementSummary: Sendable {
 /// It works on the tokens of libpg_query's scanner. The library's `pg_query_normalize` works on the parse tree, and keeps
 /// comments and the literals of most utility statements.
 package final class StatementNormalizer: Sendable {
-  /// The summaries by `shape`. Never iterated.
+  /// The summaries by `StatementShape`. Never iterated.
   private let summaries = Mutex<[[UInt8]: StatementSummary]>([:])
 
   private static let summariesMax = 256
   private static let shapeBytesMax = 2_048
 
   /// Returns the summary of one valid statement. Only the first of several statements that differ in plain numbers and strings
-  /// is scanned, because clients of the simple protocol send a new text each time.
+  /// is normalized, also if they have no plan to share.
   func summary(of text: ArraySlice<UInt8>) -> StatementSummary {
-    guard let shape = text.withUnsafeBytes(Self.shape) else {
+    guard text.count <= Self.shapeBytesMax, let scanned = StatementShape(Array(text)), scanned.isScanned else {
       return StatementSummary(normalized: Self.normalize(text))
     }
+    let shape = scanned.bytes
     if let known = summaries.withLock({ $0[shape] }) { return known }
     let summary = StatementSummary(normalized: Self.normalize(text))
     summaries.withLock { summaries in
@@ -43,40 +44,6 @@ package final class StatementNormalizer: Sendable {
       summaries[shape] = summary
     }
     return summary
-  }
-
-  /// Returns the text with its numbers and strings emptied. Texts with the same shape have the same normalized text. Returns nil
-  /// if the shape is long, or if the text has a comment, an escape or a dollar-quoted string.
-  private static func shape(of text: UnsafeRawBufferPointer) -> [UInt8]? {
-    var shape = [UInt8]()
-    var index = 0
-    var isInWord = false
-    shape.reserveCapacity(min(text.count, shapeBytesMax))
-    while index < text.count {
-      let byte = text[index]
-      let next = index + 1 < text.count ? text[index + 1] : 0
-      index += 1
-      switch byte {
-      case "'", "\"":
-        guard let end = text[index...].firstIndex(where: { $0 == byte || $0.is("\\") }), text[end] == byte else {
-          return nil
-        }
-        shape.append(byte)
-        if byte.is("\"") { shape += text[index..<end] }
-        shape.append(byte)
-        index = end + 1
-        isInWord = false
-      case "-" where next.is("-"), "/" where next.is("*"), "$" where !next.isDigit: return nil
-      case _ where byte.isDigit && !isInWord:
-        while index < text.count, text[index].isDigit { index += 1 }
-        shape.append(UInt8(ascii: "0"))
-      default:
-        shape.append(byte)
-        isInWord = byte.isLetter || byte.isDigit || byte.is("_") || byte.is("$") || byte >= 0x80
-      }
-      guard shape.count <= shapeBytesMax else { return nil }
-    }
-    return shape
   }
 
   /// Replaces each number, string and boolean with a parameter symbol, and comments and runs of white space with one space.

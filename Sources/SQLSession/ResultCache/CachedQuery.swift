@@ -21,31 +21,31 @@ package final class CachedQuery: ResultCollector {
 
   /// Returns nil if the statement must not use the cache. A serializable transaction has to make its reads in order to validate
   /// them.
-  package init?(_ statement: PreparedStatement, _ plan: StatementPlan, parameters: [Datum], _ session: SessionState) {
-    let transaction = session.transaction
-    let settings = session.settings.current
-    guard plan.isCacheable, settings.usesResultCache, !transaction.storage.hasWritten,
-      transaction.droppedNative.isEmpty,
+  package static func make(
+    _ statement: PreparedStatement, _ plan: StatementPlan, parameters: [Datum], _ session: SessionState
+  ) -> CachedQuery? {
+    guard plan.isCacheable, session.settings.current.usesResultCache, case let transaction = session.transaction,
+      !transaction.storage.hasWritten, transaction.droppedNative.isEmpty,
       transaction.storage.isolation != .serializable,
-      case let size = parameters.reduce(512 + statement.text.count, { $0 + $1.byteCount }), size <= Self.keyBytesMax
+      case let size = parameters.reduce(512 + statement.text.count, { $0 + $1.byteCount }), size <= keyBytesMax
     else { return nil }
-    let catalog = transaction.catalog
     let values = OuterValues(values: parameters)
-    key = ResultCache.Key(
-      digest: statement.text.withBytes {
-        stableHash($0, seed: UInt64(truncatingIfNeeded: values.hashValue &+ statement.position))
-      },
-      text: statement.text, position: statement.position, parameterTypes: statement.parameterTypes,
-      parameters: values, database: transaction.database, catalogVersion: catalog.stored.version,
-      directoryGeneration: catalog.directory?.generation ?? 0,
-      settings: ([session.user, session.loginUser, settings.timeZone.name, String(settings.extraFloatDigits)]
-        + [settings.dateTimeStyle.dates.name, settings.dateTimeStyle.intervals.rawValue] + settings.searchPath).map {
-          Name($0)
-        })
+    let scope = session.planningScope().bytesWithUsers
+    let seed = scope.withBytes {
+      stableHash($0, seed: UInt64(truncatingIfNeeded: values.hashValue &+ statement.position))
+    }
+    let key = ResultCache.Key(
+      digest: statement.text.withBytes { stableHash($0, seed: seed) }, text: statement.text,
+      position: statement.position, parameterTypes: statement.parameterTypes, parameters: values, scope: scope)
+    return CachedQuery(key, byteCount: size, session)
+  }
+
+  private init(_ key: ResultCache.Key, byteCount: Int, _ session: SessionState) {
+    self.key = key
+    self.byteCount = byteCount
     self.session = session
     cache = session.engine.resultCache
-    storage = transaction.storage
-    byteCount = size
+    storage = session.transaction.storage
   }
 
   /// Returns the result if the cache has it for the statement's snapshot. Otherwise the query must be executed next.

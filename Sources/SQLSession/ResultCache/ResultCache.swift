@@ -20,25 +20,22 @@ package struct ResultCacheStatistics: Sendable {
 final class ResultCache: Sendable {
   /// Everything that a result depends on, except the rows of tables.
   struct Key: Hashable, Sendable {
-    /// A hash of the text, the position and the parameters.
+    /// A hash of everything below but the types.
     let digest: UInt64
     let text: [UInt8]
     /// The statement's position in the text.
     let position: Int
     let parameterTypes: [SQLType]?
     let parameters: OuterValues
-    let database: DatabaseDescriptor
-    let catalogVersion: [UInt8]?
-    let directoryGeneration: UInt64
-    /// The user, the time zone, the digits of floats, the styles of dates and intervals, and the search path.
-    let settings: [Name]
+    /// The database, the versions of its catalog and of the directory, the settings and the users.
+    let scope: [UInt8]
 
-    func hash(into hasher: inout Hasher) {
-      hasher.combine(digest)
-      hasher.combine(catalogVersion)
-      hasher.combine(directoryGeneration)
-      hasher.combine(settings)
+    static func == (a: Key, b: Key) -> Bool {
+      a.digest == b.digest && a.position == b.position && a.parameters == b.parameters
+        && a.parameterTypes == b.parameterTypes && a.text.compare(b.text) == 0 && a.scope.compare(b.scope) == 0
     }
+
+    func hash(into hasher: inout Hasher) { hasher.combine(digest) }
   }
 
   struct Entry: Sendable {

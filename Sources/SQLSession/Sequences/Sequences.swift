@@ -106,7 +106,7 @@ package final class Sequences {
     let operation = SequenceOperation.take(sequence.rule, count: count)
     // Only a cluster at version 2 has reserves.
     if let values = session.host.local?.execute(operation, onCounter: sequence.key) { return values }
-    if session.engine.directory.clusterVersion >= .second { return try send(operation, to: sequence.key, session) }
+    if session.directory.clusterVersion >= .second { return try send(operation, to: sequence.key, session) }
     return try session.autonomously { storage in
       let counter = try decode(storage.lock([sequence.key], SessionLock(.update))[0])
       guard let taken = sequence.rule.advance(counter, by: count) else {
@@ -195,7 +195,7 @@ package final class Sequences {
   {
     let key = try session.transaction.catalogTable().key(.counter(sequence.counter))
     let counter =
-      session.engine.directory.clusterVersion >= .second
+      session.directory.clusterVersion >= .second
       ? try send(releasesReserve ? .release : .read, to: key, session).counter
       : try decode(session.perform(.getLatest([key])).rows[0])
     return counter ?? SequenceCounter(value: sequence.first, isUsed: false)

@@ -42,7 +42,7 @@ package final class AdvisoryLocks {
       if isForSession { held[position].counts[mode, default: 0] += 1 } else { held[position].isInTransaction = true }
       return true
     }
-    if CatalogTable(session.database, in: session.engine.directory) == nil {
+    if CatalogTable(session.database, in: session.directory) == nil {
       try session.requireCatalog(of: session.database)
     }
     let key = try session.transaction.catalogTable().key(.advisory(name))

@@ -15,7 +15,7 @@ struct CatalogCache<Value> {
   /// lookup.
   mutating func validate(for session: SessionState) {
     let stored = session.transaction.stored
-    let current = session.engine.directory
+    let current = session.directory
     guard catalog !== stored || directory !== current || values.count >= Self.countMax else { return }
     values.removeAll()
     catalog = stored

@@ -15,6 +15,9 @@ package final class Cursors {
 
   private static let countMax = 10_000
 
+  /// Whether `materialize` has any rows to compute.
+  package var hasUnfinished: Bool { !cursors.isEmpty && cursors.values.contains { !$0.isMaterialized } }
+
   package subscript(name: String) -> Cursor? { cursors[name] }
 
   package func cursor(named name: String) throws -> Cursor {
@@ -39,7 +42,6 @@ package final class Cursors {
 
   /// Computes the remaining rows of all cursors, so that they do not depend on what the transaction does next.
   package func materialize() throws {
-    guard !cursors.isEmpty else { return }
     for (_, cursor) in cursors.sorted(by: { $0.key < $1.key }) { try cursor.materialize() }
   }
 

@@ -12,6 +12,28 @@ package final class SQLEngine: Sendable {
     var lastRowID: Int64 = 0
   }
 
+  /// One session's copy of the directory and of a catalog. Each is read again only after the engine has changed.
+  struct View {
+    private var directory: (value: TableDirectory, generation: UInt64)?
+    private var catalog: (value: StoredCatalog, database: DatabaseDescriptor, generation: UInt64)?
+
+    mutating func directory(in engine: SQLEngine) -> TableDirectory {
+      let generation = engine.generation.load(ordering: .acquiring)
+      if let directory, directory.generation == generation { return directory.value }
+      let value = engine.directory
+      directory = (value, generation)
+      return value
+    }
+
+    mutating func catalog(of database: DatabaseDescriptor, in engine: SQLEngine) -> StoredCatalog {
+      let generation = engine.generation.load(ordering: .acquiring)
+      if let catalog, catalog.generation == generation, catalog.database == database { return catalog.value }
+      let value = engine.catalog(of: database)
+      catalog = (value, database, generation)
+      return value
+    }
+  }
+
   /// The value of `server_version`. Drivers decide by its number which syntax they send.
   package let serverVersion: String
   let builtIns: any BuiltInCatalog
@@ -20,6 +42,7 @@ package final class SQLEngine: Sendable {
   let spillDirectory: String?
   let spillSpace: MemoryPool
   let resultCache: ResultCache
+  let plans: PlanCache
   package let staleStatistics: StaleStatistics
   let policies = PolicyCache()
   let audit: AuditSink
@@ -27,12 +50,15 @@ package final class SQLEngine: Sendable {
   /// Distinguishes the row ids of different nodes.
   private let nonce: Int64
   private let state = Mutex(State())
+  /// Increases, under the lock, with each new directory or catalog.
+  private let generation = Atomic<UInt64>(0)
 
   static let postgresVersion = (text: "15.0", number: 150_000)
 
   /// The nonce must be random. Without `autoAnalyze`, only ANALYZE refreshes statistics.
   package init(
-    version: String, builtIns: any BuiltInCatalog, budget: StatementBudget, resultCacheBytes: Int, nonce: UInt32,
+    version: String, builtIns: any BuiltInCatalog, budget: StatementBudget, resultCacheBytes: Int,
+    planCacheBytes: Int = 4 << 20, nonce: UInt32,
     spillDirectory: String? = nil,
     audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil),
     autoAnalyze: Bool = true
@@ -47,12 +73,14 @@ package final class SQLEngine: Sendable {
     self.nonce = Int64(nonce)
     memory = budget.memory
     resultCache = ResultCache(capacity: resultCacheBytes)
+    plans = PlanCache(capacity: planCacheBytes)
   }
 
   /// The memory that statements hold now, in bytes.
   package var reservedBytes: Int { memory.reservedBytes }
 
   package var resultCacheStatistics: ResultCacheStatistics { resultCache.statistics }
+  package var planCacheStatistics: PlanCacheStatistics { plans.statistics }
 
   /// The most recent access policy that a session has read.
   package var policy: AccessPolicy { policies.latest }
@@ -60,7 +88,11 @@ package final class SQLEngine: Sendable {
   package var directory: TableDirectory { state.withLock { $0.directory } }
 
   func note(_ directory: TableDirectory) {
-    state.withLock { if directory.generation > $0.directory.generation { $0.directory = directory } }
+    state.withLock { state in
+      guard directory.generation > state.directory.generation else { return }
+      state.directory = directory
+      generation.add(1, ordering: .releasing)
+    }
   }
 
   package func catalog(of database: DatabaseDescriptor) -> StoredCatalog {
@@ -69,11 +101,14 @@ package final class SQLEngine: Sendable {
 
   /// Returns the cached catalog instead if it has the same version, so that sessions keep their plans.
   func publish(_ catalog: StoredCatalog, of database: DatabaseDescriptor) -> StoredCatalog {
-    state.withLock { state in
+    let published = state.withLock { state in
       if let cached = state.catalogs[database], cached.version == catalog.version { return cached }
       state.catalogs[database] = catalog
+      generation.add(1, ordering: .releasing)
       return catalog
     }
+    if published === catalog { plans.removePlans(of: database.oid, notMadeWith: catalog) }
+    return published
   }
 
   /// Returns a key for a table without a primary key. It starts with the time, so rows are scanned in about the order of their

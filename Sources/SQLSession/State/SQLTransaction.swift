@@ -8,6 +8,8 @@ import FSSchema
 import FSTables
 
 /// A transaction as SQL sees it: the node's transaction, its version of the catalog, and its savepoints.
+///
+/// A session reuses the object. Each property must therefore be reset by `restart` or by `finish`, or be checked by `isReusable`.
 package final class SQLTransaction {
   private struct Savepoint {
     let name: String
@@ -22,18 +24,18 @@ package final class SQLTransaction {
     let memory: MemoryReservation
   }
 
-  private unowned let session: SessionState
+  private unowned(unsafe) let session: SessionState
   package let database: DatabaseDescriptor
   package private(set) var storage: StorageTransaction
   /// In microseconds since 2000.
-  package let startTime: Int64
+  package private(set) var startTime: Int64
   private(set) var isReadOnly: Bool
   /// The choice of DEFERRABLE or NOT DEFERRABLE, if one was made.
   private var deferral: Bool?
   /// The number of statements that have run with a snapshot.
   private var statementCount = 0
-  private let initialSettings: Settings
-  private let initialSettingsVersion: Int
+  private var initialSettings: Settings
+  private var initialSettingsVersion: Int
   private var savepoints: [Savepoint] = []
 
   private(set) var stored: StoredCatalog
@@ -63,6 +65,7 @@ package final class SQLTransaction {
 
   /// How often a statement is planned again because other sessions keep changing the schema.
   package static let plansMax = 100
+  private static let reusedTablesMax = 32
 
   /// `outer` is a transaction of the row API, of which this one becomes a part.
   package init(
@@ -77,8 +80,35 @@ package final class SQLTransaction {
       .main, isolation: isolation ?? session.settings.current.isolation, within: outer, session)
     startTime = session.timer.startTime
     isReadOnly = session.settings.current.isReadOnly
-    stored = session.engine.catalog(of: database)
+    stored = session.catalog(of: database)
     // The mode that the statement had in an earlier transaction does not apply to this one.
+    session.statement.readMode = .snapshot
+  }
+
+  /// Whether `restart` can make this committed transaction as new. One that has only read and written rows qualifies.
+  var isReusable: Bool {
+    !hasPrivateCatalog && !readsDroppedDatabase && savepoints.isEmpty && policyChange.edited == nil
+      && auditRecordCount == 0 && reserved.token.isEmpty && reserved.oids.isEmpty
+      && changedRows.count <= Self.reusedTablesMax
+      && storage.beginTimestamp == nil
+  }
+
+  /// Begins the session's next transaction in this object, which saves allocating it and its buffers.
+  func restart() {
+    let settings = session.settings.current
+    initialSettings = session.settings.committed
+    initialSettingsVersion = session.settingsVersion
+    storage.reset(isolation: settings.isolation)
+    startTime = session.timer.startTime
+    isReadOnly = settings.isReadOnly
+    deferral = nil
+    statementCount = 0
+    stored = session.catalog(of: database)
+    isCatalogChecked = false
+    hasCheckedVersion = false
+    needsReload = false
+    foreignKeys.reset()
+    if !changedRows.isEmpty { changedRows.removeAll(keepingCapacity: true) }
     session.statement.readMode = .snapshot
   }
 
@@ -122,16 +152,20 @@ package final class SQLTransaction {
 
   // MARK: - The catalog
 
+  var hidesNativeTables: Bool { !droppedNative.isEmpty || !convertedNative.isEmpty }
+  /// Whether `catalog` may have changes that other sessions do not see.
+  var hasPrivateCatalog: Bool { changesCatalog || hidesNativeTables }
+
   package var catalog: CatalogSnapshot {
     CatalogSnapshot(
-      stored: stored, directory: database == .standard ? session.engine.directory : nil,
+      stored: stored, directory: database == .standard ? session.directory : nil,
       hidden: convertedNative.isEmpty ? droppedNative : droppedNative + convertedNative.map(\.name),
       context: session)
   }
 
   /// Returns nil if no object has ever been created in the default database.
   private func catalogLocation() throws -> CatalogLocation? {
-    let directory = session.engine.directory
+    let directory = session.directory
     if let known = session.catalogLocation, known.directory === directory, known.database == database { return known }
     let location = CatalogLocation(database, in: directory)
     guard location != nil || database == .standard else { throw SQLError.dropped(database) }
@@ -166,7 +200,7 @@ package final class SQLTransaction {
     if needsReload {
       try loadCatalog()
     } else if !isCatalogChecked, !changesCatalog {
-      stored = session.engine.catalog(of: database)
+      stored = session.catalog(of: database)
     }
   }
 
@@ -203,7 +237,7 @@ package final class SQLTransaction {
     guard !isCatalogChecked, !changesCatalog, let tables = plan.scannedTables, storage.mayTakeLocalSnapshot else {
       return
     }
-    storage.takeLocalSnapshot(of: tables.ids(in: session.engine.directory))
+    storage.takeLocalSnapshot(of: tables.ids(in: session.directory))
   }
 
   private func notePendingLocks() { descriptorLocks.settlePending(areTaken: !storage.hasPreconditions) }
@@ -253,6 +287,18 @@ package final class SQLTransaction {
     try confirmCatalog()
   }
 
+  /// Throws `StaleCatalog` unless `catalog` is current. It is for a statement that is only prepared, and so needs no snapshot.
+  func requireCurrentCatalog() throws {
+    let known = stored
+    if !isCatalogChecked, storage.isolation == .readCommitted, let location = try catalogLocation(),
+      storage.hasRow(location.versionKey, equalTo: known.version, .latest)
+    {
+      return
+    }
+    try confirmCatalog()
+    guard stored === known else { throw StaleCatalog() }
+  }
+
   /// Loads the catalog after `StaleCatalog`. At read committed, the statement starts again with a new snapshot.
   package func reloadCatalog() throws {
     needsReload = true
@@ -260,6 +306,7 @@ package final class SQLTransaction {
   }
 
   private func loadCatalog() throws {
+    session.leaveLane()
     let loaded =
       try existingCatalogTable().map { try storage.loadCatalog($0, reusing: stored) } ?? .empty
     let isSealed = loaded.version == DatabaseOccupancy.sealedVersion
@@ -299,13 +346,13 @@ package final class SQLTransaction {
   package func layout(of table: TableDescriptor, index: IndexDescriptor? = nil) throws -> TableLayout {
     if let native = table.native { return TableLayout(table, index: table.primaryKey, in: native) }
     let name = index?.storage ?? table.storage
-    var found = session.engine.directory.table(named: name)
+    var found = session.directory.table(named: name)
     if found == nil {
       // Either this node has not learned of the table yet, or the cached catalog is old and the table is gone.
       if session.statement.readMode == .withoutTransaction { throw StaleCatalog() }
       try checkPreconditions()
       try session.perform(.refreshDirectory)
-      found = session.engine.directory.table(named: name)
+      found = session.directory.table(named: name)
     }
     // A standby creates and drops tables shortly after it has applied the rows of the catalog.
     guard found != nil || !session.isStandby else {
@@ -475,7 +522,9 @@ package final class SQLTransaction {
     session.cursors.transactionEnded(hasCommitted: hasCommitted)
     session.advisoryLocks.transactionEnded()
     if changesCatalog || auditRecordCount > 0 { session.host.requestSweep() }
-    session.settings = (settings, settings)
+    if session.settings.current !== settings || session.settings.committed !== settings {
+      session.settings = (settings, settings)
+    }
     if session.settingsVersion != initialSettingsVersion {
       session.settingsVersion += 1
       session.settingsMemory.shrink(to: session.settingsBytes)
@@ -489,7 +538,7 @@ package final class SQLTransaction {
   private func awaitConversions() {
     let deadline = session.host.now + .seconds(5)
     while session.host.now < deadline, (try? session.perform(.refreshDirectory)) != nil,
-      convertedNative.contains(where: { session.engine.directory.table(named: $0.name)?.id == $0.id })
+      convertedNative.contains(where: { session.directory.table(named: $0.name)?.id == $0.id })
     {
       guard (try? session.timer.sleep(.milliseconds(5))) != nil else { return }
     }
@@ -498,7 +547,7 @@ package final class SQLTransaction {
   /// Throws 40001 if a table was converted after the snapshot. The snapshot then has neither of the two tables, although
   /// the name has never ceased to exist.
   package func checkForMissedConversion() throws {
-    guard database == .standard, let table = CatalogTable(database, in: session.engine.directory),
+    guard database == .standard, let table = CatalogTable(database, in: session.directory),
       case let known = catalog.stored, try session.perform(.getLatest([table.key(.version)])).rows[0] != known.version
     else { return }
     let latest = try session.autonomously { try $0.loadCatalog(table, reusing: known) }

@@ -11,7 +11,7 @@ struct ServiceTable {
 
   /// Returns nil if the session's directory has no such table.
   init?(_ name: String, _ session: SessionState) {
-    guard let table = session.engine.directory.table(named: name), KeyValueTable.matches(table.description) else {
+    guard let table = session.directory.table(named: name), KeyValueTable.matches(table.description) else {
       return nil
     }
     prefix = StateKey.rowPrefix(table.id)

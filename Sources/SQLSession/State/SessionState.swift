@@ -13,9 +13,9 @@ import FSTables
 /// What belongs to one statement is in a `StatementContext`, which is all that the planner, the executor and functions get.
 package final class SessionState: CatalogContext, StorageSession {
   package let engine: SQLEngine
-  package unowned let host: any SessionHost
+  package unowned(unsafe) let host: any SessionHost
   /// The user who has logged in.
-  package var loginUser: String
+  package var loginUser: String { didSet { lastScope = nil } }
   /// The role whose privileges apply.
   package var user: String { statement.actingOwner ?? settings.current.role ?? loginUser }
   /// What `loginUser` has presented.
@@ -51,6 +51,11 @@ package final class SessionState: CatalogContext, StorageSession {
   package private(set) var oldestTransaction: Timestamp?
   private(set) lazy var regularExpressions = RegularExpressionCache(memory)
 
+  /// A committed transaction, whose object the next one uses.
+  private var spareTransaction: SQLTransaction?
+  private var lastScope: PlanningScope?
+  private var shared = SQLEngine.View()
+
   private static let noticesMax = 1_000
 
   package init(engine: SQLEngine, host: any SessionHost, user: String, processID: Int32) {
@@ -73,12 +78,32 @@ package final class SessionState: CatalogContext, StorageSession {
 
   /// Creates the transaction unless it exists. A rollback restores the settings as they are at its creation.
   @discardableResult package func openTransaction() -> SQLTransaction {
-    let transaction = currentTransaction ?? SQLTransaction(self, database: database)
+    if let currentTransaction { return currentTransaction }
+    let transaction: SQLTransaction
+    if let spare = spareTransaction.take(), spare.database == database {
+      spare.restart()
+      transaction = spare
+    } else {
+      transaction = SQLTransaction(self, database: database)
+    }
     currentTransaction = transaction
     return transaction
   }
 
-  package var isStandby: Bool { engine.directory.isStandby }
+  /// Commits the transaction, if there is one. After an error, the caller must roll it back.
+  package func commitTransaction() throws {
+    guard let transaction = currentTransaction else { return }
+    try transaction.commit()
+    currentTransaction = nil
+    if transaction.isReusable { spareTransaction = transaction }
+  }
+
+  /// The same as `engine.directory`, but it takes no lock while nothing changes.
+  package var directory: TableDirectory { shared.directory(in: engine) }
+  /// Likewise for `engine.catalog(of:)`.
+  func catalog(of database: DatabaseDescriptor) -> StoredCatalog { shared.catalog(of: database, in: engine) }
+
+  package var isStandby: Bool { directory.isStandby }
   package var databaseName: String { database.name }
   /// The letters of the database on which the session is working.
   var letters: Letters { (currentTransaction?.database ?? database).locale.letters }
@@ -96,8 +121,8 @@ package final class SessionState: CatalogContext, StorageSession {
   /// Whether the cluster has been finalized at `version` or later, so that its formats may be written.
   func isFinalized(at version: ClusterVersion) throws -> Bool {
     // The cluster may have been finalized since the last request.
-    if engine.directory.clusterVersion < version { try perform(.refreshDirectory) }
-    return engine.directory.clusterVersion >= version
+    if directory.clusterVersion < version { try perform(.refreshDirectory) }
+    return directory.clusterVersion >= version
   }
 
   /// Throws 55000 unless the cluster has been finalized at `version` or later. `feature` starts the message.
@@ -105,7 +130,7 @@ package final class SessionState: CatalogContext, StorageSession {
     guard try !isFinalized(at: version) else { return }
     throw SQLError(
       .objectNotInPrerequisiteState,
-      "\(feature) requires cluster version \(version), but the cluster is at version \(engine.directory.clusterVersion)",
+      "\(feature) requires cluster version \(version), but the cluster is at version \(directory.clusterVersion)",
       hint: "Upgrade all nodes, and then run `fscluster upgrade finalize`.")
   }
 
@@ -189,7 +214,7 @@ package final class SessionState: CatalogContext, StorageSession {
     request.freesSpace = statement.freesSpace
     let reply = host.execute(request)
     statement.shardsRead?.formUnion(reply.shards)
-    engine.note(reply.directory)
+    if reply.directory !== directory { engine.note(reply.directory) }
     oldestTransaction = reply.oldestTransaction
     return reply
   }
@@ -215,7 +240,7 @@ package final class SessionState: CatalogContext, StorageSession {
   /// Refreshes the directory, and creates the catalog of the default database if nothing has needed it yet.
   package func requireCatalog(of database: DatabaseDescriptor) throws {
     try perform(.refreshDirectory)
-    if database == .standard, CatalogTable(database, in: engine.directory) == nil { try createCatalog(of: database) }
+    if database == .standard, CatalogTable(database, in: directory) == nil { try createCatalog(of: database) }
   }
 
   package func createCatalog(of database: DatabaseDescriptor) throws {
@@ -264,6 +289,14 @@ package final class SessionState: CatalogContext, StorageSession {
       searchPath: settings.current.searchPath.map { $0 == "$user" ? user : $0 })
   }
 
+  /// Returns what a plan would depend on if it were made now. It is the same object for as long as nothing changes.
+  func planningScope() -> PlanningScope {
+    if let lastScope, lastScope.isCurrent(in: self) { return lastScope }
+    let scope = PlanningScope(self)
+    lastScope = scope
+    return scope
+  }
+
   /// Resolves names with the catalog at the statement's snapshot.
   package func names() throws -> NameResolver {
     try transaction.confirmCatalog()
@@ -271,7 +304,7 @@ package final class SessionState: CatalogContext, StorageSession {
   }
 
   package func databases() throws -> [DatabaseDescriptor] {
-    guard let table = CatalogTable(.standard, in: engine.directory) else { return [.standard] }
+    guard let table = CatalogTable(.standard, in: directory) else { return [.standard] }
     return try autonomously { try $0.loadCatalog(table, reusing: engine.catalog(of: .standard)) }
       .databases
   }
@@ -286,7 +319,7 @@ package final class SessionState: CatalogContext, StorageSession {
 
   /// Whether the drop of a database has committed.
   package func isDropped(_ database: DatabaseDescriptor) throws -> Bool {
-    guard let token = database.token, let table = CatalogTable(.standard, in: engine.directory) else { return false }
+    guard let token = database.token, let table = CatalogTable(.standard, in: directory) else { return false }
     return try perform(.getLatest([table.key(.droppedDatabase(token))])).rows[0] != nil
   }
 
@@ -344,8 +377,14 @@ package final class SessionState: CatalogContext, StorageSession {
     if key == "role", let value, value != "none" { try access.checkSetRole(value) }
     let value = value ?? (try? initialSettings.get(name).value) ?? ""
     openTransaction()
-    try settings.current.set(name, to: value)
-    if !isLocal { try settings.committed.set(name, to: value) }
+    // A time zone is read from a file.
+    if key == "timezone" { leaveLane() }
+    let changed = try settings.current.setting(name, to: value)
+    if !isLocal {
+      settings.committed =
+        try settings.committed === settings.current ? changed : settings.committed.setting(name, to: value)
+    }
+    settings.current = changed
     settingsVersion += 1
     try settingsMemory.resize(to: settingsBytes)
   }

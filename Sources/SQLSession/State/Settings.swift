@@ -4,7 +4,9 @@ import FSSQLCatalog
 import FSSQLTypes
 
 /// The run-time parameters of a session, which SET and SHOW work on.
-package struct Settings {
+///
+/// It is immutable, so its identity can stand for its values.
+package final class Settings {
   private struct Definition: Sendable {
     let name: String
     let initial: String
@@ -54,6 +56,25 @@ package struct Settings {
   private(set) var workMemory = 64 << 20
 
   package init() {}
+
+  private init(copying other: Settings) {
+    values = other.values
+    timeZone = other.timeZone
+    dateTimeStyle = other.dateTimeStyle
+    extraFloatDigits = other.extraFloatDigits
+    searchPath = other.searchPath
+    statementTimeout = other.statementTimeout
+    lockTimeout = other.lockTimeout
+    idleInTransactionTimeout = other.idleInTransactionTimeout
+    idleSessionTimeout = other.idleSessionTimeout
+    slowStatementThreshold = other.slowStatementThreshold
+    isolation = other.isolation
+    isReadOnly = other.isReadOnly
+    usesResultCache = other.usesResultCache
+    role = other.role
+    traceParent = other.traceParent
+    workMemory = other.workMemory
+  }
 
   /// The parameters whose changes are sent to the client.
   package static let reported = [
@@ -246,8 +267,14 @@ package struct Settings {
     return (definition?.name ?? key, value)
   }
 
-  /// A name with a dot belongs to the application, and can have any value.
-  package mutating func set(_ name: String, to value: String) throws {
+  /// Returns the settings with one changed. A name with a dot belongs to the application, and can have any value.
+  package func setting(_ name: String, to value: String) throws -> Settings {
+    let changed = Settings(copying: self)
+    try changed.set(name, to: value)
+    return changed
+  }
+
+  private func set(_ name: String, to value: String) throws {
     let key = name.asciiLowercased
     guard let definition = Self.byName[key] else {
       guard key.contains(".") else { throw Self.unchangeable(name) }
@@ -261,7 +288,8 @@ package struct Settings {
         throw SQLError(
           .programLimitExceeded, "a session can have \(Self.customMax) custom parameters of up to 8192 bytes")
       }
-      return values[key] = value
+      values[key] = value
+      return
     }
     guard let normalize = definition.normalize else {
       throw SQLError(.cannotChangeParameter, "parameter \"\(name)\" cannot be changed")

@@ -1,57 +1,155 @@
+import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
 
-/// A parsed statement, with its most recent plan.
+/// A session's statement, with its most recent plan.
+///
+/// A query or a modification that the `PlanCache` knows is not parsed until it needs a plan of its own, which it may never do. It
+/// always keeps its own text, so every error comes from parsing and planning that text.
 package final class PreparedStatement {
+  /// The raw values of the first four are their commands.
+  package enum Kind: String, Sendable {
+    case query = "SELECT", insert = "INSERT", update = "UPDATE", delete = "DELETE"
+    /// Any other statement.
+    case utility
+    /// The text has no statement.
+    case empty
+  }
+
+  /// A plan, and the scope in which it is valid.
+  private struct Planned {
+    var scope: PlanningScope
+    let instance: PlanInstance
+    /// Set if the plan was found in the cache, or added to it.
+    let shared: SharedPlan?
+  }
+
   package let text: [UInt8]
   /// The number of statements that precede this one in the text.
   let position: Int
   /// The part of the text that has this statement.
-  let source: ArraySlice<UInt8>
+  private let range: Range<Int>
+  package let kind: Kind
+  /// Nil unless the kind is `utility`.
+  package let utility: Syntax.Statement?
+  /// The query or the modification that is planned. Nil until it has been parsed.
+  private var syntax: Syntax.Statement?
+  /// Nil if the statement cannot share its plan.
+  private let shape: StatementShape?
   private var cachedSummary: StatementSummary?
-  /// Nil if the text has no statement.
-  package let syntax: Syntax.Statement?
+
   /// Nil if the statement cannot have parameters.
   package var parameterTypes: [SQLType]?
+  /// The types that Parse has declared, and the scope in which they resolved to `parameterTypes`.
+  private var declared: (types: [SQLType], scope: PlanningScope)?
   /// The result's columns as they were described to the client. They must not change.
   package var description: [ResultColumn]??
-  private var cached: (plan: StatementPlan, catalog: CatalogSnapshot, searchPath: [OID], style: DateTimeStyle)?
+
+  private var planned: Planned?
+  /// The parameters of the most recent plan if it has any for literals, with nulls in place of the statement's own.
+  private var literalValues: [Datum] = []
+  private let engine: SQLEngine
+
   /// Pays for the text and the syntax. The statements of one text share it.
   private let memory: MemoryReservation
+  /// Pays for the instance, the values of the literals, and a plan that does not pay for itself because it is shared.
+  private var planMemory: MemoryReservation?
   /// Pays for the name and the description of a named statement.
   private var registration: MemoryReservation?
 
   /// Estimates of the memory of a syntax tree and a plan, and of the parser's intermediate results, per byte of text.
-  private static let retainedBytesPerByte = 24
-  private static let parsingBytesPerByte = 48
+  static var retainedBytesPerByte: Int { 24 }
+  private static var parsingBytesPerByte: Int { 48 }
   /// A plan that is out of proportion to its text is not kept, so that idle sessions do not hold large constants.
-  private static let cachedPlanBytes = (base: 1 << 20, perByte: 128)
+  private static var keptPlanBytes: (base: Int, perByte: Int) { (1 << 20, 128) }
+  /// A longer text is not parsed on the lane, and a larger plan does not run there.
+  private static var laneTextBytesMax: Int { 4 << 10 }
+  private static var lanePlanBytesMax: Int { 128 << 10 }
 
   private init(
-    _ syntax: Syntax.Statement?, text: [UInt8], position: Int, source: ArraySlice<UInt8>, _ memory: MemoryReservation
+    _ kind: Kind, syntax: Syntax.Statement?, text: [UInt8], position: Int = 0, range: Range<Int>,
+    shape: StatementShape?, _ memory: MemoryReservation, _ engine: SQLEngine
   ) {
-    self.syntax = syntax
+    self.kind = kind
+    utility = kind == .utility ? syntax : nil
+    self.syntax = kind == .utility ? syntax?.plannedPart : syntax
     self.text = text
     self.position = position
-    self.source = source
+    self.range = range
+    self.shape = kind == .utility ? nil : shape
     self.memory = memory
+    self.engine = engine
   }
 
-  /// Returns the whole text of this statement without its constants and comments, so that it can be logged.
-  func normalizedText() -> String { String(utf8: StatementNormalizer.normalize(source)) }
+  deinit { releasePlan() }
 
-  package func summary(_ normalizer: StatementNormalizer) -> StatementSummary {
-    let summary = cachedSummary ?? normalizer.summary(of: source)
-    cachedSummary = summary
-    return summary
+  // MARK: - Parsing
+
+  /// Returns one element for each statement in the text, or an empty statement if there is none.
+  package static func parse(_ text: [UInt8], _ session: SessionState) throws -> [PreparedStatement] {
+    let size = min(text.count, SQLLimits.queryBytesMax)
+    let memory = try MemoryReservation(session.memory, bytes: 1_024 + size * retainedBytesPerByte)
+    let shape = StatementShape(text)
+    if let shape, let known = known(text, shape, memory, session.engine) { return [known] }
+    let parsed = try parseText(text, session)
+    guard !parsed.isEmpty else {
+      return [PreparedStatement(.empty, syntax: nil, text: text, range: 0..<0, shape: nil, memory, session.engine)]
+    }
+    let statements = parsed.enumerated().map { position, part in
+      PreparedStatement(
+        Kind(part.statement), syntax: part.statement, text: text, position: position, range: part.source.indices,
+        shape: parsed.count == 1 ? shape : nil, memory, session.engine)
+    }
+    if parsed.count == 1, let shape, parsed[0].statement.isSharedWithoutPlan {
+      session.engine.plans.add(statements[0].entry(for: shape, session), plan: nil)
+    }
+    return statements
+  }
+
+  /// Returns the statement if the cache shows that its text would parse without an error.
+  private static func known(_ text: [UInt8], _ shape: StatementShape, _ memory: MemoryReservation, _ engine: SQLEngine)
+    -> PreparedStatement?
+  {
+    guard let (entry, plans) = engine.plans.find(shape) else { return nil }
+    if let utility = entry.utility {
+      guard utility.text.compare(text) == 0 else { return nil }
+    } else {
+      guard plans.contains(where: { $0.template.hasFixedLiterals(text, shape.literals) }),
+        !shape.literals.contains(where: \.isString) || (try? text.validatedText()) != nil
+      else { return nil }
+    }
+    let statement = PreparedStatement(
+      entry.kind, syntax: entry.utility?.syntax, text: text,
+      range: entry.margins.leading..<(text.count - entry.margins.trailing), shape: shape, memory, engine)
+    statement.cachedSummary = entry.summary
+    return statement
+  }
+
+  private static func parseText(_ text: [UInt8], _ session: SessionState) throws -> [(
+    statement: Syntax.Statement, source: ArraySlice<UInt8>
+  )] {
+    if text.count > laneTextBytesMax { session.leaveLane() }
+    let bytes = min(text.count, SQLLimits.queryBytesMax) * parsingBytesPerByte
+    let parsing = try MemoryReservation(session.memory, bytes: bytes)
+    defer { parsing.releaseAll() }
+    do { return try Parser.parseWithSources(text.validatedText()) } catch let error as SQLError {
+      throw error.positioned(in: text)
+    }
+  }
+
+  private func entry(for shape: StatementShape, _ session: SessionState) -> PlanCache.Entry {
+    PlanCache.Entry(
+      shape, kind: kind, utility: utility.map { (text, $0) }, summary: summary(session),
+      margins: (range.lowerBound, text.count - range.upperBound))
   }
 
   /// Returns a statement that is part of this one, as in PREPARE.
   package func inner(_ syntax: Syntax.Statement) -> PreparedStatement {
-    PreparedStatement(syntax, text: text, position: position, source: source, memory)
+    PreparedStatement(
+      Kind(syntax), syntax: syntax, text: text, position: position, range: range, shape: nil, memory, engine)
   }
 
   /// Charges what the session keeps for a statement with this name and these result columns. Throws 53200.
@@ -62,154 +160,261 @@ package final class PreparedStatement {
     registration = try MemoryReservation(session.memory, bytes: bytes)
   }
 
-  /// Returns one element for each statement in the text, or one without syntax if there is none.
-  package static func parse(_ text: [UInt8], _ session: SessionState) throws -> [PreparedStatement] {
-    let retained = MemoryReservation(session.memory)
-    let parsing = MemoryReservation(session.memory)
-    let size = min(text.count, SQLLimits.queryBytesMax)
-    try retained.add(1_024 + size * retainedBytesPerByte)
-    try parsing.add(size * parsingBytesPerByte)
-    defer { parsing.releaseAll() }
-    do {
-      let statements = try Parser.parseWithSources(text.validatedText())
-      guard !statements.isEmpty else { return [PreparedStatement(nil, text: text, position: 0, source: [], retained)] }
-      return statements.enumerated().map {
-        PreparedStatement($1.statement, text: text, position: $0, source: $1.source, retained)
-      }
-    } catch let error as SQLError { throw error.positioned(in: text) }
+  // MARK: - Texts
+
+  /// Returns the whole text of this statement without its constants and comments, so that it can be logged.
+  func normalizedText() -> String { String(utf8: StatementNormalizer.normalize(text[range])) }
+
+  package func summary(_ session: SessionState) -> StatementSummary {
+    if let cachedSummary { return cachedSummary }
+    if range.count > Self.laneTextBytesMax { session.leaveLane() }
+    let summary = engine.monitor.normalizer.summary(of: text[range])
+    cachedSummary = summary
+    return summary
   }
 
-  /// Returns the plan of a query or a modification, which is `syntax` or the statement within it. The catalog is not yet checked.
-  package func plan(_ syntax: Syntax.Statement, _ session: SessionState, isOptimized: Bool = true) throws
-    -> StatementPlan
-  {
-    let names = session.cachedNames
-    let searchPath = names.existingSchemas.map(\.oid)
-    if let cached, cached.catalog.isSame(as: names.catalog), cached.searchPath == searchPath,
-      cached.style == session.dateTimeStyle
-    {
-      return cached.plan
+  /// Returns the text of this statement alone, without comments. Passwords are always replaced with `?`.
+  package func auditedText(hidesConstants: Bool) -> String {
+    AuditRecord.text(of: text[range], hidesConstants: hidesConstants)
+  }
+
+  // MARK: - Planning
+
+  /// Resolves `parameterTypes`, and returns the columns of the query or the modification that this statement is or contains.
+  /// Throws `StaleCatalog`, because the types are final only if the catalog is current.
+  package func resolveTypes(_ session: SessionState) throws -> [ResultColumn]? {
+    let scope = session.planningScope()
+    let types = parameterTypes ?? []
+    if let (shared, values) = findShared(in: scope, session, where: { $0.declaredTypes == types }) {
+      if shared.plan.usesCatalog { try session.transaction.requireCurrentCatalog() }
+      try adopt(shared, values, in: scope, session)
+      parameterTypes = shared.parameterTypes
+      declared = (types, scope)
+      return shared.plan.result
     }
-    let binder = Binder(session.statement, names: names, parameterTypes: parameterTypes)
-    do {
+    return try binding(session) { binder, syntax in
       let bound = try binder.bind(syntax)
-      if !isOptimized {
-        // The types are final only if the catalog is current.
-        if binder.usesCatalog { try Self.requireCurrent(names.catalog, session, refreshesDirectory: false) }
-        parameterTypes = binder.parameterTypes
-        return bound
+      if binder.usesCatalog { try session.transaction.requireCurrentCatalog() }
+      parameterTypes = binder.parameterTypes
+      declared = (types, scope)
+      return bound.result
+    }
+  }
+
+  /// Returns the plan of the query or the modification that this statement is or contains. The catalog is not yet checked.
+  package func plan(_ session: SessionState) throws -> StatementPlan {
+    let scope = session.planningScope()
+    if planned?.scope !== scope { try replan(in: scope, session) }
+    guard let planned else { return try makePlan(in: scope, session) }
+    let bytes = planned.shared?.byteCount ?? planned.instance.plan.memory?.bytes ?? 0
+    if bytes > Self.lanePlanBytesMax { session.leaveLane() }
+    return planned.instance.plan
+  }
+
+  /// Keeps the plan if it is valid in a new scope, and otherwise looks for a shared one.
+  private func replan(in scope: PlanningScope, _ session: SessionState) throws {
+    if planned?.scope.key.matches(scope.key) == true {
+      planned?.scope = scope
+      return
+    }
+    releasePlan()
+    let types = parameterTypes ?? []
+    // A plan that Parse cannot find is made again.
+    let declaredTypes = parameterTypes == nil ? nil : declaredTypes(in: scope)
+    let found = findShared(in: scope, session) { shared in
+      shared.parameterTypes == types && (declaredTypes == nil || shared.declaredTypes == declaredTypes)
+    }
+    if let (shared, values) = found { try adopt(shared, values, in: scope, session) }
+  }
+
+  /// Returns the types that Parse would have to declare now in order to get `parameterTypes`, if they are known.
+  private func declaredTypes(in scope: PlanningScope) -> [SQLType]? {
+    guard parameterTypes != nil else { return [] }
+    return declared.flatMap { $0.scope.key.matches(scope.key) ? $0.types : nil }
+  }
+
+  /// Returns a plan that serves this statement's literals, and their values.
+  private func findShared(in scope: PlanningScope, _ session: SessionState, where fits: (SharedPlan) -> Bool) -> (
+    plan: SharedPlan, values: [Datum]
+  )? {
+    guard let shape, let (_, plans) = engine.plans.find(shape) else { return nil }
+    for shared in plans where shared.isValid(in: scope) && fits(shared) {
+      if let values = shared.template.parameters(for: text, literals: shape.literals, session.statement) {
+        return (shared, values)
       }
-      let plan = try Optimizer.optimize(bound, session.statement)
-      let bytesMax = Self.cachedPlanBytes.base + Self.cachedPlanBytes.perByte * source.count
-      cached =
-        plan.hasSessionValues || plan.memory.bytes > bytesMax
-        ? nil : (plan, names.catalog, searchPath, session.dateTimeStyle)
-      return plan
-    } catch let error as SQLError where binder.usesCatalog && error.mayStemFromOldCatalog {
-      try Self.requireCurrent(names.catalog, session, refreshesDirectory: true)
+    }
+    return nil
+  }
+
+  private func adopt(_ shared: SharedPlan, _ values: [Datum], in scope: PlanningScope, _ session: SessionState) throws {
+    releasePlan()
+    literalValues = values
+    planned = Planned(scope: scope, instance: engine.plans.takeInstance(of: shared), shared: shared)
+    try chargePlan(session)
+  }
+
+  private func makePlan(in scope: PlanningScope, _ session: SessionState) throws -> StatementPlan {
+    engine.plans.countMiss()
+    let tracker = shape.map {
+      LiteralTracker(text: text, literals: $0.literals, parameterCount: parameterTypes?.count ?? 0)
+    }
+    let plan: StatementPlan
+    do {
+      plan = try binding(session, literals: tracker) { binder, syntax in
+        try Optimizer.optimize(binder.bind(syntax), literals: tracker, session.statement)
+      }
+    } catch {
+      tracker?.finish()
+      throw error
+    }
+    let literals = tracker?.finish()
+    literalValues = literals?.parameters ?? []
+    let bytes = (plan.memory?.bytes ?? 0) + (literals?.template.byteCount ?? 0)
+    if bytes > Self.lanePlanBytesMax { session.leaveLane() }
+    // Another thread may have brought a newer directory since the scope was determined.
+    let isKept =
+      !plan.hasClockValues && bytes <= Self.keptPlanBytes.base + Self.keptPlanBytes.perByte * range.count
+      && session.planningScope().key.matches(scope.key)
+    if isKept {
+      let shared = literals.flatMap { share(plan, $0.template, bytes: bytes, in: scope, session) }
+      planned = Planned(scope: scope, instance: PlanInstance(plan), shared: shared)
+    }
+    try chargePlan(session)
+    return plan
+  }
+
+  /// Adds a new plan to the cache, unless it cannot serve other sessions.
+  private func share(
+    _ plan: StatementPlan, _ template: LiteralTemplate, bytes: Int, in scope: PlanningScope, _ session: SessionState
+  )
+    -> SharedPlan?
+  {
+    #if PLANTED_BUGS
+      let isShareable = scope.isShareable || PlantedBug.uncommittedPlanShared.isPlanted
+    #else
+      let isShareable = scope.isShareable
+    #endif
+    let types = parameterTypes ?? []
+    let declaredTypes = (description ?? plan.result) == plan.result ? declaredTypes(in: scope) : nil
+    // An enum type that was resolved in an older catalog may lack labels.
+    guard let shape, isShareable, bytes <= engine.plans.planBytesMax,
+      declaredTypes != nil || types.allSatisfy({ $0.enumeration == nil })
+    else { return nil }
+    plan.memory = nil
+    let shared = SharedPlan(
+      plan, template, scope: scope.key, parameterTypes: types, declaredTypes: declaredTypes, byteCount: 1_024 + bytes)
+    engine.plans.add(entry(for: shape, session), plan: shared)
+    return shared
+  }
+
+  /// Calls `body` with a binder for the cached catalog. Throws `StaleCatalog` if a newer one may not cause the same error.
+  private func binding<Result>(
+    _ session: SessionState, literals: LiteralTracker? = nil, _ body: (Binder, Syntax.Statement) throws -> Result
+  ) throws -> Result {
+    let parsed = try syntax ?? Self.parseText(text, session)[0].statement
+    syntax = parsed
+    let names = session.cachedNames
+    let binder = Binder(session.statement, names: names, parameterTypes: parameterTypes, literals: literals)
+    do { return try body(binder, parsed) } catch let error as SQLError
+      where binder.usesCatalog && error.mayStemFromOldCatalog
+    {
+      try session.perform(.refreshDirectory)
+      let current = try session.names().catalog
+      guard current.stored === names.catalog.stored, current.directory === names.catalog.directory else {
+        throw StaleCatalog()
+      }
       if error.state == .undefinedTable { try session.transaction.checkForMissedConversion() }
       throw error
     }
   }
 
-  /// Throws `StaleCatalog` if the catalog has changed.
-  private static func requireCurrent(_ catalog: CatalogSnapshot, _ session: SessionState, refreshesDirectory: Bool)
-    throws
-  {
-    if refreshesDirectory { try session.perform(.refreshDirectory) }
-    let current = try session.names().catalog
-    guard current.stored === catalog.stored, !refreshesDirectory || current.directory === catalog.directory else {
-      throw StaleCatalog()
+  /// Throws 53200.
+  private func chargePlan(_ session: SessionState) throws {
+    var bytes = (planned?.shared?.byteCount ?? 0) + (planned?.instance.byteCount ?? 0)
+    for value in literalValues { bytes += value.byteCount }
+    let reservation = planMemory ?? MemoryReservation(session.memory)
+    planMemory = reservation
+    try reservation.resize(to: bytes)
+  }
+
+  private func releasePlan() {
+    guard let old = planned.take(), let shared = old.shared else { return }
+    engine.plans.keep(old.instance, of: shared)
+  }
+
+  // MARK: - Running
+
+  /// Returns what is kept for `plan` between executions, and the scope in which it runs.
+  func instance(of plan: StatementPlan) -> (instance: PlanInstance, scope: PlanningScope)? {
+    guard let planned, planned.instance.plan === plan else { return nil }
+    return (planned.instance, planned.scope)
+  }
+
+  /// Starts the plan that `plan` has just returned, or a copy of it. A modification runs to completion here.
+  package func start(_ plan: StatementPlan, parameters: [Datum], _ session: SessionState) throws -> Execution {
+    let context = session.statement
+    var values = parameters.isEmpty ? literalValues : parameters
+    if !parameters.isEmpty, !literalValues.isEmpty { values += literalValues[parameters.count...] }
+    for value in literalValues where value.byteCount > SQLLimits.smallValueBytes {
+      context.noteValue(bytes: value.byteCount)
     }
+    guard let instance = planned?.instance, instance.plan === plan else {
+      return try Execution(plan, parameters: values, context)
+    }
+    if try instance.compileIfNeeded(context) { try chargePlan(session) }
+    return try instance.start(parameters: values, context)
   }
 
   /// Throws if the result's columns are not those that the client knows.
   package func check(_ columns: [ResultColumn]?) throws {
-    func shape(_ columns: [ResultColumn]?) -> [ResultColumn]? {
-      columns?.map { ResultColumn(name: $0.name, type: $0.type, modifier: $0.modifier) }
+    guard let description else { return }
+    guard description != columns else {
+      // Comparing an array with itself takes one step.
+      self.description = .some(columns)
+      return
     }
-    guard let description, shape(description) != shape(columns) else { return }
+    if let description, let columns,
+      description.elementsEqual(columns, by: { $0.name == $1.name && $0.type == $1.type && $0.modifier == $1.modifier })
+    {
+      return
+    }
     var error = SQLError(.featureNotSupported, "cached plan must not change result type")
     error.routine = "RevalidateCachedQuery"
     throw error
   }
+}
 
-  /// Returns the text of this statement alone, without comments. Passwords are always replaced with `?`.
-  package func auditedText(hidesConstants: Bool) -> String {
-    AuditRecord.text(of: source, hidesConstants: hidesConstants)
+extension PreparedStatement.Kind {
+  fileprivate init(_ syntax: Syntax.Statement) {
+    switch syntax {
+    case .query: self = .query
+    case .modification(let modification):
+      switch modification.action {
+      case .insert: self = .insert
+      case .update: self = .update
+      case .delete: self = .delete
+      }
+    default: self = .utility
+    }
   }
 }
 
-/// A statement with the values of its parameters, and the progress of its execution.
-package final class Portal {
-  package enum State {
-    case ready
-    case running(StatementResult)
-    /// The tag is nil if the statement cannot be run again.
-    case finished(tag: String?)
+extension Syntax.Statement {
+  /// The query or the modification in EXPLAIN or DECLARE. Any other statement stands for itself.
+  fileprivate var plannedPart: Syntax.Statement {
+    switch self {
+    case .explain(let inner, _): inner
+    case .cursor(.declare(_, let query, _, _, _)): .query(query)
+    default: self
+    }
   }
 
-  package let statement: PreparedStatement
-  package let parameters: [Datum]
-  /// Whether each column is sent in binary: none, one for all, or one for each.
-  package let formats: [Bool]
-  package var state = State.ready
-  package let savepoint: Cursors.SavepointNumber
-  private let memory: MemoryReservation
-
-  package init(
-    _ statement: PreparedStatement, name: String = "", parameters: [Datum], formats: [Bool], _ session: SessionState
-  )
-    throws
-  {
-    self.statement = statement
-    self.parameters = parameters
-    self.formats = formats
-    memory = MemoryReservation(session.memory)
-    savepoint = session.cursors.latestSavepoint
-    try memory.add(parameters.reduce(512 + name.utf8.count + formats.count) { $0 + $1.byteCount })
-  }
-}
-
-/// The outcome of starting a statement.
-package struct StatementResult {
-  /// Nil if the statement returns no rows.
-  package var columns: [ResultColumn]?
-  /// The rows that have been fetched but not sent.
-  package var pending: Batch?
-  package var execution: Execution?
-  /// The rows of FETCH, or of a cached result.
-  package var fetch: ((_ wanted: Int) throws -> Batch?)?
-  package var tag: String
-  /// Whether the tag ends with the number of rows that were sent.
-  package var countsRows = false
-  /// Set once the result outlives the statement that began it.
-  private var memory: MemoryReservation?
-
-  /// An estimate of an execution and its operators.
-  private static let overheadBytes = 2 << 10
-
-  package init(tag: String) { self.tag = tag }
-
-  package init(tag: String, columns: [String], rows: [[String]]) {
-    self.tag = tag
-    self.columns = columns.map { ResultColumn(name: $0, type: .text) }
-    pending = Batch(columns: Array(columns.indices), rows: rows.map { $0.map(Datum.text) })
-  }
-
-  /// Charges the pending rows and the parameters, because a cursor or a suspended portal is about to keep them. Throws 53200.
-  package mutating func chargeRetention(_ session: SessionState) throws {
-    guard memory == nil else { return }
-    let bytes = Self.overheadBytes + (pending?.byteCount ?? 0) + (execution?.parameterBytes ?? 0)
-    memory = try MemoryReservation(session.memory, bytes: bytes)
-  }
-
-  /// Returns up to `wanted` rows.
-  package mutating func next(_ wanted: Int) throws -> Batch? {
-    guard let batch = pending.take(), batch.count > 0 else { return try fetch?(wanted) ?? execution?.next(wanted) }
-    guard batch.count > wanted else { return batch }
-    pending = batch.selecting(wanted..<batch.count)
-    return batch.selecting(0..<wanted)
+  /// Whether this is a statement without a plan that clients repeat. Those that can contain a password are not.
+  fileprivate var isSharedWithoutPlan: Bool {
+    switch self {
+    case .transaction, .set, .show, .discard, .deallocate, .setConstraints, .withoutEffect: true
+    default: false
+    }
   }
 }
 

@@ -27,7 +27,7 @@ package final class StatementContext {
     case withoutTransaction
   }
 
-  unowned let session: SessionState
+  unowned(unsafe) let session: SessionState
   package let memory: MemoryAccount
   private let timer: StatementTimer
 
@@ -50,9 +50,9 @@ package final class StatementContext {
     timer = session.timer
   }
 
-  /// Creates the context of a nested statement. It inherits everything except the counters.
-  convenience init(inside enclosing: StatementContext) {
-    self.init(enclosing.session)
+  /// Makes this the context of a new statement. It inherits everything except the counters.
+  func begin(inside enclosing: StatementContext) {
+    counters = StatementCounters()
     readMode = enclosing.readMode
     actingOwner = enclosing.actingOwner
     shardsRead = enclosing.shardsRead

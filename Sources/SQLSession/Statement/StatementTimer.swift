@@ -7,9 +7,9 @@ import FSSQLTypes
 ///
 /// It also counts the statement's work for the host (`WorkCounter`). A loop that checks for interrupts is thereby counted.
 package final class StatementTimer {
-  private unowned let host: any SessionHost
+  private unowned(unsafe) let host: any SessionHost
   /// The start of the client's current or most recent statement, in microseconds since 2000.
-  private(set) var startTime: Int64 = 0
+  package private(set) var startTime: Int64 = 0
   private var deadline: Instant?
   private var stepsUntilCheck = 0
 
@@ -53,6 +53,7 @@ package final class StatementTimer {
   /// Throws 57014 or 57P01 if the statement has to stop.
   func check() throws {
     charge(work: Self.workOfCheck)
+    guard host.interruption != nil || deadline != nil else { return }
     if let interruption { throw interruption }
   }
 

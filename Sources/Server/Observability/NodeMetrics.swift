@@ -67,6 +67,10 @@ struct NodeMetrics {
     page.counter("sql_result_cache_hits_total", "Queries that the result cache answered.", UInt64(cache.hits))
     page.counter("sql_result_cache_misses_total", "Cacheable queries that had to be executed.", UInt64(cache.misses))
     page.gauge("sql_result_cache_bytes", "Memory that cached results hold.", UInt64(cache.bytes))
+    let plans = sql.engine.planCacheStatistics
+    page.counter("sql_plan_cache_hits_total", "Times that a statement used a shared plan.", UInt64(plans.hits))
+    page.counter("sql_plan_cache_misses_total", "Times that a statement had to be planned.", UInt64(plans.misses))
+    page.gauge("sql_plan_cache_bytes", "Memory that shared plans hold.", UInt64(plans.bytes))
     page.gauge("transactions_active", "Open transactions that this node coordinates.", UInt64(gauges.active))
     page.gauge(
       "transaction_oldest_age_seconds", "Age of the oldest of them, whose snapshot holds back garbage collection.",

@@ -128,9 +128,9 @@ extension SQLResultWriter: SessionClient {
     }
   }
 
-  func complete(tag: String?) {
+  func complete(tag: CommandTag?) {
     if !hasColumns { begin([]) }
-    let affected = tag?.split(separator: " ").last.flatMap { UInt64($0) } ?? 0
+    let affected = UInt64(tag?.count ?? 0)
     switch format {
     case .json: output += "],\"affected\":\(affected)}".utf8
     case .lines: output += "{\"affected\":\(affected)}\n".utf8

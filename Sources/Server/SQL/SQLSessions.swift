@@ -71,6 +71,7 @@ final class SQLSessions {
     engine = SQLEngine(
       version: Boot.version, builtIns: SystemCatalog(), budget: shared.statementBudget,
       resultCacheBytes: shared.resultCacheBytes / limits.laneCount,
+      planCacheBytes: shared.planCacheBytes / limits.laneCount,
       nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory, audit: audit, monitor: shared.monitor,
       autoAnalyze: shared.autoAnalyze)
   }

@@ -10,16 +10,19 @@ package final class SharedSessionState: Sendable {
   let statementBudget: StatementBudget
   /// The size of the result caches of all lanes together, in bytes.
   let resultCacheBytes: Int
+  /// Likewise for the plan caches.
+  let planCacheBytes: Int
   /// The setting `auto-analyze`.
   let autoAnalyze: Bool
 
-  /// `sqlBytes` is the memory for statements and cached results. Without a directory, the audit queue is only in memory.
+  /// `sqlBytes` is the memory for statements, plans and results. Without a directory, the audit queue is only in memory.
   package init(sqlBytes: Int = EdgeLimits().sqlBytesMax, directory: String? = nil, autoAnalyze: Bool = true) {
     self.autoAnalyze = autoAnalyze
     resultCacheBytes = sqlBytes / 16
+    planCacheBytes = sqlBytes / 16
     let superuserBytes = sqlBytes / 32
     statementBudget = StatementBudget(
-      bytes: sqlBytes - resultCacheBytes - superuserBytes, superuserBytes: superuserBytes)
+      bytes: sqlBytes - resultCacheBytes - planCacheBytes - superuserBytes, superuserBytes: superuserBytes)
     auditQueue = AuditQueue(directory: directory)
     monitor = StatementMonitor { [latencies] in latencies.record($0, hasFailed: $1) }
   }

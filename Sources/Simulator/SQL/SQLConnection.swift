@@ -193,7 +193,7 @@ extension SQLConnection: SessionClient {
     }
   }
 
-  func complete(tag: String?) {}
+  func complete(tag: CommandTag?) {}
   func notify(_ notice: SQLError) {}
   func beginCopy(isInput: Bool, isBinary: Bool, columnCount: Int) { preconditionFailure("the workload has no COPY") }
   func receiveCopyData() -> [UInt8]? { preconditionFailure("the workload has no COPY") }

@@ -36,7 +36,7 @@ final class SQLConnection {
   }
 
   /// The command tag of the last statement, such as `SELECT 1`.
-  var tag: String? { client.tag }
+  var tag: String? { client.tag.map { $0.name + ($0.count.map { " \($0)" } ?? "") } }
 
   /// Runs a simple query.
   func query(_ text: [UInt8]) {
@@ -58,7 +58,7 @@ final class SQLConnection {
   /// Runs a prepared statement as the messages Bind, Execute and Sync do. The values are in the text format.
   func execute(_ name: String, _ values: [[UInt8]?]) {
     run("a prepared statement runs") {
-      try session.bind(portal: "", statement: name, formats: [], values: values, resultFormats: [])
+      try session.bind(statement: name, texts: values)
       _ = try session.execute(portal: "", rowsMax: .max, commits: true)
       try session.sync()
     }
@@ -154,7 +154,7 @@ private final class TrioHost: SessionHost {
 
 /// Formats every value, as the wire protocol does, and keeps only the command tag.
 private final class FormattingClient: SessionClient {
-  private(set) var tag: String?
+  private(set) var tag: CommandTag?
   private var output: [UInt8] = []
 
   func begin(_ columns: [ResultColumn]) {}
@@ -166,7 +166,7 @@ private final class FormattingClient: SessionClient {
     }
   }
 
-  func complete(tag: String?) { self.tag = tag }
+  func complete(tag: CommandTag?) { self.tag = tag }
   func notify(_ notice: SQLError) { fatalError("unexpected notice: \(notice)") }
   func beginCopy(isInput: Bool, isBinary: Bool, columnCount: Int) { fatalError("no path uses COPY") }
   func receiveCopyData() -> [UInt8]? { fatalError("no path uses COPY") }

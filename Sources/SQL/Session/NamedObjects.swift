@@ -1,0 +1,27 @@
+/// A session's prepared statements or portals. The empty name is that of the unnamed one, which most clients use all the time.
+struct NamedObjects<Object: AnyObject> {
+  private(set) var unnamed: Object?
+  /// Iterated only in sorted order, or where the order does not matter.
+  private var named: [String: Object] = [:]
+
+  var hasNamed: Bool { !named.isEmpty }
+  /// Sorted by name.
+  var all: [Object] { (unnamed.map { [$0] } ?? []) + named.sorted { $0.key < $1.key }.map(\.value) }
+
+  subscript(name: String) -> Object? {
+    get { name.isEmpty ? unnamed : named[name] }
+    set { if name.isEmpty { unnamed = newValue } else { named[name] = newValue } }
+  }
+
+  mutating func removeNamed() { if hasNamed { named = [:] } }
+
+  mutating func removeAll() {
+    unnamed = nil
+    removeNamed()
+  }
+
+  mutating func removeAll(where isRemoved: (Object) -> Bool) {
+    if unnamed.map(isRemoved) == true { unnamed = nil }
+    if hasNamed { named = named.filter { !isRemoved($0.value) } }
+  }
+}

@@ -1,0 +1,305 @@
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Turns the literals of a statement into parameters while it is planned, and records how the plan depends on their values
+/// (Docs/Decisions/0094).
+///
+///     id = 5 + 1 AND name = 'x'   ─►   plan:  id = $3 AND name = $4
+///                                      steps: $1 = the first number, an integer;  $2 = the second;  $3 = $1 + $2;  $4 = the string
+///
+/// The planner knows the values, and so makes the same decisions as for constants. But it can reach a value only through this
+/// object, and each use leaves a step:
+///
+/// - Giving a string its type, and folding constants, compute a further parameter.
+/// - Comparing two expressions requires that the values stay equal, or stay different.
+/// - An estimate must keep its result, if the optimizer had any choice to make.
+/// - Any other use *pins* the value, which must then stay the same.
+///
+/// If another statement's literals pass all steps, planning it would take the same course and give the same plan. Code that does not
+/// ask for a value sees an ordinary parameter, so it can miss an optimization but cannot make a plan wrong.
+///
+/// Invariant: a parameter for a literal is neither null nor a Boolean, so tests for those constants need not ask.
+package final class LiteralTracker {
+  private struct Estimate {
+    /// The parameters that it has read.
+    let parameters: [Int]
+    let result: Double
+    let compute: ([Datum]) -> Double
+  }
+
+  private struct Progress {
+    let text: [UInt8]
+    let literals: [Literal]
+    /// One for each parameter. The statement's own are null.
+    var values: [Datum]
+    var steps: [LiteralTemplate.Step] = []
+    /// For each literal that has been bound, its parameter. Never iterated.
+    var bound: [Int: Int] = [:]
+    /// The operations that have been folded, by the first parameter among their arguments. Never iterated.
+    var folded: [Int: [(operation: Expression, parameter: Int)]] = [:]
+    /// The parameters that are pinned, and the arrays whose lengths are. Never iterated.
+    var pinned: Set<Int> = []
+    var pinnedLengths: Set<Int> = []
+    var comparisonCount = 0
+    var estimates: [Estimate] = []
+    /// The parameters that the current estimate has read.
+    var estimated: [Int] = []
+    var estimatesMatter = false
+    /// The memory of the values, and of what the steps retain, in bytes.
+    var valueBytes = 0
+    var retainedBytes = 0
+  }
+
+  private let firstParameter: Int
+  /// Nil after `finish`. The plan still refers to this object, which from then on neither changes nor knows any value.
+  private var progress: Progress?
+
+  /// Beyond these counts, pinning is cheaper than checking.
+  private static let comparisonsMax = 64
+  private static let estimatesMax = 16
+  /// An estimate of what a check retains.
+  private static let checkBytes = 128
+  private static let estimateBytes = 2 << 10
+
+  /// `parameterCount` is the number of the statement's own parameters, whose types must be known.
+  package init(text: [UInt8], literals: [Literal], parameterCount: Int) {
+    firstParameter = parameterCount
+    progress = Progress(text: text, literals: literals, values: Array(repeating: .null, count: parameterCount))
+  }
+
+  /// Returns the template, and what its `parameters` would return for this statement. Must be called, also if planning has failed.
+  @discardableResult package func finish() -> (template: LiteralTemplate, parameters: [Datum]) {
+    if let progress, progress.estimatesMatter { requireEstimates(progress.estimates) }
+    guard let progress = progress.take() else { preconditionFailure("a tracker is finished once") }
+    let fixed = progress.literals.indices.filter { progress.bound[$0] == nil }.map {
+      (position: $0, text: Array(progress.text[progress.literals[$0].range]))
+    }
+    let template = LiteralTemplate(
+      firstParameter: firstParameter, fixed: fixed, steps: progress.steps, retainedBytes: progress.retainedBytes)
+    return (template, progress.steps.isEmpty ? [] : progress.values)
+  }
+
+  // MARK: - Making parameters
+
+  /// Returns the parameter for a constant that the binder has made from the literal at this location. Returns the constant if the
+  /// parser has derived it in any other way.
+  func parameter(for constant: Expression, at location: Int) -> Expression {
+    guard let (position, step) = step(for: constant, at: location), let value = constant.constant else {
+      return constant
+    }
+    // BETWEEN and windows bind an expression several times.
+    let number = progress?.bound[position] ?? add(step, value)
+    progress?.bound[position] = number
+    return reference(number, like: constant)
+  }
+
+  private func step(for constant: Expression, at location: Int) -> (position: Int, step: LiteralTemplate.Step)? {
+    guard let text = progress?.text, let literals = progress?.literals, text.indices.contains(location) else {
+      return nil
+    }
+    // The parser makes one constant of a minus sign and a number, and locates it at the sign.
+    let isNegated = text[location].is("-")
+    guard let position = literals.position(startingAt: location + (isNegated ? 1 : 0)) else { return nil }
+    let literal = literals[position]
+    if literal.isString {
+      let matches = !isNegated && constant.type == .unknown && constant.constant?.bytes == literal.contents(in: text)
+      return matches ? (position, .string(position)) : nil
+    }
+    guard let number = try? literal.number(in: text, isNegated: isNegated), number.type == constant.type,
+      constant.constant?.isIdentical(to: number.value) == true
+    else { return nil }
+    return (position, .number(position, isNegated: isNegated, number.type))
+  }
+
+  /// Gives a string its type. `parse` does so for a constant.
+  func typing(_ string: Expression, modifier: Int32, by parse: (Expression) throws -> Expression) rethrows -> Expression
+  {
+    guard let source = string.literalParameter, let contents = uncheckedValue(of: string) else {
+      preconditionFailure("the string is a literal of a statement that is being planned")
+    }
+    var constant = Expression(contents, type: string.type)
+    constant.location = string.location
+    let typed = try parse(constant)
+    if typed.type == .text || typed.type == .varchar { return reference(source, like: typed) }
+    guard let value = typed.constant, canBeParameter(value, of: typed.type),
+      !LiteralTemplate.mayNameTime(contents.bytes, as: typed.type)
+    else {
+      pin(source)
+      return typed
+    }
+    return reference(add(.parsed(source, typed.type, modifier: modifier), value), like: typed)
+  }
+
+  /// Folds an operation whose arguments are all known. `evaluate` does so for constants, and returns a constant.
+  func folding(_ operation: Expression, by evaluate: (Expression) throws -> Expression) rethrows -> Expression {
+    let parameters = operation.arguments.compactMap(\.literalParameter)
+    guard let first = parameters.first else { return try evaluate(operation) }
+    if case .cast = operation.operation, operation.modifier < 0,
+      Cast.preservesValues(from: operation.arguments[0].type, to: operation.type)
+    {
+      return reference(first, like: operation)
+    }
+    if let known = progress?.folded[first]?.first(where: { $0.operation.hasSameLiterals(as: operation) }) {
+      return reference(known.parameter, like: operation)
+    }
+    let result = try evaluate(operation.substituting(progress?.values ?? []))
+    guard let value = result.constant, canBeParameter(value, of: result.type) else {
+      parameters.forEach(pin)
+      return result
+    }
+    let number = add(.folded(operation), value)
+    progress?.folded[first, default: []].append((operation, number))
+    progress?.retainedBytes += operation.arguments.reduce(0) {
+      $0 + 2 * MemoryLayout<Expression>.stride + ($1.constant?.byteCount ?? 0)
+    }
+    return reference(number, like: result)
+  }
+
+  /// Returns the elements of an array, or nil if there are too many. Its length is thereby pinned.
+  func elements(of list: Expression, countMax: Int) -> [Expression]? {
+    guard let source = list.literalParameter, case .array(let array)? = uncheckedValue(of: list) else { return nil }
+    pinLength(of: list)
+    guard array.elements.count <= countMax else { return nil }
+    return array.elements.enumerated().map { position, value in
+      let constant = Expression(value, type: array.elementType)
+      guard canBeParameter(value, of: array.elementType) else {
+        require(retaining: value.byteCount) { $0[source].array.elements[position].isIdentical(to: value) }
+        return constant
+      }
+      return reference(add(.element(source, position: position), value), like: constant)
+    }
+  }
+
+  /// The values of other types are names of objects, or steer the planner.
+  private func canBeParameter(_ value: Datum, of type: SQLType) -> Bool {
+    let base = type.element ?? type
+    let isPlain =
+      base.isNumber || [.string, .dateTime, .timespan, .enumeration].contains(base.category)
+      || [.uuid, .bytea, .json, .jsonb].contains(base)
+    return isPlain && !value.isNull && (progress?.valueBytes ?? 0) + value.byteCount <= LiteralTemplate.valueBytesMax
+  }
+
+  private func add(_ step: LiteralTemplate.Step, _ value: Datum) -> Int {
+    guard let number = progress?.values.count else { preconditionFailure("the statement is being planned") }
+    progress?.steps.append(step)
+    progress?.values.append(value)
+    progress?.valueBytes += value.byteCount
+    return number
+  }
+
+  private func reference(_ number: Int, like value: Expression) -> Expression {
+    var parameter = Expression(.parameter(number), type: value.type, modifier: value.modifier)
+    parameter.location = value.location
+    parameter.literals = self
+    return parameter
+  }
+
+  // MARK: - Using values
+
+  /// Returns the value of a constant or a literal. The caller's decision must depend only on what a step requires.
+  func uncheckedValue(of expression: Expression) -> Datum? {
+    expression.constant ?? expression.literalParameter.flatMap { progress?.values[$0] }
+  }
+
+  /// Returns the value of a constant or a literal, and requires that it stays the same.
+  func pinnedValue(of expression: Expression) -> Datum? {
+    expression.literalParameter.map(pin)
+    return uncheckedValue(of: expression)
+  }
+
+  private func pin(_ number: Int) {
+    guard let value = progress?.values[number], progress?.pinned.insert(number).inserted == true else { return }
+    require(retaining: value.byteCount) { $0[number].isIdentical(to: value) }
+  }
+
+  /// Requires that an array keeps its numbers of elements and of nulls.
+  func pinLength(of list: Expression) {
+    guard let number = list.literalParameter, case .array(let array)? = uncheckedValue(of: list),
+      progress?.pinnedLengths.insert(number).inserted == true
+    else { return }
+    let count = array.elements.count
+    let nulls = array.elements.count(where: \.isNull)
+    require { $0[number].array.elements.count == count && $0[number].array.elements.count(where: \.isNull) == nulls }
+  }
+
+  /// Compares two expressions of the same type by their values. Returns nil unless both are known and are not the same parameter.
+  func haveIdenticalValues(_ a: Expression, _ b: Expression) -> Bool? {
+    guard let count = progress?.comparisonCount, a.literalParameter != b.literalParameter,
+      let first = uncheckedValue(of: a), let second = uncheckedValue(of: b)
+    else { return nil }
+    let result = first.isIdentical(to: second)
+    let parameters = [a.literalParameter, b.literalParameter].compactMap(\.self)
+    progress?.comparisonCount += 1
+    if count >= Self.comparisonsMax {
+      parameters.forEach(pin)
+    } else if let constant = a.constant ?? b.constant {
+      require(retaining: constant.byteCount) { $0[parameters[0]].isIdentical(to: constant) == result }
+    } else {
+      require { $0[parameters[0]].isIdentical(to: $0[parameters[1]]) == result }
+    }
+    return result
+  }
+
+  private func require(retaining bytes: Int = 0, _ condition: @escaping ([Datum]) -> Bool) {
+    progress?.steps.append(.check(condition))
+    progress?.retainedBytes += Self.checkBytes + bytes
+  }
+
+  // MARK: - Estimates
+
+  /// Notes that the current estimate depends on the value of a literal.
+  func noteEstimated(_ expression: Expression) {
+    if let number = expression.literalParameter { progress?.estimated.append(number) }
+  }
+
+  /// Ends an estimate. `compute` repeats it for other values of the parameters.
+  func finishEstimate(_ result: Double, compute: @escaping ([Datum]) -> Double) {
+    guard let parameters = progress?.estimated, !parameters.isEmpty else { return }
+    progress?.estimated = []
+    guard progress?.estimates.contains(where: { $0.parameters == parameters && $0.result == result }) == false else {
+      return
+    }
+    progress?.estimates.append(Estimate(parameters: parameters, result: result, compute: compute))
+  }
+
+  /// Notes that other estimates could have led to another plan.
+  func noteChoice() { progress?.estimatesMatter = true }
+
+  private func requireEstimates(_ estimates: [Estimate]) {
+    guard estimates.count <= Self.estimatesMax else { return estimates.flatMap(\.parameters).forEach(pin) }
+    for estimate in estimates {
+      // The share between two bounds is a difference, whose rounding depends on where they lie.
+      require(retaining: Self.estimateBytes) { abs(estimate.compute($0) - estimate.result) <= 1e-9 * estimate.result }
+    }
+  }
+}
+
+extension Array where Element == Literal {
+  fileprivate func position(startingAt offset: Int) -> Int? {
+    var candidates = indices
+    while let first = candidates.first {
+      let middle = first + candidates.count / 2
+      let start = self[middle].range.lowerBound
+      guard start != offset else { return middle }
+      candidates = start < offset ? (middle + 1)..<candidates.upperBound : first..<middle
+    }
+    return nil
+  }
+}
+
+extension Expression {
+  /// The number of the parameter, if it stands for a literal or for a value that was computed from literals.
+  var literalParameter: Int? { if literals != nil, case .parameter(let number) = operation { number } else { nil } }
+
+  /// Whether this is a constant, or stands for one.
+  var isKnown: Bool { literals != nil || constant != nil }
+
+  /// Returns the value if it is known. The plan is then valid only for this value.
+  func pinValue() -> Datum? { literals?.pinnedValue(of: self) ?? constant }
+
+  /// Whether the expressions are equal whatever the values of the literals are.
+  func hasSameLiterals(as other: Expression) -> Bool {
+    type == other.type && modifier == other.modifier && operation == other.operation
+      && arguments.elementsEqual(other.arguments) { $0.hasSameLiterals(as: $1) }
+  }
+}

@@ -1,0 +1,234 @@
+import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSyntax
+import FSSQLTypes
+import Synchronization
+
+/// The counters of a lane's plan cache.
+package struct PlanCacheStatistics: Sendable {
+  /// The times that a statement has taken its plan from the cache, and that one had to be planned.
+  package var hits = 0
+  package var misses = 0
+  /// The approximate memory of all entries.
+  package var bytes = 0
+}
+
+/// A plan that the sessions of a lane share.
+final class SharedPlan: @unchecked Sendable {
+  let plan: StatementPlan
+  let template: LiteralTemplate
+  let scope: PlanningScope.Key
+  /// The types of the statement's parameters, and those that Parse had declared. The latter are nil unless they are known to
+  /// resolve to the former in this scope.
+  let parameterTypes: [SQLType]
+  let declaredTypes: [SQLType]?
+  /// The approximate memory without the instances, in bytes.
+  let byteCount: Int
+
+  // The cache's lock protects these.
+  fileprivate var isCached = false
+  fileprivate var idle: [(instance: PlanInstance, byteCount: Int)] = []
+
+  init(
+    _ plan: StatementPlan, _ template: LiteralTemplate, scope: PlanningScope.Key, parameterTypes: [SQLType],
+    declaredTypes: [SQLType]?, byteCount: Int
+  ) {
+    self.plan = plan
+    self.template = template
+    self.scope = scope
+    self.parameterTypes = parameterTypes
+    self.declaredTypes = declaredTypes
+    self.byteCount = byteCount
+  }
+
+  func isValid(in current: PlanningScope) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.planIgnoresCatalog.isPlanted { return scope.database == current.key.database }
+      if PlantedBug.uncommittedPlanShared.isPlanted { return scope.bytes == current.key.bytes }
+    #endif
+    return scope.matches(current.key)
+  }
+}
+
+/// The statements that the sessions of a lane have run recently, and their plans (Docs/Decisions/0094).
+///
+///     StatementShape ─► Entry ─► SharedPlan, one for each scope, list of parameter types, ─► idle PlanInstances
+///                                and choice of the literals on which a plan depends
+///
+/// The cache only saves work: a statement that finds nothing suitable parses and plans its own text. Entries are evicted by the
+/// clock algorithm.
+///
+/// Invariant: `statistics.bytes` is the memory of all entries, plans and idle instances, and exceeds `capacity` only until
+/// the call that has added something returns.
+final class PlanCache: Sendable {
+  /// What is known about the texts of one shape, each of which is a single statement.
+  final class Entry: @unchecked Sendable {
+    let kind: PreparedStatement.Kind
+    /// Set for a statement without a plan. It applies only to this very text.
+    let utility: (text: [UInt8], syntax: Syntax.Statement)?
+    let summary: StatementSummary
+    /// The bytes before and after the statement. They contain no literals.
+    let margins: (leading: Int, trailing: Int)
+
+    fileprivate let shape: [UInt8]
+    // The cache's lock protects these.
+    fileprivate var plans: [SharedPlan] = []
+    fileprivate var wasUsed = false
+
+    init(
+      _ shape: StatementShape, kind: PreparedStatement.Kind, utility: (text: [UInt8], syntax: Syntax.Statement)?,
+      summary: StatementSummary, margins: (leading: Int, trailing: Int)
+    ) {
+      self.shape = shape.bytes
+      self.kind = kind
+      self.utility = utility
+      self.summary = summary
+      self.margins = margins
+    }
+
+    fileprivate var byteCount: Int {
+      512 + 2 * shape.count + (utility?.text.count ?? 0) * PreparedStatement.retainedBytesPerByte
+    }
+  }
+
+  private struct State {
+    /// By the hash of the shape. Never iterated.
+    var entries: [UInt64: Entry] = [:]
+    /// The hashes of all entries, and the position that eviction visits next.
+    var clock: [UInt64] = []
+    var hand = 0
+    var statistics = PlanCacheStatistics()
+    /// What has been removed, until it can be freed outside the lock.
+    var removed: [SharedPlan] = []
+
+    mutating func removePlans(of entry: Entry, where isRemoved: (SharedPlan) -> Bool) {
+      for plan in entry.plans where isRemoved(plan) {
+        plan.isCached = false
+        statistics.bytes -= plan.idle.reduce(plan.byteCount) { $0 + $1.byteCount }
+        removed.append(plan)
+      }
+      entry.plans.removeAll { !$0.isCached }
+    }
+
+    mutating func evict(toBytes capacity: Int) {
+      while statistics.bytes > capacity {
+        if hand >= clock.count { hand = 0 }
+        guard let entry = entries[clock[hand]] else { preconditionFailure("the clock lists the entries") }
+        if !exchange(&entry.wasUsed, with: false) {
+          removePlans(of: entry) { _ in true }
+          statistics.bytes -= entry.byteCount
+          entries[clock[hand]] = nil
+          clock.swapAt(hand, clock.count - 1)
+          clock.removeLast()
+        }
+        hand += 1
+      }
+    }
+  }
+
+  /// In bytes.
+  private let capacity: Int
+  private let state = Mutex(State())
+
+  /// The plans of one entry: in all, and for one scope.
+  private static let plansMax = 128
+  private static let variantsMax = 8
+  private static let idleInstancesMax = 64
+
+  init(capacity: Int) { self.capacity = capacity }
+
+  var statistics: PlanCacheStatistics { state.withLock { $0.statistics } }
+  /// A larger plan is not shared.
+  var planBytesMax: Int { min(1 << 20, capacity / 8) }
+
+  /// Returns the entry for a shape with its plans, oldest first.
+  func find(_ shape: StatementShape) -> (entry: Entry, plans: [SharedPlan])? {
+    let hash = shape.bytes.withBytes { stableHash($0) }
+    let found = state.withLock { state -> (entry: Entry, plans: [SharedPlan])? in
+      guard let entry = state.entries[hash] else { return nil }
+      entry.wasUsed = true
+      return (entry, entry.plans)
+    }
+    return found?.entry.shape.compare(shape.bytes) == 0 ? found : nil
+  }
+
+  /// Adds an entry unless its shape has one, and adds a plan to that.
+  func add(_ new: Entry, plan: SharedPlan?) {
+    let hash = new.shape.withBytes { stableHash($0) }
+    update { state in
+      let entry = state.entries[hash] ?? new
+      guard entry.shape.compare(new.shape) == 0, entry.kind == new.kind else { return }
+      if entry === new {
+        state.entries[hash] = new
+        state.clock.append(hash)
+        state.statistics.bytes += new.byteCount
+      }
+      if let plan {
+        Self.makeSpace(for: plan, in: entry, &state)
+        entry.plans.append(plan)
+        plan.isCached = true
+        state.statistics.bytes += plan.byteCount
+      }
+    }
+  }
+
+  private static func makeSpace(for new: SharedPlan, in entry: Entry, _ state: inout State) {
+    let variants = entry.plans.filter { $0.scope.matches(new.scope) }
+    let oldest =
+      variants.count >= variantsMax ? variants.first : entry.plans.count >= plansMax ? entry.plans.first : nil
+    state.removePlans(of: entry) { plan in
+      plan === oldest
+        || plan.scope.database == new.scope.database && plan.scope.directoryGeneration < new.scope.directoryGeneration
+    }
+  }
+
+  /// Frees the plans that a new catalog has made useless. They would otherwise keep the old catalog in memory.
+  func removePlans(of database: OID, notMadeWith catalog: StoredCatalog) {
+    #if PLANTED_BUGS
+      if PlantedBug.planIgnoresCatalog.isPlanted { return }
+    #endif
+    update { state in
+      for hash in state.clock {
+        guard let entry = state.entries[hash] else { preconditionFailure("the clock lists the entries") }
+        state.removePlans(of: entry) { $0.scope.database == database && $0.scope.catalog !== catalog }
+      }
+    }
+  }
+
+  private func update(_ change: (inout State) -> Void) {
+    let removed = state.withLock { state in
+      change(&state)
+      state.evict(toBytes: capacity)
+      return exchange(&state.removed, with: [])
+    }
+    withExtendedLifetime(removed) {}
+  }
+
+  func countMiss() { state.withLock { $0.statistics.misses += 1 } }
+
+  /// Returns an instance of a plan that a statement has found, and counts the hit.
+  func takeInstance(of shared: SharedPlan) -> PlanInstance {
+    let idle = state.withLock { state -> PlanInstance? in
+      state.statistics.hits += 1
+      guard shared.isCached, let last = shared.idle.popLast() else { return nil }
+      state.statistics.bytes -= last.byteCount
+      return last.instance
+    }
+    return idle ?? PlanInstance(shared.plan)
+  }
+
+  /// Keeps an instance that its statement no longer needs, if it is idle and there is space.
+  func keep(_ instance: PlanInstance, of shared: SharedPlan) {
+    guard instance.isIdle else { return }
+    let bytes = instance.byteCount
+    let needsEviction = state.withLock { state in
+      guard shared.isCached, shared.idle.count < Self.idleInstancesMax, bytes <= planBytesMax else { return false }
+      shared.idle.append((instance, bytes))
+      state.statistics.bytes += bytes
+      return state.statistics.bytes > capacity
+    }
+    if needsEviction { update { _ in } }
+  }
+}

@@ -1,0 +1,37 @@
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLTypes
+
+/// What can be kept from one execution of a plan for the next. It belongs to one statement at a time, or is idle in the cache.
+package final class PlanInstance: @unchecked Sendable {
+  /// Says that a role may run the plan under a policy, and that nothing in it is audited.
+  struct Clearance {
+    let policyVersion: [UInt8]?
+    /// See `PlanningScope.bytesWithUsers`.
+    let scope: [UInt8]
+  }
+
+  let plan: StatementPlan
+  var clearance: Clearance?
+  private var compiled: CompiledPlan?
+
+  init(_ plan: StatementPlan) { self.plan = plan }
+
+  /// False while an execution uses the instance.
+  var isIdle: Bool { compiled?.isIdle ?? true }
+  /// The approximate memory apart from the plan, in bytes.
+  var byteCount: Int { 256 + (compiled?.byteCount ?? 0) }
+
+  /// Returns true if the instance has grown.
+  func compileIfNeeded(_ environment: StatementContext) throws -> Bool {
+    guard compiled == nil else { return false }
+    compiled = try CompiledPlan(plan, environment)
+    return true
+  }
+
+  /// An open portal or the action of a foreign key can need the plan twice at once. The second execution compiles it again.
+  func start(parameters: [Datum], _ environment: StatementContext) throws -> Execution {
+    guard let compiled, compiled.isIdle else { return try Execution(plan, parameters: parameters, environment) }
+    return try Execution(compiled, parameters: parameters, environment)
+  }
+}

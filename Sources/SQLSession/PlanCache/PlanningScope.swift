@@ -1,0 +1,79 @@
+import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLTypes
+
+/// Everything that a plan depends on, besides its statement. A plan is valid in every scope with the same `Key`.
+///
+/// The role is not part of the key, because privileges are checked for each execution.
+final class PlanningScope {
+  struct Key: Sendable {
+    let catalog: StoredCatalog
+    let database: OID
+    /// Zero outside the default database, whose plans alone can use the tables of the row API.
+    let directoryGeneration: UInt64
+    /// An encoding of the above, of the schemas of the search path, and of the settings with which literals are read.
+    let bytes: [UInt8]
+
+    func matches(_ other: Key) -> Bool { catalog === other.catalog && bytes.compare(other.bytes) == 0 }
+  }
+
+  let key: Key
+  /// The key's bytes, followed by the current role and the user who has logged in.
+  let bytesWithUsers: [UInt8]
+  /// False if names can refer to objects that only this session sees, as after an uncommitted schema change.
+  let isShareable: Bool
+
+  private let database: DatabaseDescriptor
+  private let directoryGeneration: UInt64
+  /// Nil if the scope depends on more than `isCurrent` compares.
+  private let settings: Settings?
+
+  init(_ session: SessionState) {
+    let transaction = session.transaction
+    let settings = session.settings.current
+    let names = session.cachedNames
+    let generation = names.catalog.directory?.generation ?? 0
+    let styles = settings.dateTimeStyle
+    var bytes: [UInt8] = []
+    bytes.reserveCapacity(256)
+    bytes.appendLittleEndian(transaction.database.oid)
+    bytes.appendLittleEndian(generation)
+    bytes.appendLittleEndian(settings.extraFloatDigits)
+    bytes.appendLittleEndian(names.existingSchemas.count)
+    for schema in names.existingSchemas { bytes.appendLittleEndian(schema.oid) }
+    bytes.appendLittleEndian(transaction.stored.version?.count ?? -1)
+    bytes += transaction.stored.version ?? []
+    let texts = [
+      transaction.database.token ?? "", names.database, settings.timeZone.name, styles.dates.name,
+      styles.intervals.rawValue,
+    ]
+    Self.append(texts + names.catalog.hidden, to: &bytes)
+    key = Key(
+      catalog: transaction.stored, database: transaction.database.oid, directoryGeneration: generation, bytes: bytes)
+    Self.append([session.user, session.loginUser], to: &bytes)
+    bytesWithUsers = bytes
+    isShareable = !transaction.hasPrivateCatalog
+    database = transaction.database
+    // A directory that arrives in the meantime must not pass for the one in the key.
+    directoryGeneration = names.catalog.directory?.generation ?? session.directory.generation
+    self.settings = names.catalog.hidden.isEmpty && session.statement.actingOwner == nil ? settings : nil
+  }
+
+  private static func append(_ texts: [String], to bytes: inout [UInt8]) {
+    bytes.appendLittleEndian(texts.count)
+    for text in texts {
+      bytes.appendLittleEndian(text.utf8.count)
+      bytes.append(text)
+    }
+  }
+
+  /// Whether the session for which this scope was made is still in it. The user who has logged in must be the same.
+  func isCurrent(in session: SessionState) -> Bool {
+    let transaction = session.transaction
+    return settings === session.settings.current && key.catalog === transaction.stored
+      && directoryGeneration == session.directory.generation && database == transaction.database
+      && isShareable == !transaction.hasPrivateCatalog && !transaction.hidesNativeTables
+      && session.statement.actingOwner == nil
+  }
+}

@@ -1,0 +1,120 @@
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLTypes
+
+/// A statement with the values of its parameters, and the progress of its execution.
+package final class Portal {
+  package enum State {
+    case ready
+    indirect case running(StatementResult)
+    /// The tag is nil if the statement cannot be run again.
+    case finished(tag: CommandTag?)
+  }
+
+  package let statement: PreparedStatement
+  package let parameters: [Datum]
+  package let formats: Formats
+  package var state = State.ready
+  package let savepoint: Cursors.SavepointNumber
+  /// The memory of the largest parameter, in bytes.
+  package let largestValueBytes: Int
+  private let memory: MemoryReservation?
+
+  /// A session has only one unnamed portal, so a small one is not counted.
+  private static var uncountedBytesMax: Int { 4 << 10 }
+
+  /// Throws 53200.
+  package init(
+    _ statement: PreparedStatement, name: String = "", parameters: [Datum], formats: Formats, _ session: SessionState
+  ) throws {
+    var bytes = 512 + name.utf8.count + (formats.count ?? 0)
+    var largest = 0
+    for parameter in parameters {
+      let size = parameter.byteCount
+      bytes += size
+      largest = max(largest, size)
+    }
+    memory = name.isEmpty && bytes <= Self.uncountedBytesMax ? nil : try MemoryReservation(session.memory, bytes: bytes)
+    self.statement = statement
+    self.parameters = parameters
+    self.formats = formats
+    savepoint = session.cursors.latestSavepoint
+    largestValueBytes = largest
+  }
+
+  package var isReady: Bool { if case .ready = state { true } else { false } }
+}
+
+/// Which parameters, or which columns of a result, are sent in binary.
+package enum Formats: Equatable {
+  case text, binary
+  /// One element for each value. There are at least two.
+  case each(isBinary: [Bool])
+
+  /// The number of values, or nil if any number is possible.
+  package var count: Int? { if case .each(let list) = self { list.count } else { nil } }
+
+  package func isBinary(_ position: Int) -> Bool {
+    switch self {
+    case .text: false
+    case .binary: true
+    case .each(let list): list[position]
+    }
+  }
+}
+
+/// What a client is told about a finished statement, such as `UPDATE 3`.
+package struct CommandTag {
+  /// Everything before the count.
+  package let name: String
+  /// The rows that were returned, changed or copied.
+  package var count: Int?
+
+  package init(_ name: String, count: Int? = nil) {
+    self.name = name
+    self.count = count
+  }
+}
+
+/// The outcome of starting a statement.
+package struct StatementResult {
+  /// Nil if the statement returns no rows.
+  package var columns: [ResultColumn]?
+  /// The rows that have been fetched but not sent.
+  package var pending: Batch?
+  package var execution: Execution?
+  /// The rows of FETCH, or of a cached result.
+  package var fetch: ((_ wanted: Int) throws -> Batch?)?
+  package var tag: CommandTag
+  /// Whether the tag ends with the number of rows that were sent.
+  package var countsRows = false
+  /// Set once the result outlives the statement that began it.
+  private var memory: MemoryReservation?
+
+  /// An estimate of an execution and its operators.
+  private static let overheadBytes = 2 << 10
+
+  package init(_ tag: CommandTag) { self.tag = tag }
+  package init(tag: String, count: Int? = nil) { self.tag = CommandTag(tag, count: count) }
+
+  package init(tag: String, columns: [String], rows: [[String]]) {
+    self.tag = CommandTag(tag)
+    self.columns = columns.map { ResultColumn(name: $0, type: .text) }
+    pending = Batch(columns: Array(columns.indices), rows: rows.map { $0.map(Datum.text) })
+  }
+
+  /// Charges the pending rows and the parameters, because a cursor or a suspended portal is about to keep them. Throws 53200.
+  package mutating func chargeRetention(_ session: SessionState) throws {
+    guard memory == nil else { return }
+    let bytes = Self.overheadBytes + (pending?.byteCount ?? 0) + (execution?.parameterBytes ?? 0)
+    memory = try MemoryReservation(session.memory, bytes: bytes)
+  }
+
+  /// Returns up to `wanted` rows.
+  package mutating func next(_ wanted: Int) throws -> Batch? {
+    guard let batch = pending.take(), batch.count > 0 else { return try fetch?(wanted) ?? execution?.next(wanted) }
+    guard batch.count > wanted else { return batch }
+    pending = batch.selecting(wanted..<batch.count)
+    return batch.selecting(0..<wanted)
+  }
+}

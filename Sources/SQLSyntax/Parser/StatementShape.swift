@@ -1,0 +1,179 @@
+import FSEncoding
+import FSPrimitives
+import FSSQLTypes
+
+/// A number or a string in the text of a statement. A sign is not part of it.
+package struct Literal: Sendable {
+  /// In bytes. It includes the quotes of a string.
+  package let range: Range<Int>
+  package let isString: Bool
+
+  /// Returns the contents of a string, which may not be valid UTF-8.
+  package func contents(in text: [UInt8]) -> [UInt8] {
+    text.withUnsafeBufferPointer { text in
+      let quoted = UnsafeBufferPointer(rebasing: text[(range.lowerBound + 1)..<(range.upperBound - 1)])
+      return [UInt8](unsafeUninitializedCapacity: quoted.count) { contents, count in
+        var offset = 0
+        while offset < quoted.count {
+          contents[count] = quoted[offset]
+          count += 1
+          offset += quoted[offset].is("'") ? 2 : 1
+        }
+      }
+    }
+  }
+}
+
+/// The text of a statement without its literals.
+///
+/// Two texts with the same shape consist of the same tokens, except that each literal can be any other literal of its kind. The
+/// scanner follows PostgreSQL's `scan.l`, but knows only plain numbers and strings. If it meets a form for which it cannot be sure
+/// where a token ends, such as an exponent, `E'…'` or `$$…$$`, the shape is the whole text and has no literals.
+package struct StatementShape: Sendable {
+  /// The text, with a zero and one more byte in place of each literal. No text contains a zero.
+  package let bytes: [UInt8]
+  /// In the order of the text.
+  package let literals: [Literal]
+  /// False if `bytes` may still contain literals.
+  package let isScanned: Bool
+
+  package static let textBytesMax = 32 << 10
+  private static let literalsMax = 2_000
+
+  /// Returns nil if the text is too long, or contains a zero. It need not be valid UTF-8, or valid SQL.
+  package init?(_ text: [UInt8]) {
+    guard text.count <= Self.textBytesMax, !text.contains(0) else { return nil }
+    let scanned = text.withBytes { bytes -> [Literal]? in
+      var scanner = LiteralScanner(text: bytes)
+      return scanner.scan() && scanner.literals.count <= Self.literalsMax ? scanner.literals : nil
+    }
+    let found = scanned ?? []
+    isScanned = scanned != nil
+    literals = found
+    bytes = found.isEmpty ? text : text.withBytes { Self.removing(found, from: $0) }
+  }
+
+  private static func removing(_ literals: [Literal], from text: UnsafeRawBufferPointer) -> [UInt8] {
+    var shape: [UInt8] = []
+    shape.appendFields(bytesMax: text.count + literals.count) { fields in
+      var start = 0
+      for literal in literals {
+        fields.writeBytes(UnsafeRawBufferPointer(rebasing: text[start..<literal.range.lowerBound]))
+        fields.write(UInt8(0))
+        fields.write(UInt8(ascii: literal.isString ? "s" : "n"))
+        start = literal.range.upperBound
+      }
+      fields.writeBytes(UnsafeRawBufferPointer(rebasing: text[start...]))
+    }
+    return shape
+  }
+}
+
+/// Finds the literals in a text without zeros. Each method takes one token, and returns false if it cannot tell where that ends.
+private struct LiteralScanner {
+  let text: UnsafeRawBufferPointer
+  private(set) var literals: [Literal] = []
+  private var offset = 0
+
+  init(text: UnsafeRawBufferPointer) { self.text = text }
+
+  /// The next byte, or zero at the end.
+  private var next: UInt8 { byte(at: offset) }
+  private func byte(at position: Int) -> UInt8 { position >= 0 && position < text.count ? text[position] : 0 }
+
+  mutating func scan() -> Bool {
+    // Two strings with only white space and comments between them can be one token.
+    var followsString = false
+    while offset < text.count {
+      let byte = text[offset]
+      if byte.isSpace {
+        offset += 1
+      } else if byte.is("-"), self.byte(at: offset + 1).is("-") {
+        while next != 0, !next.is("\n"), !next.is("\r") { offset += 1 }
+      } else if byte.is("/"), self.byte(at: offset + 1).is("*") {
+        guard skipComment() else { return false }
+      } else if byte.is("'") {
+        guard !followsString, takeString() else { return false }
+        followsString = true
+      } else {
+        guard takeOtherToken(startingWith: byte) else { return false }
+        followsString = false
+      }
+    }
+    return true
+  }
+
+  private mutating func takeOtherToken(startingWith first: UInt8) -> Bool {
+    if first.isDigit { return takeNumber() }
+    offset += 1
+    if first.is("$") { return skipDigits() && !next.continuesWord }
+    if first.continuesWord {
+      while next.continuesWord { offset += 1 }
+    } else if first.is("\"") {
+      // A doubled quote is taken as two adjacent names.
+      return skip(past: first)
+    }
+    return true
+  }
+
+  private mutating func takeNumber() -> Bool {
+    let start = offset
+    guard !byte(at: start - 1).is("."), skipDigits() else { return false }
+    if next.is(".") {
+      offset += 1
+      guard skipDigits() else { return false }
+    }
+    add(Literal(range: start..<offset, isString: false))
+    return !next.continuesWord && !next.is(".")
+  }
+
+  private mutating func takeString() -> Bool {
+    let start = offset
+    // A prefix, as in E'…', X'…' and U&'…', changes the rules.
+    guard !byte(at: start - 1).continuesWord, !byte(at: start - 1).is("&") else { return false }
+    while next.is("'") {
+      offset += 1
+      guard skip(past: UInt8(ascii: "'")) else { return false }
+    }
+    add(Literal(range: start..<offset, isString: true))
+    return true
+  }
+
+  private mutating func add(_ literal: Literal) {
+    if literals.isEmpty { literals.reserveCapacity(8) }
+    literals.append(literal)
+  }
+
+  /// Returns whether there was a digit.
+  private mutating func skipDigits() -> Bool {
+    let start = offset
+    while next.isDigit { offset += 1 }
+    return offset > start
+  }
+
+  private mutating func skip(past quote: UInt8) -> Bool {
+    while offset < text.count, text[offset] != quote { offset += 1 }
+    offset += 1
+    return offset <= text.count
+  }
+
+  /// Comments nest.
+  private mutating func skipComment() -> Bool {
+    var depth = 0
+    while offset < text.count {
+      let opens = next.is("/") && byte(at: offset + 1).is("*")
+      let closes = next.is("*") && byte(at: offset + 1).is("/")
+      offset += opens || closes ? 2 : 1
+      depth += opens ? 1 : closes ? -1 : 0
+      if depth == 0 { return true }
+    }
+    return false
+  }
+}
+
+extension UInt8 {
+  /// Whether the byte can be part of a keyword or of a name without quotes.
+  @inline(__always) fileprivate var continuesWord: Bool {
+    isLetter || self.is("_") || isDigit || self.is("$") || self >= 0x80
+  }
+}
