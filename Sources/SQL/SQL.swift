@@ -6,6 +6,8 @@
 //             parse        names, types, batches of     the transaction
 //                          indexes, joins  rows, keys     and its catalog
 //
+// A statement that a session of the same lane has run before, even with other literals, skips the first two steps (`PlanCache`).
+//
 // # Modules
 //
 // Each module may import only those below it (Docs/Decisions/0079), and opens with an overview.

@@ -1,6 +1,6 @@
 """A thin libpq connection that returns results as the server sent them, for comparing two servers."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from psycopg import postgres, pq
 
@@ -17,11 +17,13 @@ class Result:
     names: tuple = ()
     types: tuple = ()
     rows: tuple = ()
+    position: bytes | None = field(default=None, compare=False)
 
 
 def failure(result):
     fields = (pq.DiagnosticField.SQLSTATE, pq.DiagnosticField.MESSAGE_PRIMARY)
-    return Result(*(result.error_field(field).decode() for field in fields))
+    texts = (result.error_field(code).decode() for code in fields)
+    return Result(*texts, position=result.error_field(pq.DiagnosticField.STATEMENT_POSITION))
 
 
 class Connection:

@@ -6,6 +6,7 @@ import unittest
 from pathlib import Path
 
 import differential
+import literals
 import marks
 import mutations
 import postgres
@@ -54,6 +55,11 @@ class Compatibility(unittest.TestCase):
         for seed in range(1, 11 if os.environ.get("FS_LONG") else 2):
             problems += self.compare(seed, 10_000)
         self.assertEqual(len(problems), 0)
+
+    @marks.full
+    def test_statements_with_other_literals(self):
+        count = 10_000 if os.environ.get("FS_LONG") else 1000
+        self.assertEqual(len(literals.compare(self.server, self.reference, seed=1, count=count)), 0)
 
     @marks.full
     def test_damaged_statements_get_ordinary_errors(self):

@@ -127,7 +127,7 @@ final class SQLWorkload {
 
   private func changeSchema(_ connection: SQLConnection) throws(SQLError) {
     let index = "if not exists by_tag on items (tag \(clients.pick(["asc", "desc"])))"
-    switch below(20) {
+    switch below(22) {
     case 0: try connection.query("truncate items cascade")
     case 1: try connection.query("begin; create index on items (code, tag); rollback")
     case 2..<5: try connection.query("drop index if exists by_tag")
@@ -136,6 +136,11 @@ final class SQLWorkload {
     case 7: try connection.query("alter table items alter column tag type \(clients.pick(["numeric", "integer"]))")
     case 8..<11: try connection.query("reindex table concurrently items")
     case 11..<16: try connection.query("create index concurrently " + index)
+    case 20, 21:
+      // These plans do not maintain the index, so no other session may use them.
+      try connection.query("begin; drop index if exists by_tag")
+      for _ in 0..<3 { try connection.query(change()) }
+      try connection.query("rollback")
     default: try connection.query("create index " + index)
     }
   }
@@ -159,6 +164,11 @@ final class SQLWorkload {
       }
     }
     for tag in 0..<Self.tags { try compare("tag = \(tag)", with: rows.filter { $0[1] == "\(tag)" }) }
+    let position = 1 + Int(below(2))
+    let sorted = try connection.query("select id, -id from items order by \(position)").map { $0[0] }
+    require(
+      sorted == (position == 1 ? rows : rows.reversed()).map { $0[0] }, "a shared plan fits the literals",
+      "order by \(position): \(sorted)")
     let coded = rows.filter { $0[2] != "null" }
     try compare("code in (\((0..<4 * Self.items).map(String.init).joined(separator: ", ")))", with: coded)
     require(Set(coded.map { $0[2] }).count == coded.count, "a unique column has no duplicates", "\(coded)")
