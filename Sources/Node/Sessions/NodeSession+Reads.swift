@@ -76,8 +76,3 @@ extension NodeSession: LocalReads {
     components.directReads.isUnchanged(tables, during: period)
   }
 }
-
-extension Transaction {
-  /// A request reports the end of a transaction, finds its intents and tracks its reads. A direct read does none of that.
-  fileprivate var allowsDirectReads: Bool { end == nil && anchor == nil && !tracksReads }
-}

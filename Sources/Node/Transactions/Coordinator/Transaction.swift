@@ -73,6 +73,8 @@ final class Transaction {
   var snapshot: Timestamp? { isolation == .readCommitted ? nil : id.begin }
   /// Whether reads are validated at commit.
   var tracksReads: Bool { isolation == .serializable && !isReadOnly }
+  /// A request reports the end of a transaction, finds its intents and tracks its reads. A direct read does none of that.
+  var allowsDirectReads: Bool { end == nil && anchor == nil && !tracksReads }
   var byteCount: Int { buffer.byteCount + reads.byteCount }
 
   func request(_ action: ShardRequest.Action) -> ShardRequest {
