@@ -48,6 +48,14 @@ extension AppliedState {
     isShared || catalog.hasTable(table) ? .wrongShard : .tableDropped
   }
 
+  /// Whether a transaction may write the row at this state key, or with nil delete it.
+  func isValidWrite(of row: UnsafeRawBufferPointer?, at key: UnsafeRawBufferPointer) -> Bool {
+    guard !catalog.isSystemCatalog, let table = catalog.table(StateKey.table(of: key)),
+      table.isValidKey(key.rest(StateKey.rowPrefixBytes))
+    else { return false }
+    return row.map { table.isValidRow($0) } ?? true
+  }
+
   /// Whether this shared shard has or once had the table.
   func hasDefined(_ table: TableID) -> Bool { totals.tables.lastDefined.map { table <= $0 } ?? false }
 

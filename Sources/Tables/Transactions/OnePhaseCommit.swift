@@ -95,13 +95,3 @@ struct OnePhaseCommit {
     return latest == check.version ? nil : .conflict(Conflict(.changed, key: Array(check.key), committedAt: latest))
   }
 }
-
-extension AppliedState {
-  /// Whether a transaction may write the row at this state key, or with nil delete it.
-  func isValidWrite(of row: UnsafeRawBufferPointer?, at key: UnsafeRawBufferPointer) -> Bool {
-    guard !catalog.isSystemCatalog, let table = catalog.table(StateKey.table(of: key)),
-      table.isValidKey(key.rest(StateKey.rowPrefixBytes))
-    else { return false }
-    return row.map { table.isValidRow($0) } ?? true
-  }
-}
