@@ -18,11 +18,21 @@ extension ShardMachine {
       let format: UInt8 = try reader.read()
       let kind: UInt8 = try reader.read()
       guard format == CommandFormat.version else { return [] }
+      if kind == CommandKind.transaction.rawValue { return missingPages(ofCommit: reader, store, limit) }
       var count: UInt16 = 1
       if kind == CommandKind.batch.rawValue { count = try reader.read() }
       guard kind == CommandKind.batch.rawValue || kind == CommandKind.operation.rawValue else { return [] }
       for _ in 0..<count where result.count < limit { try addMissing(&reader, store, to: &result) }
     } catch { return result }
+    return result
+  }
+
+  private func missingPages(ofCommit request: ByteReader, _ store: Store, _ limit: Int) -> [PageMissing] {
+    guard let (_, commit) = ShardRequest.commit(in: request) else { return [] }
+    var result: [PageMissing] = []
+    for write in commit.writes where result.count < limit {
+      if let page = missing(write.key, store), !result.contains(page) { result.append(page) }
+    }
     return result
   }
 
@@ -71,8 +81,8 @@ extension ShardMachine {
     do throws(DecodeError) {
       _ = try reader.read(UInt8.self)
       let kind = CommandKind(rawValue: try reader.read())
-      if kind == .transaction, case .commit(let writes, _) = try ShardRequest(from: &reader).action {
-        for write in writes { write.key.withBytes(capture) }
+      if kind == .transaction, let (_, commit) = ShardRequest.commit(in: reader) {
+        for write in commit.writes { capture(write.key) }
       }
       let count: UInt16 = kind == .batch ? try reader.read() : kind == .operation ? 1 : 0
       for _ in 0..<count {
