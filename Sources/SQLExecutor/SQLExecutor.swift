@@ -1,13 +1,18 @@
 // SQLExecutor: runs a plan, and reads and writes the rows of tables.
 //
-// # Operators
+// # Compiling and running
 //
-// `Execution` opens one `Operator` for each node of the plan, and pulls rows from the root, which pulls from its inputs. Rows
-// travel in a `Batch`, which has one vector for each column, and `Evaluator` computes an expression for a whole vector at a time.
-// A consumer says how many rows it wants, so that a LIMIT keeps later rows from being read or locked.
+// A `StatementPlan` is immutable, and is shared between sessions. `PlanCompiler` turns it into a `CompiledPlan`: a tree of
+// `Operator`s whose columns, decoders and expressions are all resolved. An `Execution` binds such an instance to a statement, opens
+// it, pulls rows from its root, and resets it at the end. The next execution then builds nothing (Docs/Decisions/0093).
 //
-//     Execution ◄─ project ◄─ join ◄─┬─ TableScanner ◄─┐
-//                                    └─ TableScanner ◄─┴─ StorageTransaction ◄─ the node
+//     Execution ◄─ ProjectOperator ◄─ HashJoinOperator ◄─┬─ TableScanOperator ◄─┐
+//                                                        └─ TableScanOperator ◄─┴─ StorageTransaction ◄─ the node
+//
+// Rows travel a batch at a time, in one `Vector` for each column. The vectors belong to the compiled plan, and each consumer has
+// found those that it reads when it was compiled, so a call of `next` returns only a number of rows. A `CompiledExpression`
+// computes a whole vector at a time. A consumer says how many rows it wants, so that a LIMIT keeps later rows from being read or
+// locked. Only the result is copied, into a `Batch`.
 //
 // A sort, a join or an aggregation reserves the memory for the rows that it keeps. Beyond `spillBytes`, it moves them to
 // encrypted temporary files.
@@ -24,7 +29,10 @@
 // nothing of roles, settings or cursors. Foreign keys run further statements, so the executor only reports the rows that it has
 // changed, and calls `checkForeignKeys` after the last one.
 //
-// - Operators/: the operators, and the evaluation of expressions.
+// - Execution/: the life of a compiled plan. Start with CompiledPlan.swift.
+// - Operators/: Operator.swift has the protocol between operators, and each folder a family of them.
+// - Expressions/: the compiler of expressions, and a node for each family of operations.
+// - Vectors/: columns, selections of rows, and the hash table of keys.
 // - Storage/: the layout of rows and index entries (Docs/Formats-sql.md), writes, and the node's transaction.
 // - Pushdown/: scans that run a program on the shards (Docs/Decisions/0057).
 // - Spill/: temporary files.
@@ -34,3 +42,4 @@
 // 1. A key is locked before it is written.
 // 2. A statement does not see its own writes.
 // 3. An operator checks for interruptions before it returns a batch.
+// 4. A closed operator, and therefore an idle plan, holds no rows, memory reservations or files.

@@ -25,8 +25,8 @@ struct TableRebuilder {
   }
 
   private func values(_ rows: [KeyedRow], of table: TableDescriptor) throws -> [[Datum]] {
-    let vectors = try session.transaction.layout(of: table).decode(rows, positions: Array(table.columns.indices))
-    return rows.indices.map(vectors.row)
+    let layout = try session.transaction.layout(of: table)
+    return try rows.map { try layout.decode(key: $0.key, row: $0.row) }
   }
 
   private func rules(for table: TableDescriptor) throws -> TableRules {
@@ -103,7 +103,7 @@ struct TableRebuilder {
     checked.checks.removeAll { !$0.isValidated || !$0.expression.columns.contains(where: changed.contains) }
     let rules = try rules(for: checked)
     let evaluator = Evaluator(context)
-    var writer = try TableWriter(rules, context)
+    let writer = try TableWriter(rules, context)
     writer.checksForeignKeys = false
     context.runsRowByRow = VolatileCalls(in: computed?.list ?? []).dependOnOrder
     try forEachPage(of: old) { page in

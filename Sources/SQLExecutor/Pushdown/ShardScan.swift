@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSSQLPlanner
 import FSSQLTypes
 import FSTables
 
@@ -13,7 +12,7 @@ final class ShardScan {
     var rest: KeyRange?
   }
 
-  let columns: [ColumnID]
+  /// The type of each column that the program returns.
   let types: [SQLType]
   private let program: ScanProgram
   private let layout: TableLayout
@@ -27,11 +26,14 @@ final class ShardScan {
   private static let waitingBytesMax = 12 << 20
 
   init(
-    _ program: ScanProgram, on range: KeyRange, of scan: Scan, _ layout: TableLayout,
+    _ program: ScanProgram, on range: KeyRange, types: [SQLType], _ layout: TableLayout,
     _ environment: any ExecutionEnvironment
   ) {
-    (self.program, self.layout, self.environment, parts) = (program, layout, environment, [Part(rest: range)])
-    (columns, types) = (scan.outputColumns, scan.positions.map { scan.table.columns[$0].type })
+    self.program = program
+    self.types = types
+    self.layout = layout
+    self.environment = environment
+    parts = [Part(rest: range)]
     memory = MemoryReservation(environment.memory)
   }
 
@@ -59,7 +61,7 @@ final class ShardScan {
     let active = parts.indices.compactMap { index in parts[index].rest.map { (index: index, range: $0) } }
       .prefix(max(1, min(width, partsMax)))
     width = min(2 * width, Self.widthMax)
-    let ranges = try environment.storage.evaluate(active.map(\.range), program, limit: limit)
+    let ranges = try environment.storage.evaluate(active.map { $0.range }, program, limit: limit)
     for (part, range) in zip(active, ranges).reversed() {
       if !range.result.isEmpty { parts[part.index].results.append(range.result) }
       parts[part.index].rest = range.rest.first
@@ -67,45 +69,31 @@ final class ShardScan {
     }
   }
 
-  func rows(in result: ScanResult) throws -> Batch {
-    var vectors = types.map { _ in [Datum](repeating: .null, count: result.rowCount) }
+  /// Appends the rows of a result to one vector for each of `types`.
+  func decodeRows(in result: ScanResult, appendingTo vectors: [Vector]) throws {
+    environment.charge(work: result.byteCount / 16)
+    for vector in vectors { vector.reserve(result.rowCount) }
+    var cellBytesMax = 0
     try decoding {
       try result.rows.withUnsafeBytes { bytes in
         var reader = ByteReader(bytes)
-        for row in 0..<result.rowCount {
+        for _ in 0..<result.rowCount {
           for column in types.indices {
-            if let cell = try reader.readCell() { vectors[column][row] = try RowCodec.value(cell, types[column]) }
+            guard let cell = try reader.readCell() else {
+              vectors[column].append(.null)
+              continue
+            }
+            cellBytesMax = max(cellBytesMax, cell.count)
+            vectors[column].append(try RowCodec.value(cell, types[column]))
           }
         }
       }
     }
-    return Batch(columns: columns, vectors: vectors, count: result.rowCount)
+    if cellBytesMax > SQLLimits.smallValueBytes { environment.noteValue(bytes: cellBytesMax) }
   }
 
   /// Reports any error as corruption of the table.
   func decoding<Value>(_ body: () throws -> Value) throws -> Value {
     do { return try body() } catch { throw layout.corruption }
-  }
-}
-
-extension Evaluator {
-  /// Returns the program without its grouping. Returns nil if a constant is too large, or raises an error that the query might not.
-  func program(for pushdown: Pushdown) throws -> ScanProgram? {
-    var program = pushdown.template
-    for (position, constant) in pushdown.constants.enumerated() {
-      var cell: [UInt8] = []
-      do {
-        let value = try self.value(of: constant)
-        guard !value.isNull else { continue }
-        try RowCodec.append(value, as: constant.type, to: &cell)
-      } catch let error as SQLError
-        where error.cause == nil && error.state != .queryCanceled && error.severity == .error
-      {
-        return nil
-      }
-      guard cell.count <= ScanProgram.cellBytesMax else { return nil }
-      program.constants[position].cell = cell
-    }
-    return program
   }
 }

@@ -1,30 +1,26 @@
 import FSPrimitives
 import FSSQLTypes
 
-/// Encodes the rows of one `SpillFile`. The columns and the types within values stay in memory.
+/// Encodes the rows of one `SpillFile`. The types within values stay in memory.
 ///
 ///     block  length (4 bytes), then the values of each row
 ///     value  a byte for its representation, then its contents
 struct BatchCodec {
-  private var columns: [ColumnID]?
   /// The fields of records, and the element types of arrays as single fields.
   private var shapes: [[Field]] = []
 
   static let damaged = SQLError(.dataCorrupted, "a temporary file is damaged")
 
-  /// Encodes rows until the block has `bytesMin` bytes, and advances `row` past them.
-  mutating func encode(_ batch: Batch, from row: inout Int, bytesMin: Int) throws -> [UInt8] {
-    let ids = columns ?? batch.columns
-    columns = ids
-    var (writer, vectors) = (ByteWriter(capacity: 4_096), ids.compactMap { batch[$0] })
-    precondition(vectors.count == ids.count, "the batches of an operator have the same columns")
+  /// Encodes the rows from `index` on until the block has `bytesMin` bytes, and advances `index` past them.
+  mutating func encode(_ rows: Rows, of vectors: [Vector], from index: inout Int, bytesMin: Int) throws -> [UInt8] {
+    var writer = ByteWriter(capacity: 4_096)
     writer.write(UInt32(0))
     repeat {
       // The marker gives a row without columns a size.
       writer.write(UInt8(0))
-      for vector in vectors { try append(vector[row], to: &writer) }
-      row += 1
-    } while row < batch.count && writer.count < bytesMin
+      for vector in vectors { try append(vector[rows[index]], to: &writer) }
+      index += 1
+    } while index < rows.count && writer.count < bytesMin
     var block = writer.bytes
     block.patch(UInt32(block.count - 4), at: 0)
     return block
@@ -71,20 +67,20 @@ struct BatchCodec {
     for value in values { try append(value, to: &writer) }
   }
 
-  /// Decodes a block without its length.
-  func decode(_ block: [UInt8]) throws -> Batch {
-    var (vectors, count) = ((columns ?? []).map { _ in [Datum]() }, 0)
+  /// Decodes a block without its length into as many vectors as were encoded, and returns the number of rows.
+  func decode(_ block: [UInt8], appendingTo vectors: [Vector]) throws -> Int {
+    var count = 0
     do {
       try block.withUnsafeBytes { bytes in
         var reader = ByteReader(bytes)
         while !reader.isAtEnd {
           guard try reader.read(UInt8.self) == 0 else { throw Self.damaged }
-          for column in vectors.indices { vectors[column].append(try value(&reader)) }
+          for vector in vectors { vector.append(try value(&reader)) }
           count += 1
         }
       }
     } catch { throw Self.damaged }
-    return Batch(columns: columns ?? [], vectors: vectors, count: count)
+    return count
   }
 
   private func value(_ reader: inout ByteReader) throws -> Datum {

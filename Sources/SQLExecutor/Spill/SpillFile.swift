@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSQLTypes
 import Glibc
 
-/// A temporary file of batches, which is written once and then read once.
+/// A temporary file of rows, which is written once and then read once.
 ///
 /// The file has no name, so a crash leaves nothing behind. It is encrypted with AES-CTR under a key that exists only in memory.
 final class SpillFile {
@@ -26,10 +26,14 @@ final class SpillFile {
   private static let unnamed: Int32 = 0o20000000 | O_DIRECTORY
 
   init(_ environment: any ExecutionEnvironment) throws {
+    environment.leaveLane()
     let descriptor = open(environment.spillDirectory ?? "", Self.unnamed | O_RDWR | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else { throw Self.failure("create") }
     guard let cipher = EVP_CIPHER_CTX_new() else { preconditionFailure("a cipher can be allocated") }
-    (self.environment, space, self.descriptor, self.cipher) = (environment, environment.spillSpace, descriptor, cipher)
+    self.environment = environment
+    space = environment.spillSpace
+    self.descriptor = descriptor
+    self.cipher = cipher
     restartCipher()
   }
 
@@ -60,10 +64,12 @@ final class SpillFile {
   }
 
   /// Throws 53400 or 53100 if there is no space.
-  func append(_ batch: Batch) throws {
-    var row = 0
-    while row < batch.count {
-      var block = try codec.encode(batch, from: &row, bytesMin: Self.blockBytes)
+  func append(_ rows: Rows, of vectors: [Vector]) throws {
+    environment.leaveLane()
+    var index = 0
+    while index < rows.count {
+      try environment.checkInterrupt()
+      var block = try codec.encode(rows, of: vectors, from: &index, bytesMin: Self.blockBytes)
       try reserve(block.count)
       transform(&block)
       guard write(descriptor, block, block.count) == block.count else { throw Self.failure("write to") }
@@ -76,7 +82,8 @@ final class SpillFile {
         .configurationLimitExceeded, "temporary files exceed their limit of \(space.limit >> 20) MiB",
         hint: "Process fewer rows at a time, add an index, or increase the node's memory setting.")
     }
-    (size, uncheckedBytes) = (size + bytes, uncheckedBytes + bytes)
+    size += bytes
+    uncheckedBytes += bytes
     guard uncheckedBytes >= Self.checkIntervalBytes else { return }
     var status = statvfs()
     guard fstatvfs(descriptor, &status) == 0, status.f_bavail * status.f_frsize >= Self.freeBytesMin else {
@@ -85,15 +92,15 @@ final class SpillFile {
     uncheckedBytes = 0
   }
 
-  /// Returns the rows in the order in which they were appended.
-  func reader() throws -> Operator {
-    restartCipher()
-    return Operator(environment) { [self] _ in
-      guard offset < size else { return nil }
-      let length = try read(4).withUnsafeBytes { Int($0.loadUnaligned(as: UInt32.self)) }
-      guard length <= size - offset else { throw BatchCodec.damaged }
-      return try codec.decode(read(length))
-    }
+  /// Appends the rows of the next block to as many vectors as were written, and returns their number, or nil at the end. Nothing
+  /// can be appended to the file any more.
+  func readBlock(appendingTo vectors: [Vector]) throws -> Int? {
+    guard offset < size else { return nil }
+    environment.leaveLane()
+    if offset == 0 { restartCipher() }
+    let length = try read(4).withUnsafeBytes { Int($0.loadUnaligned(as: UInt32.self)) }
+    guard length <= size - offset else { throw BatchCodec.damaged }
+    return try codec.decode(read(length), appendingTo: vectors)
   }
 
   private func read(_ count: Int) throws -> [UInt8] {
@@ -105,59 +112,17 @@ final class SpillFile {
   }
 }
 
-/// Rows that are divided among several files by the hash of their keys.
-final class Partitions {
-  private let environment: any ExecutionEnvironment
-  private let level: Int
-  private var files = [SpillFile?](repeating: nil, count: 16)
-
-  /// A partition can be divided again, with other bits of the hash.
-  static let levelsMax = 4
-
-  init(level: Int, _ environment: any ExecutionEnvironment) { (self.level, self.environment) = (level, environment) }
-
-  func add(_ batch: Batch, keys: [[Datum]]) throws {
-    var rows = files.map { _ in [Int]() }
-    for (row, hash) in KeyTable.hashes(of: keys, count: batch.count).enumerated() {
-      rows[Int(hash >> (16 + 4 * level)) & 15].append(row)
-    }
-    for number in files.indices where !rows[number].isEmpty {
-      if files[number] == nil { files[number] = try SpillFile(environment) }
-      try files[number]?.append(batch.selecting(rows[number]))
-    }
-  }
-
-  /// Returns one operator for each partition, also for the empty ones.
-  func readers() throws -> [Operator] { try files.map { try $0?.reader() ?? Operator(environment) { _ in nil } } }
-}
-
-/// Rows that are read after all of them have been added. They are kept in memory at first, and then on disk.
-final class RowBuffer {
-  private let environment: any ExecutionEnvironment
-  private let memory: MemoryReservation
-  private var rows = Batch(nulls: 0, in: [])
+/// Returns the rows of a `SpillFile` in the order in which they were appended. It serves one run, after which the file is deleted.
+final class SpillScanOperator: Operator {
+  /// Nil for a file without rows, which is never created.
   private var file: SpillFile?
 
-  init(_ environment: any ExecutionEnvironment) {
-    (self.environment, memory) = (environment, MemoryReservation(environment.memory))
+  init(_ file: SpillFile?, filling output: VectorSet, _ context: ExecutionContext) {
+    self.file = file
+    super.init(filling: output, context)
   }
 
-  func append(_ batch: Batch) throws {
-    if file == nil, memory.bytes > environment.spillBytes { file = try SpillFile(environment) }
-    if let file { return try file.append(batch) }
-    try memory.add(batch.byteCount)
-    rows.append(batch)
-  }
+  override func produce(wanted: Int) throws -> Int? { try file?.readBlock(appendingTo: output.vectors) }
 
-  func reader() throws -> Operator {
-    let first = Operator(environment, all: { [self] _ in rows })
-    guard let file else { return first }
-    // A cursor keeps the current block for as long as it is open.
-    let block = MemoryReservation(environment.memory)
-    let rest = try file.reader().map { batch in
-      try block.resize(to: batch.byteCount)
-      return batch
-    }
-    return Operator(environment, concatenating: [first, rest])
-  }
+  override func release() { file = nil }
 }

@@ -1,40 +1,86 @@
+import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLTypes
 
-/// Checks NOT NULL and CHECK constraints.
-package struct ConstraintChecker {
+/// Checks NOT NULL and CHECK constraints. Each constraint is checked for all rows before the next one.
+package final class ConstraintChecker {
   private let rules: TableRules
-  private let evaluator: Evaluator
+  private let notNullPositions: [Int]
+  private let context: ExecutionContext
+  /// One list of one expression for each check, and the rows for which they were compiled. Set by the first use.
+  private var compiled: (checks: [ExpressionList], rows: VectorSet)?
 
-  package init(_ rules: TableRules, _ evaluator: Evaluator) { (self.rules, self.evaluator) = (rules, evaluator) }
+  package init(_ rules: TableRules, _ evaluator: Evaluator) {
+    let columns = rules.table.columns
+    self.rules = rules
+    notNullPositions = columns.indices.filter { columns[$0].isNotNull }
+    context = evaluator.context
+  }
 
   /// With `isExisting`, the errors say that the table already contains the row.
   package func check(_ rows: [[Datum]], isExisting: Bool = false) throws {
-    let (environment, table, checks) = (evaluator.context.environment, rules.table, rules.checks)
-    func violation(_ state: SQLState, _ message: String, _ row: [Datum]) throws -> SQLError {
-      SQLError(state, message, detail: try table.describe(row, environment))
-        .naming(table, environment)
+    for position in notNullPositions {
+      for row in rows where row[position].isNull { throw try nullViolation(row, at: position, isExisting: isExisting) }
     }
-    for (position, column) in table.columns.enumerated() where column.isNotNull {
-      guard let row = rows.first(where: { $0[position].isNull }) else { continue }
-      let place = "column \"\(column.name)\" of relation \"\(table.name)\""
-      var error = try violation(
-        .notNullViolation,
-        isExisting ? "\(place) contains null values" : "null value in \(place) violates not-null constraint", row)
-      error.column = column.name
-      throw error
+    if !rules.checks.isEmpty { try evaluateChecks(rows, isExisting: isExisting) }
+  }
+
+  /// Checks the new rows of some changes.
+  func check(_ changes: [TableWriter.Change]) throws {
+    for position in notNullPositions {
+      for index in changes.indices {
+        guard let row = changes[index].new, row[position].isNull else { continue }
+        throw try nullViolation(row, at: position, isExisting: false)
+      }
     }
-    guard !checks.isEmpty else { return }
-    let batch = Batch(columns: rules.columns, rows: rows)
-    for (check, name) in zip(checks, table.checks.map(\.name)) {
-      guard let position = try evaluator.vector(check, batch).firstIndex(where: \.isFalse) else { continue }
-      let message =
-        isExisting
-        ? "check constraint \"\(name)\" of relation \"\(table.name)\" is violated by some row"
-        : "new row for relation \"\(table.name)\" violates check constraint \"\(name)\""
-      var error = try violation(.checkViolation, message, rows[position])
-      error.constraint = name
-      throw error
+    if !rules.checks.isEmpty { try evaluateChecks(changes.compactMap { $0.new }, isExisting: false) }
+  }
+
+  private func evaluateChecks(_ rows: [[Datum]], isExisting: Bool) throws {
+    guard !rows.isEmpty else { return }
+    let (checks, batch) = try compiled ?? compile()
+    defer { batch.vectors.reset() }
+    for row in rows { batch.append(row: row) }
+    for (number, check) in checks.enumerated() {
+      defer { check.reset() }
+      try check.evaluate(count: rows.count)
+      let results = check.vectors[0]
+      for row in rows.indices where results[row].isFalse {
+        throw try checkViolation(rows[row], of: rules.table.checks[number].name, isExisting: isExisting)
+      }
     }
+  }
+
+  private func compile() throws -> (checks: [ExpressionList], rows: VectorSet) {
+    let rows = VectorSet(rules.columns)
+    let compiler = ExpressionCompiler(for: rows, context)
+    let checks = try rules.checks.map { try ExpressionList([$0], compiler) }
+    compiled = (checks, rows)
+    return (checks, rows)
+  }
+
+  private func nullViolation(_ row: [Datum], at position: Int, isExisting: Bool) throws -> SQLError {
+    let column = rules.table.columns[position].name
+    let place = "column \"\(column)\" of relation \"\(rules.table.name)\""
+    var error = try violation(
+      .notNullViolation,
+      isExisting ? "\(place) contains null values" : "null value in \(place) violates not-null constraint", row)
+    error.column = column
+    return error
+  }
+
+  private func checkViolation(_ row: [Datum], of name: String, isExisting: Bool) throws -> SQLError {
+    let message =
+      isExisting
+      ? "check constraint \"\(name)\" of relation \"\(rules.table.name)\" is violated by some row"
+      : "new row for relation \"\(rules.table.name)\" violates check constraint \"\(name)\""
+    var error = try violation(.checkViolation, message, row)
+    error.constraint = name
+    return error
+  }
+
+  private func violation(_ state: SQLState, _ message: String, _ row: [Datum]) throws -> SQLError {
+    let environment = context.environment
+    return SQLError(state, message, detail: try rules.table.describe(row, environment)).naming(rules.table, environment)
   }
 }

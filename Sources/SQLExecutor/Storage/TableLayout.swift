@@ -7,46 +7,125 @@ import FSSchema
 import FSTables
 
 /// The stored form of a table or a secondary index: the table that holds it, and how its keys and rows are encoded.
-package struct TableLayout {
+///
+/// It is immutable, and has resolved everything that does not depend on a row. The methods that take a buffer replace its contents,
+/// and allocate nothing if it is large enough.
+package final class TableLayout: Sendable {
+  private struct KeyColumn {
+    let isDescending: Bool
+    let nullsFirst: Bool
+  }
+
   let table: TableDescriptor
   /// Nil for a table without a primary key.
   package let index: IndexDescriptor?
   package let stored: Table
   /// The start of every state key.
-  let prefix: [UInt8]
+  private let prefix: [UInt8]
   /// The position in the table of each key column that is not an expression.
   let keyPositions: [Int]
-  /// The positions of the columns whose values the entries of a secondary index contain, in ascending order.
-  let coveredPositions: [Int]
+  private let keyColumns: [KeyColumn]
+  /// Whether the table was created through the row API, and so has that API's formats.
+  private let isNative: Bool
+  private let isSecondary: Bool
+  private let isHashed: Bool
+  private let hasUniqueKeys: Bool
+  private let nullsAreDistinct: Bool
+  /// For all columns of a table, or for those that the entries of a secondary index contain.
+  private let encoder: TupleEncoder
+  private let decoder: TupleDecoder
 
   package init(_ table: TableDescriptor, index: IndexDescriptor?, in stored: Table) {
-    (self.table, self.index, self.stored, prefix) = (table, index, stored, StateKey.rowPrefix(stored.id))
-    keyPositions = index?.columns.filter { $0.id != 0 }.map { table.position(ofColumn: $0.id) } ?? []
-    coveredPositions = index?.storage == nil ? [] : index?.coveredPositions(in: table) ?? []
+    self.table = table
+    self.index = index
+    self.stored = stored
+    prefix = StateKey.rowPrefix(stored.id)
+    let columns = index?.columns ?? []
+    keyPositions = columns.compactMap { $0.id == 0 ? nil : table.position(ofColumn: $0.id) }
+    keyColumns = columns.map { KeyColumn(isDescending: $0.isDescending, nullsFirst: $0.nullsFirst) }
+    isNative = table.native != nil
+    isSecondary = index?.storage != nil
+    isHashed = index?.method == .hash
+    hasUniqueKeys = index?.isUnique ?? false
+    nullsAreDistinct = index?.nullsAreDistinct ?? true
+    let positions = isSecondary ? index?.coveredPositions(in: table) ?? [] : Array(table.columns.indices)
+    encoder = TupleEncoder(table, positions: positions)
+    decoder = TupleDecoder(table, positions: positions)
   }
 
   package var wholeRange: KeyRange { KeyRange(lower: prefix, upper: prefixEnd(prefix)) }
 
-  // MARK: Keys
+  var corruption: SQLError {
+    SQLError(
+      .dataCorrupted, "table \"\(table.name)\" contains an invalid row or index entry",
+      hint: "Restore the table from a backup.")
+  }
+
+  // MARK: - Keys
 
   /// Returns the bytes with which all keys start that have these leading values. Returns nil if no key can have them.
   package func keyPrefix(_ values: [Datum]) -> [UInt8]? {
-    guard !values.isEmpty else { return prefix }
-    guard table.native == nil else {
-      let converted = try? zip(values, keyPositions).map { try Value($0, as: stored.description.columns[$1].type) }
-      return converted.flatMap { try? stored.encodedBound($0, openEnd: false) }.map { prefix + $0 }
-    }
-    var (components, key) = ([UInt8](), prefix)
-    for (value, column) in zip(values, index?.columns ?? []) {
-      KeyCodec.append(value, isDescending: column.isDescending, nullsFirst: column.nullsFirst, to: &components)
-    }
-    KeyValueTable.appendKeyPart(index?.method == .hash ? KeyCodec.hash(components) : components, to: &key)
-    return key.count + KeyValueTable.keyTerminator.count <= StateKey.bytesMax ? key : nil
+    var key = makeKeyBuffer(for: values)
+    return encodeKeyPrefix(values, in: &key) ? key : nil
   }
 
   /// Returns the key for the values of all key columns, or nil if there cannot be one.
   package func uniqueKey(_ values: [Datum]) -> [UInt8]? {
-    keyPrefix(values).map { table.native == nil ? $0 + KeyValueTable.keyTerminator : $0 }
+    var key = makeKeyBuffer(for: values)
+    return encodeUniqueKey(values, in: &key) ? key : nil
+  }
+
+  /// Like `keyPrefix`. Returns false if no key can have the values.
+  func encodeKeyPrefix(_ values: [Datum], in key: inout [UInt8]) -> Bool {
+    startKey(in: &key)
+    guard !values.isEmpty else { return true }
+    guard !isNative else { return appendNativeKey(values, to: &key) }
+    for position in 0..<min(values.count, keyColumns.count) {
+      let column = keyColumns[position]
+      KeyCodec.append(values[position], isDescending: column.isDescending, nullsFirst: column.nullsFirst, to: &key)
+    }
+    finishComponents(in: &key)
+    return key.count + KeyValueTable.keyTerminator.count <= StateKey.bytesMax
+  }
+
+  /// Like `uniqueKey`. Returns false if there cannot be such a key.
+  func encodeUniqueKey(_ values: [Datum], in key: inout [UInt8]) -> Bool {
+    guard encodeKeyPrefix(values, in: &key) else { return false }
+    if !isNative { KeyValueTable.keyTerminator.withUnsafeBytes { key.appendBytes($0) } }
+    return true
+  }
+
+  /// Returns an empty buffer into which the key for these values is likely to fit.
+  private func makeKeyBuffer(for values: [Datum], extraBytes: Int = 0) -> [UInt8] {
+    var bytes = prefix.count + 2 + extraBytes
+    for value in values { if case .bytes(let text) = value { bytes += text.count + 3 } else { bytes += 10 } }
+    var key: [UInt8] = []
+    key.reserveCapacity(bytes)
+    return key
+  }
+
+  private func startKey(in key: inout [UInt8]) {
+    if !key.isEmpty { key.removeAll(keepingCapacity: true) }
+    prefix.withUnsafeBytes { key.appendBytes($0) }
+  }
+
+  /// Replaces the components after the prefix with their stored form. That is the same unless they are hashed or contain a zero.
+  private func finishComponents(in key: inout [UInt8]) {
+    guard isHashed || key.withUnsafeBytes({ $0.offset(of: 0, from: prefix.count) < $0.count }) else { return }
+    let components = key.withUnsafeBytes { [UInt8](copying: $0.rest(prefix.count)) }
+    key.removeLast(components.count)
+    KeyValueTable.appendKeyPart(isHashed ? KeyCodec.hash(components) : components, to: &key)
+  }
+
+  private func appendNativeKey(_ values: [Datum], to key: inout [UInt8]) -> Bool {
+    guard let converted = try? nativeKeyValues(values), let bound = try? stored.encodedBound(converted, openEnd: false)
+    else { return false }
+    key += bound
+    return true
+  }
+
+  private func nativeKeyValues(_ values: [Datum]) throws -> [Value] {
+    try zip(values, keyPositions).map { try Value($0, as: stored.description.columns[$1].type) }
   }
 
   /// Returns the bytes with which the keys of a term start in an inverted index.
@@ -56,91 +135,102 @@ package struct TableLayout {
     return key
   }
 
-  /// Returns a key next to a unique one that is never stored. Foreign keys lock it instead of the row, so that the row's other
-  /// columns can still be updated.
-  package func keyShareLock(for key: [UInt8]) -> [UInt8] {
-    var lock = Array(key.dropLast(KeyValueTable.keyTerminator.count).prefix(64))
-    // The cut must not separate a zero from its escape.
-    if lock.count > prefix.count, lock.last == 0 { lock.removeLast() }
-    KeyValueTable.appendKeyPart([0xFF] + KeyCodec.hash(key), to: &lock)
-    return lock + KeyValueTable.keyTerminator
-  }
-
   /// Returns the key for a row of a table without a primary key.
   func key(rowID: (time: Int64, node: Int64)) -> [UInt8] {
-    var (components, key) = ([UInt8](), prefix)
-    for part in [rowID.time, rowID.node] { KeyCodec.append(.int(part), to: &components) }
-    KeyValueTable.appendKeyPart(components, to: &key)
-    return key + KeyValueTable.keyTerminator
+    var key = makeKeyBuffer(for: [], extraBytes: 20)
+    startKey(in: &key)
+    KeyCodec.append(.int(rowID.time), to: &key)
+    KeyCodec.append(.int(rowID.node), to: &key)
+    finishComponents(in: &key)
+    KeyValueTable.keyTerminator.withUnsafeBytes { key.appendBytes($0) }
+    return key
   }
 
   /// Whether no other row may have these values in the key columns.
-  func isUnique(_ values: [Datum]) -> Bool {
-    guard let index, index.isUnique else { return false }
-    return !index.nullsAreDistinct || !values.contains(where: \.isNull)
-  }
+  func isUnique(_ values: [Datum]) -> Bool { hasUniqueKeys && (!nullsAreDistinct || !values.contains { $0.isNull }) }
 
   package func keyValues(of row: [Datum]) -> [Datum] { keyPositions.map { row[$0] } }
 
   /// Returns the key for the values of the key columns. An entry that need not be unique ends with the row's own key. Throws
   /// 54000 if the key is too long.
   package func key(_ values: [Datum], rowKey: [UInt8] = []) throws -> [UInt8] {
-    if table.native != nil {
-      for (value, position) in zip(values, keyPositions) {
-        _ = try Value(value, as: stored.description.columns[position].type)
-      }
-    }
-    return try checked(
-      isUnique(values) ? uniqueKey(values) : keyPrefix(values).map { $0 + rowKey.dropFirst(StateKey.rowPrefixBytes) })
-  }
-
-  func key(term: [UInt8], rowKey: [UInt8]) throws -> [UInt8] {
-    try checked(keyPrefix(term: term) + rowKey.dropFirst(StateKey.rowPrefixBytes))
-  }
-
-  private func checked(_ key: [UInt8]?) throws -> [UInt8] {
-    guard let key, key.count <= StateKey.bytesMax else {
-      throw SQLError(
-        .programLimitExceeded,
-        "index row size exceeds maximum \(TableLimits.keyBytesMax) for index \"\(index?.name ?? "")\"",
-        hint: "Consider a hash index.")
-    }
+    if isNative { _ = try nativeKeyValues(values) }
+    let isUnique = isUnique(values)
+    var key = makeKeyBuffer(for: values, extraBytes: isUnique ? 0 : rowKey.count)
+    guard isUnique ? encodeUniqueKey(values, in: &key) : encodeKeyPrefix(values, in: &key) else { throw keyTooLong }
+    if !isUnique { Self.append(rowKey: rowKey, to: &key) }
+    guard key.count <= StateKey.bytesMax else { throw keyTooLong }
     return key
   }
 
-  // MARK: Rows
+  func key(term: [UInt8], rowKey: [UInt8]) throws -> [UInt8] {
+    var key = keyPrefix(term: term)
+    Self.append(rowKey: rowKey, to: &key)
+    guard key.count <= StateKey.bytesMax else { throw keyTooLong }
+    return key
+  }
+
+  /// Appends a row's key without the prefix of its table.
+  private static func append(rowKey: [UInt8], to out: inout [UInt8]) {
+    rowKey.withUnsafeBytes { out.appendBytes($0.rest(min(StateKey.rowPrefixBytes, $0.count))) }
+  }
+
+  private var keyTooLong: SQLError {
+    SQLError(
+      .programLimitExceeded,
+      "index row size exceeds maximum \(TableLimits.keyBytesMax) for index \"\(index?.name ?? "")\"",
+      hint: "Consider a hash index.")
+  }
+
+  // MARK: - Index entries
 
   /// Returns the stored form of an entry of this index: the key of its row, and the values that the index covers.
-  func entry(for row: [Datum], rowKey: [UInt8]) throws -> [UInt8] {
-    var writer = ByteWriter(capacity: 64)
-    writer.writeSized(Array(rowKey.dropFirst(StateKey.rowPrefixBytes)))
-    if !coveredPositions.isEmpty { try RowCodec.append(row, at: coveredPositions, of: table, to: &writer) }
-    return KeyValueTable.row(writer.bytes)
+  func entry(for row: [Datum], rowKey: [UInt8], buffer: inout [UInt8]) throws -> [UInt8] {
+    defer { Self.empty(&buffer) }
+    let keyBytes = UInt64(rowKey.count - StateKey.rowPrefixBytes)
+    buffer.appendFields(bytesMax: FieldWriter.varintBytesMax) { $0.writeVarint(keyBytes) }
+    Self.append(rowKey: rowKey, to: &buffer)
+    if !encoder.isEmpty { try encoder.append(row, to: &buffer) }
+    return KeyValueTable.row(buffer)
   }
 
   /// Returns the key in this table to which an entry of one of its indexes points.
   package func rowKey(in entry: [UInt8]) throws -> [UInt8] {
-    try KeyValueTable.value(in: entry).withUnsafeBytes { bytes in
-      var reader = ByteReader(bytes)
-      guard let key = try? reader.readSized(limit: TableLimits.keyBytesMax), stored.isValidKey(key) else {
-        throw corruption
-      }
-      return prefix + key
-    }
+    var key = makeKeyBuffer(for: [], extraBytes: 16)
+    try entry.withUnsafeBytes { try encodeRowKey(of: $0, in: &key) }
+    return key
   }
 
-  var corruption: SQLError {
-    SQLError(
-      .dataCorrupted, "table \"\(table.name)\" contains an invalid row or index entry",
-      hint: "Restore the table from a backup.")
+  /// Like `rowKey(in:)`.
+  func encodeRowKey(of entry: UnsafeRawBufferPointer, in key: inout [UInt8]) throws {
+    var reader = ByteReader(KeyValueTable.value(in: entry))
+    guard let suffix = try? reader.readSized(limit: TableLimits.keyBytesMax), stored.isValidKey(suffix) else {
+      throw corruption
+    }
+    startKey(in: &key)
+    key.appendBytes(suffix)
   }
+
+  // MARK: - Rows
 
   package func encode(_ row: [Datum]) throws -> [UInt8] {
-    guard table.native != nil else {
-      var writer = ByteWriter(capacity: 128)
-      try RowCodec.append(row, at: row.indices, of: table, to: &writer)
-      return KeyValueTable.row(writer.bytes)
-    }
+    var buffer: [UInt8] = []
+    buffer.reserveCapacity(128)
+    return try encode(row, buffer: &buffer)
+  }
+
+  /// `buffer` must be empty, and is left empty.
+  func encode(_ row: [Datum], buffer: inout [UInt8]) throws -> [UInt8] {
+    guard !isNative else { return try encodeNative(row) }
+    defer { Self.empty(&buffer) }
+    try encoder.append(row, to: &buffer)
+    return KeyValueTable.row(buffer)
+  }
+
+  /// Keeps the buffer only if it is small, because a compiled plan may hold it for a long time.
+  private static func empty(_ buffer: inout [UInt8]) { buffer.removeAll(keepingCapacity: buffer.capacity <= 2_048) }
+
+  private func encodeNative(_ row: [Datum]) throws -> [UInt8] {
     let values = try row.indices.filter { !keyPositions.contains($0) }.map {
       try Value(row[$0], as: stored.description.columns[$0].type)
     }
@@ -149,37 +239,43 @@ package struct TableLayout {
     }
   }
 
-  /// Returns one vector for each of the columns at `positions`, which are ascending. The entries of a secondary index must cover
-  /// them.
-  package func decode(_ rows: [KeyedRow], positions: [Int]) throws -> [[Datum]] {
-    guard !positions.isEmpty else { return [] }
-    guard table.native == nil else {
-      let decoded = rows.map { decodeNative(key: $0.key, row: $0.row) }
-      return positions.map { position in decoded.map { Datum($0[position]) } }
+  /// Appends the values of the decoder's columns to one vector for each. The entries of a secondary index must cover them.
+  func decode(
+    key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer, with decoder: TupleDecoder, appendingTo vectors: [Vector]
+  ) throws {
+    guard !decoder.isEmpty else { return }
+    guard !isNative else {
+      let values = decodeNative(key: key, row: row)
+      for (vector, position) in zip(vectors, decoder.positions) { vector.append(Datum(values[position])) }
+      return
     }
-    let (wanted, isEntry) = (try positions.map { try RowCodec.Column(table.columns[$0]) }, index?.storage != nil)
-    var vectors = positions.map { _ in [Datum](repeating: .null, count: rows.count) }
-    do {
-      for number in rows.indices {
-        try KeyValueTable.value(in: rows[number].row).withUnsafeBytes { bytes in
-          var reader = ByteReader(bytes)
-          if isEntry { _ = try reader.readSized(limit: bytes.count) }
-          try RowCodec.decode(bytes.rest(reader.offset), wanted) { vectors[$0][number] = $1 }
-        }
-      }
-    } catch { throw corruption }
-    return vectors
+    do { try decoder.decode(columnBytes(in: row)) { vectors[$0].append($1) } } catch { throw corruption }
   }
 
-  /// Returns all values of one row.
-  package func decode(key: [UInt8], row: [UInt8]) throws -> [Datum] {
-    guard table.native == nil else { return decodeNative(key: key, row: row).map(Datum.init) }
-    do { return try table.values(in: row) } catch { throw corruption }
+  /// Returns the values of the decoder's columns in one row.
+  func decode(key: [UInt8], row: [UInt8], with decoder: TupleDecoder) throws -> [Datum] {
+    guard !isNative else {
+      let values = withBytes(key, row) { decodeNative(key: $0, row: $1) }
+      return decoder.positions.map { Datum(values[$0]) }
+    }
+    do { return try row.withUnsafeBytes { try decoder.values(in: columnBytes(in: $0)) } } catch { throw corruption }
   }
 
-  private func decodeNative(key: [UInt8], row: [UInt8]) -> [Value] {
-    var values = row.withBytes(stored.values(row:))
-    let keyValues = key.withBytes { stored.values(key: $0.rest(StateKey.rowPrefixBytes)) }
+  /// Returns all values of one row of a table.
+  package func decode(key: [UInt8], row: [UInt8]) throws -> [Datum] { try decode(key: key, row: row, with: decoder) }
+
+  /// Returns the part of a row or an index entry that has the values of columns.
+  private func columnBytes(in row: UnsafeRawBufferPointer) throws -> UnsafeRawBufferPointer {
+    let bytes = KeyValueTable.value(in: row)
+    guard isSecondary else { return bytes }
+    var reader = ByteReader(bytes)
+    _ = try reader.readSized(limit: bytes.count)
+    return bytes.rest(reader.offset)
+  }
+
+  private func decodeNative(key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer) -> [Value] {
+    var values = stored.values(row: row)
+    let keyValues = stored.values(key: key.rest(StateKey.rowPrefixBytes))
     for (position, value) in zip(keyPositions, keyValues).sorted(by: { $0.0 < $1.0 }) {
       values.insert(value, at: position)
     }
@@ -190,10 +286,7 @@ package struct TableLayout {
 extension TableDescriptor {
   /// Decodes a row of a table that was created through SQL.
   package func values(in row: [UInt8]) throws -> [Datum] {
-    var values = [Datum](repeating: .null, count: columns.count)
-    try KeyValueTable.value(in: row).withUnsafeBytes {
-      try RowCodec.decode($0, columns.map(RowCodec.Column.init)) { values[$0] = $1 }
-    }
-    return values
+    let decoder = TupleDecoder(self, positions: Array(columns.indices))
+    return try row.withUnsafeBytes { try decoder.values(in: KeyValueTable.value(in: $0)) }
   }
 }

@@ -1,56 +1,19 @@
-import FSAPI
+import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLTypes
-import FSTables
-
-/// Computes the entries that rows have in one secondary index.
-package struct IndexWriter {
-  package struct Entry {
-    package let key: [UInt8]
-    package let value: [UInt8]
-    /// Set if no other row may have the key: the values of the key columns.
-    package let uniqueValues: [Datum]?
-  }
-
-  let layout: TableLayout
-  let rule: IndexRule
-  /// The columns that the rule uses, one for each of the table's.
-  private let columns: [ColumnID]
-  private let evaluator: Evaluator
-
-  package init(_ rule: IndexRule, of rules: TableRules, _ evaluator: Evaluator) throws {
-    layout = try evaluator.context.environment.layout(of: rules.table, index: rule.index)
-    (self.rule, columns, self.evaluator) = (rule, rules.columns, evaluator)
-  }
-
-  /// Returns the values of the key columns, or nil if the index is partial and does not have the row.
-  func keyValues(of row: [Datum]) throws -> [Datum]? {
-    guard rule.isComputed else { return layout.keyValues(of: row) }
-    let batch = Batch(columns: columns, rows: [row])
-    return try evaluator.matches(rule.predicate, in: batch).isEmpty ? nil : evaluator.vectors(rule.keys, batch).row(0)
-  }
-
-  /// The keys of the entries are distinct.
-  package func entries(of row: [Datum], rowKey: [UInt8]) throws -> [Entry] {
-    guard let values = try keyValues(of: row) else { return [] }
-    let value = try layout.entry(for: row, rowKey: rowKey)
-    guard rule.index.method == .gin else {
-      return [
-        Entry(
-          key: try layout.key(values, rowKey: rowKey), value: value,
-          uniqueValues: layout.isUnique(values) ? values : nil)
-      ]
-    }
-    var seen: Set<[UInt8]> = []
-    return try InvertedTerms.terms(of: values[0]).map { try layout.key(term: $0, rowKey: rowKey) }
-      .filter { seen.insert($0).inserted }.map { Entry(key: $0, value: value, uniqueValues: nil) }
-  }
-}
 
 /// Changes the rows of one table, keeps its indexes in step, and notes the changes that concern foreign keys.
-package struct TableWriter {
+///
+/// A list of changes is applied in three steps, so that all its locks need one request:
+///
+/// 1. Each change is translated into the removals and the additions of keys in the table and its indexes.
+/// 2. All those keys are locked.
+/// 3. The keys are written in order. Like PostgreSQL, this checks uniqueness row by row.
+///
+/// A writer can serve many statements, one after the other. It keeps only empty buffers between calls.
+package final class TableWriter {
   /// An insertion, an update or a deletion.
   package struct Change {
     /// The locked row that is replaced.
@@ -63,142 +26,183 @@ package struct TableWriter {
     }
   }
 
-  package let primary: TableLayout
-  let secondary: [IndexWriter]
-  private let writes: WriteSet
-  private let environment: any ExecutionEnvironment
+  private struct Removal {
+    let key: [UInt8]
+    /// If set, the key is removed only if its entry points to this row.
+    let owner: [UInt8]?
+  }
+
+  private struct Addition {
+    let key: [UInt8]
+    let row: [UInt8]
+    /// If set, the key must not exist yet. The values are for the error.
+    let unique: (index: IndexDescriptor?, values: [Datum])?
+  }
+
   /// False while a table is rewritten, which changes no reference.
   package var checksForeignKeys = true
+  let secondary: [IndexWriter]
+  /// The indexes whose entries can differ after an update that keeps the row's key.
+  private let affectedByUpdates: [IndexWriter]
+  /// Whether an update keeps the values of the primary key.
+  private let updatesKeepKeys: Bool
+  private let hasPrimaryKey: Bool
+  private var resolved: ResolvedLayout
+  private let context: ExecutionContext
 
-  package init(_ rules: TableRules, _ context: ExecutionContext) throws {
-    (writes, environment) = (context.writes, context.environment)
-    primary = try context.environment.layout(of: rules.table)
-    secondary = try rules.indexes.map { try IndexWriter($0, of: rules, Evaluator(context)) }
+  private var removals: [Removal] = []
+  private var additions: [Addition] = []
+  /// For each change, the end of its removals and of its additions.
+  private var ends: [(removals: Int, additions: Int)] = []
+  private var keys: [[UInt8]] = []
+  private var keyValues: [Datum] = []
+  private var oldEntries: [IndexWriter.Entry] = []
+  private var newEntries: [IndexWriter.Entry] = []
+  private var buffer: [UInt8] = []
+
+  /// The work of encoding one key and its row, for `WorkCounter`.
+  private static let workPerKey = 16
+
+  /// Creates a writer that is ready for the context's current statement.
+  package convenience init(_ rules: TableRules, _ context: ExecutionContext) throws {
+    try self.init(unopened: rules, unchanged: [], context)
+    try open()
   }
 
-  private struct Step {
-    /// A key with a row's key is removed only if its entry points to that row.
-    var removed: [(key: [UInt8], owner: [UInt8]?)] = []
-    /// A key with an index must not exist yet.
-    var added: [(key: [UInt8], row: [UInt8], unique: (index: IndexDescriptor?, values: [Datum])?)] = []
+  /// `unchanged` has the positions of the columns whose values every update keeps.
+  init(unopened rules: TableRules, unchanged: [Int], _ context: ExecutionContext) throws {
+    let table = rules.table
+    let unchangedIDs = Set(unchanged.map { table.columns[$0].id })
+    let keepsKeys = table.primaryKey?.columns.allSatisfy { unchangedIDs.contains($0.id) } ?? true
+    let secondary = try rules.indexes.map { try IndexWriter(unopened: $0, of: rules, context) }
+    self.secondary = secondary
+    affectedByUpdates = zip(rules.indexes, secondary).compactMap { rule, writer in
+      // An index that is being built may be unable to compute a row's entry, and the update must then fail.
+      let isUnaffected =
+        keepsKeys && writer.isValid && rule.index.usedColumns.allSatisfy(unchangedIDs.contains)
+        && (rule.keys + rule.predicate).allSatisfy { $0.isImmutable }
+      return isUnaffected ? nil : writer
+    }
+    updatesKeepKeys = keepsKeys
+    hasPrimaryKey = table.primaryKey != nil
+    resolved = ResolvedLayout(table, index: nil)
+    self.context = context
   }
 
-  /// Applies changes in order, and returns the new key of each row. Like PostgreSQL, it checks uniqueness row by row.
+  /// Finds the storage of the table and its indexes. Must precede the first use in each further statement.
+  package func open() throws {
+    try resolved.resolve(context.environment)
+    for index in secondary { try index.open() }
+  }
+
+  package var primary: TableLayout { resolved.layout }
+
+  /// Applies changes in order, and returns the key of the last change's new row, if it has one.
   /// Calls `progress` with the position of the change that it is about to process, or with nil for work that concerns them all.
   @discardableResult
-  package func apply(_ changes: [Change], progress: (Int?) -> Void = { _ in }) throws -> [[UInt8]?] {
-    let steps = try changes.enumerated().map { position, change in
+  package func apply(_ changes: [Change], progress: (Int?) -> Void = { _ in }) throws -> [UInt8]? {
+    defer { clear() }
+    let environment = context.environment
+    let writes = context.writes
+    let primary = primary
+    environment.charge(work: changes.count * (1 + secondary.count) * Self.workPerKey)
+    var lastKey: [UInt8]?
+    for position in changes.indices {
       progress(position)
-      return try step(change)
+      lastKey = try translate(changes[position], primary)
     }
     progress(nil)
-    try writes.lock(steps.flatMap { $0.removed.map(\.key) + $0.added.map(\.key) }, areNew: true)
-    for (position, step) in steps.enumerated() {
+    try writes.lock(keys, areNew: true)
+    var done = (removals: 0, additions: 0)
+    for position in ends.indices {
       progress(position)
-      for (key, owner) in step.removed where try owner == nil || owner == writes[key].map(primary.rowKey) {
-        try writes.write(key, nil)
-      }
-      for (key, row, unique) in step.added {
-        if let unique, writes[key] != nil {
-          throw try primary.table.duplicate(unique.values, in: unique.index, environment)
-        }
-        try writes.write(key, row)
-      }
+      for index in done.removals..<ends[position].removals { try remove(removals[index], writes) }
+      for index in done.additions..<ends[position].additions { try add(additions[index], writes) }
+      done = ends[position]
     }
     progress(nil)
     try environment.note(changes, of: primary.table, checksForeignKeys: checksForeignKeys)
-    return steps.map { $0.added.first?.key }
+    return lastKey
   }
 
-  private func step(_ change: Change) throws -> Step {
-    var (step, newKey) = (Step(), [UInt8]?.none)
+  private func clear() {
+    removals.recycle()
+    additions.recycle()
+    ends.recycle()
+    keys.recycle()
+    keyValues.recycle()
+    oldEntries.recycle()
+    newEntries.recycle()
+  }
+
+  private func remove(_ removal: Removal, _ writes: WriteSet) throws {
+    if let owner = removal.owner, try writes[removal.key].map(primary.rowKey) != owner { return }
+    try writes.write(removal.key, nil)
+  }
+
+  private func add(_ addition: Addition, _ writes: WriteSet) throws {
+    if let unique = addition.unique, writes[addition.key] != nil {
+      throw try primary.table.duplicate(unique.values, in: unique.index, context.environment)
+    }
+    try writes.write(addition.key, addition.row)
+  }
+
+  // MARK: - Translating changes
+
+  /// Appends the removals, the additions and the keys of one change. Returns the key of its new row.
+  private func translate(_ change: Change, _ primary: TableLayout) throws -> [UInt8]? {
+    let start = (removals: removals.count, additions: additions.count)
+    var newKey: [UInt8]?
+    var keepsKey = false
     if let row = change.new {
-      let values = primary.keyValues(of: row)
-      let key =
-        primary.index != nil ? try primary.key(values) : change.old?.key ?? primary.key(rowID: environment.nextRowID())
-      step.added.append((key, try primary.encode(row), key == change.old?.key ? nil : (primary.index, values)))
+      let key = try key(of: row, replacing: change.old?.key, primary)
+      keepsKey = change.old.map { Self.areEqual($0.key, key) } ?? false
+      let stored = try primary.encode(row, buffer: &buffer)
+      if stored.count > SQLLimits.smallValueBytes { context.environment.noteValue(bytes: stored.count) }
+      additions.append(Addition(key: key, row: stored, unique: keepsKey ? nil : (primary.index, keyValues)))
       newKey = key
     }
-    if let old = change.old, old.key != newKey { step.removed.append((old.key, nil)) }
-    for writer in secondary {
-      let old = try change.old.map { try writer.entries(of: $0.values, rowKey: $0.key) } ?? []
-      let new = try change.new.map { try writer.entries(of: $0, rowKey: newKey ?? []) } ?? []
-      #if PLANTED_BUGS
-        if PlantedBug.indexEntryKept.isPlanted, !old.isEmpty, !new.isEmpty, old[0].key != new[0].key { continue }
-      #endif
-      add(old, new, of: writer.rule.index, oldKey: change.old?.key, to: &step)
-    }
-    return step
+    if !keepsKey, let old = change.old { removals.append(Removal(key: old.key, owner: nil)) }
+    for index in keepsKey ? affectedByUpdates : secondary { try translate(change, newKey: newKey, in: index) }
+    for index in start.removals..<removals.count { keys.append(removals[index].key) }
+    for index in start.additions..<additions.count { keys.append(additions[index].key) }
+    ends.append((removals.count, additions.count))
+    return newKey
   }
 
-  private func add(
-    _ old: [IndexWriter.Entry], _ new: [IndexWriter.Entry], of index: IndexDescriptor, oldKey: [UInt8]?,
-    to step: inout Step
-  ) {
+  /// Returns the key of a new row. If it has to be encoded, leaves its values in `keyValues`.
+  private func key(of row: [Datum], replacing oldKey: [UInt8]?, _ primary: TableLayout) throws -> [UInt8] {
+    if updatesKeepKeys, let oldKey { return oldKey }
+    guard hasPrimaryKey else { return primary.key(rowID: context.environment.nextRowID()) }
+    keyValues.recycle()
+    for position in primary.keyPositions { keyValues.append(row[position]) }
+    return try primary.key(keyValues)
+  }
+
+  private func translate(_ change: Change, newKey: [UInt8]?, in index: IndexWriter) throws {
+    oldEntries.recycle()
+    newEntries.recycle()
+    if let old = change.old { try index.appendEntries(of: old.values, rowKey: old.key, to: &oldEntries) }
+    if let new = change.new, let newKey { try index.appendEntries(of: new, rowKey: newKey, to: &newEntries) }
     var kept: Set<[UInt8]> = []
-    if !old.isEmpty, old.first?.value == new.first?.value {
-      guard old.count > 1 || new.count > 1 || old[0].key != new[0].key else { return }
-      kept = Set(old.map(\.key)).intersection(new.map(\.key))
+    if let old = oldEntries.first, let new = newEntries.first {
+      #if PLANTED_BUGS
+        if PlantedBug.indexEntryKept.isPlanted, old.key != new.key { return }
+      #endif
+      if Self.areEqual(old.value, new.value) {
+        if oldEntries.count == 1, newEntries.count == 1, Self.areEqual(old.key, new.key) { return }
+        kept = Set(oldEntries.map { $0.key }).intersection(newEntries.map { $0.key })
+      }
     }
-    // While a unique index is built, the row may have no entry yet, and a duplicate may have one with the same key.
-    step.removed += old.filter { !kept.contains($0.key) }.map { ($0.key, index.isValid ? nil : oldKey) }
-    step.added += new.filter { !kept.contains($0.key) }.map { ($0.key, $0.value, $0.uniqueValues.map { (index, $0) }) }
-  }
-}
-
-extension TableDescriptor {
-  /// Returns `Key (a, b)=(1, 2)`.
-  package func describeKey(_ values: [Datum], columns ids: [UInt16], _ environment: any ExecutionEnvironment) throws
-    -> String
-  {
-    let names = ids.map { Quoting.identifier(column($0).name) }.joined(separator: ", ")
-    return "Key (\(names))=(\(try Self.describe(values, as: ids.map { column($0).type }, environment)))"
-  }
-
-  package func describeKey(_ values: [Datum], in index: IndexDescriptor?, _ environment: any ExecutionEnvironment)
-    throws -> String
-  {
-    guard let index, !index.expressions.isEmpty else {
-      return try describeKey(values, columns: index?.columns.map(\.id) ?? [], environment)
+    for entry in oldEntries where kept.isEmpty || !kept.contains(entry.key) {
+      // While a unique index is built, the row may have no entry yet, and a duplicate may have one with the same key.
+      removals.append(Removal(key: entry.key, owner: index.isValid ? nil : change.old?.key))
     }
-    let keys = try environment.definitionPrinter.keys(of: index, in: self, isPretty: true)
-    return
-      "Key (\(keys.map(\.text).joined(separator: ", ")))=(\(try Self.describe(values, as: keys.map(\.type), environment)))"
+    for entry in newEntries where kept.isEmpty || !kept.contains(entry.key) {
+      additions.append(
+        Addition(key: entry.key, row: entry.value, unique: entry.uniqueValues.map { (index.descriptor, $0) }))
+    }
   }
 
-  package func describe(_ row: [Datum], _ environment: any ExecutionEnvironment) throws -> String {
-    "Failing row contains (\(try Self.describe(row, as: columns.map(\.type), environment)))."
-  }
-
-  fileprivate func duplicate(_ values: [Datum], in index: IndexDescriptor?, _ environment: any ExecutionEnvironment)
-    throws -> SQLError
-  {
-    var error = SQLError(
-      .uniqueViolation, "duplicate key value violates unique constraint \"\(index?.name ?? "")\"",
-      detail: "\(try describeKey(values, in: index, environment)) already exists.")
-    error.constraint = index?.name
-    return error.naming(self, environment)
-  }
-
-  /// Lists values for an error message, and shortens long ones.
-  private static func describe(_ values: [Datum], as types: [SQLType], _ environment: any ExecutionEnvironment) throws
-    -> String
-  {
-    try zip(values, types).map { value, type in
-      let text = value.isNull ? Array("null".utf8) : try TextFormat.format(value, as: type, environment)
-      return String(utf8: text.truncated(toBytes: 64)) + (text.count > 64 ? "..." : "")
-    }.joined(separator: ", ")
-  }
-}
-
-extension SQLError {
-  /// Adds the fields that identify a table.
-  package func naming(_ table: TableDescriptor, _ environment: any ExecutionEnvironment) -> SQLError {
-    var error = self
-    error.table = table.name
-    error.schema = environment.catalog.schema(table.schema)?.name
-    // The detail shows values of the row.
-    if (try? environment.clientCanRead(table)) != true { error.detail = nil }
-    return error
-  }
+  private static func areEqual(_ a: [UInt8], _ b: [UInt8]) -> Bool { withBytes(a, b) { $0.equals($1) } }
 }

@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLFunctions
 import FSSQLSyntax
+import FSSQLTypes
 
 /// Chooses the index for a scan, and the part of it to read.
 struct AccessChooser {
@@ -123,25 +124,55 @@ struct AccessChooser {
       {
         access.prefix.append((match.value, match.isList))
         access.conditions.append(match.source)
+        if isExact(match, in: rule) { access.impliedConditions.append(match.source) }
         continue
       }
       guard rule.index.method == .btree, !access.prefix.isEmpty || !scan.table.isHashed else { return access }
+      var bounds: [Restriction] = []
       func bound(_ exclusive: Comparison, _ inclusive: Comparison) -> Access.Bound? {
         guard let match = usable.first(where: { $0.comparison == exclusive || $0.comparison == inclusive }) else {
           return nil
         }
         if !access.conditions.contains(match.source) { access.conditions.append(match.source) }
+        bounds.append(match)
         return Access.Bound(value: match.value, isInclusive: match.comparison == inclusive)
       }
       let lower = bound(.greater, .greaterOrEqual)
       let upper = bound(.less, .lessOrEqual)
       access.lower = lower
       access.upper = upper
+      access.impliedConditions += exactBounds(among: bounds, after: access.prefix.count, in: rule).map { $0.source }
       return access
     }
     access.isPoint = rule.index.isUnique
     return access
   }
+
+  // MARK: - Conditions that the keys imply
+
+  /// Whether comparing keys gives exactly the result of a condition, so that the rows need no check.
+  ///
+  /// A hash index has collisions, and the row API's formats convert values. A stable value could be another one when the filter
+  /// runs. The bounds of LIKE cover only the start of its pattern.
+  private func isExact(_ restriction: Restriction, in rule: IndexRule) -> Bool {
+    let type = restriction.target.type
+    return scan.table.native == nil && rule.index.method == .btree && restriction.target.column != nil
+      && (type.hasShortKeys || [.text, .varchar, .bpchar, .bytea, .numeric].contains(type))
+      && restriction.value.isImmutable && (restriction.isList || restriction.source.function?.comparison != nil)
+  }
+
+  /// Returns those bounds on the column after the prefix that every row in the range satisfies.
+  private func exactBounds(among bounds: [Restriction], after prefixCount: Int, in rule: IndexRule) -> [Restriction] {
+    // The scan leaves out a bound that would make its key too long.
+    guard rule.keys.prefix(prefixCount + 1).allSatisfy({ $0.type.hasShortKeys }),
+      let position = bounds.first?.target.column.flatMap(scan.columns.firstIndex)
+    else { return [] }
+    // Nulls lie at one end of the index, so a range with an open end may contain them.
+    guard bounds.count == 2 || scan.table.columns[position].isNotNull else { return [] }
+    return bounds.filter { isExact($0, in: rule) }
+  }
+
+  // MARK: - Inverted indexes
 
   private func search(for key: Expression, in condition: Expression) -> (String, Expression)? {
     guard let symbol = condition.function?.name, condition.arguments.count == 2 else { return nil }
@@ -150,6 +181,13 @@ struct AccessChooser {
     if left == key, IndexMethod.invertedOperators.contains(symbol), isFixed(right) { return (symbol, right) }
     guard right == key, let commuted = ["<@": "@>", "&&": "&&", "@@": "@@"][symbol], isFixed(left) else { return nil }
     return (commuted, left)
+  }
+}
+
+extension SQLType {
+  /// Whether a value takes so few bytes in a key that all columns of an index fit.
+  fileprivate var hasShortKeys: Bool {
+    isInteger || [.bool, .date, .time, .timestamp, .timestamptz, .uuid].contains(self)
   }
 }
 

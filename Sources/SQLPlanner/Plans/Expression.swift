@@ -166,7 +166,7 @@ package struct Expression: Equatable {
   package var isImmutable: Bool { !contains { $0.subquery != nil || $0.dependsOnSession } }
 
   /// Whether this node itself is a stable or volatile operation.
-  var dependsOnSession: Bool {
+  package var dependsOnSession: Bool {
     guard case .cast = operation else { return function?.traits.isDisjoint(with: [.stable, .volatile]) == false }
     return Cast.isStable(from: arguments[0].type, to: type)
   }

@@ -260,7 +260,8 @@ package struct Scan {
   }
 }
 
-/// The part of an index that a scan reads. It can include rows that do not match, so all conditions are checked again.
+/// The part of an index that a scan reads. It can include rows that do not match, so the filter above the scan still has all
+/// conditions.
 package struct Access {
   package struct Bound {
     package var value: Expression
@@ -281,8 +282,15 @@ package struct Access {
   package var isPoint = false
   /// The conditions from which the above were derived.
   package var conditions: [Expression] = []
+  /// Those of `conditions` that hold for every row that is read.
+  var impliedConditions: [Expression] = []
 
   package var isWhole: Bool { prefix.isEmpty && lower == nil && upper == nil && search == nil }
+
+  /// Returns the conditions that have to be checked for the rows that are read.
+  package func removingImplied(from conditions: [Expression]) -> [Expression] {
+    conditions.filter { !impliedConditions.contains(where: $0.hasSameLiterals) }
+  }
 }
 
 package struct Join {

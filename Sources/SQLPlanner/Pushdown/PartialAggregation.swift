@@ -15,7 +15,7 @@ package struct PartialAggregation {
   package let grouping: ScanProgram.Grouping
   /// The values are expressions on the scan's columns.
   package let keys: [Projection]
-  /// All conditions on the scan, and those that the shards do not apply.
+  /// The conditions on the scan that its range does not imply, and those that the shards do not apply.
   package let conditions: [Expression]
   package let groupConditions: [Expression]
   package let partials: [Partial]

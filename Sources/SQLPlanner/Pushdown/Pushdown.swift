@@ -34,7 +34,7 @@ struct PushdownPlanner {
     switch plan.operation {
     case .scan(var scan) where scan.allowsPushdown:
       var compiler = ProgramCompiler(scan)
-      let pushed = conditions.filter { compiler.require($0) }
+      let pushed = scan.access.removingImplied(from: conditions).filter { compiler.require($0) }
       scan.pushdown = Pushdown(compiler, conditions: pushed)
       plan.operation = .scan(scan)
     case .filter(let own): plan.inputs[0] = annotated(plan.inputs[0], conditions: own)
@@ -69,11 +69,12 @@ struct PushdownPlanner {
     guard kinds.count == calls.count, values.count == keys.count + calls.count else { return nil }
 
     var compiler = ProgramCompiler(scan)
-    let pushed = conditions.filter { compiler.require($0) }
+    let needed = scan.access.removingImplied(from: conditions)
+    let pushed = needed.filter { compiler.require($0) }
     let keyValues = Array(values[..<keys.count])
     let arguments = Array(values[keys.count...])
     let registers = arguments.compactMap { compiler.value(of: $0) }
-    let kept = conditions.filter { !pushed.contains($0) }
+    let kept = needed.filter { !pushed.contains($0) }
     let used = Set((keyValues + kept).flatMap(\.freeColumns))
     let columns = scan.outputColumns
     let carried = columns.indices.filter { used.contains(columns[$0]) }
@@ -86,7 +87,7 @@ struct PushdownPlanner {
       PartialAggregation.Partial(call: $0, argument: $1, count: newColumn(.int8), value: newColumn($1.type))
     }
     let aggregation = PartialAggregation(
-      grouping: grouping, keys: zip(keys, keyValues).map { Projection(column: $0, value: $1) }, conditions: conditions,
+      grouping: grouping, keys: zip(keys, keyValues).map { Projection(column: $0, value: $1) }, conditions: needed,
       groupConditions: kept, partials: partials, rows: newColumn(.int8))
     return Pushdown(compiler, conditions: pushed, aggregation: aggregation)
   }

@@ -49,13 +49,13 @@ package final class CachedQuery: ResultCollector {
   }
 
   /// Returns the result if the cache has it for the statement's snapshot. Otherwise the query must be executed next.
-  package func find() throws -> Operator? {
+  package func find() throws -> StoredResultReader? {
     if let entry = cache.entry(for: key), try storage.isUnchanged(entry.extent) {
       cache.count(isHit: true)
       // The rows outlive their entry if the client fetches them slowly.
       let memory = MemoryReservation(session.memory)
       try memory.add(entry.byteCount)
-      return Operator(session.statement, all: { _ in withExtendedLifetime(memory) { entry.rows } })
+      return StoredResultReader(entry.rows, memory, session.statement)
     }
     cache.count(isHit: false)
     storage.footprint = footprint

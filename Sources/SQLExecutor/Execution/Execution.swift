@@ -1,0 +1,127 @@
+import FSSQLPlanner
+import FSSQLTypes
+
+/// A running statement, from which the rows of its result are pulled.
+///
+///     streaming ── materialize ──► buffered
+///         └──────── an error ────► failed
+///
+/// It borrows a `CompiledPlan`, and resets it when it is released.
+package final class Execution {
+  private enum State {
+    /// Rows are computed as they are pulled.
+    case streaming
+    /// All rows have been computed, and all writes made. The buffer is nil for a statement without a result. The error, if any,
+    /// is thrown after the buffer's rows.
+    case buffered(RowBufferOperator?, then: (any Error)?)
+    case failed(any Error)
+  }
+
+  private let plan: CompiledPlan
+  private var state = State.streaming
+  /// The rows that the statement has produced or changed so far.
+  package private(set) var count = 0
+  /// Receives the rows of the result.
+  package var collector: (any ResultCollector)?
+
+  /// Starts an idle instance, which becomes idle again when this object is released. A modification runs to completion here.
+  package init(_ plan: CompiledPlan, parameters: [Datum], _ environment: any ExecutionEnvironment) throws {
+    self.plan = plan
+    plan.begin(environment, parameters: parameters)
+    try plan.root.open()
+    if plan.runsAtOnce { try materialize() }
+  }
+
+  /// Compiles a plan for a single execution. `input` replaces the input of a modification, for COPY.
+  package convenience init(
+    _ statement: StatementPlan, parameters: [Datum], input: (any BatchSource)? = nil, profile: Profile? = nil,
+    _ environment: any ExecutionEnvironment
+  ) throws {
+    try self.init(
+      CompiledPlan(statement, source: input, profile: profile, environment), parameters: parameters, environment)
+  }
+
+  deinit { plan.end() }
+
+  package var statement: StatementPlan { plan.statement }
+  package var parameterBytes: Int { plan.context.parameters.byteCount }
+
+  /// Whether the execution will read and write nothing more.
+  package var isFinished: Bool { if case .streaming = state { false } else { true } }
+
+  /// Returns up to `wanted` rows, with one vector for each column of the result.
+  package func next(_ wanted: Int) throws -> Batch? {
+    switch state {
+    case .streaming:
+      do {
+        let batch = try pull(wanted).map { plan.result(count: $0, of: plan.root) }
+        collector?.collect(batch)
+        return batch
+      } catch {
+        fail(with: error)
+        throw error
+      }
+    case .buffered(let buffer, let deferredError):
+      if let buffer, let count = try buffer.next(wanted) { return plan.result(count: count, of: buffer) }
+      if let deferredError { throw deferredError }
+      return nil
+    case .failed(let error): throw error
+    }
+  }
+
+  /// Computes the remaining rows now, so that they do not depend on what the transaction does next.
+  /// With `defersErrors`, an error that the data causes is thrown only when the batches before it have been pulled.
+  package func materialize(defersErrors: Bool = false) throws {
+    guard case .streaming = state else { return }
+    let buffer = statement.result == nil ? nil : try plan.openBuffer()
+    do {
+      try computeRemainingRows(into: buffer)
+    } catch let error as SQLError where defersErrors && (error.isDataException || error.state == .cardinalityViolation)
+    {
+      fail(with: error)
+      // The error can quote a large value.
+      try plan.context.chargeCache(bytes: error.message.utf8.count + (error.detail?.utf8.count ?? 0))
+      state = .buffered(buffer, then: error)
+      return
+    } catch {
+      fail(with: error)
+      buffer?.close()
+      throw error
+    }
+    plan.stopComputing()
+    state = .buffered(buffer, then: nil)
+    if !statement.lockedTables.isEmpty { try plan.context.environment.checkForeignKeys() }
+  }
+
+  private func computeRemainingRows(into buffer: RowBufferOperator?) throws {
+    while let count = try pull(Batch.sizeMax) {
+      collector?.collect(plan.result(count: count, of: plan.root))
+      try buffer?.append(count: count, from: plan.root.output)
+    }
+    collector?.collect(nil)
+    for reader in plan.sideEffects {
+      try reader.open()
+      while try reader.next() != nil {}
+    }
+    try plan.context.flushWrites()
+  }
+
+  private func pull(_ wanted: Int) throws -> Int? {
+    let more = try plan.root.next(wanted)
+    count += more ?? 0
+    return more
+  }
+
+  /// An operator that has thrown cannot continue, and the rows so far are not the result.
+  private func fail(with error: any Error) {
+    state = .failed(error)
+    collector = nil
+    plan.stopComputing()
+  }
+}
+
+/// Receives the rows of a result as they are computed.
+package protocol ResultCollector: AnyObject {
+  /// Takes the next rows, or nil at the end.
+  func collect(_ batch: Batch?)
+}

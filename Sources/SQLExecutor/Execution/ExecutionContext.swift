@@ -1,0 +1,163 @@
+import FSSQLTypes
+
+/// State that a part of a compiled plan keeps until the execution ends, however often its operator is closed and opened.
+protocol ExecutionCache: AnyObject {
+  func clear()
+}
+
+/// The state that all operators and expressions of a compiled plan share.
+///
+/// It is bound to a statement from `begin` to `end`. In between executions it holds no rows and no memory reservation, and refers
+/// to no session.
+package final class ExecutionContext {
+  private var boundEnvironment: (any ExecutionEnvironment)?
+  /// One value for each parameter.
+  let parameters = Vector()
+  /// Whether writes must stay invisible until the statement has ended.
+  var holdsWrites = false
+  /// Whether the order of evaluation is observable (`VolatileCalls`).
+  package var runsRowByRow = false
+  /// The keys of the rows that the statement has changed, if it could reach them again.
+  var changedKeys: Set<[UInt8]> = []
+  private var writeSet: WriteSet?
+  private var isWriting = false
+
+  /// The columns that subqueries and lateral items take from enclosing queries. Iterated only to clear them.
+  private var outerValues: [ColumnID: OuterValue] = [:]
+  /// Whether any of those has a value, so that scans are likely to be repeated.
+  private(set) var hasOuterValues = false
+
+  /// The rows of the previous round of each recursive query. Never iterated.
+  var workTables: [ColumnID: Batch] = [:]
+  /// The rows of small tables that a subquery scans repeatedly, by the scan's key column. Never iterated.
+  var smallTables: [ColumnID: Batch] = [:]
+  /// The memory of the results of correlated subqueries that are kept for reuse.
+  var subqueryResultBytes = 0
+  private var caches: [any ExecutionCache] = []
+  /// Pays for `smallTables` and `changedKeys`.
+  private var cacheMemory: MemoryReservation?
+
+  /// Pays for large intermediate values until the outermost expression has been evaluated.
+  private var scratch: MemoryReservation?
+  private var evaluationDepth = 0
+
+  /// An estimate of the memory of everything that has been compiled for this context, in bytes.
+  var compiledBytes = 0
+  /// The size of the largest constant in the compiled expressions.
+  var constantBytesMax = 0
+
+  /// Creates a context that is not bound yet.
+  package init() {}
+
+  package convenience init(_ environment: any ExecutionEnvironment, parameters: [Datum]) {
+    self.init()
+    begin(environment, parameters: parameters)
+  }
+
+  var environment: any ExecutionEnvironment {
+    guard let boundEnvironment else { preconditionFailure("a context is used between begin and end") }
+    return boundEnvironment
+  }
+
+  /// Binds the context to a statement.
+  package func begin(_ environment: any ExecutionEnvironment, parameters values: [Datum]) {
+    precondition(boundEnvironment == nil, "a context serves one execution at a time")
+    boundEnvironment = environment
+    parameters.append(contentsOf: values)
+    if constantBytesMax > SQLLimits.smallValueBytes { environment.noteValue(bytes: constantBytesMax) }
+  }
+
+  /// Forgets the statement, and discards the writes that have not been flushed.
+  package func end() {
+    clearCaches()
+    parameters.reset()
+    if isWriting { writeSet?.end() }
+    isWriting = false
+    boundEnvironment = nil
+  }
+
+  /// Releases what was kept in order to compute further rows. A cursor can keep the context long after its last row was computed.
+  func clearCaches() {
+    while let cache = caches.popLast() { cache.clear() }
+    if hasOuterValues {
+      for value in outerValues.values { value.vector.removeAll() }
+      hasOuterValues = false
+      workTables = [:]
+    }
+    if cacheMemory != nil {
+      smallTables = [:]
+      changedKeys = []
+      cacheMemory = nil
+    }
+    subqueryResultBytes = 0
+    scratch = nil
+  }
+
+  // MARK: - Writes
+
+  /// The statement's locks and writes. The first use binds them to the statement.
+  package var writes: WriteSet {
+    if isWriting, let writeSet { return writeSet }
+    let writes = writeSet ?? WriteSet()
+    writes.begin(environment)
+    writeSet = writes
+    isWriting = true
+    return writes
+  }
+
+  package func flushWrites() throws { if isWriting { try writeSet?.flush() } }
+
+  // MARK: - Outer values
+
+  /// Returns the place of a column of an enclosing query. All compiled expressions that use the column share it.
+  func outerValue(of column: ColumnID) -> OuterValue {
+    if let existing = outerValues[column] { return existing }
+    let value = OuterValue()
+    outerValues[column] = value
+    return value
+  }
+
+  func assign(_ value: Datum, to outer: OuterValue) {
+    outer.vector.assign(value)
+    hasOuterValues = true
+  }
+
+  // MARK: - Memory
+
+  /// Arranges for a cache to be cleared when the execution ends.
+  func register(_ cache: any ExecutionCache) { caches.append(cache) }
+
+  /// Charges an addition to `smallTables` or `changedKeys`, before it is made. Throws 53200.
+  func chargeCache(bytes: Int) throws { try reservation(&cacheMemory).add(bytes) }
+
+  /// Returns the reservation in `place`, and creates it there if there is none.
+  func reservation(_ place: inout MemoryReservation?) -> MemoryReservation {
+    let reservation = place ?? MemoryReservation(environment.memory)
+    place = reservation
+    return reservation
+  }
+
+  /// Charges a value that an expression has computed, if it is large. Throws 53200 or 54000.
+  @inline(__always) func count(_ value: Datum) throws { if !value.isScalar { try count(bytes: value.byteCount) } }
+
+  private func count(bytes: Int) throws {
+    guard bytes > SQLLimits.smallValueBytes else { return }
+    environment.noteValue(bytes: bytes)
+    try environment.checkInterrupt()
+    try SQLLimits.checkLength(bytes / 8)
+    try reservation(&scratch).add(bytes)
+  }
+
+  /// Evaluates expressions whose large values count against the memory together.
+  @inline(__always) func evaluating<Result>(_ body: () throws -> Result) rethrows -> Result {
+    evaluationDepth += 1
+    defer {
+      evaluationDepth -= 1
+      releaseScratch()
+    }
+    return try body()
+  }
+
+  /// Stops paying for intermediate values, unless an enclosing expression still has some.
+  @inline(__always) func releaseScratch() { if evaluationDepth == 0 { scratch?.releaseAll() } }
+}

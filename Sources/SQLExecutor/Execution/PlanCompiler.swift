@@ -1,0 +1,193 @@
+import FSSQLPlanner
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Turns the nodes of a plan into operators, from the leaves up, so that each operator can resolve its columns to the vectors of
+/// its inputs. The context must be bound while it does so.
+///
+/// Two kinds of node get no operator: a projection that only renames columns, and a filter whose conditions all follow from the
+/// keys that its scan reads.
+final class PlanCompiler {
+  let context: ExecutionContext
+  /// Set for EXPLAIN ANALYZE.
+  private let profile: Profile?
+  /// Each is compiled once, however many expressions or nodes use it. Never iterated.
+  private var subqueries: [ObjectIdentifier: CompiledSubquery] = [:]
+  private var commonTables: [ObjectIdentifier: CompiledCommonTable] = [:]
+  /// True below an operator that overwrites the columns of locked rows. A renamed column must then keep its earlier values.
+  private var copiesRenamedColumns = false
+
+  init(_ context: ExecutionContext, profile: Profile?) {
+    self.context = context
+    self.profile = profile
+  }
+
+  /// Returns a compiler for expressions over the given rows.
+  func expressions(for input: VectorSet) -> ExpressionCompiler { ExpressionCompiler(for: input, context, plans: self) }
+
+  /// Returns an operator whose output has exactly these columns of the plan, in this order, optionally under other ids.
+  func compile(_ plan: Plan, returning columns: [ColumnID], as renamed: [ColumnID]? = nil) throws -> Operator {
+    let root = try compile(plan)
+    root.rename(to: root.output.renaming(columns, to: renamed ?? columns))
+    return root
+  }
+
+  /// Returns the operator of a modification whose input is replaced by rows from outside the plan.
+  func compile(_ plan: Plan, reading source: any BatchSource) throws -> Operator {
+    guard case .modify(let modification) = plan.operation else { preconditionFailure("only COPY has a source") }
+    return try modify(modification, SourceScanOperator(source, columns: plan.inputs[0].outputColumns, context))
+  }
+
+  func compile(_ subquery: Subquery) throws -> CompiledSubquery {
+    if let known = subqueries[ObjectIdentifier(subquery)] { return known }
+    let compiled = CompiledSubquery(subquery, root: try compile(subquery.plan, returning: subquery.columns), context)
+    subqueries[ObjectIdentifier(subquery)] = compiled
+    return compiled
+  }
+
+  /// Returns a reader of a common table.
+  func scan(_ table: CommonTable, as columns: [ColumnID]) throws -> Operator {
+    let compiled = try commonTables[ObjectIdentifier(table)] ?? CompiledCommonTable(table, self)
+    commonTables[ObjectIdentifier(table)] = compiled
+    return CommonTableScanOperator(compiled, columns: columns, context)
+  }
+
+  private func compile(_ plan: Plan) throws -> Operator {
+    try StackGuard.check()
+    try context.environment.checkInterrupt()
+    let compiled = measured(try makeOperator(plan), as: plan)
+    guard context.runsRowByRow, plan.usesSessionState else { return compiled }
+    // A modification limits its input itself, so that it can write many rows at once.
+    if case .modify = plan.operation { return compiled }
+    return RowByRowOperator(compiled)
+  }
+
+  private func measured(_ source: Operator, as plan: Plan, weights: Vector? = nil) -> Operator {
+    profile.map { MeasuredOperator(source, as: plan.id, weights: weights, $0) } ?? source
+  }
+
+  private func makeOperator(_ plan: Plan) throws -> Operator {
+    switch plan.operation {
+    case .values(let columns, let rows): return try ValuesOperator(columns, rows: rows, expressions(for: VectorSet([])))
+    case .scan(let scan): return try TableScanOperator(scan, expressions(for: VectorSet([])))
+    case .catalogScan(let relation, let columns, let positions):
+      return CatalogScanOperator(relation, columns, positions: positions, context)
+    case .functions(let calls, let ordinality):
+      return try FunctionScanOperator(calls, ordinality: ordinality, expressions(for: VectorSet([])))
+    case .workTable(let id, let columns): return WorkTableScanOperator(id, columns: columns, context)
+    case .commonTable(let table, let columns): return try scan(table, as: columns)
+    case .filter(let conditions): return try filter(plan.inputs[0], by: conditions)
+    case .project(let projections): return try project(compile(plan.inputs[0]), projections)
+    case .projectSet(let calls):
+      let input = try compile(plan.inputs[0])
+      return try ProjectSetOperator(input, calls, expressions(for: input.output))
+    case .join(let join): return try self.join(join, plan.inputs)
+    case .aggregate(let keys, let calls): return try aggregate(plan, keys: keys, calls)
+    case .window(let window, let calls): return try WindowOperator(compile(plan.inputs[0]), window, calls, self)
+    case .sort(let keys): return SortOperator(try compile(plan.inputs[0]), by: keys)
+    case .distinct(let keys): return distinct(try compile(plan.inputs[0]), by: keys)
+    case .limit(let count, let offset, let ties): return try limit(plan.inputs[0], count, offset: offset, ties: ties)
+    case .setOperation(let kind, let isAll, let columns): return try combine(plan.inputs, kind, isAll: isAll, columns)
+    case .recursion(let workTable, let isAll, let columns):
+      return RecursiveUnionOperator(
+        first: try compile(plan.inputs[0], returning: columns.left),
+        recursive: try compile(plan.inputs[1], returning: columns.right), columns: columns.output, workTable: workTable,
+        isAll: isAll)
+    case .lock(let tables, let recheck):
+      return try LockRowsOperator(compile(belowLocks: plan.inputs[0]), tables, recheck: recheck, self)
+    case .modify(let modification):
+      let input = modification.source == nil ? try compile(plan.inputs[0]) : try compile(belowLocks: plan.inputs[0])
+      return try modify(modification, input)
+    }
+  }
+
+  private func compile(belowLocks plan: Plan) throws -> Operator {
+    let previous = exchange(&copiesRenamedColumns, with: true)
+    defer { copiesRenamedColumns = previous }
+    return try compile(plan)
+  }
+
+  private func filter(_ plan: Plan, by conditions: [Expression]) throws -> Operator {
+    let input = try compile(plan)
+    var needed = conditions
+    if case .scan(let scan) = plan.operation { needed = scan.access.removingImplied(from: conditions) }
+    return needed.isEmpty ? input : FilterOperator(input, try Conjunction(needed, expressions(for: input.output)))
+  }
+
+  private func project(_ input: Operator, _ projections: [Projection]) throws -> Operator {
+    let columns = projections.map { $0.column }
+    let values = try ExpressionList(
+      projections.map { $0.value }, copiesColumns: copiesRenamedColumns, expressions(for: input.output))
+    guard values.computesNothing else { return ProjectOperator(input, values, as: columns) }
+    input.rename(to: input.output.adding(columns, from: values))
+    return input
+  }
+
+  private func join(_ join: Join, _ inputs: [Plan]) throws -> Operator {
+    let left = try compile(inputs[0])
+    let right = try compile(inputs[1])
+    if let lookup = join.lookup {
+      return try IndexLookupJoinOperator(join, lookup: lookup, left: left, right: right, self)
+    }
+    guard join.isLateral else { return try HashJoinOperator(join, left: left, right: right, self) }
+    return try LateralJoinOperator(join, outerColumns: inputs[1].freeColumns.sorted(), left: left, right: right, self)
+  }
+
+  private func aggregate(_ plan: Plan, keys: [ColumnID], _ calls: [AggregateCall]) throws -> Operator {
+    let output = VectorSet(keys + calls.map { $0.column })
+    func aggregation(of input: Operator, _ calls: [AggregateCall]) throws -> AggregateOperator {
+      try AggregateOperator(input, keys: keys, calls, filling: output, expressions(for: input.output))
+    }
+    let input = try compile(plan.inputs[0])
+    if context.runsRowByRow, plan.usesSessionState { return try aggregation(of: RowByRowOperator(input), calls) }
+    let plain = try aggregation(of: input, calls)
+    guard let scan = plan.inputs[0].tableScan?.scan, let partial = scan.pushdown?.aggregation else { return plain }
+    let rows = try PartialRowsOperator(partial, of: scan, self)
+    let combining = try aggregation(
+      of: measured(rows, as: plan.inputs[0], weights: rows.rowCounts), partial.combiningCalls)
+    return ShardAggregateOperator(rows, combining: combining, plain: plain)
+  }
+
+  private func distinct(_ input: Operator, by keys: [ColumnID]) -> Operator {
+    DistinctOperator(input, keys: ExpressionList(columns: keys, expressions(for: input.output)))
+  }
+
+  private func limit(_ plan: Plan, _ count: Expression?, offset: Expression?, ties: [ColumnID]) throws -> Operator {
+    guard case .sort(let keys) = plan.operation, ties.isEmpty else {
+      return try LimitOperator(compile(plan), sort: nil, count: count, offset: offset, ties: ties, self)
+    }
+    let sort = SortOperator(try compile(plan.inputs[0]), by: keys)
+    return try LimitOperator(measured(sort, as: plan), sort: sort, count: count, offset: offset, ties: ties, self)
+  }
+
+  private func combine(_ inputs: [Plan], _ kind: SetOperator, isAll: Bool, _ columns: SetColumns) throws -> Operator {
+    let left = try compile(inputs[0], returning: columns.left, as: columns.output)
+    let right = try compile(inputs[1], returning: columns.right, as: columns.output)
+    guard kind != .union else {
+      let both = AppendOperator(left: left, right: right, columns: columns.output)
+      return isAll ? both : distinct(both, by: columns.output)
+    }
+    return HashSetOperator(
+      left: isAll ? left : distinct(left, by: columns.output), right: right, returnsMatches: kind == .intersect)
+  }
+
+  private func modify(_ modification: Modification, _ source: Operator) throws -> Operator {
+    var input = source
+    if !context.runsRowByRow {
+      if modification.buffersInput { input = MaterializeOperator(source) }
+    } else if modification.usesSessionStateLater {
+      input = RowByRowOperator(source)
+    }
+    if let scan = modification.source { return try UpdateOperator(input, modification, scan, self) }
+    guard let conflict = modification.onConflict else { return try InsertOperator(input, modification, self) }
+    return try UpsertOperator(input, modification, conflict, self)
+  }
+}
+
+extension Modification {
+  /// Whether an expression that is evaluated after the new values can change the session's state or depend on it.
+  fileprivate var usesSessionStateLater: Bool {
+    let conflict = (onConflict?.values ?? []) + (onConflict?.condition.map { [$0] } ?? [])
+    return !(rules.checks + conflict).allSatisfy { $0.isImmutable }
+  }
+}

@@ -1,0 +1,137 @@
+import FSSQLFunctions
+import FSSQLPlanner
+import FSSQLTypes
+
+/// Compiles the expressions of one operator for the vectors of its input.
+///
+/// Temporary vectors are assigned like the slots of a stack: a node's operands use the slots above the node's own. Their number
+/// therefore depends on the depth of an expression, not on its size. All expressions of one compiler start at the same slot, so only
+/// one of them can be evaluated at a time.
+final class ExpressionCompiler {
+  let context: ExecutionContext
+  private let input: VectorSet
+  /// Compiles subqueries. Nil outside a plan, where expressions have none.
+  private let plans: PlanCompiler?
+  private lazy var constants = Vector()
+  private var temporaries: [Vector] = []
+
+  /// Estimates of the memory of a compiled expression, and of the node within it, in bytes.
+  private static let expressionBytes = 64
+  private static let nodeBytes = 320
+
+  init(for input: VectorSet, _ context: ExecutionContext, plans: PlanCompiler? = nil) {
+    self.input = input
+    self.context = context
+    self.plans = plans
+  }
+
+  /// Returns the vector of the input that has the values of a column, by its position. Returns nil for an outer column.
+  func position(of column: ColumnID) -> Int? { input.position(of: column) }
+
+  func compile(column: ColumnID) -> CompiledExpression {
+    if let vector = input[column] { return CompiledExpression(column: vector) }
+    return CompiledExpression(valueAt: 0, in: context.outerValue(of: column).vector)
+  }
+
+  func compile(_ expression: Expression) throws -> CompiledExpression { try compile(expression, slot: 0) }
+
+  private func compile(_ expression: Expression, slot: Int) throws -> CompiledExpression {
+    try StackGuard.check()
+    try context.environment.checkInterruptOccasionally()
+    context.compiledBytes += Self.expressionBytes
+    switch expression.operation {
+    case .constant(let constant): return compile(constant: constant.value)
+    case .parameter(let number): return CompiledExpression(valueAt: number, in: context.parameters)
+    case .column(let column): return compile(column: column)
+    case .keyword, .rowComparison: return try compile(expression.arguments[0], slot: slot)
+    case .cast
+    where expression.modifier < 0 && Cast.preservesValues(from: expression.arguments[0].type, to: expression.type):
+      return try compile(expression.arguments[0], slot: slot)
+    case .subquery(let subquery):
+      return compiled(try node(for: subquery, in: expression, slot: slot), isUniform: false, slot: slot)
+    default:
+      let node = try node(for: expression, slot: slot)
+      return compiled(
+        node, isUniform: node.operands.allSatisfy { $0.isUniform } && !expression.dependsOnSession, slot: slot)
+    }
+  }
+
+  private func compile(constant: Datum) -> CompiledExpression {
+    if !constant.isScalar, case let bytes = constant.byteCount, bytes > context.constantBytesMax {
+      context.constantBytesMax = bytes
+      context.environment.noteValue(bytes: bytes)
+    }
+    constants.append(constant)
+    return CompiledExpression(valueAt: constants.count - 1, in: constants)
+  }
+
+  private func compiled(_ node: ExpressionNode, isUniform: Bool, slot: Int) -> CompiledExpression {
+    context.compiledBytes += Self.nodeBytes
+    while temporaries.count <= slot { temporaries.append(Vector()) }
+    return CompiledExpression(node, isUniform: isUniform, temporary: temporaries[slot])
+  }
+
+  private func operands(_ arguments: [Expression], above slot: Int) throws -> [CompiledExpression] {
+    var next = slot + 1
+    return try arguments.map { argument in
+      let operand = try compile(argument, slot: next)
+      if operand.isComputed { next += 1 }
+      return operand
+    }
+  }
+
+  @inline(never) private func node(for expression: Expression, slot: Int) throws -> ExpressionNode {
+    var arguments = expression.arguments
+    // Unless the comparison of NULLIF was folded, its first operand is the value, which must be evaluated only once.
+    let comparesValue = expression.operation == .nullIf && arguments[1].function != nil
+    if comparesValue { arguments[1] = arguments[1].arguments[1] }
+    let operands = try operands(arguments, above: slot)
+    switch expression.operation {
+    case .call(let function):
+      if let comparison = function.comparison { return ComparisonNode(comparison, operands, context) }
+      return CallNode(function, expression, operands, context)
+    case .cast(let isExplicit): return CastNode(expression, isExplicit: isExplicit, operands, context)
+    case .and: return LogicNode(decisive: false, operands, context)
+    case .or: return LogicNode(decisive: true, operands, context)
+    case .conditional: return CaseNode(operands, context)
+    case .coalesce: return CoalesceNode(operands, context)
+    case .not: return TestNode(.not, operands, context)
+    case .isNull(let isNegated): return TestNode(.isNull(isNegated: isNegated), operands, context)
+    case .isTruth(let wanted, let isNegated): return TestNode(.isTruth(wanted, isNegated: isNegated), operands, context)
+    case .isDistinct: return TestNode(.isDistinct, operands, context)
+    case .nullIf: return TestNode(comparesValue ? .nullIfEqual : .nullIfTrue, operands, context)
+    case .arrayComparison(let function, let isAll):
+      let types = [arguments[0].type, arguments[1].type.element ?? .text]
+      return ArrayComparisonNode(ListComparison(function, isAll: isAll, types: types), operands, context)
+    case .extremum, .array, .row, .wholeRow, .field, .element, .slice, .replaceElement:
+      return CompositeNode(expression, operands, context)
+    case .constant, .parameter, .column, .keyword, .rowComparison, .subquery:
+      preconditionFailure("the caller compiles these operations")
+    }
+  }
+
+  @inline(never) private func node(for subquery: Subquery, in expression: Expression, slot: Int) throws
+    -> ExpressionNode
+  {
+    guard let plans else { preconditionFailure("only the expressions of a plan have subqueries") }
+    let query = try plans.compile(subquery)
+    guard let test = expression.arguments.first else {
+      let outer = OuterBinding(subquery.outerColumns, from: input, context)
+      return SubqueryNode(query, elementType: expression.type.element ?? .text, outer, context)
+    }
+    let rows = VectorSet(subquery.columns)
+    let inner = ExpressionCompiler(for: rows, context, plans: plans)
+    // In the usual comparison, only the right operand uses the subquery.
+    guard let function = test.function, test.arguments.count == 2,
+      test.arguments[0].freeColumns.isDisjoint(with: subquery.columns)
+    else {
+      let columns = subquery.outerColumns + test.freeColumns.subtracting(subquery.columns).sorted()
+      return RowSubqueryNode(
+        query, test: try inner.compile(test), over: rows, OuterBinding(columns, from: input, context), context)
+    }
+    return SubqueryComparisonNode(
+      query, ListComparison(function, isAll: subquery.kind == .all, types: test.arguments.map { $0.type }),
+      left: try compile(test.arguments[0], slot: slot + 1), right: try inner.compile(test.arguments[1]), over: rows,
+      OuterBinding(subquery.outerColumns, from: input, context), context)
+  }
+}

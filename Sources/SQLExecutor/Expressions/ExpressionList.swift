@@ -1,0 +1,132 @@
+import FSSQLPlanner
+import FSSQLTypes
+
+/// Several expressions that are evaluated for the same rows, each into a vector.
+///
+/// An expression that is only a column of the input is not evaluated: its vector is the input's own.
+final class ExpressionList {
+  /// One vector for each expression.
+  let vectors: [Vector]
+  /// For each vector that belongs to the input, its position there.
+  let inputPositions: [Int?]
+  private let computed: [(expression: CompiledExpression, result: Vector)]
+  private let isImmutable: Bool
+  private let context: ExecutionContext
+
+  /// With `copiesColumns`, every vector is the list's own, as it must be if only some rows of the input are evaluated.
+  convenience init(_ expressions: [Expression], copiesColumns: Bool = false, _ compiler: ExpressionCompiler) throws {
+    self.init(
+      try expressions.map(compiler.compile),
+      expressions.map { copiesColumns ? nil : $0.column.flatMap(compiler.position) },
+      isImmutable: expressions.allSatisfy { $0.isImmutable }, compiler.context)
+  }
+
+  /// Creates a list of columns, each of which belongs to the input or to an enclosing query.
+  convenience init(columns: [ColumnID], _ compiler: ExpressionCompiler) {
+    self.init(
+      columns.map { compiler.compile(column: $0) }, columns.map(compiler.position), isImmutable: true, compiler.context)
+  }
+
+  private init(
+    _ expressions: [CompiledExpression], _ inputPositions: [Int?], isImmutable: Bool, _ context: ExecutionContext
+  ) {
+    var vectors: [Vector] = []
+    var computed: [(expression: CompiledExpression, result: Vector)] = []
+    for (expression, position) in zip(expressions, inputPositions) {
+      let vector = position == nil ? Vector() : expression.vector
+      vectors.append(vector)
+      if position == nil { computed.append((expression, vector)) }
+    }
+    self.vectors = vectors
+    self.computed = computed
+    self.inputPositions = inputPositions
+    self.isImmutable = isImmutable
+    self.context = context
+  }
+
+  /// Whether all vectors belong to the input.
+  var computesNothing: Bool { computed.isEmpty }
+
+  /// Replaces the values with those for the input's `count` rows.
+  func evaluate(count: Int) throws { try evaluate(Rows(count: count)) }
+
+  /// Replaces the values with those for some rows. Unless these are all rows, the list must copy its columns.
+  func evaluate(_ rows: Rows) throws {
+    guard !computed.isEmpty else { return }
+    for (_, result) in computed { result.removeAll() }
+    context.environment.charge(work: rows.count * computed.count)
+    try context.evaluating {
+      guard context.runsRowByRow, rows.count > 1, !isImmutable else { return try append(rows) }
+      for index in 0..<rows.count {
+        var single = Rows(only: rows[index])
+        single.following = rows.count - 1 - index
+        try append(single)
+      }
+    }
+  }
+
+  private func append(_ rows: Rows) throws {
+    for (expression, result) in computed { try expression.append(rows, to: result) }
+  }
+
+  /// Releases the values.
+  func reset() { for (_, result) in computed { result.reset() } }
+}
+
+/// Conditions that must all hold. Each is evaluated only for the rows that satisfy the earlier ones.
+final class Conjunction {
+  private let conditions: [CompiledExpression]
+  private let matches = Selection()
+  private let context: ExecutionContext
+
+  init(_ conditions: [Expression], _ compiler: ExpressionCompiler) throws {
+    self.conditions = try conditions.map(compiler.compile)
+    context = compiler.context
+  }
+
+  var isEmpty: Bool { conditions.isEmpty }
+
+  /// Returns those of the rows that satisfy the conditions. The result is valid until the next call or `reset`.
+  func select(_ rows: Rows) throws -> Rows {
+    guard !conditions.isEmpty else { return rows }
+    defer { context.releaseScratch() }
+    matches.assign(rows)
+    for condition in conditions where matches.count > 0 {
+      defer { condition.discard() }
+      // The selection shrinks in place. No position is overwritten before its value has been read.
+      let values = try condition.values(matches.rows)
+      var kept = 0
+      for index in 0..<matches.count where values[index].isTrue {
+        matches[kept] = matches[index]
+        kept += 1
+      }
+      matches.truncate(to: kept)
+    }
+    return matches.rows
+  }
+
+  /// Removes the rows that fail from the `count` rows of the input, and returns the number that remain.
+  func filter(_ input: VectorSet, count: Int) throws -> Int {
+    let rows = try select(Rows(count: count))
+    if rows.count < count { input.keep(rows) }
+    return rows.count
+  }
+
+  func reset() { matches.reset() }
+}
+
+/// An expression that uses no columns except outer ones.
+package struct ScalarExpression {
+  private let expression: CompiledExpression
+  private let context: ExecutionContext
+
+  init(_ expression: Expression, _ compiler: ExpressionCompiler) throws {
+    self.expression = try compiler.compile(expression)
+    context = compiler.context
+  }
+
+  package func value() throws -> Datum {
+    guard expression.isComputed else { return try expression.value(at: 0) }
+    return try context.evaluating { try expression.value(at: 0) }
+  }
+}

@@ -1,0 +1,123 @@
+import FSSQLPlanner
+import FSSQLTypes
+
+/// INSERT with ON CONFLICT.
+///
+/// For each new row it locks the keys that the row has in the arbiters, which are unique indexes. If none of them exists, the row
+/// is inserted. Otherwise it is skipped, or the existing row is locked and updated. Rows are handled in order, so a row can
+/// conflict with an earlier one of the same statement.
+final class UpsertOperator: ModifyOperator {
+  /// A row to insert, and its key in each arbiter.
+  private struct Candidate {
+    let row: [Datum]
+    var keys: [(key: [UInt8], isPrimary: Bool)] = []
+  }
+
+  /// DO UPDATE. Its expressions are compiled for `rows`, which holds the existing row beside the excluded one.
+  private struct Update {
+    let rows: VectorSet
+    let condition: Conjunction
+    let values: ExpressionList
+  }
+
+  /// One expression for each of the table's columns.
+  private let values: ExpressionList
+  private let arbiters: [OID]
+  /// Nil for DO NOTHING.
+  private let update: Update?
+
+  init(_ input: Operator, _ modification: Modification, _ conflict: Modification.OnConflict, _ plans: PlanCompiler)
+    throws
+  {
+    values = try ExpressionList(modification.values ?? [], plans.expressions(for: input.output))
+    arbiters = conflict.arbiters
+    update = try conflict.values.map { values in
+      let rows = VectorSet(modification.columns + conflict.excluded)
+      let compiler = plans.expressions(for: rows)
+      return Update(
+        rows: rows, condition: try Conjunction(conflict.condition.map { [$0] } ?? [], compiler),
+        values: try ExpressionList(values, compiler))
+    }
+    try super.init(input, modification, output: VectorSet(modification.columns))
+  }
+
+  override func apply(count: Int) throws -> Int {
+    output.vectors.removeValues()
+    try values.evaluate(count: count)
+    let rows = (0..<count).map(values.vectors.row)
+    try constraints.check(rows)
+    var candidates = try rows.map(candidate)
+    if update == nil {
+      // DO NOTHING must not lock the rows that already exist.
+      let keys = candidates.flatMap { $0.keys.map { $0.key } }
+      let existing = Set(zip(keys, try context.environment.storage.get(keys)).compactMap { $1 == nil ? nil : $0 })
+      candidates.removeAll { $0.keys.contains { existing.contains($0.key) } }
+    }
+    try context.writes.lock(candidates.flatMap { $0.keys.map { $0.key } })
+    var affected = 0
+    for candidate in candidates {
+      guard let row = try write(candidate) else { continue }
+      output.append(row: row)
+      affected += 1
+    }
+    return affected
+  }
+
+  private func candidate(_ row: [Datum]) throws -> Candidate {
+    context.environment.charge(work: 16 * arbiters.count)
+    var candidate = Candidate(row: row)
+    let primary = writer.primary
+    if let index = primary.index, arbiters.contains(index.oid) {
+      candidate.keys.append((try primary.key(primary.keyValues(of: row)), true))
+    }
+    for index in writer.secondary where arbiters.contains(index.descriptor.oid) {
+      guard let values = try index.keyValues(of: row), index.layout.isUnique(values) else { continue }
+      candidate.keys.append((try index.layout.key(values), false))
+    }
+    return candidate
+  }
+
+  /// Returns the row that was inserted or updated, if any.
+  private func write(_ candidate: Candidate) throws -> [Datum]? {
+    for (key, isPrimary) in candidate.keys {
+      guard let existing = context.writes[key] else { continue }
+      guard let update else { return nil }
+      return try apply(update, to: isPrimary ? key : writer.primary.rowKey(in: existing), excluded: candidate.row)
+    }
+    try write(TableWriter.Change(new: candidate.row))
+    return candidate.row
+  }
+
+  private func apply(_ update: Update, to key: [UInt8], excluded: [Datum]) throws -> [Datum]? {
+    guard !context.changedKeys.contains(key) else {
+      throw SQLError(
+        .cardinalityViolation, "ON CONFLICT DO UPDATE command cannot affect row a second time",
+        hint: "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.")
+    }
+    guard let stored = try context.writes.lock(key) else { throw writer.primary.corruption }
+    context.environment.noteValue(bytes: stored.count)
+    let old = try writer.primary.decode(key: key, row: stored)
+    update.rows.vectors.removeValues()
+    update.rows.append(row: old + excluded)
+    guard try update.condition.select(Rows(count: 1)).count == 1 else { return nil }
+    try update.values.evaluate(count: 1)
+    let new = update.values.vectors.row(0)
+    try constraints.check([new])
+    // The condition or the new values have run a query of WITH that changed this row.
+    guard !context.changedKeys.contains(key) else { return nil }
+    try write(TableWriter.Change(old: (key, old), new: new))
+    return new
+  }
+
+  private func write(_ change: TableWriter.Change) throws {
+    if let key = try writer.apply([change]) { _ = try claim(key) }
+  }
+
+  override func release() {
+    super.release()
+    values.reset()
+    output.vectors.reset()
+    update?.rows.vectors.reset()
+    update?.values.reset()
+  }
+}

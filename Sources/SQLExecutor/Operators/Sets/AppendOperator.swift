@@ -1,0 +1,30 @@
+import FSSQLTypes
+
+/// UNION ALL: returns the rows of the left input, and then those of the right one. UNION is a `DistinctOperator` above it.
+final class AppendOperator: UnaryOperator {
+  private let right: Operator
+
+  /// Both inputs have the same number of columns.
+  init(left: Operator, right: Operator, columns: [ColumnID]) {
+    self.right = right
+    super.init(left, filling: VectorSet(columns))
+  }
+
+  override func start() throws {
+    try super.start()
+    try right.open()
+  }
+
+  override func produce(wanted: Int) throws -> Int? { try copy(input, wanted: wanted) ?? copy(right, wanted: wanted) }
+
+  private func copy(_ source: Operator, wanted: Int) throws -> Int? {
+    guard let count = try source.next(wanted) else { return nil }
+    output.appendColumns(of: source.output, count: count)
+    return count
+  }
+
+  override func release() {
+    super.release()
+    right.close()
+  }
+}

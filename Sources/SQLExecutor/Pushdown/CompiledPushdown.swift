@@ -1,0 +1,43 @@
+import FSSQLPlanner
+import FSSQLTypes
+import FSTables
+
+/// The template of a scan's `ScanProgram`, with the expressions of its constants compiled.
+final class CompiledPushdown {
+  /// The type of each column that the scan reads.
+  let types: [SQLType]
+  /// Whether the program does more than leave out columns.
+  let filtersRows: Bool
+  private let template: ScanProgram
+  private let constants: [(value: ScalarExpression, type: SQLType)]
+
+  /// Returns nil if the scan has no pushdown.
+  init?(_ scan: Scan, _ compiler: ExpressionCompiler) throws {
+    guard let pushdown = scan.pushdown else { return nil }
+    let columns = scan.table.columns
+    types = scan.positions.map { columns[$0].type }
+    filtersRows = !pushdown.conditions.isEmpty
+    template = pushdown.template
+    constants = try pushdown.constants.map { (try ScalarExpression($0, compiler), $0.type) }
+  }
+
+  /// Returns the program without its grouping. Returns nil if a constant is too large, or raises an error that the query might not.
+  func program() throws -> ScanProgram? {
+    var program = template
+    for (position, constant) in constants.enumerated() {
+      var cell: [UInt8] = []
+      do {
+        let value = try constant.value.value()
+        guard !value.isNull else { continue }
+        try RowCodec.append(value, as: constant.type, to: &cell)
+      } catch let error as SQLError
+        where error.cause == nil && error.state != .queryCanceled && error.severity == .error
+      {
+        return nil
+      }
+      guard cell.count <= ScanProgram.cellBytesMax else { return nil }
+      program.constants[position].cell = cell
+    }
+    return program
+  }
+}

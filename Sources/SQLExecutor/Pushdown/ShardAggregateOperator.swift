@@ -1,0 +1,37 @@
+/// An aggregation over a scan whose shards can compute partial aggregates (Docs/Decisions/0057).
+///
+/// Whether they can is known only when the plan runs: the transaction must not have written to the table, and the constants must
+/// fit into the program. Each run therefore chooses one of two aggregations, which fill the same vectors.
+final class ShardAggregateOperator: Operator {
+  private let partialRows: PartialRowsOperator
+  /// The aggregation of `partialRows`, and that of the table's rows.
+  private let combining: AggregateOperator
+  private let plain: AggregateOperator
+  private var chosen: AggregateOperator?
+
+  init(_ partialRows: PartialRowsOperator, combining: AggregateOperator, plain: AggregateOperator) {
+    self.partialRows = partialRows
+    self.combining = combining
+    self.plain = plain
+    super.init(passingOn: plain.output, plain.context)
+  }
+
+  override func produce(wanted: Int) throws -> Int? {
+    if chosen == nil { chosen = try choose() }
+    return try chosen?.next(wanted)
+  }
+
+  private func choose() throws -> AggregateOperator {
+    try combining.open()
+    if try partialRows.startScan() { return combining }
+    combining.close()
+    try plain.open()
+    return plain
+  }
+
+  override func release() {
+    combining.close()
+    plain.close()
+    chosen = nil
+  }
+}

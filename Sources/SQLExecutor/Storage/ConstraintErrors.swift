@@ -1,0 +1,62 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLTypes
+
+// The messages of violated constraints.
+
+extension TableDescriptor {
+  /// Returns `Key (a, b)=(1, 2)`.
+  package func describeKey(_ values: [Datum], columns ids: [UInt16], _ environment: any ExecutionEnvironment) throws
+    -> String
+  {
+    let names = ids.map { Quoting.identifier(column($0).name) }.joined(separator: ", ")
+    return "Key (\(names))=(\(try Self.describe(values, as: ids.map { column($0).type }, environment)))"
+  }
+
+  package func describeKey(_ values: [Datum], in index: IndexDescriptor?, _ environment: any ExecutionEnvironment)
+    throws -> String
+  {
+    guard let index, !index.expressions.isEmpty else {
+      return try describeKey(values, columns: index?.columns.map(\.id) ?? [], environment)
+    }
+    let keys = try environment.definitionPrinter.keys(of: index, in: self, isPretty: true)
+    return
+      "Key (\(keys.map(\.text).joined(separator: ", ")))=(\(try Self.describe(values, as: keys.map(\.type), environment)))"
+  }
+
+  package func describe(_ row: [Datum], _ environment: any ExecutionEnvironment) throws -> String {
+    "Failing row contains (\(try Self.describe(row, as: columns.map(\.type), environment)))."
+  }
+
+  func duplicate(_ values: [Datum], in index: IndexDescriptor?, _ environment: any ExecutionEnvironment)
+    throws -> SQLError
+  {
+    var error = SQLError(
+      .uniqueViolation, "duplicate key value violates unique constraint \"\(index?.name ?? "")\"",
+      detail: "\(try describeKey(values, in: index, environment)) already exists.")
+    error.constraint = index?.name
+    return error.naming(self, environment)
+  }
+
+  /// Lists values for an error message, and shortens long ones.
+  private static func describe(_ values: [Datum], as types: [SQLType], _ environment: any ExecutionEnvironment) throws
+    -> String
+  {
+    try zip(values, types).map { value, type in
+      let text = value.isNull ? Array("null".utf8) : try TextFormat.format(value, as: type, environment)
+      return String(utf8: text.truncated(toBytes: 64)) + (text.count > 64 ? "..." : "")
+    }.joined(separator: ", ")
+  }
+}
+
+extension SQLError {
+  /// Adds the fields that identify a table.
+  package func naming(_ table: TableDescriptor, _ environment: any ExecutionEnvironment) -> SQLError {
+    var error = self
+    error.table = table.name
+    error.schema = environment.catalog.schema(table.schema)?.name
+    // The detail shows values of the row.
+    if (try? environment.clientCanRead(table)) != true { error.detail = nil }
+    return error
+  }
+}

@@ -1,0 +1,75 @@
+import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Encodes some columns of a table's rows (`RowCodec`): all for the table itself, or those that an index covers.
+struct TupleEncoder: Sendable {
+  private struct Column {
+    let position: Int
+    let id: UInt64
+    let type: SQLType
+  }
+
+  private let columns: [Column]
+  private let lastColumn: UInt64
+
+  /// The positions are in ascending order.
+  init(_ table: TableDescriptor, positions: [Int]) {
+    let all = table.columns
+    columns = positions.map { Column(position: $0, id: UInt64(all[$0].id), type: all[$0].type) }
+    lastColumn = UInt64(table.lastColumn)
+  }
+
+  var isEmpty: Bool { columns.isEmpty }
+
+  /// `row` has a value for each of the table's columns. Throws 54000 if `out` becomes too large, and the error of a value that could
+  /// not be read back.
+  func append(_ row: [Datum], to out: inout [UInt8]) throws {
+    let format = StoredCell.rowFormat
+    out.appendFields(bytesMax: 1 + FieldWriter.varintBytesMax) {
+      $0.write(format)
+      $0.writeVarint(lastColumn)
+    }
+    let bytesMax = KeyValueTable.valueBytesMax
+    for column in columns {
+      switch row[column.position] {
+      case .null: continue
+      case .int(let integer): Self.append(integer, id: column.id, to: &out)
+      case .bytes(let text) where column.type == .text || column.type == .varchar,
+        .padded(let text) where column.type == .bpchar:
+        try text.withUnsafeBytes { cell in
+          try RowCodec.validate(text: cell)
+          Self.append(cell, id: column.id, to: &out)
+        }
+      case let value:
+        var cell: [UInt8] = []
+        cell.reserveCapacity(16)
+        try RowCodec.append(value, as: column.type, to: &cell)
+        cell.withUnsafeBytes { Self.append($0, id: column.id, to: &out) }
+      }
+      guard out.count <= bytesMax else {
+        throw SQLError(.programLimitExceeded, "row is too big: maximum size \(bytesMax)")
+      }
+    }
+  }
+
+  private static func append(_ integer: Int64, id: UInt64, to out: inout [UInt8]) {
+    let count = RowCodec.byteCount(of: integer)
+    out.appendFields(bytesMax: FieldWriter.varintBytesMax + 9) {
+      $0.writeVarint(id)
+      $0.write(UInt8(count))
+      $0.write(UInt64(bitPattern: integer), length: count)
+    }
+  }
+
+  private static func append(_ cell: UnsafeRawBufferPointer, id: UInt64, to out: inout [UInt8]) {
+    out.appendFields(bytesMax: 2 * FieldWriter.varintBytesMax + cell.count) {
+      $0.writeVarint(id)
+      $0.writeVarint(UInt64(cell.count))
+      $0.writeBytes(cell)
+    }
+  }
+}
