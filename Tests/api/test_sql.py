@@ -255,6 +255,17 @@ class Transactions(SQLCase):
         values = self.threads.map(lambda node: self.rows(self.connect(node), "select nextval('s') from generate_series(1, 50)"), NODES)
         self.assertEqual(len({value for some in values for value in some}), 150)
 
+    def test_a_sequence_is_in_order_across_nodes_and_shows_no_reserved_values(self):
+        self.a.execute("create sequence s")
+        sessions = [self.a, self.b, self.connect(3)]
+        self.assertEqual([self.rows(sessions[n % 3], "select nextval('s')")[0][0] for n in range(40)], list(range(1, 41)))
+        self.assertEqual(self.rows(self.b, "select last_value, is_called from s"), [(40, True)])
+        self.assertEqual(self.rows(self.a, "select last_value from pg_sequences where schemaname = %s", self.schema), [(40,)])
+        for change, expected in (("alter sequence s increment 10", 50), ("select setval('s', 7)", 17), ("select setval('s', 7, false)", 7),
+                                 ("alter sequence s increment -1", 6), ("alter sequence s restart with 3", 3)):
+            self.a.execute(change)
+            self.assertEqual(self.rows(self.b, "select nextval('s')"), [(expected,)], change)
+
 
 class References(SQLCase):
     def setUp(self):
@@ -398,6 +409,26 @@ class RowAPI(SQLCase):
         self.assertEqual(self.problem(self.client.batch, *operations)["operation"], 1)
         self.client.on("owners").delete(1)
         self.assertEqual(self.rows(self.a, "table t"), [])
+
+    def test_calls_follow_schema_changes_on_other_nodes(self):
+        self.client.put(1, 1)
+        self.assertEqual(self.client.get(1), 1)
+        self.a.execute("alter table t alter v set default 7, add check (v < 10), drop tags")
+        self.assertEqual(self.client.row("GET", 1).json, {"k": 1, "v": 1, "name": None, "n": 1, "owner": None})
+        self.client.row("PUT", 2, {})
+        self.assertEqual((self.client.get(2), self.problem(self.client.put, 2, 10)["code"]), (7, "invalid-row"))
+        self.b.execute("truncate t")
+        self.assertIsNone(self.client.get(2))
+        self.a.execute("alter table t rename to u; create table t (k text primary key, v integer); insert into t values ('x', 5)")
+        self.assertEqual(self.client.get("x"), 5)
+        self.b.execute("drop table t")
+        self.assertEqual(self.problem(self.client.get, "x")["code"], "table-not-found")
+
+    def test_a_row_must_be_one_valid_object(self):
+        for body in (b"[]", b'{"v":1', b'{"v":1}x', b'{"v":1,"v":2}', b'{"x":1,"v":tru}', b'{"v":[1,}'):
+            self.assertEqual(self.problem(self.client.row, "PUT", 1, body)["code"], "invalid-json", body)
+        self.client.row("PUT", 1, b' {"name" : "\\"a", "\\u0076": 3, "k": 1} ')
+        self.assertEqual(self.client.row("GET", "1?columns=name,v").json, {"name": '"a', "v": 3})
 
     def test_scans_by_key_and_by_index(self):
         self.a.execute("insert into t (k, v, name) select g, g, 'n' || 30 - g from generate_series(1, 25) g")

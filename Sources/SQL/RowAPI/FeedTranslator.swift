@@ -16,7 +16,7 @@ final class FeedTranslator {
   private var session: SessionState { call.session }
   /// Not used before the page has been read.
   private let sources: FeedSources
-  private var isUnscoped: Bool { call.request.scope == TableScope() }
+  private var isUnscoped: Bool { call.request.scope.database == nil && call.request.scope.schema == nil }
 
   init(_ call: RowCall) {
     self.call = call

@@ -38,7 +38,7 @@ extension Privileges {
   /// A put without a condition may insert or update.
   fileprivate init(_ kind: OperationKind, _ condition: Condition) {
     switch (kind, condition) {
-    case (.put, .none): self = [.insert, .update]
+    case (.put, .none): self = Privileges.insert.union(.update)
     case (.put, .ifNoneMatch): self = .insert
     case (.put, .ifMatch), (.patch, _): self = .update
     case (.delete, _): self = .delete
@@ -51,10 +51,12 @@ extension RowCall {
   /// Checks the privileges for the rows that the call accesses, with the transaction's catalog. Throws 42501, or
   /// `table-not-found` for a table that SQL does not show.
   func authorizeRows() throws {
-    guard try !session.access.isAdministrator || session.access.policy().isAuditing else { return }
+    // The call may have waited for longer than the policy's lease.
+    policy = try session.access.policy()
+    guard !isAllowedWithoutAudit(), !session.access.isAdministrator || policy.isAuditing else { return }
     var needed: [(table: Name, privileges: Privileges)] = []
     let isWellFormed = request.operation.allSatisfyTables { table, privileges in
-      let all = request.transaction?.lock == nil ? privileges : privileges.union(.update)
+      let all = withLock(privileges)
       if !needed.contains(where: { $0 == (Name(table), all) }) { needed.append((Name(table), all)) }
       return true
     }
@@ -63,6 +65,30 @@ extension RowCall {
       needed.flatMap { name, privileges in
         try requirements(privileges, on: find(name.text) ?? table(name.text).descriptor)
       })
+  }
+
+  /// Returns whether the user has the privileges for the call's rows, and no access is audited. It has no effect that a client
+  /// could notice, so the transaction's catalog may be out of date.
+  func isAllowedWithoutAudit() -> Bool {
+    request.operation.allSatisfyTables { name, privileges in
+      entry(name).map(unauditedPrivileges)?.isSuperset(of: withLock(privileges)) ?? false
+    }
+  }
+
+  private func withLock(_ privileges: Privileges) -> Privileges {
+    request.transaction?.lock == nil ? privileges : privileges.union(.update)
+  }
+
+  private func unauditedPrivileges(on entry: RowTables.Entry) -> Privileges {
+    if let known = entry.privileges.value(for: session.loginUser, in: policy) { return known }
+    let access = session.access
+    let usage = session.cachedNames.usage(ofSchemaOf: .table(entry.descriptor), in: database)
+    let usesSchema = usage.allSatisfy {
+      access.unauditedPrivileges(on: $0.object, in: policy).isSuperset(of: $0.privileges)
+    }
+    let held = usesSchema ? access.unauditedPrivileges(on: session.securable(.table(entry.descriptor)), in: policy) : []
+    entry.privileges.set(held, for: session.loginUser, in: policy)
+    return held
   }
 
   func requirements(_ privileges: Privileges, on table: TableDescriptor) -> [Requirement] {

@@ -36,8 +36,18 @@ struct RowReads {
     var operation = call.request.operation
     var snapshot = Timestamp?.none
     var isFollower = false
-    if case .snapshot(let timestamp, let read) = operation { (operation, snapshot) = (read, timestamp) }
-    if case .follower(let read) = operation { (operation, isFollower) = (read, true) }
+    if case .snapshot(let timestamp, let read) = operation {
+      operation = read
+      snapshot = timestamp
+    }
+    if case .follower(let read) = operation {
+      operation = read
+      isFollower = true
+    }
+    if snapshot == nil, var reply = try latestRow(operation) {
+      if isFollower, reply.problem == nil { reply.staleness = Nanoseconds(0) }
+      return reply
+    }
     let reads = if case .lookups(let lookups) = operation { lookups } else { [operation] }
     let names = try reads.map { read in
       guard case .lookup(let body) = read else { return read.table ?? "" }
@@ -60,6 +70,34 @@ struct RowReads {
     }
   }
 
+  /// Serves a read of one row from its latest version, which needs neither a snapshot nor a transaction of the node. The
+  /// catalog is confirmed together with the row.
+  ///
+  /// - Returns: Nil if the call is another read, or if anything fails that the cached catalog or a failover could explain.
+  private func latestRow(_ read: Operation) throws -> Reply? {
+    guard call.request.transaction == nil, read.readsOneRow else { return nil }
+    return try call.withCachedCatalog { transaction in
+      guard call.isAllowedWithoutAudit(), let query = try? query(read), !query.table.isNative,
+        case .row(let values) = query.target, let layout = try? query.table.layout(), let key = layout.uniqueKey(values)
+      else { return nil }
+      do {
+        guard let (row, etag) = try transaction.committedRow(key) else { throw Self.rowNotFound }
+        return try reply(with: KeyedRow(key: key, row: row), etag: etag, to: query, layout)
+      } catch let error where error.allowsRetry {
+        return nil
+      }
+    }
+  }
+
+  private static let rowNotFound = Rejection(.rowNotFound, "There is no row with this key.")
+
+  private func reply(with row: KeyedRow, etag: Timestamp?, to query: Query, _ layout: TableLayout) throws -> Reply {
+    guard row.row.count <= bytesMax else { return Reply(responseBytesNeeded: row.row.count) }
+    var reply = Reply(outcome: .result, etag: etag)
+    try query.table.append(row, in: layout, columns: query.columns, as: query.format, to: &reply.body)
+    return reply
+  }
+
   private func combined(_ queries: [Query], of lookups: [Operation]) throws -> Reply {
     var bodies: [[UInt8]] = []
     for query in queries {
@@ -74,7 +112,7 @@ struct RowReads {
 
   private func query(_ read: Operation) throws -> Query {
     func columns(_ table: RowTable, _ text: [UInt8]?) throws -> [Int] {
-      try text.map { try $0.withBytes(table.facade.projection) } ?? Array(table.descriptor.columns.indices)
+      try text.map { try $0.withBytes(table.facade.projection) } ?? table.allPositions
     }
     switch read {
     case .get(let path, let names):
@@ -95,7 +133,7 @@ struct RowReads {
   private func query(lookup body: [UInt8]) throws -> Query {
     let request = try body.withBytes { try LookupRequest($0) }
     let table = try call.table(request.table)
-    var columns = request.columns == nil ? Array(table.descriptor.columns.indices) : []
+    var columns = request.columns == nil ? table.allPositions : []
     for name in request.columns ?? [] { columns.append(try table.facade.projected(Array(name.utf8), after: columns)) }
     guard case .array(let elements) = try JSONValue.parse(Array(body[request.keys])) else {
       throw Rejection(.invalidJSON, "keys must be an array.")
@@ -120,11 +158,15 @@ struct RowReads {
     case .rows(let keys): target = .rows(try keys.map(table.key(encoded:)))
     case .page(let typed):
       var scan = ScanQuery(table: read.table.name)
-      (scan.start, scan.end, scan.prefix, scan.cursor) = (typed.start, typed.end, typed.prefix, typed.cursor)
-      (scan.limit, scan.order) = (Array(String(typed.limit).utf8), typed.isDescending ? Array("desc".utf8) : nil)
+      scan.start = typed.start
+      scan.end = typed.end
+      scan.prefix = typed.prefix
+      scan.cursor = typed.cursor
+      scan.limit = Array(String(typed.limit).utf8)
+      scan.order = typed.isDescending ? Array("desc".utf8) : nil
       target = .page(scan)
     }
-    let columns = read.columns?.compactMap(table.facade.column(id:)) ?? Array(table.descriptor.columns.indices)
+    let columns = read.columns?.compactMap(table.facade.column(id:)) ?? table.allPositions
     return Query(table: table, columns: columns, format: .typed, target: target)
   }
 
@@ -132,21 +174,18 @@ struct RowReads {
 
   /// `earlier` is the size of the response so far, in bytes.
   private func read(_ query: Query, after earlier: Int) throws -> Reply {
-    let layout = try transaction.layout(of: query.table.descriptor)
+    let layout = try query.table.layout()
     var reply = Reply(outcome: .result)
     func append(_ row: KeyedRow, to body: inout [UInt8]) throws {
-      try query.table.append(
-        layout.decode(key: row.key, row: row.row), columns: query.columns, as: query.format, to: &body)
+      try query.table.append(row, in: layout, columns: query.columns, as: query.format, to: &body)
     }
     switch query.target {
     case .page(let scan): return try page(scan, of: query, layout, append)
     case .row(let values):
       guard let key = layout.uniqueKey(values), case let state = try states([key])[0], let row = state.row else {
-        throw Rejection(.rowNotFound, "There is no row with this key.")
+        throw Self.rowNotFound
       }
-      guard row.count <= bytesMax else { return Reply(responseBytesNeeded: row.count) }
-      reply.etag = state.etag
-      try append(KeyedRow(key: key, row: row), to: &reply.body)
+      return try self.reply(with: KeyedRow(key: key, row: row), etag: state.etag, to: query, layout)
     case .rows(let list):
       query.printer.openList(&reply.body)
       for (number, part) in list.map(layout.uniqueKey).chunks(ofCount: Batch.sizeMax).enumerated() {
@@ -188,6 +227,7 @@ struct RowReads {
     let limit = try scan.withParameters { try ReadWriter.limit($0.limit, table.facade) }
     var (entries, rest) =
       range.isEmpty ? ([], nil) : try transaction.storage.execute([.scan(range, limit: limit, .ifSerializable)])[0].page
+    call.session.charge(work: 4 * entries.count)
     let keys = try entries.map { index == nil ? $0.key : try primary.rowKey(in: $0.row) }
     var reply = Reply(outcome: .result)
     var rows = ArraySlice<[UInt8]?>()
@@ -257,5 +297,15 @@ struct RowReads {
       try range.resume(at: cursor, isDescending: KeyRange.isDescending(parameters.order, table.facade), table.facade)
     }
     return range
+  }
+}
+
+extension Operation {
+  fileprivate var readsOneRow: Bool {
+    switch self {
+    case .get: true
+    case .read(let read): if case .row = read.target { true } else { false }
+    default: false
+    }
   }
 }

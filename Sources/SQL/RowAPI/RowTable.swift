@@ -1,48 +1,77 @@
 import FSAPI
 import FSEncoding
+import FSPrimitives
 import FSSQLCatalog
+import FSSQLExecutor
 import FSSQLSession
 import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// The row API's view of the tables of one catalog.
-final class RowTables {
-  private unowned let session: SessionState
-  private var catalog: StoredCatalog?
-  /// Never iterated.
-  private var tables: [OID: RowTable] = [:]
-
-  init(_ session: SessionState) { self.session = session }
-
-  func table(for descriptor: TableDescriptor, in current: CatalogSnapshot) throws -> RowTable {
-    if catalog !== current.stored || tables.count >= 1_000 { (catalog, tables) = (current.stored, [:]) }
-    guard descriptor.native == nil else { return try RowTable(descriptor, session) }
-    let table = try tables[descriptor.oid] ?? RowTable(descriptor, session)
-    tables[descriptor.oid] = table
-    return table
-  }
-}
-
 /// Converts the keys and rows of one table between the forms of the row API and SQL's values.
-struct RowTable {
+final class RowTable {
   /// The values that a request gives, by the position of their column.
   typealias Assignments = [(position: Int, value: Datum)]
+
+  /// What the conversions need of a column.
+  private struct Column {
+    let type: SQLType
+    let modifier: Int32
+    /// The type that clients see.
+    let shown: ColumnType
+    /// The name as a JSON string, and a colon.
+    let label: [UInt8]
+  }
 
   let descriptor: TableDescriptor
   /// The table as clients of the row API know it. It has the same columns in the same order.
   let facade: Table
+  /// Whether the table was created through the row API.
+  let isNative: Bool
+  let allPositions: [Int]
+  let keyPositions: [Int]
+  let keyTypes: [SQLType]
+  private let columns: [Column]
+  private var knownLayout: TableLayout?
+  private var knownWriter: RowTableWriter?
   private unowned let session: SessionState
 
+  /// The space that is reserved for a column's name and value in JSON, beyond the value's stored size.
+  private static let memberBytes = 32
+
   init(_ descriptor: TableDescriptor, _ session: SessionState) throws {
+    let facade =
+      try descriptor.native ?? Table(TableDescription.parse(response: TableDefinitions.describe(descriptor, nil)))
     self.descriptor = descriptor
     self.session = session
-    facade =
-      try descriptor.native ?? Table(TableDescription.parse(response: TableDefinitions.describe(descriptor, nil)))
+    self.facade = facade
+    isNative = descriptor.native != nil
+    allPositions = Array(descriptor.columns.indices)
+    keyPositions = facade.keyColumns
+    keyTypes = facade.keyColumns.map { descriptor.columns[$0].type }
+    columns = zip(descriptor.columns, facade.description.columns).map { column, shown in
+      var label: [UInt8] = []
+      label.append(jsonString: Array(column.name.utf8))
+      label.append(":")
+      return Column(type: column.type, modifier: column.modifier, shown: shown.type, label: label)
+    }
   }
 
-  var keyPositions: [Int] { facade.keyColumns }
-  var keyTypes: [SQLType] { keyPositions.map { descriptor.columns[$0].type } }
+  /// Returns the layout of the rows. It is looked up once, so the object must not outlast the directory.
+  func layout() throws -> TableLayout {
+    if let knownLayout { return knownLayout }
+    let layout = try session.transaction.layout(of: descriptor)
+    knownLayout = layout
+    return layout
+  }
+
+  /// Returns the writer, which is compiled once. The table's descriptor must be locked.
+  func writer() throws -> RowTableWriter {
+    if let knownWriter { return knownWriter }
+    let writer = try RowTableWriter(descriptor, session)
+    knownWriter = writer
+    return writer
+  }
 
   // MARK: - Keys
 
@@ -78,20 +107,32 @@ struct RowTable {
 
   /// Parses the leading values of a path key.
   func values(path: [UInt8], as types: [SQLType]) throws -> [Datum] {
-    let parts = path.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
-    guard parts.count <= types.count else {
-      throw facade.invalidKey("The key has \(types.count) values, but \(parts.count) were given.")
+    let count = path.count { $0.is(",") } + 1
+    guard count <= types.count else {
+      throw facade.invalidKey("The key has \(types.count) values, but \(count) were given.")
     }
-    return try zip(parts, types).map { part, type in
-      guard let text = Array(part).withBytes(Percent.decode) else {
-        throw facade.invalidKey("The key has a % without two hexadecimal digits.")
+    return try path.withBytes { path in
+      var values: [Datum] = []
+      values.reserveCapacity(count)
+      var start = 0
+      for type in types.prefix(count) {
+        let end = path[start...].firstIndex { $0.is(",") } ?? path.count
+        values.append(try value(pathPart: path.part(start, end - start), as: type))
+        start = end + 1
       }
-      guard type == .bytea else { return try asKey { try datum(.text(text), as: type) } }
-      guard let bytes = text.withBytes(Base64.lenientURL.decode) else {
-        throw facade.invalidKey("A key of type bytes must be base64.")
-      }
-      return .bytes(bytes)
+      return values
     }
+  }
+
+  private func value(pathPart: UnsafeRawBufferPointer, as type: SQLType) throws -> Datum {
+    guard let text = pathPart.contains(UInt8(ascii: "%")) ? Percent.decode(pathPart) : Array(pathPart) else {
+      throw facade.invalidKey("The key has a % without two hexadecimal digits.")
+    }
+    guard type == .bytea else { return try asKey { try datum(.text(text), as: type) } }
+    guard let bytes = text.withBytes(Base64.lenientURL.decode) else {
+      throw facade.invalidKey("A key of type bytes must be base64.")
+    }
+    return .bytes(bytes)
   }
 
   private func asKey(_ convert: () throws -> Datum) throws -> Datum {
@@ -102,31 +143,56 @@ struct RowTable {
 
   // MARK: - Rows in requests
 
+  /// Parses a row in one pass. Only a text that is irregular is also parsed as a whole, so that its syntax error comes first.
   func assignments(json: ArraySlice<UInt8>) throws -> Assignments {
-    let text = Array(json)
-    guard case .object = try JSONValue.parse(text) else {
-      throw Rejection(.invalidJSON, "A row must be a JSON object.")
-    }
-    return try text.withBytes { bytes in
-      try JSONPart(bytes).members.map { name, part in
-        guard let position = Array(name.utf8).withBytes({ facade.column(named: $0, guess: 0) }) else {
-          throw Rejection(.unknownColumn, "Table \(descriptor.name) has no column \(name).", table: descriptor.name)
+    var assignments = Assignments()
+    assignments.reserveCapacity(min(columns.count, 32))
+    var highest = -1
+    do {
+      let error = try json.withUnsafeBytes { text in
+        try JSONPart(text).forEachMember { name, part in
+          let assignment = try assignment(of: part, to: name, guess: highest + 1)
+          if assignment.position <= highest, assignments.contains(where: { $0.position == assignment.position }) {
+            try Self.checkSyntax(ofRow: json)
+          }
+          highest = max(highest, assignment.position)
+          assignments.append(assignment)
         }
-        let type = facade.description.columns[position].type
-        // A string can express what the row API's type cannot, such as NaN.
-        let allowsText = descriptor.native == nil && [.float64, .decimal, .timestamp].contains(type)
-        guard let value = part.value(type) ?? (allowsText ? part.string.map(Value.string) : nil) else {
-          throw Rejection(
-            .typeMismatch, "The value of column \(name) is not a valid \(type.name).", table: descriptor.name)
-        }
-        return (position, try datum(value, for: position))
       }
+      if error != nil { throw Self.notAnObject }
+    } catch {
+      try Self.checkSyntax(ofRow: json)
+      throw error
     }
+    return assignments
+  }
+
+  private static let notAnObject = Rejection(.invalidJSON, "A row must be a JSON object.")
+
+  private static func checkSyntax(ofRow json: ArraySlice<UInt8>) throws {
+    guard case .object = try JSONValue.parse(Array(json)) else { throw notAnObject }
+  }
+
+  /// `guess` is the position that is tried first.
+  private func assignment(of part: JSONPart, to name: UnsafeRawBufferPointer, guess: Int) throws -> Assignments.Element
+  {
+    var nameText: String { String(decoding: name, as: UTF8.self) }
+    guard let position = facade.column(named: name, guess: guess) else {
+      throw Rejection(.unknownColumn, "Table \(descriptor.name) has no column \(nameText).", table: descriptor.name)
+    }
+    let type = columns[position].shown
+    // A string can express what the row API's type cannot, such as NaN.
+    let allowsText = !isNative && (type == .float64 || type == .decimal || type == .timestamp)
+    guard let value = part.value(type) ?? (allowsText ? part.string.map(Value.string) : nil) else {
+      throw Rejection(
+        .typeMismatch, "The value of column \(nameText) is not a valid \(type.name).", table: descriptor.name)
+    }
+    return (position, try datum(value, for: position))
   }
 
   func assignments(of change: TypedWrite.Change) throws -> Assignments {
-    if change.kind == .put, descriptor.native != nil {
-      let positions = descriptor.columns.indices.filter { !keyPositions.contains($0) }
+    if change.kind == .put, isNative {
+      let positions = allPositions.filter { !keyPositions.contains($0) }
       return zip(positions, change.body.withBytes(facade.values(row:))).map { ($0, Datum($1)) }
     }
     guard let values = change.body.withBytes(facade.values(patch:)) else {
@@ -137,13 +203,13 @@ struct RowTable {
 
   /// Makes a value fit the length or the precision of a column, as an assignment does.
   func fitted(_ value: Datum, for position: Int) throws -> Datum {
-    let column = descriptor.columns[position]
-    return value.isNull || column.modifier < 0
-      ? value : try TypeModifier.apply(column.modifier, to: value, of: column.type, isExplicit: false)
+    let modifier = columns[position].modifier
+    guard modifier >= 0, !value.isNull else { return value }
+    return try TypeModifier.apply(modifier, to: value, of: columns[position].type, isExplicit: false)
   }
 
   private func datum(_ value: Value, for position: Int) throws -> Datum {
-    do { return try fitted(datum(value, as: descriptor.columns[position].type), for: position) } catch var error
+    do { return try fitted(datum(value, as: columns[position].type), for: position) } catch var error
       as SQLError
     {
       error.message = "column \"\(descriptor.columns[position].name)\": " + error.message
@@ -153,7 +219,7 @@ struct RowTable {
 
   private func datum(_ value: Value, as type: SQLType) throws -> Datum {
     switch value {
-    case .text(let text) where descriptor.native != nil && type == .text: return .bytes(text)
+    case .text(let text) where isNative && type == .text: return .bytes(text)
     case .text(let text):
       return try TextFormat.parse(text.validatedText(), as: type, session)
     case .json(let json):
@@ -169,8 +235,9 @@ struct RowTable {
   /// Returns a value of the column's type in the row API, or else its text.
   func value(_ datum: Datum, at position: Int) throws -> Value {
     guard !datum.isNull else { return .null }
-    let type = descriptor.columns[position].type
-    let shown = facade.description.columns[position].type
+    let type = columns[position].type
+    let shown = columns[position].shown
+    guard type != .text else { return .text(datum.bytes) }
     guard shown != .json else {
       let json = try JSONWriter.text(datum, of: type, session)
       return Value(json: json) ?? .json(json.map { $0.is("\n") || $0.is("\r") ? UInt8(ascii: " ") : $0 })
@@ -185,17 +252,37 @@ struct RowTable {
     return .text(try TextFormat.format(datum, as: type, session))
   }
 
-  func append(_ row: [Datum], columns: [Int], as format: ResponsePrinter.Format, to out: inout [UInt8]) throws {
-    let values = try columns.map { try value(row[$0], at: $0) }
-    guard format != .typed else { return try facade.appendResult(values, columns: columns, to: &out) }
-    out.append("{")
-    for (number, (position, value)) in zip(columns, values).enumerated() {
-      if number > 0 { out.append(",") }
-      out.append(jsonString: Array(descriptor.columns[position].name.utf8))
-      out.append(":")
-      value.appendJSON(to: &out)
+  /// Decodes a stored row, and appends the columns at `positions`.
+  func append(
+    _ row: KeyedRow, in layout: TableLayout, columns positions: [Int], as format: ResponsePrinter.Format,
+    to out: inout [UInt8]
+  ) throws {
+    if row.row.count > SQLLimits.smallValueBytes { session.noteValue(bytes: row.row.count) }
+    session.charge(work: 4 * columns.count)
+    if out.isEmpty { out.reserveCapacity(row.row.count + Self.memberBytes * positions.count) }
+    try append(layout.decode(key: row.key, row: row.row), columns: positions, as: format, to: &out)
+  }
+
+  func append(_ row: [Datum], columns positions: [Int], as format: ResponsePrinter.Format, to out: inout [UInt8]) throws
+  {
+    guard format != .typed else {
+      return try facade.appendResult(positions.map { try value(row[$0], at: $0) }, columns: positions, to: &out)
     }
-    out.append(format == .lines ? "}\n" : "}")
+    out.append(UInt8(ascii: "{"))
+    for (number, position) in positions.enumerated() {
+      if number > 0 { out.append(UInt8(ascii: ",")) }
+      columns[position].label.withBytes { out.appendBytes($0) }
+      // The common types are printed without a temporary cell.
+      switch try value(row[position], at: position) {
+      case .int64(let number): appendInt64(number, to: &out)
+      case .text(let text): text.withBytes { appendJSONString($0, to: &out) }
+      case .timestamp(let time):
+        withUnsafeBytes(of: time.microseconds.littleEndian) { appendJSON(.timestamp, cell: $0, to: &out) }
+      case let other: other.appendJSON(to: &out)
+      }
+    }
+    out.append(UInt8(ascii: "}"))
+    if format == .lines { out.append(UInt8(ascii: "\n")) }
   }
 }
 

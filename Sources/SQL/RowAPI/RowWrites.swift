@@ -1,9 +1,9 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
+import FSSQLCatalog
 import FSSQLDefinitions
 import FSSQLExecutor
-import FSSQLPlanner
 import FSSQLSession
 import FSSQLTypes
 import FSSchema
@@ -29,8 +29,8 @@ struct RowWrites {
 
   /// An operation in SQL's terms.
   private struct Step {
-    let position: Int
-    let item: Item
+    let kind: OperationKind
+    let condition: Condition
     let table: RowTable
     let key: [UInt8]
     /// Includes the key columns for a put.
@@ -41,6 +41,9 @@ struct RowWrites {
   private let operation: Operation
   private let items: [Item]
   private var session: SessionState { call.session }
+
+  /// The work that is counted for each column of a row that is written (`WorkCounter`).
+  private static let columnWork = 8
 
   init(_ call: RowCall, _ operation: Operation) throws {
     self.call = call
@@ -71,7 +74,7 @@ struct RowWrites {
     var write: IdempotentWrite?
     do {
       return reply(
-        try call.transaction { transaction in
+        try call.transaction(readsOnlyLockedRows: true) { transaction in
           let steps = try lockTables(transaction) {
             write = key.map { [anchor = $0] in IdempotentWrite(key: $0, anchor: anchor, fingerprint: fingerprint) }
           }
@@ -118,47 +121,55 @@ struct RowWrites {
 
   /// Locks the definitions of the tables, and parses the operations with them. `anchor` gets the key of the first row.
   private func lockTables(_ transaction: SQLTransaction, anchor: ([UInt8]) -> Void) throws -> [Step] {
-    let names = Set(items.map(\.table)).sorted()
-    let authorized = call.catalog.stored
+    let names = items.count == 1 ? [items[0].table] : Set(items.map(\.table)).sorted()
+    let authorized = transaction.stored
     try call.authorizeRows()
     try call.requireSQL(among: names)
     try session.checkWritable("a write")
-    var locked: [OID] = []
-    while case let oids = names.compactMap(call.find).filter({ $0.native == nil }).map(\.oid), oids != locked {
-      try transaction.lockDescriptors(oids)
-      locked = oids
+    // Locking may load a newer catalog, in which the names are those of other tables.
+    var locked: StoredCatalog?
+    while locked !== transaction.stored {
+      locked = transaction.stored
+      try transaction.lockDescriptors(names.compactMap { call.find($0).flatMap { $0.native == nil ? $0.oid : nil } })
     }
-    if call.catalog.stored !== authorized { try call.authorizeRows() }
+    if transaction.stored !== authorized { try call.authorizeRows() }
     return try items.enumerated().map { position, item in
       try attributing(to: position) {
-        let step = try step(item, at: position)
+        let step = try step(item)
         if position == 0 { anchor(step.key) }
         return step
       }
     }
   }
 
-  private func step(_ item: Item, at position: Int) throws -> Step {
+  private func step(_ item: Item) throws -> Step {
     let table =
       if case .typed(let change) = item.form { try call.table(change.table) } else { try call.table(item.table) }
     let hasRow = item.kind == .put || item.kind == .patch
-    let (values, given): ([Datum], RowTable.Assignments) =
-      switch item.form {
-      case .path(let key, let row): (try table.key(path: key), hasRow ? try table.assignments(json: row) : [])
-      case .json(let key, let row): (try table.key(json: key), hasRow ? try table.assignments(json: row) : [])
-      case .typed(let change): (try table.key(encoded: change.key), hasRow ? try table.assignments(of: change) : [])
-      }
-    var assignments = given.filter { !table.keyPositions.contains($0.position) }
+    let values: [Datum]
+    var assignments = RowTable.Assignments()
+    switch item.form {
+    case .path(let key, let row):
+      values = try table.key(path: key)
+      if hasRow { assignments = try table.assignments(json: row) }
+    case .json(let key, let row):
+      values = try table.key(json: key)
+      if hasRow { assignments = try table.assignments(json: row) }
+    case .typed(let change):
+      values = try table.key(encoded: change.key)
+      if hasRow { assignments = try table.assignments(of: change) }
+    }
     for (position, value) in zip(table.keyPositions, values) {
       let fitted = item.kind == .put ? try table.fitted(value, for: position) : value
-      guard fitted == value, given.allSatisfy({ $0.position != position || $0.value == value }) else {
+      guard fitted == value, assignments.allSatisfy({ $0.position != position || $0.value == value }) else {
         throw table.facade.invalidKey(
           "Key column \(table.descriptor.columns[position].name) would not have the value that the key gives.")
       }
+      assignments.removeAll { $0.position == position }
       if item.kind == .put { assignments.append((position, fitted)) }
     }
-    let key = try session.transaction.layout(of: table.descriptor).key(values)
-    return Step(position: position, item: item, table: table, key: key, assignments: assignments)
+    let key = try table.layout().key(values)
+    return Step(kind: item.kind, condition: item.condition, table: table, key: key, assignments: assignments)
   }
 
   private func attributing<Result>(
@@ -176,75 +187,82 @@ struct RowWrites {
   /// Returns `batch` or `batchFailed`.
   private func apply(_ steps: [Step]) throws -> CommandResult {
     var outcomes = [RowOutcome]()
-    var rest = steps[...]
-    while let first = rest.first {
-      var keys: Set<[UInt8]> = []
-      let run = Array(
-        rest.prefix(Batch.sizeMax).prefix {
-          $0.table.descriptor.oid == first.table.descriptor.oid && keys.insert($0.key).inserted
-        })
+    outcomes.reserveCapacity(steps.count)
+    while outcomes.count < steps.count {
+      let run = Self.firstRun(of: steps[outcomes.count...])
+      let first = run.startIndex
       var current: Int?
-      outcomes += try attributing(to: run.count == 1 ? first.position : current, orTable: first.item.table) {
-        try apply(run) { current = $0?.position }
+      try attributing(to: run.count == 1 ? first : current, orTable: items[first].table) {
+        let writer = try steps[first].table.writer()
+        try writer.run(session) { try apply(run, with: writer, adding: &outcomes) { current = $0 } }
       }
       if let last = outcomes.last, !last.isSuccess { return .batchFailed(operation: outcomes.count - 1, last) }
-      rest = rest.dropFirst(run.count)
     }
     return .batch(outcomes)
   }
 
-  /// Returns the outcomes up to the first failure, in which case nothing is written.
-  /// Calls `progress` with the step that it is about to process, or with nil for work that concerns them all.
-  private func apply(_ steps: [Step], progress: (Step?) -> Void) throws -> [RowOutcome] {
-    let table = steps[0].table.descriptor
-    let context = ExecutionContext(session.statement, parameters: [])
-    let binder = Binder(session.statement, names: session.cachedNames)
-    let evaluator = Evaluator(context)
-    let rules = try binder.rules(for: table)
-    let writer = try TableWriter(rules, context)
-    let checker = ConstraintChecker(rules, evaluator)
-    let needsVersions = steps.contains { $0.item.condition != .none || $0.item.kind == .check }
-    let states = needsVersions ? try session.transaction.storage.inspect(steps.map(\.key), .locked(.update)) : []
-    try context.writes.lock(steps.map(\.key))
-    var outcomes = [RowOutcome]()
-    var changes = [(step: Step, change: TableWriter.Change)]()
-    var defaults = [Int: Expression]()
-    for (number, step) in steps.enumerated() {
-      progress(step)
-      let old = try context.writes[step.key].map { try writer.primary.decode(key: step.key, row: $0) }
-      outcomes.append(Self.outcome(of: step.item, exists: old != nil, etag: needsVersions ? states[number].etag : nil))
-      guard outcomes[number].isSuccess else { return outcomes }
-      guard step.item.kind != .check else { continue }
-      var new =
-        step.item.kind == .delete
-        ? nil : step.item.kind == .patch ? old : [Datum](repeating: .null, count: table.columns.count)
-      for (position, value) in step.assignments { new?[position] = value }
-      for (position, column) in table.columns.enumerated() where step.item.kind == .put && column.defaultValue != nil {
-        guard !step.assignments.contains(where: { $0.position == position }) else { continue }
-        let value = try defaults[position] ?? binder.defaultValue(of: column)
-        defaults[position] = value
-        new?[position] = try evaluator.value(of: value)
+  /// Returns the first steps that concern different rows of one table.
+  private static func firstRun(of steps: ArraySlice<Step>) -> ArraySlice<Step> {
+    guard steps.count > 1, let table = steps.first?.table.descriptor.oid else { return steps }
+    var keys: Set<[UInt8]> = []
+    return steps.prefix(Batch.sizeMax).prefix { $0.table.descriptor.oid == table && keys.insert($0.key).inserted }
+  }
+
+  /// Adds the outcomes up to the first failure, in which case nothing is written. Calls `progress` with the position of the step
+  /// that it is about to process, or with nil for work that concerns them all.
+  private func apply(
+    _ steps: ArraySlice<Step>, with table: RowTableWriter, adding outcomes: inout [RowOutcome],
+    progress: (Int?) -> Void
+  ) throws {
+    let writes = table.context.writes
+    let keys = steps.map { $0.key }
+    try writes.lock(keys)
+    // A lock returns the row, but not its version.
+    let needsVersions = steps.contains { ($0.condition != .none || $0.kind == .check) && writes[$0.key] != nil }
+    let states = needsVersions ? try session.transaction.storage.inspect(keys, .latest) : []
+    var changes = [TableWriter.Change]()
+    changes.reserveCapacity(steps.count)
+    for (position, step) in zip(steps.indices, steps) {
+      progress(position)
+      session.charge(work: Self.columnWork * step.table.allPositions.count)
+      let old = try writes[step.key].map { row in
+        if row.count > SQLLimits.smallValueBytes { session.noteValue(bytes: row.count) }
+        return try table.writer.primary.decode(key: step.key, row: row)
       }
-      if let new { try checker.check([new]) }
-      changes.append((step, TableWriter.Change(old: old.map { (step.key, $0) }, new: new)))
+      let etag = needsVersions ? states[position - steps.startIndex].etag : nil
+      let outcome = Self.outcome(of: step, exists: old != nil, etag: etag)
+      outcomes.append(outcome)
+      guard outcome.isSuccess else { return }
+      var new: [Datum]?
+      switch step.kind {
+      case .check: continue
+      case .delete: break
+      case .put: new = try table.row(with: step.assignments, session)
+      case .patch:
+        new = old
+        for (column, value) in step.assignments { new?[column] = value }
+      }
+      if let new { try table.checker.check([new]) }
+      changes.append(TableWriter.Change(old: old.map { (step.key, $0) }, new: new))
     }
-    try writer.apply(changes.map(\.change)) { progress($0.map { changes[$0].step }) }
+    // A check has no change.
+    let positions = changes.count == steps.count ? nil : steps.indices.filter { steps[$0].kind != .check }
+    try table.writer.apply(changes) { progress($0.map { positions?[$0] ?? steps.startIndex + $0 }) }
     progress(nil)
-    try context.flushWrites()
+    try table.context.flushWrites()
     try session.transaction.foreignKeys.finishStatement()
-    return outcomes
   }
 
   /// A version of zero stands for the commit's.
-  private static func outcome(of item: Item, exists: Bool, etag: Timestamp?) -> RowOutcome {
-    switch item.condition {
+  private static func outcome(of step: Step, exists: Bool, etag: Timestamp?) -> RowOutcome {
+    switch step.condition {
     case .ifMatch(let wanted) where etag != wanted: return .conditionFailed(current: etag)
     case .ifNoneMatch where exists: return .conditionFailed(current: etag ?? .zero)
-    case .ifNoneMatch where item.kind == .check: return .checked(nil)
+    case .ifNoneMatch where step.kind == .check: return .checked(nil)
     default: break
     }
-    guard exists else { return item.kind == .put ? .created(.zero) : .rowNotFound }
-    return switch item.kind {
+    guard exists else { return step.kind == .put ? .created(.zero) : .rowNotFound }
+    return switch step.kind {
     case .put: .replaced(.zero)
     case .patch: .patched(.zero)
     case .delete: .deleted(.zero)

@@ -94,7 +94,7 @@ package final class StorageTransaction {
 
   /// Makes the handle as new, for another transaction. The previous one must have been committed or rolled back.
   package func reset(isolation: Isolation) {
-    precondition(beginTimestamp == nil && outer == nil, "only a transaction of its own that has ended is reset")
+    precondition(isResettable, "only a transaction of its own that has ended is reset")
     self.isolation = isolation
     if !deferred.isEmpty { deferred = [] }
     deferredBytes = 0
@@ -122,6 +122,7 @@ package final class StorageTransaction {
     }
   }
 
+  package var isResettable: Bool { beginTimestamp == nil && outer == nil }
   package var hasPreconditions: Bool { !preconditions.isEmpty }
 
   /// Whether a request has to precede the next read, or the transaction has failed.

@@ -188,6 +188,12 @@ package final class SessionAccess {
     try recordAccess(requirements, statement: statement())
   }
 
+  /// Returns the privileges on an object that the current role can use without an audit record.
+  package func unauditedPrivileges(on object: Securable, in policy: AccessPolicy) -> Privileges {
+    let held = isAdministrator ? object.kind.privileges : principal(in: policy).privileges(on: object)
+    return held.subtracting(policy.audited(on: object))
+  }
+
   /// Records the accesses that are audited, without checking them.
   func recordAccess(_ requirements: [Requirement], statement: @autoclosure () -> String? = nil) throws {
     guard !requirements.isEmpty, case let policy = try policy(), policy.isAuditing else { return }

@@ -38,7 +38,7 @@ package final class SQLTransaction {
   private var initialSettingsVersion: Int
   private var savepoints: [Savepoint] = []
 
-  private(set) var stored: StoredCatalog
+  package private(set) var stored: StoredCatalog
   /// Whether `stored` has been checked against the snapshot, or will be by the next request.
   private var isCatalogChecked = false
   /// Whether any statement has checked the catalog's version.
@@ -85,12 +85,12 @@ package final class SQLTransaction {
     session.statement.readMode = .snapshot
   }
 
-  /// Whether `restart` can make this committed transaction as new. One that has only read and written rows qualifies.
+  /// Whether `restart` can make this ended transaction as new. One that has only read and written rows qualifies.
   var isReusable: Bool {
     !hasPrivateCatalog && !readsDroppedDatabase && savepoints.isEmpty && policyChange.edited == nil
       && auditRecordCount == 0 && reserved.token.isEmpty && reserved.oids.isEmpty
       && changedRows.count <= Self.reusedTablesMax
-      && storage.beginTimestamp == nil
+      && storage.isResettable
   }
 
   /// Begins the session's next transaction in this object, which saves allocating it and its buffers.
@@ -154,7 +154,7 @@ package final class SQLTransaction {
 
   var hidesNativeTables: Bool { !droppedNative.isEmpty || !convertedNative.isEmpty }
   /// Whether `catalog` may have changes that other sessions do not see.
-  var hasPrivateCatalog: Bool { changesCatalog || hidesNativeTables }
+  package var hasPrivateCatalog: Bool { changesCatalog || hidesNativeTables }
 
   package var catalog: CatalogSnapshot {
     CatalogSnapshot(

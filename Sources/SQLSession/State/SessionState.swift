@@ -98,6 +98,13 @@ package final class SessionState: CatalogContext, StorageSession {
     if transaction.isReusable { spareTransaction = transaction }
   }
 
+  /// Rolls back the current transaction unless it has committed, and keeps its object for the next one.
+  package func end(_ transaction: SQLTransaction) {
+    transaction.rollBack()
+    currentTransaction = nil
+    if transaction.isReusable { spareTransaction = transaction }
+  }
+
   /// The same as `engine.directory`, but it takes no lock while nothing changes.
   package var directory: TableDirectory { shared.directory(in: engine) }
   /// Likewise for `engine.catalog(of:)`.
@@ -201,7 +208,7 @@ package final class SessionState: CatalogContext, StorageSession {
   }
 
   /// Passes the node's tables to the engine if they have changed. A request does that too, but a direct call does not.
-  func updateDirectory() {
+  package func updateDirectory() {
     if let directory = host.local?.takeNewDirectory() { engine.note(directory) }
   }
 

@@ -46,7 +46,7 @@ package final class Settings {
   package private(set) var idleInTransactionTimeout: Nanoseconds?
   package private(set) var idleSessionTimeout: Nanoseconds?
   package private(set) var slowStatementThreshold: Nanoseconds?
-  private(set) var isolation = Isolation.readCommitted
+  package private(set) var isolation = Isolation.readCommitted
   private(set) var isReadOnly = false
   private(set) var usesResultCache = true
   /// The role of SET ROLE. `SessionAccess` checks that the user may act as it.

@@ -116,6 +116,12 @@ struct PathEntry {
       PathEntry(name: "sql-unprepared", unit: "statement", warmUp: 50, operations: 200, fixture: .sql) {
         UnpreparedSQLPath()
       },
+      PathEntry(name: "sql-row-get", unit: "request", warmUp: 50, operations: 200, fixture: .sql) {
+        SQLRowPath { .get(Items.path($0), columns: nil) }
+      },
+      PathEntry(name: "sql-row-put", unit: "request", warmUp: 20, operations: 100, fixture: .sql) {
+        SQLRowPath { .put(Items.path($0), body: Items.body($0), .none) }
+      },
       PathEntry(name: "sql-aggregate", unit: "row", warmUp: 3, operations: 10, fixture: .sql) {
         PreparedSQLPath(
           "select branch, count(*), sum(balance) from accounts where balance >= 0 group by branch",

@@ -14,6 +14,8 @@ final class SQLConnection {
   private let host: TrioHost
   private let client = FormattingClient()
   private let session: Session
+  /// It uses the same session of the node, so it must not be called within a transaction block.
+  private let tables: TableService
 
   /// Neither the result cache nor automatic ANALYZE is on, so that every run of a statement does the same work.
   init() {
@@ -23,6 +25,7 @@ final class SQLConnection {
       version: "0", builtIns: SystemCatalog(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 0, nonce: 1,
       autoAnalyze: false)
     self.host = host
+    tables = TableService(engine: engine, host: host)
     session = mustSucceed("a session opens") {
       var opened: Session?
       try host.run {
@@ -62,6 +65,13 @@ final class SQLConnection {
       _ = try session.execute(portal: "", rowsMax: .max, commits: true)
       try session.sync()
     }
+  }
+
+  /// Serves a call of the row API.
+  func call(_ operation: Operation) -> Reply {
+    var reply = Reply(outcome: .failed)
+    run("a call is served") { reply = tables.serve(SQLTableRequest(operation, timeout: .seconds(10))) }
+    return reply
   }
 
   private func run(_ expectation: String, _ body: () throws -> Void) { mustSucceed(expectation) { try host.run(body) } }

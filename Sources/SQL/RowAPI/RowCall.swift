@@ -1,0 +1,154 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLSession
+import FSSchema
+import FSTables
+
+/// Thrown if a call names no table of SQL after all, so the node can serve it.
+struct NoSQLTable: Error {}
+
+/// One call of the row API, with the database and the schema in which its names are resolved.
+final class RowCall {
+  let request: SQLTableRequest
+  let session: SessionState
+  private let tables: RowTables
+  let database: DatabaseDescriptor
+  /// The access policy when the call began, or when its rows were last authorized.
+  var policy: AccessPolicy
+
+  /// The work of describing one column of a table (`WorkCounter`).
+  private static let columnWork = 128
+
+  /// Throws `not-found` if the database does not exist.
+  init(_ request: SQLTableRequest, _ session: SessionState, _ tables: RowTables) throws {
+    self.request = request
+    self.session = session
+    self.tables = tables
+    database = try Self.database(named: request.scope.database, session)
+    policy = try session.access.policy()
+  }
+
+  private static func database(named name: String?, _ session: SessionState) throws -> DatabaseDescriptor {
+    guard let name, name != DatabaseDescriptor.standard.name else { return .standard }
+    func find(in list: [DatabaseDescriptor]) -> DatabaseDescriptor? {
+      list.first { $0.name == name && CatalogTable($0, in: session.directory) != nil }
+    }
+    var found = find(in: session.engine.catalog(of: .standard).databases)
+    // The storage of a dropped database can be kept for hours, so its existence does not show that the list is current.
+    if try found.map(session.isDropped) ?? true {
+      try session.perform(.refreshDirectory)
+      found = find(in: try session.databases())
+    }
+    guard let found else { throw Problem(.notFound, "There is no database \(name). Create it with CREATE DATABASE.") }
+    return found
+  }
+
+  var schemaName: String { request.scope.schema ?? SchemaDescriptor.standard.name }
+  /// Whether the scope has the tables that were created through the row API.
+  var hasNativeTables: Bool { database == .standard && schemaName == SchemaDescriptor.standard.name }
+  var catalog: CatalogSnapshot { session.transaction.catalog }
+
+  func passToNode(_ operation: Operation) throws -> Reply {
+    guard case .reply(let reply) = try session.perform(.perform(operation)) else {
+      preconditionFailure("the call returns a reply")
+    }
+    return reply
+  }
+
+  /// Runs `body` in a transaction at read committed whose catalog may be out of date.
+  func withCachedCatalog<Result>(_ body: (SQLTransaction) throws -> Result) rethrows -> Result {
+    let transaction = openTransaction(.readCommitted)
+    defer { session.end(transaction) }
+    return try body(transaction)
+  }
+
+  /// Runs `body` in a transaction with a current catalog, which `body` commits if it writes. Unless the transaction is part of the
+  /// client's, it is repeated after a conflict.
+  ///
+  /// - Parameter readsOnlyLockedRows: Whether the catalog can be checked without a snapshot.
+  func transaction<Result>(
+    _ isolation: Isolation = .readCommitted, at snapshot: Timestamp? = nil, readsOnlyLockedRows: Bool = false,
+    _ body: (SQLTransaction) throws -> Result
+  ) throws -> Result {
+    let start = session.host.now
+    let outer = request.transaction
+    var isDirectoryCurrent = false
+    while true {
+      let transaction = openTransaction(isolation)
+      do {
+        defer { session.end(transaction) }
+        transaction.storage.fixedSnapshot = snapshot
+        try transaction.beginStatement(isCounted: true)
+        guard snapshot ?? .zero <= transaction.storage.beginTimestamp ?? .zero else {
+          throw Problem(
+            .invalidArgument, "The snapshot is in the future. Use an etag or the fs-snapshot of a response.")
+        }
+        if readsOnlyLockedRows, outer == nil {
+          try transaction.confirmLatestCatalog()
+        } else {
+          try transaction.confirmCatalog()
+        }
+        return try body(transaction)
+      } catch let error as Rejection where error.code == .tableNotFound && !isDirectoryCurrent {
+        // This node may not know a new table yet.
+        try session.perform(.refreshDirectory)
+        isDirectoryCurrent = true
+      } catch let error where outer == nil && error.allowsRetry {
+        guard try session.pauseBeforeRetry(since: start) else { throw error }
+        try session.perform(.refreshDirectory)
+      }
+    }
+  }
+
+  private func openTransaction(_ isolation: Isolation) -> SQLTransaction {
+    let outer = request.transaction
+    session.currentTransaction = nil
+    if outer == nil, isolation == session.settings.current.isolation { return session.openTransaction() }
+    let transaction = SQLTransaction(
+      session, database: database, isolation: outer?.isolation ?? isolation, within: outer?.id)
+    session.currentTransaction = transaction
+    return transaction
+  }
+
+  func entry(_ name: String) -> RowTables.Entry? { tables.find(name, in: schemaName, session) }
+  func find(_ name: String) -> TableDescriptor? { entry(name)?.descriptor }
+
+  /// Throws `table-not-found`.
+  func table(_ name: String) throws -> RowTable {
+    guard let entry = entry(name) else {
+      if request.transaction != nil { try session.transaction.checkForMissedConversion() }
+      throw Rejection(
+        .tableNotFound, "There is no table \(name) in schema \(schemaName). GET /v1/tables lists the tables.",
+        table: name)
+    }
+    if let table = entry.table { return table }
+    session.charge(work: Self.columnWork * entry.descriptor.columns.count)
+    let table = try RowTable(entry.descriptor, session)
+    entry.table = table
+    return table
+  }
+
+  /// Throws `conflict` if the request was encoded for other columns.
+  func table(_ reference: TableReference) throws -> RowTable {
+    let table = try table(reference.name)
+    guard table.facade.layoutHash == reference.layoutHash else {
+      throw Rejection(
+        .conflict, "The columns of table \(reference.name) have changed, and nothing was executed: retry.",
+        table: reference.name)
+    }
+    return table
+  }
+
+  /// Throws `NoSQLTable` if the node can serve a call about these tables.
+  func requireSQL(among names: [String]) throws {
+    guard hasNativeTables, request.transaction == nil, names.allSatisfy({ find($0)?.native != nil }) else { return }
+    throw NoSQLTable()
+  }
+}
+
+extension Error {
+  /// Whether a call that has failed with this error may succeed in a new transaction.
+  var allowsRetry: Bool { self is StaleCatalog || sqlError?.isTransient == true }
+}

@@ -1,0 +1,55 @@
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLTypes
+
+/// The compiled defaults, checks and indexes of one table, which the row API keeps from call to call.
+final class RowTableWriter {
+  let context: ExecutionContext
+  let writer: TableWriter
+  let checker: ConstraintChecker
+  private let columns: [ColumnDescriptor]
+  /// The positions of the columns that have a default.
+  private let defaulted: [Int]
+  /// One for each of `defaulted`. A default is compiled when it is first needed.
+  private var defaults: [ScalarExpression?]
+
+  /// The table's descriptor must be locked.
+  init(_ table: TableDescriptor, _ session: SessionState) throws {
+    let context = ExecutionContext(session.statement, parameters: [])
+    defer { context.end() }
+    let rules = try Binder(session.statement, names: session.cachedNames).rules(for: table)
+    self.context = context
+    writer = try TableWriter(rules, context)
+    checker = ConstraintChecker(rules, Evaluator(context))
+    columns = table.columns
+    defaulted = table.columns.indices.filter { table.columns[$0].defaultValue != nil }
+    defaults = defaulted.map { _ in nil }
+  }
+
+  /// Runs `body` as one statement. Writes that it has not flushed are discarded.
+  func run<Result>(_ session: SessionState, _ body: () throws -> Result) throws -> Result {
+    context.begin(session.statement, parameters: [])
+    defer { context.end() }
+    try writer.open()
+    return try body()
+  }
+
+  /// Returns a new row with these values, and the defaults of the other columns. It must be called within `run`.
+  func row(with assignments: RowTable.Assignments, _ session: SessionState) throws -> [Datum] {
+    var row = [Datum](repeating: .null, count: columns.count)
+    for (position, value) in assignments { row[position] = value }
+    for (number, position) in defaulted.enumerated() where !assignments.contains(where: { $0.position == position }) {
+      let value = try defaults[number] ?? compileDefault(at: position, session)
+      defaults[number] = value
+      row[position] = try value.value()
+    }
+    return row
+  }
+
+  private func compileDefault(at position: Int, _ session: SessionState) throws -> ScalarExpression {
+    let binder = Binder(session.statement, names: session.cachedNames)
+    return try Evaluator(context).compile(binder.defaultValue(of: columns[position]))
+  }
+}

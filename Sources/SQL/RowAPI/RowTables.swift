@@ -1,0 +1,81 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSyntax
+import FSSchema
+
+/// What one session has derived from the tables that calls have named. It is valid for one catalog and one directory.
+final class RowTables {
+  /// A table that a name has been resolved to.
+  final class Entry {
+    let descriptor: TableDescriptor
+    /// What each user may do without an audit record.
+    var privileges = UserCache<Privileges>()
+    /// Nil until a call has been authorized.
+    var table: RowTable?
+
+    init(_ descriptor: TableDescriptor) { self.descriptor = descriptor }
+  }
+
+  private struct Key: Hashable {
+    let schema: Name
+    let table: Name
+  }
+
+  private var catalog: StoredCatalog?
+  private var directory: TableDirectory?
+  /// Never iterated.
+  private var entries: [Key: Entry] = [:]
+  /// A call looks up its table several times.
+  private var last: (key: Key, entry: Entry)?
+
+  private static let entriesMax = 256
+
+  /// Looks up a table in the catalog of the session's transaction. Returns nil if there is none.
+  func find(_ name: String, in schemaName: String, _ session: SessionState) -> Entry? {
+    let transaction = session.transaction
+    guard !transaction.hasPrivateCatalog else { return Self.resolve(name, in: schemaName, transaction.catalog) }
+    if catalog !== transaction.stored || directory !== session.directory || entries.count == Self.entriesMax {
+      removeAll()
+      catalog = transaction.stored
+      directory = session.directory
+    }
+    let key = Key(schema: Name(schemaName), table: Name(name))
+    if let last, last.key == key { return last.entry }
+    guard let entry = entries[key] ?? Self.resolve(name, in: schemaName, transaction.catalog) else { return nil }
+    entries[key] = entry
+    last = (key, entry)
+    return entry
+  }
+
+  private static func resolve(_ name: String, in schemaName: String, _ catalog: CatalogSnapshot) -> Entry? {
+    guard let schema = catalog.schema(named: schemaName),
+      case .table(let table)? = catalog.relation(named: name, in: schema.oid)
+    else { return nil }
+    return Entry(table)
+  }
+
+  func removeAll() {
+    entries = [:]
+    last = nil
+  }
+}
+
+/// Holds one value for each user, for as long as the access policy stays the same.
+struct UserCache<Value> {
+  private var policyVersion: [UInt8]?
+  /// Never iterated.
+  private var values: [Name: Value] = [:]
+
+  private static var usersMax: Int { 64 }
+
+  func value(for user: String, in policy: AccessPolicy) -> Value? {
+    policy.version == policyVersion ? values[Name(user)] : nil
+  }
+
+  mutating func set(_ value: Value, for user: String, in policy: AccessPolicy) {
+    if policy.version != policyVersion || values.count == Self.usersMax { values = [:] }
+    policyVersion = policy.version
+    values[Name(user)] = value
+  }
+}
