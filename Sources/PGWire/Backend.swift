@@ -135,6 +135,7 @@ package final class Backend {
     let (type, body) = try nextMessage()
     guard type != "X" else { return false }
     guard !skipsToSync || type == "S" else { return true }
+    session.leaveLaneIfLarge()
     let endsCycle = type == "Q" || type == "S" || type == "F"
     do {
       var reader = MessageReader(body)

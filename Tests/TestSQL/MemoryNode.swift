@@ -15,6 +15,9 @@ final class MemoryNode {
   var checksMax = Int.max
   /// The user of new sessions.
   var user = Role.administratorName
+  /// The work that the last statement over the wire protocol has counted. Leaving the lane counts as a million units.
+  private(set) var lastStatementWork = 0
+  fileprivate var work = 0
   fileprivate var now = Instant.zero
   fileprivate var rows = SortedRows()
   fileprivate(set) var directory: TableDirectory
@@ -30,6 +33,11 @@ final class MemoryNode {
       version: "test", builtIns: SystemCatalog(), budget: StatementBudget(bytes: memoryBytes),
       resultCacheBytes: 1 << 20, nonce: 1,
       spillDirectory: spillDirectory)
+  }
+
+  func endStatement() {
+    lastStatementWork = work
+    work = 0
   }
 
   func create(_ wanted: TableDescription) {
@@ -207,7 +215,7 @@ final class MemoryHost: SessionHost {
   func sleep(_ duration: Nanoseconds) { node.now = now + duration }
   func random() -> UInt64 { node.random.next() }
   func requestSweep() {}
-  func charge(work: Int) {}
-  func leaveLane() {}
+  func charge(work: Int) { node.work += work }
+  func leaveLane() { node.work += 1_000_000 }
   func clearCancellation() {}
 }

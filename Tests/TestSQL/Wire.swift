@@ -69,6 +69,7 @@ extension ArraySlice where Element == UInt8 {
 private final class RecordedStream: WireStream, @unchecked Sendable {
   var input: ArraySlice<UInt8> = []
   var output: [UInt8] = []
+  var onStatementEnd = {}
 
   func read(into buffer: UnsafeMutableRawBufferPointer, until deadline: Instant?) -> WireInput {
     let count = min(input.count, buffer.count)
@@ -77,7 +78,7 @@ private final class RecordedStream: WireStream, @unchecked Sendable {
     return count > 0 ? .received(count: count) : .closed
   }
 
-  func endStatement() {}
+  func endStatement() { onStatementEnd() }
 
   func write(_ bytes: [UInt8]) -> Bool {
     output += bytes
@@ -108,6 +109,7 @@ extension MemoryNode {
   /// Runs a session that receives `input`, and returns its responses: one list for each ReadyForQuery after the first.
   func exchange(bytes input: [UInt8]) -> [[Message]] {
     let stream = RecordedStream()
+    stream.onStatementEnd = endStatement
     stream.input = (input + Message("X").bytes)[...]
     onSessionThread { [self] in
       var handshake = Handshake()

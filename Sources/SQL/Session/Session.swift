@@ -87,6 +87,11 @@ package final class Session {
     return reservation
   }
 
+  /// Any message can free the session's portals and cursors, and that work is not counted. Call this before each.
+  package func leaveLaneIfLarge() { if state.memory.used > Self.laneMemoryBytesMax { state.leaveLane() } }
+
+  private static var laneMemoryBytesMax: Int { 16 << 20 }
+
   /// Returns the reported parameters that have changed since the last call.
   package func takeParameterChanges() -> [(name: String, value: String)] {
     let current = (settings: state.settingsVersion, isStandby: state.isStandby)
@@ -114,6 +119,7 @@ package final class Session {
 
   /// Rolls back the transaction, because the client is gone.
   package func close() {
+    leaveLaneIfLarge()
     portals.removeAll()
     blocks.rollBack()
     dispatcher.statements.removeAll()

@@ -128,6 +128,10 @@ final class CastNode: ExpressionNode {
   override func evaluate(_ rows: Rows, appendingTo result: Vector) throws {
     let values = try operands[0].values(rows)
     let environment = context.environment
+    // Padding makes each value, or each element of an array, as long as the modifier says.
+    if modifier > SQLLimits.smallValueBytes, (target.element ?? target) == .bpchar {
+      if target == .bpchar { environment.noteValue(bytes: Int(modifier)) } else { environment.leaveLane() }
+    }
     for row in 0..<rows.count {
       try environment.checkInterruptOccasionally()
       var value = values[row]

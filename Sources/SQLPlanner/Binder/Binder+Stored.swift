@@ -38,6 +38,7 @@ extension Binder {
         alias: "", columns: zip(table?.columns ?? [], ids).map { Output(name: String($0.id), value: reference($1)) }))
     isBindingStored = true
     defer { isBindingStored = false }
+    context.charge(work: Parser.work(bytes: stored.text.utf8.count))
     do { return try bind(Parser.expression(text: stored.text), in: scope, clause: .check) } catch var error as SQLError
     {
       error.location = nil
@@ -162,6 +163,7 @@ extension Binder {
     let outer = view
     view = expanded
     defer { view = outer }
+    context.charge(work: Parser.work(bytes: expanded.text.utf8.count))
     do { return try bind(Parser.query(text: expanded.text), in: Scope(level: Scope.Level(depth: depth))) } catch var
       error as SQLError
     {

@@ -24,6 +24,11 @@ struct JoinOrder {
 
   private static let startsMax = 12
 
+  /// The work that `best` does (`WorkCounter`).
+  static func work(inputCount: Int, conditionCount: Int) -> Int {
+    8 * (inputCount <= startsMax ? inputCount : 1) * inputCount * (inputCount + conditionCount)
+  }
+
   func best() -> [Int] {
     let starts = inputs.indices.filter { inputs[$0].dependencies.isEmpty }.sorted { inputs[$0].rows < inputs[$1].rows }
     return starts.prefix(inputs.count <= Self.startsMax ? inputs.count : 1).map(order).min { $0.cost < $1.cost }?.order

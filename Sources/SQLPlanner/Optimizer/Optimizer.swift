@@ -382,6 +382,7 @@ package final class Optimizer {
       }
       return link
     }
+    context.charge(work: JoinOrder.work(inputCount: inputs.count, conditionCount: links.count))
     return JoinOrder(
       inputs: inputs.map { JoinOrder.Input(rows: $0.rows, cost: cost(of: $0), dependencies: owning($0.freeColumns)) },
       conditions: links,

@@ -50,7 +50,7 @@ package final class CachedQuery: ResultCollector {
 
   /// Returns the result if the cache has it for the statement's snapshot. Otherwise the query must be executed next.
   package func find() throws -> StoredResultReader? {
-    if let entry = cache.entry(for: key), try storage.isUnchanged(entry.extent) {
+    if let entry = cache.entry(for: key, session), try storage.isUnchanged(entry.extent) {
       cache.count(isHit: true)
       // The rows outlive their entry if the client fetches them slowly.
       let memory = MemoryReservation(session.memory)
@@ -75,6 +75,6 @@ package final class CachedQuery: ResultCollector {
   private func finish() {
     // If another statement has begun in the meantime, the footprint lacks the later reads.
     guard let rows = rows.take(), storage.footprint === footprint, let extent = footprint.extent else { return }
-    cache.add(ResultCache.Entry(rows: rows, extent: extent, byteCount: byteCount + extent.byteCount), for: key)
+    cache.add(ResultCache.Entry(rows: rows, extent: extent, byteCount: byteCount + extent.byteCount), for: key, session)
   }
 }

@@ -90,20 +90,28 @@ final class ResultCache: Sendable {
     }
   }
 
-  func entry(for key: Key) -> Entry? {
-    state.withLock { state -> (entry: Entry?, evicted: Generation?) in
+  func entry(for key: Key, _ counter: any WorkCounter) -> Entry? {
+    let found = state.withLock { state -> (entry: Entry?, evicted: Generation?) in
       if let entry = state.young.entries[key] { return (entry, nil) }
       guard let entry = state.old.entries[key] else { return (nil, nil) }
       return (entry, state.add(entry, for: key, capacity: capacity))
-    }.entry
+    }
+    release(found.evicted, counter)
+    return found.entry
   }
 
   /// Keeps an existing entry with a later snapshot.
-  func add(_ entry: Entry, for key: Key) {
-    _ = state.withLock { state in
+  func add(_ entry: Entry, for key: Key, _ counter: any WorkCounter) {
+    let evicted = state.withLock { state in
       state.young.entries[key]?.extent.snapshot ?? .zero > entry.extent.snapshot
         ? nil : state.add(entry, for: key, capacity: capacity)
     }
+    release(evicted, counter)
+  }
+
+  /// Freeing half of the cache takes too long for the lane.
+  private func release(_ evicted: Generation?, _ counter: any WorkCounter) {
+    if let evicted { withExtendedLifetime(evicted) { counter.leaveLane() } }
   }
 
   func count(isHit: Bool) { state.withLock { if isHit { $0.statistics.hits += 1 } else { $0.statistics.misses += 1 } } }

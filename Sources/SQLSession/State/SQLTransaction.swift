@@ -306,7 +306,6 @@ package final class SQLTransaction {
   }
 
   private func loadCatalog() throws {
-    session.leaveLane()
     let loaded =
       try existingCatalogTable().map { try storage.loadCatalog($0, reusing: stored) } ?? .empty
     let isSealed = loaded.version == DatabaseOccupancy.sealedVersion

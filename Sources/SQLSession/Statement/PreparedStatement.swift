@@ -65,7 +65,7 @@ package final class PreparedStatement {
   private static var parsingBytesPerByte: Int { 48 }
   /// A plan that is out of proportion to its text is not kept, so that idle sessions do not hold large constants.
   private static var keptPlanBytes: (base: Int, perByte: Int) { (1 << 20, 128) }
-  /// A longer text is not parsed on the lane, and a larger plan does not run there.
+  /// A longer text is not normalized on the lane, and a larger plan does not run there.
   private static var laneTextBytesMax: Int { 4 << 10 }
   private static var lanePlanBytesMax: Int { 128 << 10 }
 
@@ -131,7 +131,7 @@ package final class PreparedStatement {
   private static func parseText(_ text: [UInt8], _ session: SessionState) throws -> [(
     statement: Syntax.Statement, source: ArraySlice<UInt8>
   )] {
-    if text.count > laneTextBytesMax { session.leaveLane() }
+    session.charge(work: Parser.work(bytes: text.count))
     let bytes = min(text.count, SQLLimits.queryBytesMax) * parsingBytesPerByte
     let parsing = try MemoryReservation(session.memory, bytes: bytes)
     defer { parsing.releaseAll() }

@@ -11,6 +11,9 @@ package enum Parser {
   /// The version of the grammar. Other versions number their fields differently.
   private static let grammarVersion: Int32 = 15
 
+  /// The work to count before a text of this length is parsed, which cannot be interrupted (`WorkCounter`).
+  package static func work(bytes: Int) -> Int { 8 * bytes }
+
   /// Returns the statements in valid UTF-8 text. Throws 42601, or 54000 or 54001 if the text is too large or too deeply nested.
   package static func parse(_ text: [UInt8]) throws -> [Syntax.Statement] {
     try parseWithSources(text).map(\.statement)

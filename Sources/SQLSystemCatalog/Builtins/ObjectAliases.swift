@@ -20,6 +20,7 @@ struct ObjectAliases {
 
   /// Throws 0A000 for an object that only PostgreSQL has, and otherwise PostgreSQL's errors.
   func oid(named text: String, as type: SQLType) throws -> OID {
+    if type != .regclass { session.leaveLane() }
     switch type {
     case .regtype: return try typeOID(named: text)
     case .regrole: return try roleOID(named: text)
@@ -40,6 +41,7 @@ struct ObjectAliases {
 
   /// Returns nil if there is no such object.
   func name(of oid: OID, as type: SQLType) throws -> String? {
+    session.leaveLane()
     switch type {
     case .regtype:
       return try SQLType(oid: oid)?.displayName ?? PostgresBuiltins.type(oid)?.displayName

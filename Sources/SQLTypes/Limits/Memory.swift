@@ -44,7 +44,8 @@ package final class MemoryAccount {
   /// Called only when the pool is exhausted.
   package var isSuperuser: () -> Bool = { false }
   private let pool: MemoryPool
-  private var used = 0
+  /// The bytes that the session has reserved.
+  package private(set) var used = 0
   private var taken = 0
 
   private static let chunkBytes = 256 << 10
