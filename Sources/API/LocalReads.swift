@@ -23,7 +23,7 @@ package protocol LocalReads: AnyObject {
   /// Reads the latest version of a row, outside any transaction.
   func committedRow(_ key: UnsafeRawBufferPointer) -> DirectRow
 
-  /// Returns true if the key is known to have this row. The check does not count as load.
+  /// Returns true if a catalog's version is known to have this row, from its shard or from a lease. This does not count as load.
   func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, at timestamp: Timestamp?, in slot: SessionRequest.Slot) -> Bool
 
   /// Visits up to `limit` rows from the start of a range. It does not see the transaction's own writes. Declines with nil.

@@ -24,9 +24,12 @@ package enum SessionCall: Sendable {
   case join(TransactionID)
   /// Makes later reads see everything that has committed by now. The result is `snapshot`.
   case takeSnapshot
+  /// Asks a shard's leader for a local snapshot, which the slot then holds as in `LocalReads.takeLocalSnapshot`. It needs
+  /// cluster version 2, but no transaction. The result is `leaderSnapshot`, or `done` if that is not possible.
+  indirect case takeLeaderSnapshot(SnapshotRead)
   /// Makes later reads use this timestamp.
   case useSnapshot(Timestamp)
-  /// Fails with `mismatch` unless the key has this row.
+  /// Fails with `mismatch` unless the key has this row. Without a lock, the key must be that of a catalog's version.
   case expect([UInt8], row: [UInt8]?, SessionRead)
   /// Reads rows at the snapshot. The result is `rows`.
   case get([[UInt8]])
@@ -53,6 +56,9 @@ package enum SessionCall: Sendable {
   /// Stops all other writers of a table, and drops the table if the transaction commits. A rollback to a savepoint cancels
   /// the drop, but keeps the lock.
   case lockTable(TableID)
+  /// Waits until no lane has a lease on a catalog's version, which the transaction has locked for update. It needs cluster
+  /// version 2, and must then precede every write of that row.
+  case revokeLeases([UInt8])
   /// Reads idempotency records of a locked table. The result is `records`.
   case readRecords(RecordPosition)
   case savepoint(String)
@@ -170,6 +176,9 @@ package enum SessionResult: Sendable {
   case done
   case began(Timestamp)
   case snapshot(Timestamp)
+  /// The snapshot, the result of the read's target as for the corresponding call, and `SnapshotResponse.indexedRows`. The
+  /// target has no result if the leader has read only a part of it.
+  indirect case leaderSnapshot(Timestamp, SessionResult?, indexedRows: [KeyedRow])
   case committed(Timestamp)
   /// The result of this write, or of an earlier one with its idempotency key.
   case recorded(CommandResult)

@@ -175,6 +175,7 @@ package final class Node {
       lane: lane, client: transactions.client, coordinator: transactions.coordinator,
       statements: transactions.statements, writePath: writePath, monitor: transactions.monitor,
       sequences: transactions.sequences, directReads: directReads, heldSnapshots: transactions.heldSnapshots,
+      leases: transactions.leaseHolder,
       participant: transactions.participant)
     feeds = ChangeFeeds(lane: lane, router: router, client: transactions.client, renderer: renderer.subscriptions)
     changeRetention = ChangeRetention(
@@ -681,6 +682,7 @@ extension Node: NodeHooks {
       lane.statistics.leaderChanges += 1
       lane.effects.notices.append(.becameLeader(replica.shard, term))
       raftDriver.notifySilentPeers(replica)
+      transactions.leaseGrantor.becameLeader(replica)
       if replica === lane.system {
         jobRunner.restart()
         placementAdvisor.restart()

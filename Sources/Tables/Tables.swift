@@ -45,7 +45,7 @@
 //
 //     folder         stages commands                                 reads
 //     Apply          RowOperations
-//     Reads                                                          RowReader, DirectReader
+//     Reads                                                          RowReader, DirectReader, SnapshotReader
 //     Catalog        TableCommands, MembershipCommands, SystemRows
 //     MVCC           VersionWriter, HistoryCollector, PinCommands    Snapshot
 //     Idempotency    IdempotentWrites                                IdempotencyReader

@@ -216,6 +216,29 @@ import Testing
     #expect(world.get(world.key(world.a, 3)) == [3])
   }
 
+  @Test func anotherNodeGetsASnapshotAndFollowsAnIndexWithOneRequest() throws {
+    let world = try World()
+    world.harness.finalize()
+    let row = world.key(world.a, 4)
+    let encodedKey = Array(row.dropFirst(StateKey.rowPrefixBytes))
+    try world.write([(world.key(world.b, 1), [UInt8(encodedKey.count)] + encodedKey)])
+    let forwarded = world.harness.machines[1].node.statistics.forwarded
+    let read = SnapshotRead(
+      tables: [world.a, world.b], target: .range(world.whole(world.b), limit: 9), indexedTable: world.a)
+    guard
+      case .leaderSnapshot(let snapshot, .page(let entries, nil)?, let rows) = try world.run(
+        [.takeLeaderSnapshot(read)], at: 1)[0]
+    else {
+      Issue.record("the leader has not read the whole range")
+      return
+    }
+    #expect(entries.count == 1)
+    #expect(rows == [KeyedRow(key: row, row: KeyValueTable.row([4]))])
+    #expect(world.harness.machines[1].node.statistics.forwarded == forwarded + 1)
+    try world.write([(row, [40])])
+    #expect(try world.request(row, at: snapshot, on: 1) == [4])
+  }
+
   @Test func aTransactionReadsItsOwnWrites() throws {
     let world = try World()
     try world.run(world.writing([(world.key(world.a, 2), [20])]))

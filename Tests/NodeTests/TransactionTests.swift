@@ -52,6 +52,17 @@ extension ShardTests.World {
     try [1, 20].map { try world.execute(.get(path($0), columns: nil)).etag }
   }
 
+  @Test func aRevocationHasItsGoldenBytes() {
+    let revocation = LeaseRevocation(shard: ShardID(2), table: TableID(100), term: Term(3), number: 9)
+    let fields: [UInt8] = [2, 0, 0, 0, 0, 0, 0, 0, 100, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0]
+    var writer = ByteWriter()
+    TransactionMessage.revokeLease(revocation).encode(into: &writer)
+    #expect(writer.bytes == [90] + fields)
+    writer = ByteWriter()
+    TransactionMessage.leaseRevoked(revocation).encode(into: &writer)
+    #expect(writer.bytes == [91] + fields)
+  }
+
   @Test func aCommitIsDividedIfItsWorstCaseExceedsTheFreeSpace() throws {
     let small = try ShardTests.World(retention: .seconds(10)) { $0.pagesMax = { _ in 1024 } }
     let id = try small.beginTransaction()
@@ -148,6 +159,8 @@ extension ShardTests.World {
     messages.append(.transactions(.report(TransactionReport(active: [Timestamp(7)], waits: [wait]))))
     messages.append(.transactions(.unlock(Harness.rows, id, generations: nil)))
     messages.append(.transactions(.unlock(Harness.rows, id, generations: 1..<3)))
+    let revocation = LeaseRevocation(shard: Harness.rows, table: TableID(100), term: Term(3), number: 9)
+    messages += [.transactions(.revokeLease(revocation)), .transactions(.leaseRevoked(revocation))]
     for message in messages {
       var writer = ByteWriter()
       message.encode(into: &writer)

@@ -75,6 +75,16 @@ import Testing
       "6400000000000000", "01", "05")
     try expect(.sequence(a, .read), "5f", Golden.a, "02")
     try expect(.sequence(a, .release), "5f", Golden.a, "03")
+    try expect(.leaseVersion(a), "5a", Golden.a)
+    try expect(.revokeLeases(a), "5b", Golden.a)
+    func snapshotRead(_ target: SnapshotRead.Target, indexing table: TableID? = nil) -> ShardRequest.Action {
+      .takeSnapshot(SnapshotRead(tables: [TableID(100)], target: target, indexedTable: table))
+    }
+    try expect(snapshotRead(.nothing), "59", "0164000000", "00", "00")
+    try expect(snapshotRead(.rows([a]), indexing: TableID(101)), "59", "0164000000", "0165000000", "01", "01", Golden.a)
+    try expect(
+      snapshotRead(.range(descending, limit: 5)), "59", "0164000000", "00", "02", Golden.a, Golden.b, "01", "05")
+    try expect(snapshotRead(.changes(since: seven)), "59", "0164000000", "00", "04", Golden.seven)
     var program = ScanProgram(readsIndex: true, columns: [.init(id: 3, missing: .init(.decimal, cell: nil))])
     (program.constants, program.instructions) = ([.init(.integer, cell: [5])], [.init(.less, 0, 1)])
     program.grouping = ScanProgram.Grouping(keys: [0], aggregates: [.init(.max, of: 2)])
@@ -82,6 +92,9 @@ import Testing
       .evaluate(descending, program, limit: 5, at: seven), "0d", Golden.a, Golden.b, "01", "01", "0103000200",
       "0101010105", "01020001",
       "01", "0100", "010302", "05", Golden.seven)
+    try expect(
+      snapshotRead(.program(descending, program, limit: 5)), "59", "0164000000", "00", "03", Golden.a, Golden.b, "01",
+      "01", "0103000200", "0101010105", "01020001", "01", "0100", "010302", "05")
     try expect(
       .checkTable(KeyRange(lower: a, upper: b), since: Timestamp(100), through: seven), "0e", Golden.a, Golden.b, "00",
       "6400000000000000", Golden.seven)
@@ -106,6 +119,9 @@ import Testing
     try expect(.status(.forgotten, spanEnd: []), "05", "00", "04")
     try expect(.notExecuted(.row(.rowNotFound)), "06", "010106")
     try expect(.done, "07")
+    try expect(.declined, "5a")
+    let taken = SnapshotResponse(snapshot: seven, response: .done, indexedRows: [KeyedRow(key: a, row: [0xAA])])
+    try expect(.snapshot(taken), "59", Golden.seven, "01", Golden.a, "01aa", "07")
     try expect(.sequence(SequenceValues(after: nil, count: 5)), "5f", "00", "05")
     let counter = SequenceCounter(value: 7, isUsed: true)
     try expect(.sequence(SequenceValues(after: counter, count: 0)), "5f", "01", Golden.seven, "01", "00")

@@ -204,7 +204,7 @@ final class MemoryHost: SessionHost {
       return .sequence(SequenceValues(after: counter, count: taken.count))
     case .createTable(let description): node.create(description)
     case .dropTable(let name): node.setTables(node.directory.tables.filter { $0.name != name })
-    case .useSnapshot, .refreshDirectory, .storeWrites, .setAnchor: break
+    case .takeLeaderSnapshot, .revokeLeases, .useSnapshot, .refreshDirectory, .storeWrites, .setAnchor: break
     case .perform(.diagnostics(let request)): return .reply(node.answer(request))
     case .join, .commitOnce, .perform: preconditionFailure("only the row API makes these calls")
     }

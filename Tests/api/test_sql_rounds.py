@@ -1,4 +1,4 @@
-"""Counts the Raft commands and the requests to the oracle that SQL needs with default settings.
+"""Counts the Raft commands, the round trips and the requests to the oracle that SQL needs with default settings.
 
 FS_SCALE sets pgbench's scale, which is 1 by default. At 10, the accounts are larger than the size at which a table of the row
 API leaves its shared shard.
@@ -36,7 +36,8 @@ def setUpModule():
     postgres.run(cluster, "pgbench", "--initialize", f"--scale={SCALE}", timeout=900 * SCALE)
     with postgres.connect(cluster) as connection:
         connection.execute("create table events (id serial primary key, code integer, filler text)")
-        connection.execute("create table lookups (id integer primary key, code integer); create index on lookups (code)")
+        connection.execute("create table lookups (id integer primary key, code integer, note text)")
+        connection.execute("create index on lookups (code)")
         connection.execute("insert into lookups select n, -n from generate_series(1, 1000) n")
         # This also waits until the rows of the large transactions are written.
         connection.execute("analyze")
@@ -103,6 +104,32 @@ class Reads(unittest.TestCase):
 
     def test_a_read_by_index_on_the_leader_does_not_ask_the_oracle(self):
         self.assert_no_request_to_the_oracle("select id from lookups where code = -%s::integer")
+
+    def assert_one_round_trip(self, query):
+        """The node also renews its lease on the catalog four times a second, so only some series are free of other requests."""
+        node = next(node for node in NODES if node != leader())
+        counts = []
+        with postgres.connect(cluster, node=node) as connection:
+
+            def measure():
+                return cluster.metric(node, "filestore_forwarded_total"), total("oracle_requests")
+
+            def finds_quiet_reads():
+                before = measure()
+                for key in range(2, 7):
+                    self.assertEqual(len(connection.execute(query, [key], prepare=True).fetchall()), 1)
+                counts.append(tuple(new - old for old, new in zip(before, measure())))
+                return counts[-1] == (5, 0)
+
+            self.assertTrue(
+                any(finds_quiet_reads() for _ in range(100)),
+                f"the forwarded requests and those to the oracle during each 5 reads: {counts}")
+
+    def test_a_read_by_key_on_another_node_takes_one_round_trip(self):
+        self.assert_one_round_trip("select abalance from pgbench_accounts where aid = %s")
+
+    def test_a_read_by_index_on_another_node_takes_one_round_trip(self):
+        self.assert_one_round_trip("select id, note from lookups where code = -%s::integer")
 
     def test_the_counter_sees_a_read_that_takes_a_snapshot(self):
         with postgres.connect(cluster, node=leader()) as connection:

@@ -35,6 +35,7 @@ final class Replica {
   var reads = ReplicaReads()
   var history = ReplicaHistory()
   var log = ReplicaLog()
+  var leases = ReplicaLeases()
   var membership = ReplicaMembership()
   var sharing = ReplicaSharing()
   @Boxed var sizeSurvey: SizeSurvey?

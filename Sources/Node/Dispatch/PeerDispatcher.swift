@@ -138,6 +138,9 @@ final class PeerDispatcher {
     case .transactions(.report(let report)): transactions.monitor.received(report, from: node)
     case .transactions(.unlock(let shard, let id, let generations)):
       replicaSet.replica(shard).map { transactions.participant.unlock($0, id, generations: generations) }
+    case .transactions(.revokeLease(let revocation)): transactions.leaseHolder.revoke(revocation, by: node)
+    case .transactions(.leaseRevoked(let revocation)):
+      replicaSet.replica(revocation.shard).map { transactions.leaseGrantor.revoked(revocation, in: $0) }
     case .trace(let message): lane.tracer.received(message, from: node, at: lane.now)
     case .fencing(let message): fencing.handleMessage(message, by: node)
     case .checkpointing(let time): checkpointer.peerIsCheckpointing(node, for: time)

@@ -34,7 +34,7 @@ extension NodeSession: LocalReads {
         }
       }
     }
-    return isEqual
+    return isEqual || components.leases.confirm(key, hasRow: row, at: timestamp)
   }
 
   private func get(

@@ -19,6 +19,7 @@ final class NodeSession: LocalSession {
     let directReads: DirectReads
     let directWrites: DirectWrites
     let heldSnapshots: HeldSnapshots
+    let leases: CatalogLeaseHolder
   }
 
   /// A request in progress.
@@ -182,6 +183,7 @@ final class NodeSession: LocalSession {
     switch (call, result) {
     case (.get(let keys), _), (.inspect(let keys, _), _), (.lock(let keys, _), _): keys
     case (.scan(let range, _, _), .page(let rows, _)): [range.lower] + rows.map(\.key)
+    case (.takeLeaderSnapshot(let read), .leaderSnapshot): [StateKey.rowPrefix(read.tables[0])]
     case (_, .evaluated(let ranges)): ranges.map(\.covered.lower)
     default: []
     }
@@ -193,7 +195,7 @@ extension SessionCall {
   fileprivate var isInterruptible: Bool {
     switch self {
     case .expect, .get, .inspect, .getLatest, .lock, .scan, .evaluate, .checkUnchanged, .takeSnapshot,
-      .refreshDirectory, .lockTable, .readRecords, .sequence:
+      .takeLeaderSnapshot, .revokeLeases, .refreshDirectory, .lockTable, .readRecords, .sequence:
       true
     case .perform(let operation): !operation.isWrite
     default: false

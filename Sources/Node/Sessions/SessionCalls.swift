@@ -21,16 +21,21 @@ final class SessionCalls {
   private let coordinator: TransactionCoordinator
   private let statements: StatementRunner
   private let writePath: WritePath
+  private let leases: CatalogLeaseHolder
+  private let leaderSnapshots: LeaderSnapshots
 
   /// The time for a call without a timeout. It covers a failover. A lock wait is renewed after it.
   private static let callTime = Nanoseconds.seconds(30)
   /// The time to validate a cached result. It is short, because the query itself may not need a shard that is unavailable.
   private static let checkTime = Nanoseconds.milliseconds(250)
+  private static let revocationPauseMax = Nanoseconds.milliseconds(25)
 
   init(
     lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner,
-    writePath: WritePath
+    writePath: WritePath, leases: CatalogLeaseHolder, leaderSnapshots: LeaderSnapshots
   ) {
+    self.leases = leases
+    self.leaderSnapshots = leaderSnapshots
     self.writePath = writePath
     (self.lane, self.client, self.coordinator, self.statements) = (lane, client, coordinator, statements)
   }
@@ -66,6 +71,8 @@ final class SessionCalls {
       client.call(operation, until: limits.statement == .never ? deadline : limits.statement) {
         done(.success(.reply($0)))
       }
+    case .takeLeaderSnapshot(let read):
+      leaderSnapshots.take(read, in: slot, limits, until: min(deadline, limits.statement), then: done)
     case .getLatest(let keys): getLatest(keys, until: min(deadline, limits.statement), then: done)
     case .createTable(let description):
       var json: [UInt8] = []
@@ -155,6 +162,7 @@ final class SessionCalls {
       slot.snapshot = timestamp
       finish(nil)
     case .expect(let key, let row, let mode):
+      if isLeased(key, row: row, mode, slot) { return finish(nil) }
       read([key], mode, isTracked: false, slot, transaction, limits) { result in
         done(result.flatMap { $0.map(\.row) == [row] ? .success(.done) : .failure(.mismatch) })
       }
@@ -196,6 +204,8 @@ final class SessionCalls {
       TableLocker(lane: lane, client: client, transaction: transaction, limits: limits).lock(table) {
         done($0.map { .failure($0) } ?? .success(.done))
       }
+    case .revokeLeases(let key):
+      revokeLeases(on: key, in: transaction, limits, pause: .milliseconds(1), until: readDeadline, then: finish)
     case .readRecords(let position):
       let request = transaction.request(.readRecords(position))
       client.send(request, until: readDeadline) { [self] response in
@@ -216,7 +226,8 @@ final class SessionCalls {
         }
       }
     case .commitOnce(let write, let result): commit(transaction, as: write, result, then: done)
-    case .begin, .beginWithoutSnapshot, .join, .perform, .getLatest, .createTable, .dropTable, .refreshDirectory,
+    case .begin, .beginWithoutSnapshot, .join, .perform, .takeLeaderSnapshot, .getLatest, .createTable, .dropTable,
+      .refreshDirectory,
       .sequence:
       preconditionFailure("these calls need no transaction")
     }
@@ -281,6 +292,33 @@ final class SessionCalls {
       }
     } then: {
       done($0.map { .failure(.problem($0)) } ?? .success(.states(rows)))
+    }
+  }
+
+  // MARK: - Leases on the catalog's version
+
+  private func isLeased(_ key: [UInt8], row: [UInt8]?, _ mode: SessionRead, _ slot: TransactionSlot) -> Bool {
+    switch mode {
+    case .locked: false
+    case .latest: leases.confirm(key, hasRow: row, at: nil)
+    case .snapshot: leases.confirm(key, hasRow: row, at: slot.snapshot)
+    }
+  }
+
+  /// Asks the leader, with growing pauses, until no lease is left. Each request also repeats the revocations.
+  private func revokeLeases(
+    on key: [UInt8], in transaction: Transaction, _ limits: Limits, pause: Nanoseconds, until deadline: Instant,
+    then done: @escaping ShardClient.Completion
+  ) {
+    let request = transaction.request(.revokeLeases(key))
+    client.send(request, until: deadline) { [self] response in
+      if response == .success(.done) { return done(nil) }
+      guard response == .success(.declined) else { return done(client.problem(response, for: request)) }
+      guard limits.isWanted() else { return done(.deadlinePassed(executed: false)) }
+      lane.resume(at: lane.now + pause) {
+        let next = min(pause + pause, Self.revocationPauseMax)
+        self.revokeLeases(on: key, in: transaction, limits, pause: next, until: deadline, then: done)
+      }
     }
   }
 

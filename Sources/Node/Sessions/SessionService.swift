@@ -22,15 +22,17 @@ final class SessionService {
   init(
     lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner,
     writePath: WritePath, monitor: TransactionMonitor, sequences: SequenceService, directReads: DirectReads,
-    heldSnapshots: HeldSnapshots, participant: TransactionParticipant
+    heldSnapshots: HeldSnapshots, leases: CatalogLeaseHolder, participant: TransactionParticipant
   ) {
+    let leaderSnapshots = LeaderSnapshots(lane: lane, client: client, heldSnapshots: heldSnapshots)
     let calls = SessionCalls(
-      lane: lane, client: client, coordinator: coordinator, statements: statements, writePath: writePath)
+      lane: lane, client: client, coordinator: coordinator, statements: statements, writePath: writePath,
+      leases: leases, leaderSnapshots: leaderSnapshots)
     let directWrites = DirectWrites(lane: lane, reads: directReads, coordinator: coordinator, participant: participant)
     components = NodeSession.Components(
       lane: lane, client: client, coordinator: coordinator, monitor: monitor, calls: calls, sequences: sequences,
       directories: DirectoryCache(lane: lane), directReads: directReads, directWrites: directWrites,
-      heldSnapshots: heldSnapshots)
+      heldSnapshots: heldSnapshots, leases: leases)
   }
 
   /// Returns a session, and creates it at its first use.

@@ -57,6 +57,9 @@ extension ShardRequest.Action {
     case .decide: "decide"
     case .abort: "abort"
     case .sequence: "sequence"
+    case .takeSnapshot: "snapshot read"
+    case .leaseVersion: "lease"
+    case .revokeLeases: "revoke leases"
     case .resolve, .forget, .releaseTable: "resolve"
     }
   }

@@ -1,4 +1,6 @@
 import FSPrimitives
+import FSRaft
+import FSSchema
 import FSTables
 
 /// A message between nodes about transactions. Losing one only delays a cleanup.
@@ -6,6 +8,34 @@ package enum TransactionMessage: Equatable, Sendable {
   case report(TransactionReport)
   /// Releases the locks that a transaction acquired in these generations, or with nil all of them.
   case unlock(ShardID, TransactionID, generations: Range<UInt32>?)
+  /// Revokes a lease on a catalog's version, and confirms that. Both require cluster version 2.
+  case revokeLease(LeaseRevocation)
+  case leaseRevoked(LeaseRevocation)
+}
+
+/// Identifies one lease on a catalog's version.
+package struct LeaseRevocation: Equatable, Sendable {
+  var shard: ShardID
+  var table: TableID
+  /// The term of the leader that has granted the lease, and its number for it.
+  var term: Term
+  var number: UInt64
+}
+
+extension LeaseRevocation {
+  fileprivate func encode(into writer: inout ByteWriter) {
+    writer.write(shard.rawValue)
+    writer.write(table.rawValue)
+    writer.write(term.rawValue)
+    writer.write(number)
+  }
+
+  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+    shard = ShardID(try reader.read())
+    table = TableID(try reader.read())
+    term = Term(try reader.read())
+    number = try reader.read()
+  }
 }
 
 /// What a node tells all others while it has transactions or lock waits that are not brand new. Transactions are
@@ -43,6 +73,12 @@ extension TransactionMessage {
       guard let generations else { return }
       writer.write(generations.lowerBound)
       writer.write(generations.upperBound)
+    case .revokeLease(let revocation):
+      writer.write(UInt8(90))
+      revocation.encode(into: &writer)
+    case .leaseRevoked(let revocation):
+      writer.write(UInt8(91))
+      revocation.encode(into: &writer)
     }
   }
 
@@ -60,6 +96,8 @@ extension TransactionMessage {
     case 2, 3:
       let (shard, id) = (ShardID(try reader.read()), try TransactionID(from: &reader))
       self = .unlock(shard, id, generations: kind == 3 ? try reader.readGenerationRange() : nil)
+    case 90: self = .revokeLease(try LeaseRevocation(from: &reader))
+    case 91: self = .leaseRevoked(try LeaseRevocation(from: &reader))
     default: throw .invalid("unknown transaction message")
     }
   }

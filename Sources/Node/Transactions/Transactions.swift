@@ -27,6 +27,8 @@ import FSTables
 /// Builds the components that run transactions.
 final class Transactions {
   let client: ShardClient
+  let leaseGrantor: CatalogLeaseGrantor
+  let leaseHolder: CatalogLeaseHolder
   let participant: TransactionParticipant
   let resolver: TransactionResolver
   let coordinator: TransactionCoordinator
@@ -44,8 +46,11 @@ final class Transactions {
     writePath: WritePath, timestamps: TimestampClient
   ) {
     client = ShardClient(lane: lane, replicaSet: replicaSet, router: router, directReads: directReads)
+    leaseGrantor = CatalogLeaseGrantor(lane: lane, peerSet: peerSet)
+    leaseHolder = CatalogLeaseHolder(lane: lane, replicaSet: replicaSet, peerSet: peerSet, client: client)
     participant = TransactionParticipant(
-      lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer, client: client)
+      lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer, client: client,
+      leases: leaseGrantor)
     resolver = TransactionResolver(lane: lane, pageLoader: pageLoader, client: client, participant: participant)
     let committer = TransactionCommitter(lane: lane, client: client)
     coordinator = TransactionCoordinator(

@@ -1,6 +1,7 @@
 import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
+import FSTables
 
 // The definitions of objects. They are stored as JSON, so renaming a property changes the format (Docs/Formats-sql.md). The same
 // holds for the `Fields` of the descriptors that have files of their own.
@@ -378,7 +379,7 @@ package enum StorageName {
   }
 
   /// While this table exists, a restore may have created tables without having loaded their claims.
-  package static let restoreMarker = "restore_incomplete"
+  package static let restoreMarker = Catalog.restoreMarker
 }
 
 /// What a table of SQL keeps of the native table that it has replaced.

@@ -14,6 +14,8 @@ import FSTables
 struct LocalSnapshot {
   let timestamp: Timestamp
   let tables: [TableID]
+  /// Whether this lane led the shard when the snapshot was taken.
+  let isOnLane: Bool
 }
 
 extension StorageTransaction {
@@ -32,7 +34,7 @@ extension StorageTransaction {
   }
 
   /// Whether reads at the snapshot are probably direct, so that nothing is gained by combining them.
-  package var readsDirectly: Bool { localSnapshot != nil && directReads != nil }
+  package var readsDirectly: Bool { localSnapshot?.isOnLane == true && directReads != nil }
 
   // MARK: - Local snapshots
 
@@ -44,8 +46,13 @@ extension StorageTransaction {
   /// Takes the statement's snapshot without a request, if these tables are in one shard that the lane leads. The statement
   /// must then read no other table at its snapshot. Requires `mayTakeLocalSnapshot`.
   package func takeLocalSnapshot(of tables: [TableID]) {
-    guard !tables.isEmpty, let timestamp = session.local?.takeLocalSnapshot(of: tables, in: slot) else { return }
-    localSnapshot = LocalSnapshot(timestamp: timestamp, tables: tables)
+    guard let timestamp = session.local?.takeLocalSnapshot(of: tables, in: slot) else { return }
+    adopt(LocalSnapshot(timestamp: timestamp, tables: tables, isOnLane: true))
+  }
+
+  /// Makes the statement read at a snapshot that the slot now holds.
+  func adopt(_ snapshot: LocalSnapshot) {
+    localSnapshot = snapshot
     needsSnapshot = false
     holdsSnapshot = true
   }
@@ -63,9 +70,14 @@ extension StorageTransaction {
 
   // MARK: - Rows by their keys
 
-  /// Returns true if a direct read shows that the key has this row. It never sends a request.
+  /// Returns true if a direct read or a lease shows that a catalog's version has this row. It never sends a request.
   package func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, _ read: SessionRead) -> Bool {
-    switch read {
+    #if PLANTED_BUGS
+      if PlantedBug.catalogLeaseBeforeSnapshot.isPlanted, case .snapshot = read, statementSnapshot == nil {
+        return hasRow(key, equalTo: row, .latest)
+      }
+    #endif
+    return switch read {
     case .locked: false
     case .latest: directReads?.hasRow(key, equalTo: row, at: nil, in: slot) ?? false
     case .snapshot: statementSnapshot.flatMap { directReads?.hasRow(key, equalTo: row, at: $0, in: slot) } ?? false
@@ -220,6 +232,7 @@ extension StorageTransaction {
 
   /// Returns true if it is certain that the statement's snapshot has the same rows in an extent.
   package func isUnchanged(_ extent: ReadExtent) throws -> Bool {
+    if leaderScope != nil, let isUnchanged = try isUnchangedAtLeader(extent) { return isUnchanged }
     // Another plan of the same query may have read other indexes.
     if let local = localSnapshot, !extent.tables.allSatisfy({ local.tables.contains($0) }) { return false }
     if let timestamp = statementSnapshot,

@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLPlanner
 import FSSQLTypes
 import FSSchema
 import FSTables
@@ -58,6 +59,10 @@ package final class StorageTransaction {
   var needsSnapshot = false
   /// Set if the current statement reads at a local snapshot.
   var localSnapshot: LocalSnapshot?
+  /// Set until the first read, if that may get a local snapshot from the shard's leader.
+  var leaderScope: ReadScope?
+  /// The rows at the local snapshot that the leader has sent together with their index entries. Never iterated.
+  var indexedRows: [[UInt8]: [UInt8]] = [:]
   /// Whether the node protects a local snapshot for this slot, which it does until the slot is rolled back.
   var holdsSnapshot = false
   /// Whether the transaction may have locks or writes.
@@ -100,7 +105,7 @@ package final class StorageTransaction {
     deferredBytes = 0
     if !preconditions.isEmpty { preconditions = [] }
     needsSnapshot = false
-    localSnapshot = nil
+    forgetLocalSnapshot()
     holdsSnapshot = false
     mustCommit = false
     fixedSnapshot = nil
@@ -138,8 +143,14 @@ package final class StorageTransaction {
   package func beginStatement() {
     needsSnapshot = isolation == .readCommitted && fixedSnapshot == nil || readsNewSnapshots
     if !preconditions.isEmpty { preconditions = [] }
-    localSnapshot = nil
+    forgetLocalSnapshot()
     footprint = nil
+  }
+
+  private func forgetLocalSnapshot() {
+    localSnapshot = nil
+    leaderScope = nil
+    if !indexedRows.isEmpty { indexedRows = [:] }
   }
 
   /// Takes the statement's snapshot now, unless a read already has.
@@ -207,9 +218,22 @@ package final class StorageTransaction {
   /// Makes the checks that `expect` has arranged, unless a request already has. Throws `StaleCatalog`.
   package func checkPreconditions() throws { if hasPreconditions { _ = try execute([], needsTransaction: false) } }
 
+  /// Makes the checks now that the statement has got a local snapshot, which may be stale for the catalog's shard.
+  func checkPreconditionsAtLatest() throws {
+    for call in exchange(&preconditions, with: []) {
+      if case .expect(let key, let row, .snapshot) = call {
+        expect(key, row: row, .latest)
+      } else {
+        preconditions.append(call)
+      }
+    }
+    try checkPreconditions()
+  }
+
   /// With a local snapshot, the node's transaction does not begin until a call needs it.
   private func execute(_ calls: [SessionCall], needsTransaction: Bool) throws -> [SessionResult] {
     try checkUsable()
+    if leaderScope != nil || !indexedRows.isEmpty, let results = try readAtLeader(calls) { return results }
     let mayOmitBegin =
       localSnapshot != nil && !needsTransaction && deferred.isEmpty && preconditions.allSatisfy(\.onlyReads)
     var essential = beginTimestamp == nil && !mayOmitBegin ? opening(before: calls) + deferred : deferred
@@ -236,6 +260,7 @@ package final class StorageTransaction {
       }
     }
     footprint?.add(calls, at: snapshot)
+    if let localSnapshot, !calls.isEmpty { footprint?.add(localSnapshot) }
     deferred = []
     deferredBytes = 0
     if reply.results.count >= prefix.count {
@@ -334,7 +359,7 @@ package final class StorageTransaction {
       session.rollBack(slot)
     }
     holdsSnapshot = false
-    localSnapshot = nil
+    forgetLocalSnapshot()
     if isUsable { state = .rolledBack }
   }
 }

@@ -6,21 +6,25 @@ import Synchronization
 /// The stored tables that a plan can read at its snapshot. If they are in one shard, a local snapshot is enough
 /// (Docs/Decisions/0089).
 package final class ScannedTables: Sendable {
-  private struct Resolved {
-    let directoryGeneration: UInt64
-    let ids: [TableID]
+  /// The names of the stored tables of an index and of its table.
+  private struct Lookup {
+    let index: String
+    let table: String
   }
 
   /// The tables of the row API, and the names of the tables that store the rows and indexes of SQL.
   private let nativeIDs: [TableID]
   private let names: [String]
-  private let resolved = Mutex<Resolved?>(nil)
+  /// The indexes whose entries the plan follows to their rows.
+  private let lookups: [Lookup]
+  private let resolved = Mutex<ReadScope?>(nil)
 
   /// `plans` are all parts of a statement, and `written` the tables that it changes or locks. Returns nil if the statement
   /// reads no stored table, or reads something else too.
   init?(_ plans: [Plan], written: [TableDescriptor]) {
     var nativeIDs: Set<TableID> = []
     var names: Set<String> = []
+    var lookups: [Lookup] = []
     func add(_ table: TableDescriptor, indexes: [IndexDescriptor]) {
       if let native = table.native {
         nativeIDs.insert(native.id)
@@ -33,7 +37,11 @@ package final class ScannedTables: Sendable {
     while let plan = pending.popLast() {
       switch plan.operation {
       case .catalogScan: return nil
-      case .scan(let scan): add(scan.table, indexes: scan.access.index.map { [$0] } ?? [])
+      case .scan(let scan):
+        add(scan.table, indexes: scan.access.index.map { [$0] } ?? [])
+        if let index = scan.access.index?.storage, !scan.isIndexOnly, scan.access.search == nil {
+          lookups.append(Lookup(index: index, table: scan.table.storage))
+        }
       default: break
       }
       pending += plan.inputs
@@ -43,15 +51,41 @@ package final class ScannedTables: Sendable {
     guard !nativeIDs.isEmpty || !names.isEmpty else { return nil }
     self.nativeIDs = nativeIDs.sorted()
     self.names = names.sorted()
+    self.lookups = lookups
   }
 
-  /// Returns the IDs of the tables, or none if the directory lacks one of them.
-  package func ids(in directory: TableDirectory) -> [TableID] {
+  /// Returns nil if the directory lacks one of the tables.
+  package func scope(in directory: TableDirectory) -> ReadScope? {
     let generation = directory.generation
-    if let known = resolved.withLock({ $0 }), known.directoryGeneration == generation { return known.ids }
-    let found = names.compactMap { directory.table(named: $0)?.id }
-    let ids = found.count == names.count ? nativeIDs + found : []
-    resolved.withLock { $0 = Resolved(directoryGeneration: generation, ids: ids) }
-    return ids
+    if let known = resolved.withLock({ $0 }), known.directoryGeneration == generation { return known }
+    let ids = names.compactMap { directory.table(named: $0)?.id }
+    guard ids.count == names.count else { return nil }
+    var indexedTables: [(index: TableID, table: TableID)] = []
+    for lookup in lookups {
+      guard let index = directory.table(named: lookup.index), let table = directory.table(named: lookup.table) else {
+        return nil
+      }
+      indexedTables.append((index.id, table.id))
+    }
+    let scope = ReadScope(tables: nativeIDs + ids, indexedTables: indexedTables, directoryGeneration: generation)
+    resolved.withLock { $0 = scope }
+    return scope
   }
+}
+
+/// The IDs of `ScannedTables` according to one directory.
+package final class ReadScope: Sendable {
+  /// There is at least one.
+  package let tables: [TableID]
+  private let indexedTables: [(index: TableID, table: TableID)]
+  fileprivate let directoryGeneration: UInt64
+
+  fileprivate init(tables: [TableID], indexedTables: [(index: TableID, table: TableID)], directoryGeneration: UInt64) {
+    self.tables = tables
+    self.indexedTables = indexedTables
+    self.directoryGeneration = directoryGeneration
+  }
+
+  /// Returns the table of an index, if the plan follows that index's entries to their rows.
+  package func table(indexedBy index: TableID) -> TableID? { indexedTables.first { $0.index == index }?.table }
 }

@@ -90,7 +90,7 @@ package struct DatabaseOccupancy {
     storage.beginStatement()
     // Descriptors are locked before the version, as in every schema change.
     try storage.scan(table.objects, .never) { rows in _ = try storage.lock(rows.map(\.key), SessionLock(.update)) }
-    _ = try storage.lock([table.key(.version)], SessionLock(.update))
+    _ = try session.transaction.lockVersion(of: table)
     try storage.write([(table.key(.version), Self.sealedVersion)])
   }
 }

@@ -231,13 +231,16 @@ package final class SQLTransaction {
     }
   }
 
-  /// Spares the statement the oracle if all that its plan reads is in one shard, and this lane leads that shard.
+  /// Spares the statement the oracle if all that its plan reads is in one shard.
   private func takeLocalSnapshot(for plan: StatementPlan) {
     // A schema change also reads the catalog at its snapshot.
     guard !isCatalogChecked, !changesCatalog, let tables = plan.scannedTables, storage.mayTakeLocalSnapshot else {
       return
     }
-    storage.takeLocalSnapshot(of: tables.ids(in: session.directory))
+    let directory = session.directory
+    guard let scope = tables.scope(in: directory) else { return }
+    storage.takeLocalSnapshot(of: scope.tables)
+    if !storage.hasLocalSnapshot, directory.clusterVersion >= .second { storage.expectLeaderSnapshot(for: scope) }
   }
 
   private func notePendingLocks() { descriptorLocks.settlePending(areTaken: !storage.hasPreconditions) }
@@ -387,10 +390,9 @@ package final class SQLTransaction {
     case .snapshot: return try storage.get(key, visit: visit)
     case .latest: return try storage.getLatest(key, visit: visit)
     case .withoutTransaction:
-      if try isCatalogKnownToBeLatest(), let isFound = try storage.getLatestDirectly(key, visit: visit) {
-        return isFound
-      }
-      guard let row = try requestLatest([Array(key)])[0].row else { return false }
+      let isChecked = try isCatalogKnownToBeLatest()
+      if isChecked, let isFound = try storage.getLatestDirectly(key, visit: visit) { return isFound }
+      guard let row = try requestLatest([Array(key)], checksCatalog: !isChecked)[0].row else { return false }
       try row.withUnsafeBytes(visit)
       return true
     }
@@ -398,14 +400,15 @@ package final class SQLTransaction {
 
   /// Reads the latest version of a row outside any transaction. Returns nil if there is none. Throws `StaleCatalog`.
   package func committedRow(_ key: [UInt8]) throws -> (row: [UInt8], etag: Timestamp)? {
-    if try isCatalogKnownToBeLatest(), let local = session.local {
+    let isChecked = try isCatalogKnownToBeLatest()
+    if isChecked, let local = session.local {
       switch key.withBytes(local.committedRow) {
       case .found(let row, let etag): return (Array(row), etag)
       case .missing: return nil
       case .declined: break
       }
     }
-    let state = try requestLatest([key])[0]
+    let state = try requestLatest([key], checksCatalog: !isChecked)[0]
     guard let row = state.row, let etag = state.etag else { return nil }
     return (row, etag)
   }
@@ -416,8 +419,10 @@ package final class SQLTransaction {
   }
 
   /// Reads rows outside any transaction. Throws `StaleCatalog`.
-  private func requestLatest(_ keys: [[UInt8]]) throws -> [RowState] {
-    guard let location = try catalogLocation() else { return try session.perform(.getLatest(keys)).states }
+  private func requestLatest(_ keys: [[UInt8]], checksCatalog: Bool = true) throws -> [RowState] {
+    guard checksCatalog, let location = try catalogLocation() else {
+      return try session.perform(.getLatest(keys)).states
+    }
     let states = try session.perform(.getLatest([location.versionKey] + keys)).states
     guard states[0].row == stored.version else { throw StaleCatalog() }
     return Array(states.dropFirst())
@@ -490,7 +495,7 @@ package final class SQLTransaction {
     try policyChange.write(session)
     if changesCatalog {
       storage.beginStatement()
-      let version = try storage.lock([catalogTable().key(.version)], SessionLock(.update))[0]
+      let version = try lockVersion(of: catalogTable())
       guard version != DatabaseOccupancy.sealedVersion else { throw SQLError.dropped(database) }
       // The timestamp alone could recur in a cluster that was restored from a backup.
       try writeCatalog(.version, Array("\(storage.beginTimestamp ?? .zero)/\(session.host.random())".utf8))
@@ -509,6 +514,15 @@ package final class SQLTransaction {
           detail: SQLError(error).detail)
       }
     }
+  }
+
+  /// Locks a catalog's version so that it can be written, and returns its row. No lane has a lease on it afterwards.
+  func lockVersion(of table: CatalogTable) throws -> [UInt8]? {
+    let key = table.key(.version)
+    let version = try storage.lock([key], SessionLock(.update))[0]
+    // The lock prevents new leases, so there are none if the cluster is still at version 1 now.
+    if try session.isFinalized(at: .second) { try storage.execute([.revokeLeases(key)]) }
+    return version
   }
 
   package func rollBack() {

@@ -28,6 +28,14 @@ extension ShardMachine {
     DirectReader(applied: view(store), changeTimes: changeTimes, latestVersion: latestVersion)
   }
 
+  /// Takes a local snapshot at `latest`, the newest timestamp at which the state is complete. See `SnapshotReader.read`.
+  package func read(
+    _ read: SnapshotRead, for id: TransactionID, at latest: Timestamp, latestVersion: Timestamp, store: Store
+  ) throws(PageMissing) -> ShardResponse {
+    try SnapshotReader(direct: directReader(store: store, latestVersion: latestVersion), latest: latest, id: id).read(
+      read)
+  }
+
   /// Executes a change feed's request that is not a write. See `ChangeIndexReader.read`.
   package func read(_ request: ChangeRequest, store: Store) throws(PageMissing) -> ChangeOutcome {
     try ChangeIndexReader(applied: view(store)).read(request)
@@ -50,6 +58,11 @@ extension ShardMachine {
   /// Returns this shard's part in a transaction, or nil if it has none.
   package func participant(_ id: TransactionID, _ store: Store) throws(PageMissing) -> Participant? {
     try TransactionLookup(applied: view(store)).participant(id)
+  }
+
+  /// Whether a transaction has an intent on the row, or the lock on its table.
+  package func hasIntent(on key: [UInt8], _ store: Store) throws(PageMissing) -> Bool {
+    try TransactionLookup(applied: view(store)).writer(of: key) != nil
   }
 
   /// Returns all participants, oldest first.

@@ -62,6 +62,9 @@ import FSStore
     let table: Table
   }
 
+  /// The name of a table that exists while a restore is incomplete.
+  package static let restoreMarker = "restore_incomplete"
+
   private var parts: Parts
   /// Whether this is the system shard's catalog, which contains the system tables.
   let isSystemCatalog: Bool

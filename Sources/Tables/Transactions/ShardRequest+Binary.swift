@@ -67,6 +67,11 @@ extension ShardRequest {
     case .sequence(let key, let operation):
       writer.write(95, key: key)
       operation.encode(into: &writer)
+    case .takeSnapshot(let read):
+      writer.write(89 as UInt8)
+      read.encode(into: &writer)
+    case .leaseVersion(let key): writer.write(90, key: key)
+    case .revokeLeases(let key): writer.write(91, key: key)
     }
   }
 
@@ -132,6 +137,9 @@ extension ShardRequest.Action {
     case 77: self = .lockTable(try reader.readKey(), anchor: try reader.readKey(), generation: try reader.read())
     case 78: self = .releaseTable(try reader.readKey())
     case 79: self = .readRecords(try RecordPosition(from: &reader))
+    case 89: self = .takeSnapshot(try SnapshotRead(from: &reader))
+    case 90: self = .leaseVersion(try reader.readKey())
+    case 91: self = .revokeLeases(try reader.readKey())
     case 95: self = .sequence(try reader.readKey(), try SequenceOperation(from: &reader))
     default: throw .invalid("an unknown shard request")
     }
@@ -214,13 +222,13 @@ extension RecordedResult {
 }
 
 extension KeyRange {
-  fileprivate func encode(into writer: inout ByteWriter) {
+  func encode(into writer: inout ByteWriter) {
     writer.writeSized(lower)
     writer.writeSized(upper)
     writer.writeBool(isDescending)
   }
 
-  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+  init(from reader: inout ByteReader) throws(DecodeError) {
     let lower = try reader.readKey()
     // The end of a table's range is its prefix plus one, which may be shorter than a prefix.
     let upper = Array(try reader.readSized(limit: StateKey.bytesMax + 1))
@@ -244,10 +252,7 @@ extension ShardResponse {
       writer.write(shard.rawValue)
     case .page(let rows, let covered):
       writer.write(2 as UInt8)
-      writer.writeList(rows) { writer, row in
-        writer.writeSized(row.key)
-        writer.writeSized(row.row)
-      }
+      writer.writeRows(rows)
       covered.encode(into: &writer)
     case .evaluated(let result, let covered):
       writer.write(15 as UInt8)
@@ -290,6 +295,10 @@ extension ShardResponse {
     case .sequence(let values):
       writer.write(95 as UInt8)
       values.encode(into: &writer)
+    case .snapshot(let response):
+      writer.write(89 as UInt8)
+      response.encode(into: &writer)
+    case .declined: writer.write(90 as UInt8)
     case .blocked(let other, let key):
       writer.write(13, key: key)
       other.encode(into: &writer)
@@ -306,9 +315,7 @@ extension ShardResponse {
       }
       self = .rows(rows, ShardID(try reader.read()))
     case 2:
-      let rows = try reader.readList(0...2 * TableLimits.scanRowsMax) { (reader) throws(DecodeError) in
-        KeyedRow(key: try reader.readKey(), row: Array(try reader.readSized(limit: TableLimits.rowBytesMax)))
-      }
+      let rows = try reader.readRows()
       self = .page(rows, covered: try KeyRange(from: &reader))
     case 3: self = .checked(try reader.readCount(1...TransactionLimits.keysMax))
     case 4:
@@ -342,6 +349,8 @@ extension ShardResponse {
       }
       self = .records(
         RecordPage(records: records, next: try reader.readBool() ? try RecordPosition(from: &reader) : nil))
+    case 89: self = .snapshot(try SnapshotResponse(from: &reader))
+    case 90: self = .declined
     case 95: self = .sequence(try SequenceValues(from: &reader))
     default: throw .invalid("an unknown shard response")
     }
@@ -400,6 +409,13 @@ extension ByteWriter {
     for element in list { write(&self, element) }
   }
 
+  mutating func writeRows(_ rows: [KeyedRow]) {
+    writeList(rows) { writer, row in
+      writer.writeSized(row.key)
+      writer.writeSized(row.row)
+    }
+  }
+
   mutating func writeKeys(_ keys: [[UInt8]]) { writeList(keys) { $0.writeSized($1) } }
 
   mutating func writeGenerations(_ ranges: [Range<UInt32>]) {
@@ -446,6 +462,12 @@ extension ByteReader {
     var list: [Element] = []
     for _ in 0..<(try readCount(counts)) { list.append(try read(&self)) }
     return list
+  }
+
+  mutating func readRows() throws(DecodeError) -> [KeyedRow] {
+    try readList(0...2 * TableLimits.scanRowsMax) { (reader) throws(DecodeError) in
+      KeyedRow(key: try reader.readKey(), row: Array(try reader.readSized(limit: TableLimits.rowBytesMax)))
+    }
   }
 
   mutating func readKeys(_ counts: ClosedRange<Int>) throws(DecodeError) -> [[UInt8]] {

@@ -28,6 +28,12 @@ package struct ShardRequest: Equatable, Sendable {
     /// Takes or reads values of the sequence whose counter has this key. The request's transaction is ignored. It is not a
     /// write, because repeating it at most skips values.
     indirect case sequence([UInt8], SequenceOperation)
+    /// Takes a local snapshot and reads at it, or is declined. It requires cluster version 2, like the next two.
+    indirect case takeSnapshot(SnapshotRead)
+    /// Returns a catalog's version with a lease for the transaction's coordinator, or is declined.
+    case leaseVersion([UInt8])
+    /// Revokes the leases on a catalog's version, which the transaction has locked. It is declined until they are all gone.
+    case revokeLeases([UInt8])
 
     /// Stores writes as intents.
     case write(WriteRequest)
@@ -75,6 +81,8 @@ package struct ShardRequest: Equatable, Sendable {
     case .checkActive(let key), .abort(let key), .resolve(let key, _), .forget(let key): key
     case .lockTable(let key, _, _), .releaseTable(let key), .sequence(let key, _): key
     case .readRecords(let position): position.shardKey
+    case .takeSnapshot(let read): read.key
+    case .leaseVersion(let key), .revokeLeases(let key): key
     }
   }
 
@@ -87,6 +95,7 @@ package struct ShardRequest: Equatable, Sendable {
   package var scannedRange: KeyRange? {
     switch action {
     case .scan(let range, _, _), .evaluate(let range, _, _, _): range
+    case .takeSnapshot(let read): read.range
     default: nil
     }
   }
@@ -95,11 +104,12 @@ package struct ShardRequest: Equatable, Sendable {
   package var isWrite: Bool {
     switch action {
     case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords, .sequence: false
+    case .takeSnapshot, .leaseVersion, .revokeLeases: false
     case .write, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable: true
     }
   }
 
-  /// Whether the shard's applied state alone determines the response.
+  /// Whether the leader can respond as soon as its applied state is current.
   package var isPlainRead: Bool {
     switch action {
     case .lock, .sequence: false
@@ -122,6 +132,7 @@ package struct ShardRequest: Equatable, Sendable {
     switch action {
     case .get(let keys, _): keys.reduce(64) { $0 + $1.count }
     case .evaluate(_, let program, _, _): 64 + 32 * program.registerCount
+    case .takeSnapshot(let read): read.byteCount
     case .lock(let lock): lock.rows.reduce(64) { $0 + $1.key.count }
     case .check(let checks, _, _): checks.reduce(64) { $0 + $1.key.count }
     case .write(let write): write.rows.reduce(64) { $0 + $1.byteCount }

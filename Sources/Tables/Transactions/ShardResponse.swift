@@ -2,7 +2,7 @@ import FSPrimitives
 
 /// A shard's response to a `ShardRequest`.
 package enum ShardResponse: Hashable, Sendable {
-  /// For `get` and `lock`: the first rows of the request, at least one.
+  /// For `get`, `lock` and `leaseVersion`: the first rows of the request, at least one.
   case rows([RowState], ShardID)
   /// For `scan`, `checkRange` and `checkTable`: the part of the range that was examined, and for a scan the rows in it.
   case page([KeyedRow], covered: KeyRange)
@@ -22,8 +22,12 @@ package enum ShardResponse: Hashable, Sendable {
   indirect case records(RecordPage)
   /// For `sequence`.
   case sequence(SequenceValues)
-  /// For `resolve`, `forget`, `checkActive` and `releaseTable`.
+  /// For `takeSnapshot`.
+  indirect case snapshot(SnapshotResponse)
+  /// For `resolve`, `forget`, `checkActive`, `releaseTable` and `revokeLeases`.
   case done
+  /// For `takeSnapshot`, `leaseVersion` and `revokeLeases`: the leader cannot do that now.
+  case declined
 
   /// The transaction cannot continue.
   case conflict(Conflict)

@@ -68,6 +68,8 @@ extension FuzzTarget {
     }
     messages.append(.transactions(.report(TransactionReport(active: [Timestamp(7)], waits: [wait]))))
     messages.append(.transactions(.unlock(Node.systemShard, id, generations: 1..<2)))
+    let revocation = LeaseRevocation(shard: Node.systemShard, table: TableID(100), term: Term(3), number: 9)
+    messages += [.transactions(.revokeLease(revocation)), .transactions(.leaseRevoked(revocation))]
     return messages
   }
 

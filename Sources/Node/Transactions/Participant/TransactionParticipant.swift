@@ -19,6 +19,7 @@ final class TransactionParticipant {
   private let readPath: ReadPath
   private let proposer: Proposer
   private let client: ShardClient
+  private let leases: CatalogLeaseGrantor
 
   private var locking: [Replica] = []
   private let counter = LockCounter()
@@ -31,7 +32,7 @@ final class TransactionParticipant {
 
   init(
     lane: Lane, spaceBudget: SpaceBudget, router: RequestRouter, readPath: ReadPath, proposer: Proposer,
-    client: ShardClient
+    client: ShardClient, leases: CatalogLeaseGrantor
   ) {
     self.lane = lane
     self.spaceBudget = spaceBudget
@@ -39,6 +40,7 @@ final class TransactionParticipant {
     self.readPath = readPath
     self.proposer = proposer
     self.client = client
+    self.leases = leases
   }
 
   var isIdle: Bool { locking.isEmpty }
@@ -304,6 +306,16 @@ final class TransactionParticipant {
     case .check(let checks, _, _):
       let owned = checks.prefix { replica.machine.owns($0.key) }
       if let conflict = lostLock(among: owned.filter(\.isLocked).map(\.key), of: id, replica) { return conflict }
+    case .takeSnapshot(let read):
+      guard replica.isLeader, !lane.catalog.isFenced else { return .declined }
+      let latest = replica.latestTimestamp()
+      replica.machine.trackChanges(after: latest)
+      return try replica.machine.read(
+        read, for: id, at: latest, latestVersion: replica.latestVersion, store: lane.store)
+    case .leaseVersion(let key): return try leases.grant(on: key, in: replica, to: id)
+    case .revokeLeases(let key):
+      if let conflict = lostLock(among: [key], of: id, replica) { return conflict }
+      return try leases.revoke(on: key, in: replica, for: id)
     default: break
     }
     // After a quorum recovery, results that were read before it may be newer than the last command.
@@ -351,7 +363,15 @@ final class TransactionParticipant {
       if lane.now < locks.drainUntil, !write.rows.isEmpty, locks.holder(id)?.hasProposed != true {
         return wait(replica, handle, id, write.key, .drain)
       }
-      if !write.isReplicated { obstacle = lostLock(among: write.rows.map(\.key), of: id, replica) }
+      if write.isReplicated {
+        switch leases.admission(ofReplicated: write.rows, in: replica) {
+        case .admitted: break
+        case .notStandby: obstacle = .fenced
+        case .tooEarly: return router.finish(handle, Reply(.overloaded))
+        }
+      } else {
+        obstacle = lostLock(among: write.rows.map(\.key), of: id, replica)
+      }
     case .commit(let writes, let checks):
       let fits = writes.count == 1 || writes.count <= 2 * spaceBudget.storableRows(of: request, at: replica)
       obstacle = fits ? obstacleToCommit(writes, checks, of: id, in: replica) : .spansShards

@@ -1,0 +1,195 @@
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSStore
+import FSTables
+
+// Every SQL statement checks the row with its catalog's version. A lane that does not lead that row's shard avoids the round trip
+// with a *lease*: the leader's promise that the row will not change for a while (Docs/Decisions/0090).
+//
+//     holder                      leader of the catalog's shard              schema change
+//       │── lease? ──────────────────────►│                                      │
+//       │◄─ the row and its timestamp ────│                                      │
+//       │                                 │◄─ lock the row ──────────────────────│   no more grants
+//       │◄─ revoke ───────────────────────│◄─ are the leases gone? ──────────────│
+//       │── revoked ─────────────────────►│                                      │
+//       │                                 │◄─ are the leases gone? ──────────────│   yes
+//       │                                 │◄─ commit ────────────────────────────│   grants resume once it is resolved
+//
+// A holder counts its lease from the time at which it asked, and the leader counts longer, from the grant. A holder that does not
+// reply is therefore waited out. A leader does not know the leases of its predecessors, so it waits those out too. If the schema
+// change loses its lock, it cannot commit.
+
+/// The leases that one leader has granted on one catalog.
+final class CatalogGrants {
+  fileprivate struct Grant {
+    let holder: NodeID
+    let number: UInt64
+    let expiry: Instant
+  }
+
+  /// At most one for each lane.
+  fileprivate var grants: [Grant] = []
+  /// Until then, there may be leases from an earlier leader, or from another shard that had the row.
+  fileprivate var inheritedUntil: Instant
+  /// The epoch of the shard's span when `inheritedUntil` was set.
+  fileprivate var spanEpoch: UInt64
+
+  fileprivate init(inheritedUntil: Instant, spanEpoch: UInt64) {
+    self.inheritedUntil = inheritedUntil
+    self.spanEpoch = spanEpoch
+  }
+}
+
+/// What a replica knows about leases since it last became the leader.
+struct ReplicaLeases {
+  var ledSince = Instant.zero
+  var spanEpoch: UInt64 = 0
+  /// By the catalog's table. Never iterated.
+  fileprivate var catalogs: [TableID: CatalogGrants] = [:]
+
+  init() {}
+
+  init(ledSince: Instant, spanEpoch: UInt64) {
+    self.ledSince = ledSince
+    self.spanEpoch = spanEpoch
+  }
+}
+
+/// Grants and revokes the leases on the catalogs in the shards that this lane leads.
+///
+/// It owns `Replica.leases`.
+///
+/// Invariant: no lease is granted while the row is locked, has an intent, or may have a write that is not applied.
+final class CatalogLeaseGrantor {
+  private let lane: Lane
+  private let peerSet: PeerSet
+  private var lastGrant: UInt64 = 0
+
+  /// How long a holder may use a lease.
+  static let duration = Nanoseconds.milliseconds(500)
+  /// Exceeds `duration` by more than the drift between two nodes' clocks.
+  private static let expiryTime = Nanoseconds.milliseconds(625)
+  /// The encoded key of the version in every catalog.
+  private static let versionKey = Array("version".utf8) + KeyValueTable.keyTerminator
+
+  init(lane: Lane, peerSet: PeerSet) {
+    self.lane = lane
+    self.peerSet = peerSet
+  }
+
+  private static func isVersion(_ key: [UInt8]) -> Bool {
+    key.count == StateKey.rowPrefixBytes + versionKey.count
+      && key.dropFirst(StateKey.rowPrefixBytes).elementsEqual(versionKey)
+  }
+
+  func becameLeader(_ replica: Replica) {
+    replica.leases = ReplicaLeases(ledSince: lane.now, spanEpoch: replica.machine.spanEpoch)
+  }
+
+  /// Returns the leases on a catalog, without those that have expired.
+  private func grants(on table: TableID, in replica: Replica) -> CatalogGrants {
+    let catalog =
+      replica.leases.catalogs[table]
+      ?? CatalogGrants(inheritedUntil: replica.leases.ledSince + Self.expiryTime, spanEpoch: replica.leases.spanEpoch)
+    replica.leases.catalogs[table] = catalog
+    if catalog.spanEpoch != replica.machine.spanEpoch {
+      catalog.spanEpoch = replica.machine.spanEpoch
+      catalog.inheritedUntil = lane.now + Self.expiryTime
+    }
+    catalog.grants.removeAll { $0.expiry <= lane.now }
+    return catalog
+  }
+
+  private func hasLeases(_ catalog: CatalogGrants) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.catalogLeaseForgotten.isPlanted { return !catalog.grants.isEmpty }
+    #endif
+    return !catalog.grants.isEmpty || lane.now < catalog.inheritedUntil
+  }
+
+  private func latestRow(_ key: [UInt8], in replica: Replica, for id: TransactionID) throws(PageMissing) -> RowState? {
+    let response = try replica.machine.read(ShardRequest(id, .get([key], at: nil)), store: lane.store)
+    guard case .rows(let states, _) = response else { return nil }
+    return states[0]
+  }
+
+  // MARK: - Granting
+
+  /// Executes `ShardRequest.Action.leaseVersion` for the lane that coordinates `id`. The shard owns the key.
+  func grant(on key: [UInt8], in replica: Replica, to id: TransactionID) throws(PageMissing) -> ShardResponse {
+    guard Self.isVersion(key), mayGrant, replica.canRead(at: lane.now), try !mayBeChanging(key, in: replica),
+      let state = try latestRow(key, in: replica, for: id), state.row != nil
+    else { return .declined }
+    let catalog = grants(on: StateKey.table(of: key), in: replica)
+    lastGrant += 1
+    catalog.grants.removeAll { $0.holder == id.coordinator }
+    catalog.grants.append(
+      CatalogGrants.Grant(holder: id.coordinator, number: lastGrant, expiry: lane.now + Self.expiryTime))
+    return .rows([state], replica.shard)
+  }
+
+  /// A standby and a restore write the catalog without revoking leases.
+  private var mayGrant: Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.catalogLeaseOnStandby.isPlanted { return true }
+    #endif
+    return !lane.catalog.isFenced && lane.catalog.table(named: Catalog.restoreMarker) == nil
+  }
+
+  private func mayBeChanging(_ key: [UInt8], in replica: Replica) throws(PageMissing) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.catalogLeaseDuringChange.isPlanted { return false }
+    #endif
+    var barrier = replica.proposals.unlockedWrites
+    guard replica.hasPassed(&barrier), replica.locks?.holders(of: key).isEmpty ?? true else { return true }
+    return try replica.machine.hasIntent(on: key, lane.store)
+  }
+
+  // MARK: - Revoking
+
+  /// Executes `ShardRequest.Action.revokeLeases` for a transaction that has locked the key.
+  func revoke(on key: [UInt8], in replica: Replica, for id: TransactionID) throws(PageMissing) -> ShardResponse {
+    #if PLANTED_BUGS
+      if PlantedBug.catalogLeaseNotRevoked.isPlanted { return .done }
+    #endif
+    let table = StateKey.table(of: key)
+    let catalog = grants(on: table, in: replica)
+    // No leader grants a lease on a missing row, so a new database need not wait.
+    if lane.now < catalog.inheritedUntil, let state = try latestRow(key, in: replica, for: id), state.version == nil {
+      catalog.inheritedUntil = .zero
+    }
+    for grant in catalog.grants {
+      let revocation = LeaseRevocation(
+        shard: replica.shard, table: table, term: replica.raft.term, number: grant.number)
+      peerSet.send(.transactions(.revokeLease(revocation)), to: grant.holder)
+    }
+    return hasLeases(catalog) ? .declined : .done
+  }
+
+  /// Handles a holder's confirmation. It may be late, and must not end a newer lease.
+  func revoked(_ revocation: LeaseRevocation, in replica: Replica) {
+    guard revocation.term == replica.raft.term else { return }
+    replica.leases.catalogs[revocation.table]?.grants.removeAll { $0.number == revocation.number }
+  }
+
+  /// Whether another datacenter's changes can be stored.
+  enum Admission {
+    case admitted
+    /// This lane does not know the cluster to be a standby, so it may still grant leases.
+    case notStandby
+    /// Leases from before the switchover have not expired yet.
+    case tooEarly
+  }
+
+  func admission(ofReplicated rows: [RowWrite], in replica: Replica) -> Admission {
+    #if PLANTED_BUGS
+      if PlantedBug.catalogLeaseOnStandby.isPlanted { return .admitted }
+    #endif
+    for row in rows where Self.isVersion(row.key) {
+      guard lane.catalog.isFenced else { return .notStandby }
+      if hasLeases(grants(on: StateKey.table(of: row.key), in: replica)) { return .tooEarly }
+    }
+    return .admitted
+  }
+}
