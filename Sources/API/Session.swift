@@ -59,6 +59,10 @@ package enum SessionCall: Sendable {
   /// Waits until no lane has a lease on a catalog's version, which the transaction has locked for update. It needs cluster
   /// version 2, and must then precede every write of that row.
   case revokeLeases([UInt8])
+  /// Locks a table's schema key for update, unless its shard has been lost. See `SchemaEpoch`.
+  case lockSchemaKey(TableID, waits: Bool)
+  /// Raises the schema epoch in all shards of a table, after `lockSchemaKey`.
+  case raiseSchemaEpoch(TableID)
   /// Reads idempotency records of a locked table. The result is `records`.
   case readRecords(RecordPosition)
   case savepoint(String)
@@ -249,15 +253,26 @@ package final class TableDirectory: Sendable {
   /// The version at which the cluster is known to be finalized.
   package let clusterVersion: ClusterVersion
   private let byName: [Name: Table]
+  /// The tables that have left their colocation group's shard. Empty at cluster version 1. Never iterated.
+  private let detached: Set<TableID>
 
   package init(
     generation: UInt64, tables: [Table], isStandby: Bool, retained: [Table] = [],
-    clusterVersion: ClusterVersion = .first
+    clusterVersion: ClusterVersion = .first, detached: Set<TableID> = []
   ) {
+    self.detached = clusterVersion >= .second ? detached : []
     self.clusterVersion = clusterVersion
     (self.generation, self.tables, self.isStandby, self.retained) = (generation, tables, isStandby, retained)
     byName = Dictionary(tables.map { (Name($0.name), $0) }) { first, _ in first }
   }
 
   package func table(named name: String) -> Table? { byName[Name(name)] }
+
+  package var hasDetachedTables: Bool { !detached.isEmpty }
+
+  /// Returns a table if it has left its colocation group's shard, and so has a `SchemaEpoch`. A table never returns there.
+  package func detachedTable(named name: String) -> TableID? {
+    guard hasDetachedTables, let id = table(named: name)?.id, detached.contains(id) else { return nil }
+    return id
+  }
 }

@@ -213,7 +213,7 @@ extension Node {
   }
   package var catalog: Catalog { lane.catalog }
   /// Changes whenever the link to another datacenter does.
-  package var linkEpoch: UInt64 { lane.catalog.wasLinked ? lane.catalog.link?.epoch ?? 0 : 0 }
+  package var linkEpoch: UInt64 { lane.catalog.linkEpoch }
   package var linkActivity: LinkActivity { linkRunner.activity }
   package var linkBytesReceived: UInt64 { linkRunner.receivedBytes }
   package var wallTime: DateTime { lane.wallTime }

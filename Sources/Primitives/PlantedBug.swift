@@ -113,6 +113,10 @@
     case indexEntryKept = "index-entry-kept"
     /// A statement writes to a table without locking its descriptor, so it can miss a new index.
     case descriptorNotLocked = "descriptor-not-locked"
+    /// A commit in one phase does not compare the schema epoch.
+    case schemaEpochIgnored = "schema-epoch-ignored"
+    /// A schema change does not raise the schema epoch of a detached table.
+    case schemaEpochNotRaised = "schema-epoch-not-raised"
     /// A concurrent index build writes the entries of rows that it has not locked.
     case backfillWithoutLocks = "backfill-without-locks"
     /// A foreign key is checked without locking the referenced key.

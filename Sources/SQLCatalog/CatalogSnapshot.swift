@@ -132,7 +132,7 @@ package final class StoredCatalog: Sendable {
     if case .statistics(let statistics)? = entries[.statistics(table)]?.entry { statistics } else { nil }
   }
 
-  fileprivate func relation(_ oid: OID) -> Relation? { byOID[oid] }
+  package func relation(_ oid: OID) -> Relation? { byOID[oid] }
   fileprivate func relation(named name: String, in schema: OID) -> Relation? {
     byName[QualifiedName(schema: schema, name: Name(name))]
   }

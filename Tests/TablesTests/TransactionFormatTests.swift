@@ -69,6 +69,13 @@ import Testing
     try expect(.abort(a), "0a", Golden.a)
     try expect(.resolve(a, committedAt: seven), "0b", Golden.a, Golden.seven)
     try expect(.forget(a), "0c", Golden.a)
+    try expect(.raiseSchemaEpoch(a, to: seven), "5c", Golden.a, Golden.seven)
+    var group = lock
+    group.rows = [
+      LockRequest.Row(key: b, isHeld: true, options: [.shares, .ignoresSnapshot]),
+      LockRequest.Row(key: a, isHeld: false, options: .onlyReads),
+    ]
+    try expect(.lock(group), "03", "02", Golden.b, "07", Golden.a, "08", "02", "04000000", Golden.seven, "00")
     let rule = try #require(SequenceRule(first: 7, increment: -1, minimum: 0, maximum: 100, cycles: true))
     try expect(
       .sequence(a, .take(rule, count: 5)), "5f", Golden.a, "01", Golden.seven, "ffffffffffffffff", Golden.zero,
@@ -122,6 +129,7 @@ import Testing
     try expect(.declined, "5a")
     let taken = SnapshotResponse(snapshot: seven, response: .done, indexedRows: [KeyedRow(key: a, row: [0xAA])])
     try expect(.snapshot(taken), "59", Golden.seven, "01", Golden.a, "01aa", "07")
+    try expect(.schemaEpochRaised(spanEnd: [0x6D]), "5c", "016d")
     try expect(.sequence(SequenceValues(after: nil, count: 5)), "5f", "00", "05")
     let counter = SequenceCounter(value: 7, isUsed: true)
     try expect(.sequence(SequenceValues(after: counter, count: 0)), "5f", "01", Golden.seven, "01", "00")

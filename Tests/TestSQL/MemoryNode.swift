@@ -205,6 +205,7 @@ final class MemoryHost: SessionHost {
     case .createTable(let description): node.create(description)
     case .dropTable(let name): node.setTables(node.directory.tables.filter { $0.name != name })
     case .takeLeaderSnapshot, .revokeLeases, .useSnapshot, .refreshDirectory, .storeWrites, .setAnchor: break
+    case .lockSchemaKey, .raiseSchemaEpoch: break
     case .perform(.diagnostics(let request)): return .reply(node.answer(request))
     case .join, .commitOnce, .perform: preconditionFailure("only the row API makes these calls")
     }

@@ -343,6 +343,22 @@ class Schemas(SQLCase):
         self.fails("57014", build.result)
         self.assertEqual(self.rows(observer, "select to_regclass('by_balance')"), [(None,)])
 
+    def test_a_detached_table_commits_in_one_phase_and_excludes_schema_changes(self):
+        self.a.execute("create table gauges (id integer primary key, level integer); insert into gauges values (1, 0)")
+        database.detach(next(name for name in database.stored_tables() if name.endswith(".gauges")))
+
+        def commits_in_one_phase():
+            before = database.metrics("two_phase_commits_total")
+            self.a.execute("update gauges set level = level + 1 where id = 1")
+            return database.metrics("two_phase_commits_total") == before
+
+        cluster.wait(commits_in_one_phase, "the session knows the schema epoch")
+        with self.a.transaction():
+            self.a.execute("update gauges set level = -1 where id = 1")
+            waiting = self.blocked(self.b, "create unique index on gauges (level)")
+        waiting.result()
+        self.fails("23505", self.a.execute, "insert into gauges values (2, -1)")
+
     def test_the_storage_of_dropped_and_rolled_back_tables_is_removed(self):
         self.a.execute("create table doomed (id integer primary key); create table survivor (id integer primary key)")
         self.a.execute("begin; create table doomed_too (id integer primary key); rollback")

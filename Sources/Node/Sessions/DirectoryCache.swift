@@ -29,10 +29,12 @@ final class DirectoryCache {
 
   @inline(never) private func rebuild(from current: Source) {
     let catalog = lane.catalog
+    let tables = catalog.userTables
+    let detached = tables.filter { $0.description.colocation != nil && catalog.sharedShard(of: $0.id) == nil }
     directory = TableDirectory(
-      generation: directory.generation + 1, tables: catalog.userTables, isStandby: current.isStandby,
+      generation: directory.generation + 1, tables: tables, isStandby: current.isStandby,
       retained: (catalog.dropping + catalog.retained).compactMap { catalog.table($0) },
-      clusterVersion: current.clusterVersion)
+      clusterVersion: current.clusterVersion, detached: Set(detached.map(\.id)))
     source = current
   }
 }

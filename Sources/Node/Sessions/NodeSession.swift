@@ -145,6 +145,9 @@ final class NodeSession: LocalSession {
     let limits = SessionCalls.Limits(
       statement: run.limit, lock: run.request.lockTimeout.map { lane.now + $0 } ?? .never
     ) { [self] in current === run }
+    if run.results.count + 1 < run.request.calls.count, call.groupedAccess != nil, proceedTogether(run, slot, limits) {
+      return
+    }
     components.calls.execute(call, in: slot, limits) { [self] result in
       guard current === run else { return }
       if call.commits { rollBack(run.request.slot) }
@@ -159,6 +162,16 @@ final class NodeSession: LocalSession {
           proceed(run)
         }
       }
+    }
+  }
+
+  /// Starts the next calls as one request to their shard. Returns false if they cannot be combined.
+  private func proceedTogether(_ run: Run, _ slot: TransactionSlot, _ limits: SessionCalls.Limits) -> Bool {
+    components.calls.executeTogether(run.request.calls[run.results.count...], in: slot, limits) {
+      [self] results, failure in
+      guard current === run else { return }
+      run.results += results
+      if let failure { finish(run, failure) } else { proceed(run) }
     }
   }
 
@@ -195,7 +208,8 @@ extension SessionCall {
   fileprivate var isInterruptible: Bool {
     switch self {
     case .expect, .get, .inspect, .getLatest, .lock, .scan, .evaluate, .checkUnchanged, .takeSnapshot,
-      .takeLeaderSnapshot, .revokeLeases, .refreshDirectory, .lockTable, .readRecords, .sequence:
+      .takeLeaderSnapshot, .revokeLeases, .refreshDirectory, .lockTable, .lockSchemaKey, .raiseSchemaEpoch,
+      .readRecords, .sequence:
       true
     case .perform(let operation): !operation.isWrite
     default: false

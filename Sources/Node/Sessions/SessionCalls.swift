@@ -206,6 +206,18 @@ final class SessionCalls {
       }
     case .revokeLeases(let key):
       revokeLeases(on: key, in: transaction, limits, pause: .milliseconds(1), until: readDeadline, then: finish)
+    case .lockSchemaKey(let table, let waits):
+      let key = SchemaEpoch.schemaKey(of: table)
+      lock([key], SessionLock(.update, waits: waits), in: transaction, limits) { [self] result in
+        guard case .failure(let failure) = result, failure != .problem(.unrecoverable(client.shard(of: key))) else {
+          return finish(nil)
+        }
+        done(.failure(failure))
+      }
+    case .raiseSchemaEpoch(let table):
+      SchemaEpochRaiser(lane: lane, client: client, transaction: transaction, limits: limits).raise(in: table) {
+        done($0.map { .failure($0) } ?? .success(.done))
+      }
     case .readRecords(let position):
       let request = transaction.request(.readRecords(position))
       client.send(request, until: readDeadline) { [self] response in
@@ -259,16 +271,51 @@ final class SessionCalls {
     _ keys: [[UInt8]], _ request: SessionLock, in transaction: Transaction, _ limits: Limits,
     then done: @escaping RowsCompletion
   ) {
-    statements.lock(keys, request, in: transaction, until: min(deadline, limits.statement, limits.lock)) {
-      [self] result in
+    waitForLocks(in: transaction, limits, then: done) { [statements] deadline, done in
+      statements.lock(keys, request, in: transaction, until: deadline, then: done)
+    }
+  }
+
+  /// Repeats an attempt to lock rows for as long as it only runs out of time, and the client's timeouts allow.
+  private func waitForLocks<Rows>(
+    in transaction: Transaction, _ limits: Limits, then done: @escaping (Result<Rows, SessionFailure>) -> Void,
+    attempt: @escaping (_ deadline: Instant, @escaping (Result<Rows, Problem>) -> Void) -> Void
+  ) {
+    attempt(min(deadline, limits.statement, limits.lock)) { [self] result in
       guard case .failure(let problem) = result else { return done(result.mapError(SessionFailure.problem)) }
       let isLate = problem.code == .deadlineExceeded
       if problem == .rowLocked || isLate && lane.now >= limits.lock { return done(.failure(.locked)) }
       guard isLate, lane.now < limits.statement, limits.isWanted(), transaction.end == nil else {
         return done(.failure(.problem(problem)))
       }
-      lock(keys, request, in: transaction, limits, then: done)
+      waitForLocks(in: transaction, limits, then: done, attempt: attempt)
     }
+  }
+
+  /// Executes the first calls with one request if they form a `LockGroup`. Otherwise returns false, and does not call `done`.
+  func executeTogether(
+    _ calls: ArraySlice<SessionCall>, in slot: TransactionSlot, _ limits: Limits,
+    then done: @escaping ([SessionResult], SessionFailure?) -> Void
+  ) -> Bool {
+    guard lane.catalog.clusterVersion >= .second, !coordinator.isOverMemory, let transaction = slot.transaction,
+      let group = LockGroup(calls, in: transaction, client)
+    else { return false }
+    waitForLocks(in: transaction, limits) { [coordinator] (result: Result<[[UInt8]: RowState], SessionFailure>) in
+      if case .failure(.problem(let problem)) = result, problem.endsTransaction {
+        coordinator.abort(transaction, because: problem)
+      }
+      coordinator.recount(transaction)
+      if let problem = Self.problem(after: transaction.end) { return done([], .problem(problem)) }
+      switch result {
+      case .failure(let failure): done([], failure)
+      case .success(let states):
+        let (results, failure) = group.results(from: states)
+        done(results, failure)
+      }
+    } attempt: { [statements] deadline, done in
+      statements.lock(group.rows, while: group.isExpected, in: transaction, until: deadline, then: done)
+    }
+    return true
   }
 
   /// Adjacent keys of one shard share a request.

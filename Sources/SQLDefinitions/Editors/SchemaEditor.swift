@@ -71,7 +71,8 @@ package struct SchemaEditor {
 
   /// Locks rows of the catalog, and updates `names` with everything that has happened until then.
   func lock(_ keys: [CatalogKey], _ mode: SessionLock = SessionLock(.update)) throws {
-    _ = try transaction.storage.lock(keys.map(transaction.catalogTable().key), mode)
+    let table = try transaction.catalogTable()
+    try transaction.lockCatalogRows(keys.map(table.key), mode, in: table)
     try refresh()
   }
 
@@ -157,7 +158,8 @@ package struct SchemaEditor {
   }
 
   func write(_ key: CatalogKey, _ value: [UInt8]?) throws {
-    _ = try transaction.storage.lock([transaction.catalogTable().key(key)], SessionLock(.update))
+    let table = try transaction.catalogTable()
+    try transaction.lockCatalogRows([table.key(key)], SessionLock(.update), in: table)
     try transaction.writeCatalog(key, value)
   }
 

@@ -37,6 +37,8 @@ package protocol ExecutionEnvironment: FunctionContext {
   func nextRowID() -> (time: Int64, node: Int64)
   /// Notes rows that have been written, for the table's statistics and optionally for its foreign keys.
   func note(_ changes: [TableWriter.Change], of table: TableDescriptor, checksForeignKeys: Bool) throws
+  /// Returns what the checks of foreign keys will need for rows that are about to be written.
+  func prefetch(for changes: [TableWriter.Change], of table: TableDescriptor) -> Prefetch
   /// Runs the actions and the checks of foreign keys, after the statement has written all its rows.
   func checkForeignKeys() throws
 

@@ -79,6 +79,10 @@ package final class StorageTransaction {
   private(set) var snapshot: Timestamp?
   /// Includes writes that were rolled back to a savepoint. Never iterated.
   var writtenTables: Set<TableID> = []
+  /// The rows that the current statement has locked or read before it needs them.
+  var prefetched: [PrefetchedRow] = []
+  /// Whether the last row lock has needed a request, so that the next one probably will.
+  package internal(set) var locksByRequest = false
   /// Notes the reads of the current statement.
   package var footprint: ReadFootprint?
 
@@ -112,6 +116,7 @@ package final class StorageTransaction {
     readsNewSnapshots = false
     commitTimestamp = nil
     state = .usable
+    if !prefetched.isEmpty { prefetched = [] }
     snapshot = nil
     if !writtenTables.isEmpty { writtenTables.removeAll(keepingCapacity: writtenTables.count <= Self.reusedTablesMax) }
     footprint = nil
@@ -144,6 +149,7 @@ package final class StorageTransaction {
     needsSnapshot = isolation == .readCommitted && fixedSnapshot == nil || readsNewSnapshots
     if !preconditions.isEmpty { preconditions = [] }
     forgetLocalSnapshot()
+    if !prefetched.isEmpty { prefetched = [] }
     footprint = nil
   }
 
@@ -308,6 +314,7 @@ package final class StorageTransaction {
   }
 
   package func rollBack(toSavepoint name: String) throws {
+    prefetched = []
     preconditions = []
     try execute([.rollBackTo(savepoint: name)])
   }

@@ -112,7 +112,9 @@ package final class TableWriter {
       lastKey = try translate(changes[position], primary)
     }
     progress(nil)
-    try writes.lock(keys, areNew: true)
+    try writes.lock(keys, areNew: true) {
+      checksForeignKeys ? environment.prefetch(for: changes, of: primary.table) : Prefetch()
+    }
     var done = (removals: 0, additions: 0)
     for position in ends.indices {
       progress(position)

@@ -63,12 +63,14 @@ package final class WriteSet {
   }
 
   /// Locks keys for update. For new keys, an existing row is a duplicate and not a serialization failure.
-  package func lock(_ keys: [[UInt8]], areNew: Bool = false) throws {
+  ///
+  /// `prefetching` is called only if the locks need a request.
+  package func lock(_ keys: [[UInt8]], areNew: Bool = false, prefetching: () -> Prefetch = { Prefetch() }) throws {
     defer { missing.removeAll(keepingCapacity: keys.count <= Self.searchedMax) }
     for key in keys where position(of: key) == nil { missing.append(key) }
     guard !missing.isEmpty else { return }
     let storage = storage
-    try storage.lock(missing, Self.request(isNew: areNew, in: storage)) { index, row in
+    try storage.lock(missing, Self.request(isNew: areNew, in: storage), prefetching: prefetching) { index, row in
       // A key may be listed twice.
       if missing.count == 1 || position(of: missing[index]) == nil { try add(missing[index], row) }
     }

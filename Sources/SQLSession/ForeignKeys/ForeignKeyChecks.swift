@@ -63,6 +63,8 @@ package final class ForeignKeyChecks {
 
   /// Beyond this many values, the transaction locks each referenced table instead, which blocks its other writers.
   private static let lockedValuesMax = 20_000
+  /// The values whose locks and rows travel in one request.
+  private static let prefetchedValuesMax = 64
 
   init(_ session: SessionState) {
     self.session = session
@@ -159,6 +161,34 @@ package final class ForeignKeyChecks {
     events[position].replacements += event.replacements
   }
 
+  // MARK: - Prefetching
+
+  /// Returns what the checks of these changes are going to lock and read at the end of the statement.
+  func prefetch(for changes: [TableWriter.Change], of table: TableDescriptor) -> Prefetch {
+    var prefetch = Prefetch()
+    guard changes.count <= Self.prefetchedValuesMax else { return prefetch }
+    for key in table.foreignKeys {
+      // `note` reports the error later.
+      guard let values = try? newReferences(in: changes, by: key, of: table) else { continue }
+      let event = Event(
+        key: key.oid, child: table.oid, kind: .referenced, isImmediate: false, options: key.options, values: values)
+      if !isDeferred(event) { add(event, to: &prefetch) }
+    }
+    return prefetch
+  }
+
+  /// Adds nothing before the session has checked the foreign key once, with the descriptors locked.
+  private func add(_ event: Event, to prefetch: inout Prefetch) {
+    guard event.kind == .referenced, prefetch.read.count + event.values.count <= Self.prefetchedValuesMax,
+      let reference = cachedReference(for: event), !lockedParents.contains(reference.tables[1]),
+      reference.addParents(of: event.values, to: &prefetch)
+    else { return }
+    for key in session.transaction.unlockedDescriptors(among: reference.tables)
+    where !prefetch.descriptors.contains(key) {
+      prefetch.descriptors.append(key)
+    }
+  }
+
   // MARK: - Checking
 
   private func isDeferred(_ event: Event) -> Bool {
@@ -233,6 +263,11 @@ package final class ForeignKeyChecks {
     let transaction = session.transaction
     guard let tables = cachedReference(for: event)?.tables ?? find(event).map({ [event.child, $0.key.parent] }) else {
       return
+    }
+    if transaction.storage.locksByRequest {
+      var prefetch = Prefetch()
+      add(event, to: &prefetch)
+      try transaction.storage.prefetch(prefetch)
     }
     try transaction.lockDescriptors(tables)
     let parent = tables[1]

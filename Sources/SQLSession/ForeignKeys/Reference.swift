@@ -71,11 +71,28 @@ package final class Reference {
     #if PLANTED_BUGS
       let locks = locks && !PlantedBug.referenceNotLocked.isPlanted
     #endif
+    let list = session.transaction.storage.hasPrefetchedRows ? list.filter { !hasPrefetchedParent($0) } : list
     if list.count == 1, try hasParent(list[0], locks: locks) { return }
     for values in list.chunks(ofCount: Batch.sizeMax) {
       let missing = try missingParents(among: values, locks: locks)
       if let orphan = try firstReferenced(among: missing) { throw try orphaned(orphan) }
     }
+  }
+
+  /// Adds the locks and the reads that `checkParents` needs and has not prefetched yet. Returns whether there are any.
+  func addParents(of list: [[Datum]], to prefetch: inout Prefetch) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.referenceNotLocked.isPlanted { return false }
+    #endif
+    let storage = session.transaction.storage
+    let keys = list.compactMap(parentKey).filter { !storage.hasPrefetchedRow($0) }
+    prefetch.locked += keys.map(Self.lock)
+    prefetch.read += keys
+    return !keys.isEmpty
+  }
+
+  private func hasPrefetchedParent(_ values: [Datum]) -> Bool {
+    parentKey(values).map(session.transaction.storage.hasPrefetchedRow) ?? false
   }
 
   private func hasParent(_ values: [Datum], locks: Bool) throws -> Bool {

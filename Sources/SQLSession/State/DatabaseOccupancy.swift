@@ -89,7 +89,9 @@ package struct DatabaseOccupancy {
     let storage = session.transaction.storage
     storage.beginStatement()
     // Descriptors are locked before the version, as in every schema change.
-    try storage.scan(table.objects, .never) { rows in _ = try storage.lock(rows.map(\.key), SessionLock(.update)) }
+    try storage.scan(table.objects, .never) { rows in
+      try session.transaction.lockCatalogRows(rows.map(\.key), SessionLock(.update), in: table)
+    }
     _ = try session.transaction.lockVersion(of: table)
     try storage.write([(table.key(.version), Self.sealedVersion)])
   }

@@ -43,7 +43,8 @@ package final class SQLTransaction {
   private var isCatalogChecked = false
   /// Whether any statement has checked the catalog's version.
   private var hasCheckedVersion = false
-  private var descriptorLocks = DescriptorLocks()
+  private let descriptorLocks = DescriptorLocks()
+  private let catalogLocks = CatalogLocks()
   package private(set) lazy var foreignKeys = ForeignKeyChecks(session)
   /// The number of rows that were written in each table. Iterated only where the order does not matter.
   package var changedRows: [OID: Int] = [:]
@@ -219,7 +220,14 @@ package final class SQLTransaction {
     if readsLatest, hasCheckedVersion, locksAllObjects(of: plan) { isCatalogChecked = true }
     expectCatalog(at: location)
     for (table, _) in plan.lockedTables where table.native == nil {
-      descriptorLocks.lock(table.oid, .share, in: location.table, as: stored, storage)
+      // A transaction that may hold a descriptor must not wait for a schema key.
+      if location.directory.hasDetachedTables, !catalogLocks.isUsed,
+        let id = location.directory.detachedTable(named: table.storage)
+      {
+        try descriptorLocks.lock(table.oid, bySchemaKeyOf: id, in: location.table, as: stored, storage)
+      } else {
+        descriptorLocks.lock(table.oid, .share, in: location.table, as: stored, storage)
+      }
     }
   }
 
@@ -330,6 +338,17 @@ package final class SQLTransaction {
       do { return try checkPreconditions() } catch is StaleCatalog { try reloadCatalog() }
     }
     throw StaleCatalog()
+  }
+
+  /// Returns the state keys of those descriptors that `lockDescriptors` would still have to lock.
+  func unlockedDescriptors(among tables: [OID]) -> [[UInt8]] {
+    guard let table = try? catalogTable() else { return [] }
+    return tables.compactMap { descriptorLocks.keyToLock($0, in: table, as: stored) }
+  }
+
+  /// Locks rows of a catalog. An update lock on a table's descriptor also excludes all writers of the table.
+  package func lockCatalogRows(_ keys: [[UInt8]], _ lock: SessionLock, in table: CatalogTable) throws {
+    try catalogLocks.lock(keys, lock, in: table, as: stored, storage, session)
   }
 
   /// Writes rows of the catalog that are locked. They become visible in `catalog` with the next snapshot.
@@ -470,6 +489,7 @@ package final class SQLTransaction {
     convertedNative = savepoints[position].convertedNative
     session.settingsVersion += 1
     descriptorLocks.forgetLocks()
+    catalogLocks.forgetExclusive()
     needsReload = changesCatalog
     policyChange = savepoints[position].policyChange
     foreignKeys.restore(savepoints[position].foreignKeys)
@@ -532,6 +552,7 @@ package final class SQLTransaction {
 
   private func finish(with settings: Settings, hasCommitted: Bool) {
     descriptorLocks.forgetLocks()
+    catalogLocks.transactionEnded()
     session.cursors.transactionEnded(hasCommitted: hasCommitted)
     session.advisoryLocks.transactionEnded()
     if changesCatalog || auditRecordCount > 0 { session.host.requestSweep() }

@@ -142,6 +142,10 @@ extension StatementContext: ExecutionEnvironment {
     if checksForeignKeys { try transaction.foreignKeys.note(changes, of: table) }
   }
 
+  package func prefetch(for changes: [TableWriter.Change], of table: TableDescriptor) -> Prefetch {
+    session.transaction.foreignKeys.prefetch(for: changes, of: table)
+  }
+
   package func checkForeignKeys() throws { try session.transaction.foreignKeys.finishStatement() }
 
   package func clientCanRead(_ table: TableDescriptor) throws -> Bool {

@@ -139,6 +139,8 @@ import FSStore
   package var isFenced: Bool { parts.isFenced }
   /// A cheap form of `link != nil`.
   package var wasLinked: Bool { parts.wasLinked }
+  /// Increases with each change of the link, such as of the cluster's role. Zero if it has never been linked.
+  package var linkEpoch: UInt64 { parts.wasLinked ? parts.link?.epoch ?? 0 : 0 }
   package var usesUpperTimestamps: Bool { parts.wasLinked && parts.link?.usesUpperTimestamps == true }
   /// The shards and jobs. Changing a job does not increment `generation`.
   var directory: ShardDirectory {

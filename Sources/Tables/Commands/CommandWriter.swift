@@ -301,7 +301,7 @@ package struct CommandWriter {
       (operations, addsData) = (writes.count + 1, writes.contains { $0.row != nil })
       hasDeletes = writes.contains { $0.row == nil }
       isOnePhaseCommit = true
-    case .forget, .releaseTable: operations = 1
+    case .forget, .releaseTable, .raiseSchemaEpoch: operations = 1
     case .lockTable: operations = 2
     default: operations = 2 * request.intentsMax
     }
@@ -359,7 +359,7 @@ package struct CommandWriter {
     splitMerge.encode(into: &writer)
     bytes += writer.bytes
     switch splitMerge.step {
-    case .fence: break
+    case .fence, .tally: break
     case .split, .detach, .freeze: addsData = true
     // Each idempotency record also needs an expiry entry.
     case .absorb(let chunk): (addsData, operations) = (true, 2 * ((try? MergeChunk(chunk))?.entries.count ?? 0))

@@ -126,6 +126,7 @@ package struct DirectReader {
       let checksIntents = hasParticipants
     #endif
     do throws(PageMissing) {
+      if SchemaEpoch.isSchemaKey(key) { return try SchemaEpoch.row(in: applied) }
       if checksIntents, try transactions.writer(of: key) != nil { return nil }
       guard let stored = try applied.get(key) else {
         if let since, try applied.snapshot(at: since).nextTombstone(key) != nil { return nil }

@@ -58,7 +58,7 @@ struct TableLockLookup {
       case .commit(let writes, let checks): writes.map(\.key) + checks.map(\.key)
       case .scan, .evaluate, .checkRange, .checkTable, .lockTable, .readRecords: [request.key]
       case .takeSnapshot, .leaseVersion, .revokeLeases: []
-      case .checkActive, .decide, .abort, .resolve, .forget, .releaseTable, .sequence: []
+      case .checkActive, .decide, .abort, .resolve, .forget, .releaseTable, .raiseSchemaEpoch, .sequence: []
       }
     for table in Set(keys.map(StateKey.table)).sorted() where try isSealed(table) { return .tableDropped }
     guard let holder = try lockHolder(of: request.table), holder.id != request.transaction else { return nil }

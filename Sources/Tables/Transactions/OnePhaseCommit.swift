@@ -40,7 +40,7 @@ struct OnePhaseCommit {
       return .transaction(id, response)
     }
     guard commit.writes.dropFirst().allSatisfy({ area.state.owns($0.key) }),
-      commit.checks.allSatisfy({ area.state.owns($0.key) })
+      commit.checks.allSatisfy({ SchemaEpoch.isSchemaKey($0.key) || area.state.owns($0.key) })
     else { return .transaction(id, .spansShards) }
     guard commit.writes.allSatisfy({ area.state.isValidWrite(of: $0.row, at: $0.key) }) else { return .malformed }
     guard !isFenced else { return .transaction(id, .fenced) }
@@ -86,6 +86,11 @@ struct OnePhaseCommit {
   }
 
   private func obstacle(to check: RowCheckView) throws(PageMissing) -> ShardResponse? {
+    if SchemaEpoch.isSchemaKey(check.key) {
+      // The coordinator then validates the lock itself, and reports its loss.
+      return try SchemaEpoch.admits(check.version, of: StateKey.table(of: check.key), in: area.applied)
+        ? nil : .spansShards
+    }
     if area.totals.transactions.participants > 0, let other = try transactions.writer(of: check.key),
       other.blocksRead(at: nil)
     {

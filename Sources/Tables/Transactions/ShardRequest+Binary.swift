@@ -61,6 +61,9 @@ extension ShardRequest {
       writer.writeSized(anchor)
       writer.write(generation)
     case .releaseTable(let key): writer.write(78, key: key)
+    case .raiseSchemaEpoch(let key, let epoch):
+      writer.write(92, key: key)
+      writer.writeTimestamp(epoch)
     case .readRecords(let position):
       writer.write(79 as UInt8)
       position.encode(into: &writer)
@@ -136,6 +139,10 @@ extension ShardRequest.Action {
         range, program, limit: try reader.readCount(1...ScanResult.countMax), at: try reader.readTimestamp() ?? .zero)
     case 77: self = .lockTable(try reader.readKey(), anchor: try reader.readKey(), generation: try reader.read())
     case 78: self = .releaseTable(try reader.readKey())
+    case 92:
+      let key = try reader.readKey()
+      guard let epoch = try reader.readTimestamp() else { throw .invalid("a schema epoch of zero") }
+      self = .raiseSchemaEpoch(key, to: epoch)
     case 79: self = .readRecords(try RecordPosition(from: &reader))
     case 89: self = .takeSnapshot(try SnapshotRead(from: &reader))
     case 90: self = .leaseVersion(try reader.readKey())
@@ -150,7 +157,7 @@ extension LockRequest {
   fileprivate func encode(into writer: inout ByteWriter) {
     writer.writeList(rows) { writer, row in
       writer.writeSized(row.key)
-      writer.writeBool(row.isHeld)
+      writer.write(row.options.rawValue << 1 | (row.isHeld ? 1 : 0))
     }
     writer.write(mode.rawValue)
     writer.write(generation)
@@ -160,7 +167,9 @@ extension LockRequest {
 
   fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
     let rows = try reader.readList(1...TransactionLimits.keysMax) { (reader) throws(DecodeError) in
-      Row(key: try reader.readKey(), isHeld: try reader.readBool())
+      let key = try reader.readKey()
+      let flags = UInt8(try reader.readCount(0...15))
+      return Row(key: key, isHeld: flags & 1 != 0, options: Row.Options(rawValue: flags >> 1))
     }
     guard let mode = LockMode(rawValue: try reader.read()) else { throw .invalid("an unknown lock mode") }
     let (generation, since, flags) = (
@@ -284,6 +293,7 @@ extension ShardResponse {
     case .shardLost: writer.write(11 as UInt8)
     case .wrongShard: writer.write(12 as UInt8)
     case .fenced: writer.write(14 as UInt8)
+    case .schemaEpochRaised(let spanEnd): writer.write(92, key: spanEnd)
     case .tableLocked(let shard, let spanEnd):
       writer.write(77, key: spanEnd)
       writer.write(shard.rawValue)
@@ -340,6 +350,7 @@ extension ShardResponse {
     case 13:
       let key = try reader.readKey()
       self = .blocked(by: try TransactionID(from: &reader), key: key)
+    case 92: self = .schemaEpochRaised(spanEnd: Array(try reader.readSized(limit: ShardSpan.keyBytesMax)))
     case 77:
       let spanEnd = Array(try reader.readSized(limit: ShardSpan.keyBytesMax))
       self = .tableLocked(ShardID(try reader.read()), spanEnd: spanEnd)

@@ -3,8 +3,8 @@ import FSSchema
 
 /// A request that a transaction's coordinator, or another shard, sends to a shard's leader.
 ///
-/// Requests are addressed by state key and never by shard, so they follow splits and merges. Lists of keys are sorted. A
-/// shard handles the longest prefix that it owns and that fits its limits, and the sender continues with the rest.
+/// Requests are addressed by state key and never by shard, so they follow splits and merges. Lists of keys are sorted, except
+/// in a lock request. A shard handles the longest prefix that it owns and that fits its limits, and the sender continues with the rest.
 package struct ShardRequest: Equatable, Sendable {
   package enum Action: Equatable, Sendable {
     /// Reads rows as of a timestamp. Without one, it reads the latest version of the first key only.
@@ -51,6 +51,8 @@ package struct ShardRequest: Equatable, Sendable {
     case lockTable([UInt8], anchor: [UInt8], generation: UInt32)
     /// Tells a shard that the catalog has recorded the drop of its sealed table.
     case releaseTable([UInt8])
+    /// Raises the `SchemaEpoch` of the key's shard, unless it is already that high. It requires cluster version 2.
+    case raiseSchemaEpoch([UInt8], to: Timestamp)
   }
 
   package var transaction: TransactionID
@@ -79,7 +81,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .commit(let writes, _): writes[0].key
     case .decide(let decision): decision.anchor
     case .checkActive(let key), .abort(let key), .resolve(let key, _), .forget(let key): key
-    case .lockTable(let key, _, _), .releaseTable(let key), .sequence(let key, _): key
+    case .lockTable(let key, _, _), .releaseTable(let key), .raiseSchemaEpoch(let key, _), .sequence(let key, _): key
     case .readRecords(let position): position.shardKey
     case .takeSnapshot(let read): read.key
     case .leaseVersion(let key), .revokeLeases(let key): key
@@ -105,7 +107,7 @@ package struct ShardRequest: Equatable, Sendable {
     switch action {
     case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords, .sequence: false
     case .takeSnapshot, .leaseVersion, .revokeLeases: false
-    case .write, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable: true
+    case .write, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable, .raiseSchemaEpoch: true
     }
   }
 
@@ -152,13 +154,38 @@ package enum LockMode: UInt8, Sendable {
 
 package struct LockRequest: Equatable, Sendable {
   package struct Row: Equatable, Sendable {
+    /// How a row differs from the others of its request. They require cluster version 2.
+    package struct Options: OptionSet, Sendable {
+      package let rawValue: UInt8
+
+      package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+      /// The row is locked for share.
+      package static var shares: Options { Options(rawValue: 1) }
+      /// A change since the snapshot is no conflict.
+      package static var ignoresSnapshot: Options { Options(rawValue: 2) }
+      /// The row is not locked. Its latest version is read once the other rows are.
+      package static var onlyReads: Options { Options(rawValue: 4) }
+    }
+
     package var key: [UInt8]
     /// Whether the transaction locked the row before. The request fails if that lock has been lost.
     package var isHeld: Bool
+    package var options: Options
 
-    package init(key: [UInt8], isHeld: Bool) { (self.key, self.isHeld) = (key, isHeld) }
+    package init(key: [UInt8], isHeld: Bool, options: Options = []) {
+      self.key = key
+      self.isHeld = isHeld
+      self.options = options
+    }
+
+    /// Returns the row's lock in a request for `requested`, or nil if it gets none.
+    package func mode(in requested: LockMode) -> LockMode? {
+      options.contains(.onlyReads) ? nil : options.contains(.shares) ? .share : requested
+    }
   }
 
+  /// They are locked in this order.
   package var rows: [Row]
   package var mode: LockMode
   /// The transaction's current generation, by which a rollback to a savepoint releases the locks.

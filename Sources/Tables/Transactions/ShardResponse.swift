@@ -18,6 +18,8 @@ package enum ShardResponse: Hashable, Sendable {
   indirect case notExecuted(CommandResult)
   /// For `lockTable`. `spanEnd` is the key at which the next shard starts, or empty.
   case tableLocked(ShardID, spanEnd: [UInt8])
+  /// For `raiseSchemaEpoch`. `spanEnd` is the key at which the next shard starts, or empty.
+  case schemaEpochRaised(spanEnd: [UInt8])
   /// For `readRecords`.
   indirect case records(RecordPage)
   /// For `sequence`.
@@ -31,7 +33,8 @@ package enum ShardResponse: Hashable, Sendable {
 
   /// The transaction cannot continue.
   case conflict(Conflict)
-  /// For `commit`: some rows are in another shard, or one command lacks the space for all. Nothing was changed.
+  /// For `commit`: some rows are in another shard, one command lacks the space for all, or the schema epoch has been raised.
+  /// Nothing was changed.
   case spansShards
   case tableDropped
   /// The cluster accepts no writes of this kind: a client's on a standby, or a replicated one on a primary.

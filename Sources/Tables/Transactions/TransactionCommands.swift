@@ -61,6 +61,10 @@ struct TransactionCommands {
     case .lockTable(_, let anchor, let generation):
       guard !area.catalog.isSystemCatalog else { return .malformed }
       response = isFenced ? .fenced : try lockCommands.lockTable(request, anchor: anchor, generation: generation)
+    case .raiseSchemaEpoch(_, let epoch):
+      guard !area.catalog.isSystemCatalog else { return .malformed }
+      try transactionEntries.raiseSchemaEpoch(to: epoch)
+      response = .schemaEpochRaised(spanEnd: area.span.end)
     case .releaseTable:
       try lockCommands.releaseTable(request.table)
       response = .done

@@ -6,6 +6,7 @@ import FSSchema
 //
 //     state key                                                  value
 //     2C                                                         the horizon: records up to this begin may be gone
+//     2C 00                                                      the `SchemaEpoch`
 //     2C | transaction id                                        a `TransactionRecord`
 //     34 | state key without its kind | begin 8 | generation 4   an intent: 00 deletes the row, 01 | row writes it
 //     35 | begin 8 | generation 4 | state key                    nothing; lists a transaction's intents in order
@@ -23,6 +24,7 @@ enum TransactionKey {
   static let participantKind: UInt8 = 0x36
 
   static let horizon = [recordKind]
+  static let schemaEpoch = [recordKind, 0]
   /// The bytes of `begin` and `generation`.
   static let writerBytes = 12
 
@@ -77,7 +79,8 @@ enum TransactionKey {
   static func isEntry(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
     switch key.first {
     case recordKind:
-      key.count == 1 ? value.count == 8 : key.count == 1 + TransactionID.byteCount && TransactionRecord(value) != nil
+      key.elementsEqual(horizon) || key.elementsEqual(schemaEpoch)
+        ? value.count == 8 : key.count == 1 + TransactionID.byteCount && TransactionRecord(value) != nil
     case intentKind: key.count >= StateKey.rowPrefixBytes + writerBytes && (value.first ?? 3) <= 2
     case listKind: key.count >= 1 + writerBytes + StateKey.rowPrefixBytes && value.isEmpty
     case participantKind: key.count == 9 && Participant(value) != nil
@@ -111,7 +114,7 @@ package struct TransactionTotals: Equatable, Sendable {
     change(&bytes, by: key.count + valueBytes)
     if key.first == TransactionKey.participantKind { change(&participants, by: 1) }
     if key.first == TableLock.kind, valueBytes > TableLock.closedBytes { change(&participants, by: Self.tableLockUnit) }
-    if key.first == TransactionKey.recordKind, key.count > 1 { change(&records, by: 1) }
+    if key.first == TransactionKey.recordKind, key.count > TransactionID.byteCount { change(&records, by: 1) }
   }
 }
 

@@ -63,8 +63,8 @@ struct TransactionEntryWriter {
     return .recordsExpired(isFinished: expired.sums.count < countMax)
   }
 
-  /// Sorts after the horizon and before all records.
-  private static let firstRecordKey = TransactionKey.horizon + [0]
+  /// Sorts after the horizon and the schema epoch, and before all records.
+  private static let firstRecordKey = TransactionKey.schemaEpoch + [0]
 
   /// Returns the last of the oldest records that may be removed, and the totals of all of them.
   private func expiredRecords(retention: UInt64, oldestActive: UInt64, countMax: UInt64) throws(PageMissing)
@@ -90,17 +90,22 @@ struct TransactionEntryWriter {
   }
 
   func raiseRecordHorizon(to timestamp: Timestamp) throws(PrepareFailure) {
-    let old: UInt64 = try area.entry(TransactionKey.horizon)?.value.withBytes { $0.littleEndian(0) } ?? 0
+    try raise(TransactionKey.horizon, to: timestamp)
+  }
+  func raiseSchemaEpoch(to epoch: Timestamp) throws(PrepareFailure) { try raise(TransactionKey.schemaEpoch, to: epoch) }
+
+  private func raise(_ key: [UInt8], to timestamp: Timestamp) throws(PrepareFailure) {
+    let old: UInt64 = try area.entry(key)?.value.withBytes { $0.littleEndian(0) } ?? 0
     var value: [UInt8] = []
     value.appendLittleEndian(max(old, timestamp.rawValue))
-    try set(TransactionKey.horizon, to: value)
+    try set(key, to: value)
   }
 
-  /// Adopts a record or the horizon from a shard that is being merged into this one. A commit overrides an abort,
+  /// Adopts a record, the horizon or the schema epoch from a shard that is being merged into this one. A commit overrides an abort,
   /// which a status query leaves in every shard but the one that decided.
   func absorbTransactionRecord(_ entry: TreeEntry) throws(PrepareFailure) {
     guard var new = entry.value.withBytes({ TransactionRecord($0) }) else {
-      return try raiseRecordHorizon(to: Timestamp(entry.value.withBytes { $0.littleEndian(0) }))
+      return try raise(entry.key, to: Timestamp(entry.value.withBytes { $0.littleEndian(0) }))
     }
     if new.committedAt == nil, try area.entry(entry.key) != nil { return }
     new.clock = area.totals.history.clock

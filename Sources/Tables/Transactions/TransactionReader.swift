@@ -98,10 +98,21 @@ struct TransactionReader {
     let keys = lock.rows.map(\.key)
     return try readEach(keys) { (index) throws(PageMissing) in
       let key = keys[index]
-      let writer = try transactions.writer(of: keys[index])
-      if let writer, writer.id != request.transaction { return .stop(.blocked(by: writer.id, key: key)) }
-      var state = try state(of: key, at: nil, hasIntent: writer != nil, request)
-      if let since = lock.since, let changed = try change(of: key, latest: state.version, after: since) {
+      if SchemaEpoch.isSchemaKey(key) {
+        let epoch = try SchemaEpoch.row(in: applied)
+        var state = epoch.state
+        state.row = epoch.bytes.map { Array($0) }
+        return .row(state)
+      }
+      let options = lock.rows[index].options
+      let writer = try transactions.writer(of: key)
+      if let writer, writer.id != request.transaction, !options.contains(.onlyReads) || writer.blocksRead(at: nil) {
+        return .stop(.blocked(by: writer.id, key: key))
+      }
+      var state = try state(of: key, at: nil, hasIntent: writer?.id == request.transaction, request)
+      if options.isDisjoint(with: [.onlyReads, .ignoresSnapshot]), let since = lock.since,
+        let changed = try change(of: key, latest: state.version, after: since)
+      {
         return .stop(.conflict(Conflict(.changed, key: key, committedAt: changed)))
       }
       if !lock.returnsRows, state.row != nil { state.row = [] }
@@ -188,6 +199,10 @@ struct TransactionReader {
   {
     let response = try readEach(checks.map(\.key)) { (index) throws(PageMissing) in
       let key = checks[index].key
+      if SchemaEpoch.isSchemaKey(key) {
+        let epoch = try SchemaEpoch.row(in: applied).state
+        return epoch.version == checks[index].version ? .row(epoch) : .stop(.conflict(Conflict(.lockLost, key: key)))
+      }
       if let other = try transactions.writer(of: key), other.id != id, other.blocksRead(at: through) {
         return .stop(other.response(toReadOf: key, by: id))
       }

@@ -39,12 +39,17 @@ final class StatementRunner {
   private final class Found {
     var rows: [[UInt8]: RowState] = [:]
     var bytes = 0
+    var bytesMax = TableLimits.pageBytesMax
+    /// Locking stops after a row for which this is false.
+    var isExpected: ((RowState, _ key: [UInt8]) -> Bool)?
+    private(set) var hasUnexpectedRow = false
 
-    var isTooLarge: Bool { bytes > TableLimits.pageBytesMax }
+    var isTooLarge: Bool { bytes > bytesMax }
 
     func add(_ key: [UInt8], _ state: RowState) {
       rows[key] = state
       bytes += state.row?.count ?? 0
+      if isExpected?(state, key) == false { hasUnexpectedRow = true }
     }
   }
 
@@ -86,6 +91,22 @@ final class StatementRunner {
   ) {
     collect(keys, in: transaction, then: done) {
       lock($0, request, in: transaction, into: $1, until: deadline, then: $2)
+    }
+  }
+
+  /// Locks or reads rows in the given order, each as its options say, and returns them by their keys. The transaction must not have
+  /// written them. The rows after one that is not as expected may be missing.
+  func lock(
+    _ rows: [LockRequest.Row], while isExpected: @escaping (RowState, _ key: [UInt8]) -> Bool,
+    in transaction: Transaction,
+    until deadline: Instant, then done: @escaping (Result<[[UInt8]: RowState], Problem>) -> Void
+  ) {
+    let found = Found()
+    found.isExpected = isExpected
+    // Rows that fit on their own must not fail because of those that travel with them.
+    found.bytesMax = 2 * TableLimits.pageBytesMax
+    lock(rows: rows, SessionLock(.update), in: transaction, into: found, until: deadline) { problem in
+      done(problem.map { .failure($0) } ?? .success(found.rows))
     }
   }
 
@@ -149,14 +170,23 @@ final class StatementRunner {
     _ keys: [[UInt8]], _ wanted: SessionLock, in transaction: Transaction, into found: Found?, until deadline: Instant,
     then done: @escaping ShardClient.Completion
   ) {
-    guard transaction.buffer.count + keys.count <= Self.locksMax else {
+    let rows = keys.map { LockRequest.Row(key: $0, isHeld: transaction.buffer[$0] != nil) }
+    lock(rows: rows, wanted, in: transaction, into: found, until: deadline, then: done)
+  }
+
+  private func lock(
+    rows: [LockRequest.Row], _ wanted: SessionLock, in transaction: Transaction, into found: Found?,
+    until deadline: Instant,
+    then done: @escaping ShardClient.Completion
+  ) {
+    guard transaction.buffer.count + rows.count <= Self.locksMax else {
       return done(Problem(.tooLarge, "A transaction can lock \(Self.locksMax) rows without writing them. Lock fewer."))
     }
-    let rows = keys.map { LockRequest.Row(key: $0, isHeld: transaction.buffer[$0] != nil) }
     let runs = client.partition(rows, countMax: TransactionLimits.keysMax, key: \.key, bytes: \.key.count)
     let generation = transaction.buffer.generation
     var failure: Problem?
     client.forEach(runs, width: 1) { [self] run, next in
+      guard found?.hasUnexpectedRow != true else { return next(nil) }
       client.sendAll(run, until: deadline) { [self] rows in
         transaction.noteLocks(in: client.shard(of: rows[0].key))
         var request = LockRequest(
@@ -177,7 +207,7 @@ final class StatementRunner {
           if let held = transaction.buffer[row.key], held.version != state.version {
             failure = Problem(Conflict(.changed, key: row.key, committedAt: state.version), lane.catalog)
           }
-          transaction.buffer.noteLocked(row.key, wanted.mode, state)
+          if let mode = row.mode(in: wanted.mode) { transaction.buffer.noteLocked(row.key, mode, state) }
           found?.add(row.key, state)
         }
         if found?.isTooLarge == true { failure = failure ?? Self.tooManyBytes }
@@ -186,7 +216,7 @@ final class StatementRunner {
           coordinator.unlock(transaction, generations: nil)
           failure = .expired("ended while the request waited for a lock")
         }
-        return failure == nil ? states.count : rows.count
+        return failure == nil && found?.hasUnexpectedRow != true ? states.count : rows.count
       } then: {
         next(failure ?? $0)
       }

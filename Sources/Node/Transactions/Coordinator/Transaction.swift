@@ -35,6 +35,8 @@ final class Transaction {
   var isReplicated = false
   /// See `ShardRequest.freesSpace`.
   var freesSpace = false
+  /// `Catalog.linkEpoch` when the transaction began.
+  var linkEpoch: UInt64 = 0
   var end: TransactionEnd?
   /// The repetitions of a running commit, which are called when it ends.
   var waitingForEnd: [(TransactionEnd) -> Void] = []

@@ -28,6 +28,10 @@ final class TransactionCommitter {
     _ transaction: Transaction, until deadline: Instant, result: ((Timestamp) -> RecordedResult)?,
     then done: @escaping Ending
   ) {
+    // A standby applies schema changes without raising any epoch.
+    if transaction.linkEpoch != lane.catalog.linkEpoch, locksSchemaKey(transaction) {
+      return done(.aborted(.expired("began before a change of the link to another datacenter")))
+    }
     guard let request = onePhaseCommit(of: transaction) else {
       return commitInSteps(transaction, until: deadline, result: result, then: done)
     }
@@ -35,6 +39,12 @@ final class TransactionCommitter {
       guard case .success(.spansShards) = response else { return conclude(request, response, then: done) }
       commitInSteps(transaction, until: deadline, result: result, then: done)
     }
+  }
+
+  private func locksSchemaKey(_ transaction: Transaction) -> Bool {
+    var isLocked = false
+    transaction.buffer.forEach { key, _ in isLocked = isLocked || SchemaEpoch.isSchemaKey(key) }
+    return isLocked
   }
 
   private struct Plan {
@@ -91,8 +101,10 @@ final class TransactionCommitter {
     // The rows were in one shard when they were locked. If they no longer are, that shard responds with `spansShards`.
     if transaction.lockedShards.count != 1 || !reads.isEmpty {
       let shard = client.shard(of: writes[0].key)
+      // Each shard of a table can check its schema epoch.
+      let schemaKey = SchemaEpoch.schemaKey(of: StateKey.table(of: writes[0].key))
       guard writes.allSatisfy({ client.shard(of: $0.key) == shard }),
-        checks.allSatisfy({ client.shard(of: $0.key) == shard })
+        checks.allSatisfy({ $0.key == schemaKey || client.shard(of: $0.key) == shard })
       else { return nil }
     }
     return transaction.request(.commit(writes, checks))

@@ -87,6 +87,7 @@ final class TransactionCoordinator {
     let transaction = Transaction(
       id: id, user: user, isolation: isolation, isReadOnly: isReadOnly, firstNewTable: firstNewTable, now: lane.now,
       seed: lane.settings.seed)
+    transaction.linkEpoch = lane.catalog.linkEpoch
     active[id] = transaction
     lane.hooks.startTransactionTimer()
     return transaction

@@ -21,7 +21,7 @@ struct WriteBuffer {
     var mode: LockMode
     let lockedIn: UInt32
     /// The committed row when it was locked. See `RowState`.
-    let version: Timestamp?
+    fileprivate(set) var version: Timestamp?
     let storedBytes: Int
     fileprivate let origin: Timestamp?
     /// Whether the transaction saw a row when it took the lock, and whether that was its own intent.
@@ -83,6 +83,11 @@ struct WriteBuffer {
       exists: state.row != nil, isIntent: state.isOwn)
     entries.append(key, entry)
     byteCount += key.count + Self.entryBytes
+  }
+
+  /// Notes that the transaction itself has raised the epoch of a schema key, if it still has that lock.
+  mutating func noteVersion(_ version: Timestamp, of key: [UInt8]) {
+    if let position = position(of: key) { entries[position].version = version }
   }
 
   /// Buffers a write of a row that is locked for update.

@@ -105,9 +105,12 @@ final class TransactionParticipant {
       lane.statistics.overloaded += 1
       return router.finish(handle, Reply(.overloaded))
     }
-    for row in rows where !locks.acquire(row, lock.mode, for: id, generation: lock.generation) {
+    for row in rows {
+      guard let mode = row.mode(in: lock.mode), !locks.acquire(row, mode, for: id, generation: lock.generation) else {
+        continue
+      }
       guard lock.waits else { return router.finish(handle, Reply(.conflict(Conflict(.locked, key: row.key)))) }
-      return wait(replica, handle, id, row.key, .lock(lock.mode, generation: lock.generation))
+      return wait(replica, handle, id, row.key, .lock(mode, generation: lock.generation))
     }
     var barrier = replica.proposals.unlockedWrites
     if replica.hasPassed(&barrier) { return readPath.read(replica, handle) }
@@ -300,7 +303,7 @@ final class TransactionParticipant {
     switch request.action {
     case .lock(var lock):
       let locks = locks(of: replica)
-      lock.rows = Array(lock.rows.prefix { locks.isHeld($0.key, by: id) })
+      lock.rows = Array(lock.rows.prefix { $0.options.contains(.onlyReads) || locks.isHeld($0.key, by: id) })
       guard !lock.rows.isEmpty else { return .wrongShard }
       request.action = .lock(lock)
     case .check(let checks, _, _):
@@ -396,7 +399,9 @@ final class TransactionParticipant {
       guard machine.owns(write.key) else { return .spansShards }
       lost = lost ?? write.key
     }
-    for check in checks where !check.isLocked || !locks.isHeld(check.key, by: id) {
+    // The schema epoch stands for the lock on a schema key, which may be in another shard.
+    for check in checks
+    where !SchemaEpoch.isSchemaKey(check.key) && (!check.isLocked || !locks.isHeld(check.key, by: id)) {
       guard machine.owns(check.key) else { return .spansShards }
       if check.isLocked { lost = lost ?? check.key }
     }

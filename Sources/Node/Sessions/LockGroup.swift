@@ -1,0 +1,88 @@
+import FSAPI
+import FSPrimitives
+import FSTables
+
+/// Consecutive calls of a session that lock rows of one shard or read their latest versions, as one request to that shard
+/// (Docs/Decisions/0092). It requires cluster version 2.
+///
+/// The shard grants the locks in the order of the calls, and then reads all rows. The results are those of separate calls, except
+/// that the locks after an `expect` that fails may already have been taken.
+struct LockGroup {
+  private(set) var rows: [LockRequest.Row] = []
+  private var calls: [SessionCall] = []
+  private var shard: ShardID?
+  /// The keys of `rows`. Never iterated.
+  private var keys: Set<[UInt8]> = []
+  /// The rows that the calls expect. Never iterated.
+  private var expected: [[UInt8]: [UInt8]?] = [:]
+
+  private static let keysMax = 256
+
+  /// Groups the first calls. Returns nil unless at least two of them fit, and one of these locks.
+  init?(_ candidates: ArraySlice<SessionCall>, in transaction: Transaction, _ client: ShardClient) {
+    // A transaction with intents checks after each read that it has not been aborted.
+    guard transaction.end == nil, transaction.anchor == nil else { return nil }
+    for call in candidates { guard add(call, in: transaction, client) else { break } }
+    guard calls.count > 1, calls.contains(where: \.locks) else { return nil }
+  }
+
+  private mutating func add(_ call: SessionCall, in transaction: Transaction, _ client: ShardClient) -> Bool {
+    guard let (wanted, options) = call.groupedAccess, !wanted.isEmpty, rows.count + wanted.count <= Self.keysMax else {
+      return false
+    }
+    let place = shard ?? client.shard(of: wanted[0])
+    // The shard does not have the transaction's buffered writes.
+    guard
+      wanted.allSatisfy({
+        !keys.contains($0) && client.shard(of: $0) == place && transaction.buffer[$0]?.isWritten != true
+      })
+    else { return false }
+    for key in wanted.sorted(by: [UInt8].precedes) where keys.insert(key).inserted {
+      rows.append(LockRequest.Row(key: key, isHeld: transaction.buffer[key] != nil, options: options))
+    }
+    if case .expect(let key, let row, _) = call { expected[key] = .some(row) }
+    shard = place
+    calls.append(call)
+    return true
+  }
+
+  /// Returns false if the calls after this row must not continue.
+  func isExpected(_ state: RowState, at key: [UInt8]) -> Bool { expected[key].map { $0 == state.row } ?? true }
+
+  /// Divides the rows among the calls. They must be complete up to the first one that is not as expected.
+  func results(from states: [[UInt8]: RowState]) -> (results: [SessionResult], failure: SessionFailure?) {
+    var results: [SessionResult] = []
+    for call in calls {
+      switch call {
+      case .expect(let key, let row, _):
+        guard let state = states[key], state.row == row else { return (results, .mismatch) }
+        results.append(.done)
+      case .inspect(let keys, _): results.append(.states(keys.compactMap { states[$0] }))
+      case .lock(let keys, _): results.append(.rows(keys.compactMap { states[$0] }.map(\.row)))
+      default: preconditionFailure("no other call is grouped")
+      }
+    }
+    return (results, nil)
+  }
+}
+
+extension SessionCall {
+  /// The call's keys, and how a request for update locks treats them. Nil if the call cannot be part of a `LockGroup`.
+  var groupedAccess: (keys: [[UInt8]], options: LockRequest.Row.Options)? {
+    switch self {
+    case .expect(let key, _, .latest): ([key], .onlyReads)
+    case .inspect(let keys, .latest): (keys, .onlyReads)
+    case .expect(let key, _, .locked(let mode)): ([key], LockRequest.Row.Options(SessionLock(mode)))
+    case .inspect(let keys, .locked(let mode)): (keys, LockRequest.Row.Options(SessionLock(mode)))
+    case .lock(let keys, let lock) where lock.waits: (keys, LockRequest.Row.Options(lock))
+    default: nil
+    }
+  }
+}
+
+extension LockRequest.Row.Options {
+  fileprivate init(_ lock: SessionLock) {
+    self = lock.mode == .share ? .shares : []
+    if lock.ignoresSnapshot { insert(.ignoresSnapshot) }
+  }
+}

@@ -1,0 +1,36 @@
+import FSEncoding
+import FSPrimitives
+import FSSchema
+import FSStore
+
+/// A shard's fencing token for the writers of its table (Docs/Decisions/0092). It requires cluster version 2.
+///
+/// Writers and schema changes lock a table by its *schema key*, which is the prefix of its rows and so belongs to its first shard.
+/// No row is stored there. A transaction that locks or checks that key sees the shard's epoch instead: as the row's version, and
+/// as a row of eight bytes. A shard whose epoch has never been raised has no such row.
+///
+/// A schema change raises the epoch in all shards of the table, in key order. A split copies it, and a merge keeps the higher one.
+/// The first shard therefore has the highest. A commit in one phase may check the schema key in *any* shard of the table, and passes
+/// unless that shard's epoch is higher than the one that it saw.
+package enum SchemaEpoch {
+  package static func schemaKey(of table: TableID) -> [UInt8] { StateKey.rowPrefix(table) }
+  package static func isSchemaKey(_ key: [UInt8]) -> Bool { key.count == StateKey.rowPrefixBytes }
+  static func isSchemaKey(_ key: UnsafeRawBufferPointer) -> Bool { key.count == StateKey.rowPrefixBytes }
+
+  /// Returns what a transaction sees at a schema key. The bytes are valid until the next call to the store.
+  static func row(in applied: ShardView) throws(PageMissing) -> LockableRow {
+    let value = try applied.get(TransactionKey.schemaEpoch)
+    let state = RowState(
+      version: value.map { Timestamp($0.littleEndian(0)) }, storedBytes: 0, row: value == nil ? nil : [], isOwn: false)
+    return LockableRow(state: state, bytes: value)
+  }
+
+  /// Whether the shard has a table, and no schema change has fenced the writers that saw this epoch.
+  static func admits(_ epoch: Timestamp?, of table: TableID, in applied: ShardView) throws(PageMissing) -> Bool {
+    guard applied.state.table(table) != nil else { return false }
+    #if PLANTED_BUGS
+      if PlantedBug.schemaEpochIgnored.isPlanted { return true }
+    #endif
+    return try row(in: applied).state.version ?? .zero <= epoch ?? .zero
+  }
+}
