@@ -132,6 +132,11 @@ final class SQLClients: ScriptedClient {
     coroutine.suspend()
   }
 
+  /// Runs `body` concurrently, in a new session on any node.
+  func inAnotherSession(_ body: @escaping (SQLConnection) throws(SQLError) -> Void) {
+    spawn(after: .zero) { [self] coroutine in _ = connected(coroutine, body) }
+  }
+
   private func spawn(after pause: Nanoseconds, _ body: @escaping (Coroutine) -> Void) {
     weak var this: Coroutine?
     let coroutine = Coroutine(stacks: stacks) { this.map(body) }

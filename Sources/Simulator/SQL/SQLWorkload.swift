@@ -30,6 +30,7 @@ final class SQLWorkload {
   private let log: TransferLog
   let conversions: ConversionWorkload
   private lazy var locks = LockWorkload(clients)
+  private lazy var epochs = EpochWorkload(clients)
   private let sequences: SequenceWorkload
   private let snapshots: SnapshotWorkload
 
@@ -56,6 +57,7 @@ final class SQLWorkload {
       create table if not exists items (id integer primary key, tag integer not null, code integer unique);
       create table if not exists notes (id integer primary key, item integer references items on update cascade on delete cascade);
       \(SequenceWorkload.schema);
+      \(EpochWorkload.schema);
       \(SnapshotWorkload.schema);
       insert into accounts select id, 0 from generate_series(0, \(Self.accounts - 1)) id on conflict do nothing
       """)
@@ -67,7 +69,7 @@ final class SQLWorkload {
     }
     if below(5) == 0 { return try snapshots.act(connection) }
     if below(7) == 0 { return try sequences.act(connection) }
-    switch below(24) {
+    switch below(26) {
     case 0..<5: try transfer(connection)
     case 5..<9: try connection.query(change())
     case 9..<14: try changeInBlock(connection)
@@ -75,6 +77,7 @@ final class SQLWorkload {
     case 16, 17: try checkCache(connection)
     case 18, 19: try conversions.act(connection)
     case 22, 23: try locks.act(connection)
+    case 24, 25: try epochs.act(connection)
     default: try check(connection)
     }
   }
@@ -248,7 +251,8 @@ final class SQLWorkload {
     log.finalConversions = try conversions.convertedTables(connection)
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
     let expected =
-      try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + log.finalConversions.count
+      try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + EpochWorkload.storedTables
+      + log.finalConversions.count
       + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
     require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")
