@@ -33,7 +33,10 @@ package final class StatementTimer {
     deadline = timeout.map { host.now + $0 }
   }
 
-  package func stop() { deadline = nil }
+  package func stop() {
+    deadline = nil
+    weight = 1
+  }
 
   /// The time until the deadline, or nil if there is none.
   var remaining: Nanoseconds? { deadline.map { $0 - host.now } }
