@@ -13,7 +13,7 @@ enum BoundedFunctions {
     abs ceil ceiling div floor mod random round sign trunc num_nonnulls num_nulls
     ascii bit_length btrim char_length character_length chr gen_random_uuid initcap left length like_escape lower ltrim
     md5 octet_length position right rtrim split_part starts_with strpos substr to_hex upper
-    age clock_timestamp date_part date_trunc extract isfinite make_date make_interval make_time make_timestamp now
+    age clock_timestamp date_part extract isfinite make_date make_interval make_time make_timestamp now
     statement_timestamp to_timestamp transaction_timestamp
     array_append array_cat array_length array_lower array_position array_prepend array_upper cardinality
     generate_series unnest jsonb_array_length jsonb_typeof
@@ -33,6 +33,8 @@ enum BoundedFunctions {
     switch name {
     // The other signatures take a regular expression.
     case "substring": parameters.contains(.int4)
+    // The third argument is a time zone, which may have to be read from a file.
+    case "date_trunc": parameters.count == 2
     case _ where namesForSmallValues.contains(name):
       !parameters.contains { [.text, .bpchar, .name, .numeric].contains($0) }
     default: names.contains(name) || name.hasPrefix("pg_advisory_") || name.hasPrefix("pg_try_advisory_")

@@ -211,7 +211,7 @@ package final class Server {
       }
       if let startupError { throw startupError }
     }
-    fibers.stop(at: now)
+    fibers.stop()
     tracing?.exporter.stop()
     guard let process else { return 0 }
     process.threads.waitForEnd(atMost: .seconds(6))

@@ -35,7 +35,10 @@ package final class Session {
     dispatcher = StatementDispatcher(state, blocks: blocks, client: client)
     tracker = StatementTracker(state, blocks: blocks)
     defer { tracker.noteIdle() }
-    for (name, value) in parameters { state.initialSettings = try state.initialSettings.setting(name, to: value) }
+    for (name, value) in parameters {
+      if name.asciiLowercased == "timezone" { state.leaveLane() }
+      state.initialSettings = try state.initialSettings.setting(name, to: value)
+    }
     state.settings = (state.initialSettings, state.initialSettings)
     try state.perform(.refreshDirectory)
     if let database, database != state.database.name { try use(database) }

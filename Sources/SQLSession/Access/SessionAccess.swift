@@ -202,6 +202,8 @@ package final class SessionAccess {
       let audited = policy.audited(on: requirement.object).intersection(requirement.privileges)
       guard !audited.isEmpty, !recorded.contains(where: { $0 == (requirement.object.key, audited) }) else { continue }
       recorded.append((requirement.object.key, audited))
+      // The text of the statement can be long.
+      session.leaveLane()
       var record = AuditRecord(.tableAccess, audited.names.joined(separator: ", "), by: session)
       (record.object, record.statement) = (requirement.object.name, statement())
       write(record)

@@ -108,6 +108,7 @@ struct DateTimeParser {
   private mutating func readZoneOrTimeWithOffset(_ text: [UInt8]) throws {
     guard !text[0].isDigit else { return try readTimeWithOffset(text) }
     let name = String(utf8: text)
+    context.leaveLane()
     guard let named = try SQLTimeZone.find(fullName: name) else { throw SQLTimeZone.unrecognized(name) }
     try setZone(.fullName(named))
   }
@@ -136,6 +137,7 @@ struct DateTimeParser {
   private mutating func readWord(_ text: [UInt8], before next: DateTimeToken.Shape?) throws {
     if let keyword = DateTimeKeyword(text) { return try read(keyword, before: next) }
     let name = String(utf8: text)
+    if !ZoneAbbreviation.isFixed(name) { context.leaveLane() }
     if let abbreviated = try ZoneAbbreviation.zone(named: name) {
       guard !abbreviated.hasVaryingOffset else { return try setZone(.abbreviationOfRegion(abbreviated)) }
       if abbreviated.type(at: 0).isDaylightSaving { try input.claim(.daylightSaving) }

@@ -14,6 +14,9 @@ package enum ZoneAbbreviation {
     return try regions[name].flatMap(ZoneDatabase.system.zone(named:))?.abbreviated(name.uppercased())
   }
 
+  /// Whether `zone` knows the name's offset without `ZoneDatabase`.
+  static func isFixed(_ name: String) -> Bool { standardTimes[name] != nil || daylightSavingTimes[name] != nil }
+
   /// Minutes east of Greenwich.
   private static let standardTimes: [String: Int] = [
     "acst": 570, "act": -300, "acwst": 525, "aest": 600, "aft": 270, "akst": -540, "almt": 360, "amt": -240,

@@ -6,6 +6,8 @@ import Synchronization
 /// The directory is listed once, and a client's name is only ever looked up in that list. It never becomes part of a path, so
 /// it cannot reach another file. A region is read when it is first used and then kept, which bounds the cache by the size of
 /// the database. A failed read is not remembered.
+///
+/// A session must leave its lane before a lookup, which may read files. The lock is not held meanwhile.
 package final class ZoneDatabase: Sendable {
   package static let system = ZoneDatabase(directory: "/usr/share/zoneinfo")
 
@@ -26,26 +28,22 @@ package final class ZoneDatabase: Sendable {
 
   /// Ignores the case of the name. Throws 58030 if the database cannot be read.
   func zone(named name: String) throws -> SQLTimeZone? {
-    try cache.withLock { cache in
-      guard let path = try paths(&cache)[name.asciiLowercased] else { return nil }
-      if let known = cache.zones[path] { return known }
-      let zone = ZoneRules(tzif: try contents(of: "\(directory)/\(path)")).map { SQLTimeZone(name: path, rules: $0) }
-      cache.zones[path] = .some(zone)
-      return zone
-    }
+    guard let path = try paths()[name.asciiLowercased] else { return nil }
+    if let known = cache.withLock({ $0.zones[path] }) { return known }
+    let zone = ZoneRules(tzif: try contents(of: "\(directory)/\(path)")).map { SQLTimeZone(name: path, rules: $0) }
+    cache.withLock { $0.zones[path] = .some(zone) }
+    return zone
   }
 
   /// Returns all regions in the order of their names. Throws 58030.
-  package func allZones() throws -> [SQLTimeZone] {
-    try cache.withLock { try paths(&$0).values.sorted() }.compactMap(zone(named:))
-  }
+  package func allZones() throws -> [SQLTimeZone] { try paths().values.sorted().compactMap(zone(named:)) }
 
-  private func paths(_ cache: inout Cache) throws -> [String: String] {
-    if let paths = cache.paths { return paths }
+  private func paths() throws -> [String: String] {
+    if let paths = cache.withLock({ $0.paths }) { return paths }
     // `localtime` is the machine's own zone, which could differ between the nodes.
     let files = try files(under: "", depth: 1).filter { $0 != "localtime" }
     let paths = Dictionary(files.map { ($0.asciiLowercased, $0) }, uniquingKeysWith: min)
-    if !paths.isEmpty { cache.paths = paths }
+    if !paths.isEmpty { cache.withLock { $0.paths = paths } }
     return paths
   }
 

@@ -10,7 +10,7 @@ final class FiberScheduler {
   let queue = RunQueue()
   private let ring: Ring
   private let stacks: StackPool
-  /// Created with the first fiber, so that a lane without any needs no descriptor for it.
+  /// Created with the first fiber, so that a lane without any needs no descriptor and no thread.
   private var workers: WorkerPool?
   /// The number of times that a fiber has been sent to a worker.
   private(set) var moveCount: UInt64 = 0
@@ -26,7 +26,7 @@ final class FiberScheduler {
 
   var workerCount: Int { workers?.threadCount ?? 0 }
 
-  /// Makes a new fiber ready to run `body`. Throws if the process has no memory or no descriptor for it.
+  /// Makes a new fiber ready to run `body`. Throws if the process has no memory, descriptor or thread for it.
   func start(_ fiber: ScheduledFiber, _ body: @escaping () -> Void) throws(SystemError) {
     if workers == nil { workers = try WorkerPool(ring: ring) }
     try fiber.start(stacks: stacks, body)
@@ -55,5 +55,5 @@ final class FiberScheduler {
   }
 
   /// Ends the idle workers, because the lane has stopped.
-  func stop(at now: Instant) { workers?.stopIdle(for: .zero, at: now) }
+  func stop() { workers?.stopAllIdle() }
 }

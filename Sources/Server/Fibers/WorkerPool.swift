@@ -4,7 +4,8 @@ import FSRing
 /// The threads on which the fibers of a lane do long work.
 ///
 /// A fiber gets a thread at once: the pool grows if none is idle. The kernel thus shares the processors between long statements, even
-/// if some never end, and the number of sessions bounds the number of threads.
+/// if some never end, and the number of sessions bounds the number of threads. One thread always exists, so fibers make progress
+/// even if the process cannot start another.
 ///
 /// Only the lane uses the pool. A worker returns itself together with its fiber, through a queue without a lock, so the lane does
 /// not contend for a lock with the workers, whose priority is lower.
@@ -30,29 +31,29 @@ final class WorkerPool {
   /// Long statements must not take the processor from the lanes.
   private static let niceness: Int32 = 10
 
-  /// Throws if no descriptor is free.
+  /// Throws if the process cannot have another descriptor or thread.
   init(ring: Ring) throws(SystemError) {
     returns = try MessageQueue(ring: ring, token: Token(.sessions).rawValue)
+    let first = try startWorker()
+    idle.append((first, .zero))
     returns.poll()
   }
 
   /// Resumes a fiber on another thread. Returns false if none is idle and none can be started.
   func run(_ fiber: ScheduledFiber) -> Bool {
-    guard let worker = idle.popLast()?.worker ?? startWorker() else { return false }
+    guard let worker = idle.popLast()?.worker ?? (try? startWorker()) else { return false }
     worker.assign(fiber)
     return true
   }
 
-  private func startWorker() -> Worker? {
+  private func startWorker() throws(SystemError) -> Worker {
     let worker = Worker()
-    let started: Void? = try? DetachedThread.start(name: "sql-worker", niceness: Self.niceness) {
-      [sender = returns.sender] in
+    try DetachedThread.start(name: "sql-worker", niceness: Self.niceness) { [sender = returns.sender] in
       while let fiber = worker.nextFiber() {
         fiber.resumeOnWorker()
         sender.send((worker, fiber))
       }
     }
-    guard started != nil else { return nil }
     threadCount += 1
     return worker
   }
@@ -66,11 +67,16 @@ final class WorkerPool {
     returns.poll()
   }
 
-  /// Ends the threads that have been idle for `duration` or longer.
+  /// Ends the threads that have been idle for `duration` or longer, but never the last one.
   func stopIdle(for duration: Nanoseconds, at now: Instant) {
-    let expired = idle.prefix { now - $0.since >= duration }.count
-    for (worker, _) in idle.prefix(expired) { worker.stop() }
-    idle.removeFirst(expired)
-    threadCount -= expired
+    stopOldest(min(idle.prefix { now - $0.since >= duration }.count, threadCount - 1))
+  }
+
+  func stopAllIdle() { stopOldest(idle.count) }
+
+  private func stopOldest(_ count: Int) {
+    for (worker, _) in idle.prefix(count) { worker.stop() }
+    idle.removeFirst(count)
+    threadCount -= count
   }
 }

@@ -21,6 +21,8 @@ final class SQLResultWriter {
 
   /// A smaller result is sent in one piece, so an error can still replace it.
   private static let chunkBytes = 256 << 10
+  /// The work of encoding a value (`WorkCounter`).
+  private static let workOfValue = 16
   private static let copyError = SQLError(
     .featureNotSupported, "COPY is not supported in this interface",
     hint: "Use psql, a PostgreSQL driver or `fscluster import`.")
@@ -123,6 +125,7 @@ extension SQLResultWriter: SessionClient {
 
   func send(_ rows: ResultRows) throws {
     for row in 0..<rows.count {
+      fiber.charge(work: Self.workOfValue * rows.columns.count)
       try appendRow(row, of: rows)
       try flushIfFull()
     }

@@ -241,7 +241,7 @@ extension SessionFiber: WireStream {
     inputOffset += count
     guard inputOffset == input.count else { return count }
     inputOffset = 0
-    input.removeAll(keepingCapacity: input.count <= Self.idleInputBytesMax)
+    input.removeAll(keepingCapacity: input.capacity <= Self.idleInputBytesMax)
     if exchange(&isInputFull, with: false) { notifyClient(.resumedInput) }
     return count
   }
