@@ -323,6 +323,9 @@ package final class Node {
   /// The earliest time at which a `.tick` has work to do.
   package var nextDeadline: Instant { needsTurn ? earliestDeadline(seenAt: lane.now) : lastTurn.deadline }
 
+  /// Whether the deadline of the last turn has passed. A timer that this turn's events have set needs no `.tick` before the next turn.
+  package func isTickDue(at now: Instant) -> Bool { now >= lastTurn.deadline }
+
   private func earliestDeadline(seenAt now: Instant) -> Instant {
     if lane.fault != nil { return min(router.nextDeadline, diagnostics.dueAt) }
     var earliest = min(lane.journal.nextDeadline, router.nextDeadline, checkpointer.checkpoint.growAgainAt)

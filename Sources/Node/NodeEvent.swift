@@ -92,11 +92,15 @@ package struct NodeEffects {
 
   package init() {}
 
-  /// Whether there is nothing to perform.
-  package var isEmpty: Bool {
-    sends.isEmpty && replies.isEmpty && sessionReplies.isEmpty && sqlTableRequests.isEmpty && diagnosticQueries.isEmpty
+  /// Returns whether there is anything to perform. It is `mutating` only for speed: any other call on a struct that is stored in a
+  /// class copies the struct, array by array.
+  package mutating func hasAny() -> Bool {
+    let isEmpty =
+      sends.isEmpty && replies.isEmpty && sessionReplies.isEmpty && sqlTableRequests.isEmpty
+      && diagnosticQueries.isEmpty
       && linkSends.isEmpty && journal.isEmpty && checkpoint.isEmpty && pageReads.isEmpty && scrubReads.isEmpty
       && peerMemory == nil && failed == nil && !drained && notices.isEmpty && spans.isEmpty
+    return !isEmpty
   }
 }
 

@@ -243,7 +243,7 @@ package final class Server {
       serviceManager.tick(at: now, isAlive: lanes.hung == nil)
     }
     if now >= memory.preparesAt { memory.prepare(at: now) }
-    if now >= node.nextDeadline {
+    if node.isTickDue(at: now) {
       stalls.enter(.phase(.timers))
       step(.tick)
     }
@@ -319,17 +319,18 @@ package final class Server {
   }
 
   /// False in a turn that has only served reads and locks of sessions, whose cost would otherwise be mostly the turn's.
-  private var hasNodeWork: Bool { node.needsTurn || !effects.isEmpty }
+  private var hasNodeWork: Bool { node.needsTurn || effects.hasAny() }
 
   private func endNodeTurn() {
     stalls.enter(.phase(.endOfTurn))
     step(.turnEnded)
-    if !effects.isEmpty {
+    if effects.hasAny() {
       stalls.enter(.phase(.effects))
       perform()
     }
     if node.directoryGeneration != links.generation { followDirectory() }
     if node.linkEpoch != linkEpoch { followLink() }
+    clients.followNode()
   }
 
   func publishConnections() {

@@ -54,7 +54,7 @@ final class AccessControl {
     (lease.finished, passwords.finished, auditor.flushed) = (retrySoon, retrySoon, retrySoon)
   }
 
-  /// Called in every turn.
+  /// Called after every turn of the node.
   @inline(__always) func followCatalog() {
     guard node.catalogGeneration != catalogGeneration else { return }
     (catalogGeneration, lease.isStored) = (node.catalogGeneration, node.table(named: AccessPolicy.tableName) != nil)

@@ -126,9 +126,11 @@ package final class Clients {
 
   var now: Instant { clock.now }
 
-  package func beginTurn(_ now: Instant) {
-    clock.beginTurn(at: now)
-    http.beginTurn()
+  package func beginTurn(_ now: Instant) { clock.beginTurn(at: now) }
+
+  /// Updates what the handlers keep of the node's state. Call it after each turn of the node.
+  package func followNode() {
+    http.followGeneration()
     access.followCatalog()
   }
 

@@ -47,7 +47,7 @@ final class HTTPHandler {
 
   private var now: Instant { clock.now }
 
-  @inline(__always) func beginTurn() { replies.http.generation = node.generation }
+  @inline(__always) func followGeneration() { replies.http.generation = node.generation }
 
   // MARK: - Requests
 

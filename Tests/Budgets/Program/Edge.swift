@@ -50,6 +50,7 @@ final class Edge {
 
   func accept(_ descriptor: Int32) {
     clients.beginTurn(trio.nextTime())
+    clients.followNode()
     clients.accepted(descriptor)
   }
 
@@ -60,7 +61,7 @@ final class Edge {
     clients.beginTurn(now)
     for completion in completions { complete(completion) }
     clients.sweep()
-    if now >= leader.node.nextDeadline { step(.tick, now) }
+    if leader.node.isTickDue(at: now) { step(.tick, now) }
     while clients.hasQueuedInput { clients.handleQueuedInput() }
     inbox.take(into: &events)
     for event in events { step(event, now) }
@@ -68,6 +69,7 @@ final class Edge {
     step(.turnEnded, now)
     for (id, reply) in leader.effects.replies { clients.reply(id, reply) }
     leader.effects.replies.removeAll(keepingCapacity: true)
+    clients.followNode()
     clients.flush()
     sleepsUntil = min(leader.node.nextDeadline, clients.nextDeadline)
   }
