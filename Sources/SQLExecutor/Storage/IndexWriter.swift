@@ -32,7 +32,7 @@ package final class IndexWriter {
   /// Creates a writer that is ready for the context's current statement.
   package convenience init(_ rule: IndexRule, of rules: TableRules, _ evaluator: Evaluator) throws {
     try self.init(unopened: rule, of: rules, evaluator.context)
-    try open()
+    try open(generation: evaluator.context.environment.directoryGeneration)
   }
 
   init(unopened rule: IndexRule, of rules: TableRules, _ context: ExecutionContext) throws {
@@ -52,7 +52,7 @@ package final class IndexWriter {
   }
 
   /// Finds the index's storage. Must precede the first use in each statement.
-  func open() throws { try resolved.resolve(context.environment) }
+  func open(generation: UInt64) throws { try resolved.resolve(context.environment, generation: generation) }
 
   var layout: TableLayout { resolved.layout }
 

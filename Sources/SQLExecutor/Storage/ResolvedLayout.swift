@@ -22,8 +22,14 @@ struct ResolvedLayout {
 
   /// Returns the layout for the current directory. Throws as `ExecutionEnvironment.layout(of:index:)` does.
   @discardableResult mutating func resolve(_ environment: any ExecutionEnvironment) throws -> TableLayout {
-    // The lookup can load a newer directory. The next execution then repeats it, which is harmless.
-    let generation = environment.directoryGeneration
+    try resolve(environment, generation: environment.directoryGeneration)
+  }
+
+  /// Like the other `resolve`, for a caller that resolves several layouts. The lookup can load a newer directory than that of
+  /// `generation`. The next execution then repeats it, which is harmless.
+  @discardableResult mutating func resolve(_ environment: any ExecutionEnvironment, generation: UInt64) throws
+    -> TableLayout
+  {
     if let known, known.generation == generation { return known.layout }
     let layout = try environment.layout(of: table, index: index)
     known = (layout, generation)

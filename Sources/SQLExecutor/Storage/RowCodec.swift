@@ -79,11 +79,6 @@ package enum RowCodec {
 }
 
 extension Array where Element == UInt8 {
-  /// Like `Array(bytes)`, with one allocation and no generic code.
-  @inline(__always) init(copying bytes: UnsafeRawBufferPointer) {
-    self.init(unsafeUninitializedCapacity: bytes.count) { buffer, count in
-      UnsafeMutableRawBufferPointer(buffer).copyMemory(from: bytes)
-      count = bytes.count
-    }
-  }
+  /// Like `Array(bytes)`, but by a single copy. `init(unsafeUninitializedCapacity:)` would look up type metadata each time.
+  @inline(__always) init(copying bytes: UnsafeRawBufferPointer) { self.init(bytes.assumingMemoryBound(to: UInt8.self)) }
 }

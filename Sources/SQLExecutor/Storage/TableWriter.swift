@@ -91,8 +91,10 @@ package final class TableWriter {
 
   /// Finds the storage of the table and its indexes. Must precede the first use in each further statement.
   package func open() throws {
-    try resolved.resolve(context.environment)
-    for index in secondary { try index.open() }
+    let environment = context.environment
+    let generation = environment.directoryGeneration
+    try resolved.resolve(environment, generation: generation)
+    for index in secondary { try index.open(generation: generation) }
   }
 
   package var primary: TableLayout { resolved.layout }

@@ -35,7 +35,7 @@ struct TupleDecoder: Sendable {
     let lastColumn = try reader.readVarint()
     while !reader.isAtEnd, next < columns.count {
       let id = try reader.readVarint()
-      let cell = try reader.readSized(limit: bytes.count)
+      let cell = try reader.readBytes(Int(clamping: reader.readVarint()))
       while next < columns.count, columns[next].id <= id {
         visit(next, columns[next].id == id ? try RowCodec.value(cell, columns[next].type) : .null)
         next += 1

@@ -181,5 +181,8 @@ extension Array where Element == Vector {
 
 extension Array {
   /// Empties an array that the next batch or execution fills again. A small buffer is kept.
-  mutating func recycle() { if !isEmpty { removeAll(keepingCapacity: capacity <= 32) } }
+  @inline(__always) mutating func recycle() {
+    // For a single element, this costs a third of `removeAll`.
+    if count == 1, capacity <= 32 { removeLast() } else if !isEmpty { removeAll(keepingCapacity: capacity <= 32) }
+  }
 }

@@ -56,14 +56,22 @@ package enum KeyCodec {
   /// The first byte gives the sign and the number of bytes that follow.
   private static func append(_ value: Int64, to out: inout [UInt8]) {
     let count = 8 - (value < 0 ? ~value : value).leadingZeroBitCount / 8
-    out.append(UInt8(value < 0 ? 0x7F - count : 0x80 + count))
-    for index in (0..<count).reversed() { out.append(UInt8(truncatingIfNeeded: value >> (8 * index))) }
+    out.appendFields(bytesMax: 9) {
+      $0.write(UInt8(value < 0 ? 0x7F - count : 0x80 + count))
+      $0.write((UInt64(bitPattern: value) << (64 - 8 * count)).byteSwapped, length: count)
+    }
   }
 
   /// 00 becomes 01 02, 01 becomes 01 03, and 01 01 ends the string. There is no zero that the table would escape again.
   private static func append(_ bytes: [UInt8], to out: inout [UInt8]) {
-    for byte in bytes { if byte <= 1 { out += [1, byte + 2] } else { out.append(byte) } }
-    out += [1, 1]
+    let escapes = bytes.count { $0 <= 1 }
+    out.appendFields(bytesMax: bytes.count + escapes + 2) { fields in
+      for byte in bytes {
+        if byte <= 1 { fields.write(UInt8(1)) }
+        fields.write(byte <= 1 ? byte + 2 : byte)
+      }
+      fields.write(UInt16(0x0101))
+    }
   }
 
   private static func append(_ number: Numeric, to out: inout [UInt8]) {

@@ -84,8 +84,9 @@ final class TableScanOperator: Operator {
 
   override func start() throws {
     let environment = context.environment
-    try table.resolve(environment)
-    try index?.resolve(environment)
+    let generation = environment.directoryGeneration
+    try table.resolve(environment, generation: generation)
+    try index?.resolve(environment, generation: generation)
   }
 
   override func release() {
@@ -142,15 +143,19 @@ final class TableScanOperator: Operator {
       state = .shards(shards)
     }
     switch state {
-    case .points(let next): try readPoints(from: next, environment)
-    case .ranges(let next): try readRanges(from: next, environment)
+    case .points(let next):
+      try readPoints(from: next, environment)
+      if !rowKeys.isEmpty { try lookUpRows(environment.storage, environment) }
+    case .ranges(let next):
+      let storage = environment.storage
+      try readRanges(from: next, storage, environment)
+      if !rowKeys.isEmpty { try lookUpRows(storage, environment) }
     case .shards(let shards):
       guard let result = try shards.next(limit: pageRows) else { return nil }
       try shards.decodeRows(in: result, appendingTo: columnVectors)
       return result.rowCount
     case .starting, .finished: preconditionFailure("the scan has keys to read")
     }
-    if !rowKeys.isEmpty { try lookUpRows(environment) }
     if rowBytesMax > SQLLimits.smallValueBytes { environment.noteValue(bytes: rowBytesMax) }
     return rowCount
   }
@@ -204,8 +209,9 @@ final class TableScanOperator: Operator {
   }
 
   /// Reads a page of each of the next ranges, up to the first page that is incomplete.
-  private func readRanges(from first: Int, _ environment: any ExecutionEnvironment) throws {
-    let storage = environment.storage
+  private func readRanges(from first: Int, _ storage: StorageTransaction, _ environment: any ExecutionEnvironment)
+    throws
+  {
     let end = min(keys.ranges.count, first + min(rangesPerRequest, 1 + pageRows / Self.firstPageRows))
     rangesPerRequest = min(2 * rangesPerRequest, Self.rangesPerRequestMax)
     // Unless the shard is local, several ranges share one request. The pages after an incomplete one are then dropped.
@@ -241,9 +247,8 @@ final class TableScanOperator: Operator {
   }
 
   /// Reads the rows to which the current page of index entries points.
-  private func lookUpRows(_ environment: any ExecutionEnvironment) throws {
+  private func lookUpRows(_ storage: StorageTransaction, _ environment: any ExecutionEnvironment) throws {
     defer { rowKeys.recycle() }
-    let storage = environment.storage
     guard rowKeys.count > 1 else {
       let only = rowKeys[0]
       let exists = try only.withUnsafeBytes { key in try storage.get(key) { row in try decode(key: key, row: row) } }
