@@ -24,7 +24,7 @@ package protocol LocalReads: AnyObject {
   func committedRow(_ key: UnsafeRawBufferPointer) -> DirectRow
 
   /// Returns true if a catalog's version is known to have this row, from its shard or from a lease. This does not count as load.
-  func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, at timestamp: Timestamp?, in slot: SessionRequest.Slot) -> Bool
+  func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, at timestamp: Timestamp?) -> Bool
 
   /// Visits up to `limit` rows from the start of a range. It does not see the transaction's own writes. Declines with nil.
   func scan(

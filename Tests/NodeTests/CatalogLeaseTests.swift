@@ -25,7 +25,7 @@ import Testing
 
     /// Checks the version, which also requests a lease.
     @discardableResult func isLeased(_ version: UInt8, at snapshot: Timestamp? = nil) -> Bool {
-      reads.direct(at: 1) { $0.hasRow(key, equalTo: KeyValueTable.row([version]), at: snapshot, in: .main) }
+      reads.direct(at: 1) { $0.hasRow(key, equalTo: KeyValueTable.row([version]), at: snapshot) }
     }
 
     /// Returns whether a lease is obtained soon.
@@ -102,7 +102,7 @@ import Testing
     let key = StateKey.rowPrefix(reads.a) + reads.tables[0].key([.bytes(Array("version".utf8))])
     try reads.write([(key, [1])])
     for _ in 0..<3 {
-      #expect(!reads.direct(at: 1) { $0.hasRow(key, equalTo: KeyValueTable.row([1]), at: nil, in: .main) })
+      #expect(!reads.direct(at: 1) { $0.hasRow(key, equalTo: KeyValueTable.row([1]), at: nil) })
       reads.harness.pass(.milliseconds(50))
     }
   }

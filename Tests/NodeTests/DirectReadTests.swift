@@ -239,6 +239,18 @@ import Testing
     #expect(try world.request(row, at: snapshot, on: 1) == [4])
   }
 
+  @Test func aRepeatedCheckOfARowSeesACommitAndALossOfLeadership() throws {
+    let world = try World()
+    let key = world.key(world.a, 2)
+    func has(_ value: UInt8) -> Bool { world.direct { $0.hasRow(key, equalTo: KeyValueTable.row([value]), at: nil) } }
+    #expect(has(2) && has(2))
+    try world.write([(key, [20])])
+    #expect(!has(2))
+    #expect(has(20) && has(20))
+    try world.moveLeader(of: world.a, to: 1)
+    #expect(!has(20))
+  }
+
   @Test func aTransactionReadsItsOwnWrites() throws {
     let world = try World()
     try world.run(world.writing([(world.key(world.a, 2), [20])]))

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 import FSSchema
 import FSStore
@@ -24,17 +25,36 @@ import FSTables
 ///
 /// Whether a shard has a row is always decided by its own applied state. The catalog only suggests which shard to ask.
 final class DirectReads {
+  /// A row that was the latest one, and had no prepared intent, when its shard's last command had this timestamp.
+  private final class ConfirmedRow {
+    let key: [UInt8]
+    let row: [UInt8]
+    let replica: Replica
+    var latestVersion: Timestamp
+
+    init(key: [UInt8], row: [UInt8], replica: Replica) {
+      self.key = key
+      self.row = row
+      self.replica = replica
+      latestVersion = replica.latestVersion
+    }
+  }
+
   private let lane: Lane
+  private let system: Replica
   private let store: Store
   private let replicaSet: ReplicaSet
   private let activity: ShardActivity
 
   /// The replica of the last read, which is tried first.
   private var recent: Replica
+  private var confirmed: ConfirmedRow?
+  private let cursor = SpareCursor()
 
   init(lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity) {
     self.lane = lane
     store = lane.store
+    system = lane.system
     self.replicaSet = replicaSet
     self.activity = activity
     recent = lane.system
@@ -44,19 +64,21 @@ final class DirectReads {
 
   private func canServe(_ replica: Replica) -> Bool {
     !replica.isGone && replica.canRead(at: lane.now) && !replica.apply.isInBatch && lane.fault == nil && !lane.isClosing
-      && !lane.catalog.isFenced && !replicaSet.isUnrecoverable(replica)
+      && !system.machine.catalog.isFenced && !replicaSet.isUnrecoverable(replica)
   }
 
   /// Returns the replica that has a row, if it can serve a read at `timestamp`.
   func leader(of key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> Replica? {
-    if !recent.machine.owns(key) || !canServe(recent) {
-      guard let replica = replicaSet.replica(shard(of: key)), replica.machine.owns(key), canServe(replica) else {
+    var replica = recent
+    if !replica.machine.owns(key) || !canServe(replica) {
+      guard let routed = replicaSet.replica(shard(of: key)), routed.machine.owns(key), canServe(routed) else {
         return nil
       }
-      recent = replica
+      replica = routed
+      recent = routed
     }
-    if let timestamp, timestamp > recent.latestVersion, timestamp > recent.latestTimestamp() { return nil }
-    return recent
+    if let timestamp, timestamp > replica.latestVersion, timestamp > replica.latestTimestamp() { return nil }
+    return replica
   }
 
   private func shard(of key: UnsafeRawBufferPointer) -> ShardID {
@@ -67,7 +89,8 @@ final class DirectReads {
 
   /// Returns the replica that has all rows of a table, if it can serve reads.
   private func leader(ofWhole table: TableID) -> Replica? {
-    if recent.machine.ownsWhole(table), canServe(recent) { return recent }
+    let previous = recent
+    if previous.machine.ownsWhole(table), canServe(previous) { return previous }
     guard let replica = replicaSet.replica(lane.catalog.firstShard(of: table)), replica.machine.ownsWhole(table),
       canServe(replica)
     else { return nil }
@@ -138,11 +161,10 @@ final class DirectReads {
 
   // MARK: - Rows
 
-  /// See `DirectReader.row`. A read that is counted adds to the statistics and to the shard's load.
-  func row(_ key: UnsafeRawBufferPointer, at timestamp: Timestamp?, isCounted: Bool) -> DirectRow {
+  /// See `DirectReader.row`.
+  func row(_ key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> DirectRow {
     guard let replica = leader(of: key, at: timestamp) else { return .declined }
     let row = reader(replica).row(key, at: timestamp)
-    guard isCounted else { return row }
     switch row {
     case .declined: break
     case .missing: count(replica, key, isScan: false, bytes: 0)
@@ -151,13 +173,42 @@ final class DirectReads {
     return row
   }
 
+  /// Returns true if a key has this committed row. It is for a check that every statement repeats, so it does not count as
+  /// load, and reads the tree only if the shard has applied a command since the previous check.
+  func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, at timestamp: Timestamp?) -> Bool {
+    var previous: ConfirmedRow?
+    if timestamp == nil, let row, let known = confirmed, Self.equal(known.key, key), Self.equal(known.row, row) {
+      if known.latestVersion == known.replica.latestVersion, canServe(known.replica) { return true }
+      previous = known
+    }
+    return key.withBytes { bytes in
+      guard let replica = leader(of: bytes, at: timestamp) else { return false }
+      switch reader(replica).row(bytes, at: timestamp) {
+      case .declined: return false
+      case .missing: return row == nil
+      case .found(let stored, _):
+        guard let row, row.withBytes({ $0.equals(stored) }) else { return false }
+        if let previous, previous.replica === replica {
+          previous.latestVersion = replica.latestVersion
+        } else if timestamp == nil {
+          confirmed = ConfirmedRow(key: key, row: row, replica: replica)
+        }
+        return true
+      }
+    }
+  }
+
+  @inline(__always) private static func equal(_ first: [UInt8], _ second: [UInt8]) -> Bool {
+    withBytes(first, second) { $0.equals($1) }
+  }
+
   /// See `DirectReader.scan`.
   func scan(
     _ range: BorrowedRange, limit: Int, at timestamp: Timestamp,
     visit: (_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) throws -> Void
   ) rethrows -> DirectPage? {
     guard let replica = leader(of: range.lower, at: timestamp) else { return nil }
-    let page = try reader(replica).scan(range, limit: limit, at: timestamp) { key, row in
+    let page = try reader(replica).scan(range, limit: limit, at: timestamp, with: cursor) { key, row in
       try visit(key, row)
       return true
     }
@@ -170,7 +221,7 @@ final class DirectReads {
     result: ScanResult, page: DirectPage
   )? {
     guard let replica = leader(of: range.lower, at: timestamp),
-      let evaluated = reader(replica).evaluate(program, on: range, limit: limit, at: timestamp)
+      let evaluated = reader(replica).evaluate(program, on: range, limit: limit, at: timestamp, with: cursor)
     else { return nil }
     count(replica, range.lower, isScan: true, bytes: evaluated.page.bytes)
     return evaluated

@@ -21,9 +21,10 @@ final class DirectoryCache {
 
   /// Brings `directory` up to date.
   func refresh() {
+    let catalog = lane.catalog
     let current = Source(
-      generation: lane.catalog.generation, nextTable: lane.catalog.nextTable, isStandby: lane.catalog.isFenced,
-      clusterVersion: lane.catalog.clusterVersion)
+      generation: catalog.generation, nextTable: catalog.nextTable, isStandby: catalog.isFenced,
+      clusterVersion: catalog.clusterVersion)
     if current != source { rebuild(from: current) }
   }
 

@@ -12,33 +12,18 @@ extension NodeSession: LocalReads {
     return timestamp
   }
 
+  func committedRow(_ key: UnsafeRawBufferPointer) -> DirectRow {
+    components.directReads.row(key, at: nil)
+  }
+
+  /// A transaction writes a catalog's version only when it checks none any more, so its own writes do not matter.
+  func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, at timestamp: Timestamp?) -> Bool {
+    components.directReads.hasRow(key, equalTo: row, at: timestamp)
+      || components.leases.confirm(key, hasRow: row, at: timestamp)
+  }
+
   func get(
     _ key: UnsafeRawBufferPointer, at timestamp: Timestamp?, in name: SessionRequest.Slot,
-    visit: (UnsafeRawBufferPointer?) throws -> Void
-  ) rethrows -> Bool {
-    try get(key, at: timestamp, in: name, isCounted: true, visit: visit)
-  }
-
-  func committedRow(_ key: UnsafeRawBufferPointer) -> DirectRow {
-    components.directReads.row(key, at: nil, isCounted: true)
-  }
-
-  func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, at timestamp: Timestamp?, in name: SessionRequest.Slot) -> Bool {
-    var isEqual = false
-    _ = key.withBytes { key in
-      get(key, at: timestamp, in: name, isCounted: false) { found in
-        if let found, let row {
-          isEqual = row.withBytes { $0.equals(found) }
-        } else {
-          isEqual = found == nil && row == nil
-        }
-      }
-    }
-    return isEqual || components.leases.confirm(key, hasRow: row, at: timestamp)
-  }
-
-  private func get(
-    _ key: UnsafeRawBufferPointer, at timestamp: Timestamp?, in name: SessionRequest.Slot, isCounted: Bool,
     visit: (UnsafeRawBufferPointer?) throws -> Void
   ) rethrows -> Bool {
     if let transaction = slot(name).transaction {
@@ -49,7 +34,7 @@ extension NodeSession: LocalReads {
         return true
       }
     }
-    switch components.directReads.row(key, at: timestamp, isCounted: isCounted) {
+    switch components.directReads.row(key, at: timestamp) {
     case .declined: return false
     case .missing: try visit(nil)
     case .found(let row, _): try visit(row)

@@ -11,12 +11,6 @@ extension StorageTransaction {
   /// A longer list of keys is read by a request of its own.
   private static var firstKeysMax: Int { 64 }
 
-  /// Lets the statement's first read ask the shard's leader for a snapshot. The statement must then read no other table at its
-  /// snapshot. Requires `mayTakeLocalSnapshot`, and cluster version 2.
-  package func expectLeaderSnapshot(for scope: ReadScope) {
-    if scope.tables.count <= SnapshotRead.tablesMax { leaderScope = scope }
-  }
-
   /// Returns the results of calls that need no further request, because they are the statement's first read or it has
   /// anticipated them. Otherwise it returns nil, and may have taken the snapshot.
   func readAtLeader(_ calls: [SessionCall]) throws -> [SessionResult]? {

@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLPlanner
 import FSSQLTypes
 import FSSchema
 import FSTables
@@ -40,14 +41,21 @@ extension StorageTransaction {
 
   /// Whether the statement may take a local snapshot, as far as the transaction is concerned.
   package var mayTakeLocalSnapshot: Bool {
-    needsSnapshot && isolation == .readCommitted && outer == nil && session.local != nil
+    needsSnapshot && isolation == .readCommitted && outer == nil
   }
 
-  /// Takes the statement's snapshot without a request, if these tables are in one shard that the lane leads. The statement
-  /// must then read no other table at its snapshot. Requires `mayTakeLocalSnapshot`.
-  package func takeLocalSnapshot(of tables: [TableID]) {
-    guard let timestamp = session.local?.takeLocalSnapshot(of: tables, in: slot) else { return }
-    adopt(LocalSnapshot(timestamp: timestamp, tables: tables, isOnLane: true))
+  /// Takes the statement's snapshot without a request, if its tables are in one shard that the lane leads. Otherwise, with
+  /// `mayAskLeader`, the first read asks the shard's leader for one, which needs cluster version 2.
+  ///
+  /// The statement must then read no other table at its snapshot. Requires `mayTakeLocalSnapshot`.
+  package func takeLocalSnapshot(for scope: ReadScope, mayAskLeader: @autoclosure () -> Bool) {
+    guard let local = session.local else { return }
+    let tables = scope.tables
+    if let timestamp = local.takeLocalSnapshot(of: tables, in: slot) {
+      adopt(LocalSnapshot(timestamp: timestamp, tables: tables, isOnLane: true))
+    } else if tables.count <= SnapshotRead.tablesMax, mayAskLeader() {
+      leaderScope = scope
+    }
   }
 
   /// Makes the statement read at a snapshot that the slot now holds.
@@ -79,8 +87,8 @@ extension StorageTransaction {
     #endif
     return switch read {
     case .locked: false
-    case .latest: directReads?.hasRow(key, equalTo: row, at: nil, in: slot) ?? false
-    case .snapshot: statementSnapshot.flatMap { directReads?.hasRow(key, equalTo: row, at: $0, in: slot) } ?? false
+    case .latest: directReads?.hasRow(key, equalTo: row, at: nil) ?? false
+    case .snapshot: statementSnapshot.flatMap { directReads?.hasRow(key, equalTo: row, at: $0) } ?? false
     }
   }
 

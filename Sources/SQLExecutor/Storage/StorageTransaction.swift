@@ -45,7 +45,7 @@ package final class StorageTransaction {
     indirect case failed(SQLError)
   }
 
-  unowned let session: any StorageSession
+  unowned(unsafe) let session: any StorageSession
   let slot: SessionRequest.Slot
   package private(set) var isolation: Isolation
   /// Set once the node's transaction has begun. It is unique in the cluster. If a read committed transaction has begun with a

@@ -166,6 +166,7 @@ package final class SQLTransaction {
 
   /// Returns nil if no object has ever been created in the default database.
   private func catalogLocation() throws -> CatalogLocation? {
+    let session = session
     let directory = session.directory
     if let known = session.catalogLocation, known.directory === directory, known.database == database { return known }
     let location = CatalogLocation(database, in: directory)
@@ -194,8 +195,11 @@ package final class SQLTransaction {
 
   /// Like `beginStatement`, for a further step of the same statement.
   package func renewSnapshot() throws {
-    notePendingLocks()
-    if storage.isolation == .readCommitted || storage.hasPreconditions { isCatalogChecked = false }
+    let session = session
+    let storage = storage
+    let hasPreconditions = storage.hasPreconditions
+    descriptorLocks.settlePending(areTaken: !hasPreconditions)
+    if storage.isolation == .readCommitted || hasPreconditions { isCatalogChecked = false }
     session.statement.readMode = .snapshot
     storage.beginStatement()
     if needsReload {
@@ -209,12 +213,14 @@ package final class SQLTransaction {
   package func prepare(for plan: StatementPlan) throws {
     for (_, command) in plan.lockedTables { try session.checkWritable(command) }
     guard plan.usesCatalog else { return }
+    let storage = storage
     let readsLatest = !plan.needsSnapshot && storage.isolation == .readCommitted
     let readsAlone = readsLatest && plan.lockedTables.isEmpty && storage.beginTimestamp == nil && !isCatalogChecked
     session.statement.readMode = readsAlone ? .withoutTransaction : readsLatest ? .latest : .snapshot
     if readsAlone { return }
-    if plan.needsSnapshot { takeLocalSnapshot(for: plan) }
-    guard let location = try catalogLocation() else { return }
+    let found = try catalogLocation()
+    if plan.needsSnapshot { takeLocalSnapshot(for: plan, in: found?.directory ?? session.directory, storage) }
+    guard let location = found else { return }
     guard readsLatest || !plan.lockedTables.isEmpty else { return expectCatalog(at: location) }
     // The lock on a descriptor shows that it is current, so a plan that uses nothing else needs no check of the version.
     if readsLatest, hasCheckedVersion, locksAllObjects(of: plan) { isCatalogChecked = true }
@@ -240,15 +246,12 @@ package final class SQLTransaction {
   }
 
   /// Spares the statement the oracle if all that its plan reads is in one shard.
-  private func takeLocalSnapshot(for plan: StatementPlan) {
+  private func takeLocalSnapshot(for plan: StatementPlan, in directory: TableDirectory, _ storage: StorageTransaction) {
     // A schema change also reads the catalog at its snapshot.
-    guard !isCatalogChecked, !changesCatalog, let tables = plan.scannedTables, storage.mayTakeLocalSnapshot else {
-      return
-    }
-    let directory = session.directory
-    guard let scope = tables.scope(in: directory) else { return }
-    storage.takeLocalSnapshot(of: scope.tables)
-    if !storage.hasLocalSnapshot, directory.clusterVersion >= .second { storage.expectLeaderSnapshot(for: scope) }
+    guard !isCatalogChecked, !changesCatalog, storage.mayTakeLocalSnapshot,
+      let scope = plan.scannedTables?.scope(in: directory)
+    else { return }
+    storage.takeLocalSnapshot(for: scope, mayAskLeader: directory.clusterVersion >= .second)
   }
 
   private func notePendingLocks() { descriptorLocks.settlePending(areTaken: !storage.hasPreconditions) }

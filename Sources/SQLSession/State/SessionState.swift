@@ -14,6 +14,8 @@ import FSTables
 package final class SessionState: CatalogContext, StorageSession {
   package let engine: SQLEngine
   package unowned(unsafe) let host: any SessionHost
+  /// Whether the host has a tracer.
+  private let isTraced: Bool
   /// The user who has logged in.
   package var loginUser: String { didSet { lastScope = nil } }
   /// The role whose privileges apply.
@@ -61,6 +63,7 @@ package final class SessionState: CatalogContext, StorageSession {
   package init(engine: SQLEngine, host: any SessionHost, user: String, processID: Int32) {
     self.engine = engine
     self.host = host
+    isTraced = host.tracer != nil
     self.processID = processID
     loginUser = user
     memory = MemoryAccount(engine.memory)
@@ -204,7 +207,7 @@ package final class SessionState: CatalogContext, StorageSession {
   // MARK: - Requests
 
   package var local: (any LocalSession)? {
-    statement.needsRequests || host.tracer?.isRecording == true ? nil : host.local
+    statement.needsRequests || isTraced && host.tracer?.isRecording == true ? nil : host.local
   }
 
   /// Passes the node's tables to the engine if they have changed. A request does that too, but a direct call does not.

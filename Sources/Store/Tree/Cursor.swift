@@ -15,7 +15,7 @@ package final class Cursor {
   }
 
   private let store: Store
-  private let tree: UnsafeMutablePointer<Tree>
+  private var tree: UnsafeMutablePointer<Tree>
   /// `steps` is the path to the current row. `trial` is the path being explored, which replaces `steps` if no page is
   /// missing.
   private let steps: UnsafeMutablePointer<Step>
@@ -49,6 +49,13 @@ package final class Cursor {
 extension Cursor {
   /// Whether the cursor is on a row. False before the first seek and past either end.
   package var isOnRow: Bool { state.pointee.isOnRow }
+
+  /// Makes this a new cursor for a shard of the same store, which saves allocating one.
+  package func reset(to shard: ShardID) throws(PageMissing) {
+    guard let found = try store.find(shard) else { preconditionFailure("rows are read from shards that exist") }
+    tree = found.pointee.tree
+    state.pointee.isOnRow = false
+  }
 }
 
 extension Store {

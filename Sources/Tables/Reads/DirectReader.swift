@@ -51,6 +51,23 @@ package struct DirectPage {
   package var rest: KeyRange?
 }
 
+/// Keeps the cursor of one direct scan for the next one, in the same store.
+package final class SpareCursor {
+  private var cursor: Cursor?
+
+  package init() {}
+
+  fileprivate func reset(to shard: ShardID, in store: Store) throws(PageMissing) -> Cursor {
+    if let cursor {
+      try cursor.reset(to: shard)
+      return cursor
+    }
+    let first = try store.cursor(shard)
+    cursor = first
+    return first
+  }
+}
+
 /// Reads committed rows in their pages, for a session that runs on the lane of the shard's leader (Docs/Decisions/0089).
 ///
 /// It handles only what needs no waiting and a bounded amount of work. It *declines* everything else: a missing page, an
@@ -146,10 +163,12 @@ package struct DirectReader {
   ///
   /// - Returns: Nil if the scan is declined. No row has been visited then.
   package func scan(
-    _ range: BorrowedRange, limit: Int, at timestamp: Timestamp,
+    _ range: BorrowedRange, limit: Int, at timestamp: Timestamp, with spare: SpareCursor,
     visit: (_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) throws -> Bool
   ) rethrows -> DirectPage? {
-    guard canScan(range, at: timestamp), let cursor = try? applied.cursor() else { return nil }
+    guard canScan(range, at: timestamp), let cursor = try? spare.reset(to: applied.shard, in: applied.store) else {
+      return nil
+    }
     let rowsMax = min(limit, Self.pageRowsMax)
     var page = DirectPage()
     var last: UnsafeRawBufferPointer?
@@ -194,14 +213,16 @@ package struct DirectReader {
   }
 
   /// Runs a program on the first rows of a range, as `scan` finds them. Returns nil if that is declined.
-  package func evaluate(_ program: ScanProgram, on range: BorrowedRange, limit: Int, at timestamp: Timestamp) -> (
+  package func evaluate(
+    _ program: ScanProgram, on range: BorrowedRange, limit: Int, at timestamp: Timestamp, with spare: SpareCursor
+  ) -> (
     result: ScanResult, page: DirectPage
   )? {
     guard let table = applied.state.table(StateKey.table(of: range.lower)), KeyValueTable.matches(table.description)
     else { return nil }
     let interpreter = ScanInterpreter(program, limit: limit, seed: timestamp.rawValue)
     var bytes = 0
-    let page = scan(range, limit: program.rowsPerRequest, at: timestamp) { _, row in
+    let page = scan(range, limit: program.rowsPerRequest, at: timestamp, with: spare) { _, row in
       interpreter.add(row)
       bytes += row.count
       return !interpreter.isFull && bytes < program.bytesPerRequest
