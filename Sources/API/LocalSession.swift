@@ -2,8 +2,8 @@ import FSTables
 
 /// A session's handle on its node, through which it calls the node without a message.
 ///
-/// It may be used only on the lane's thread and within `Node.runLocalSessions`. A session that runs elsewhere sends events
-/// instead, which act on the same transactions.
+/// It may be used only on the lane's thread and within `Node.runLocalSessions`. A session on a worker thread
+/// returns to the lane for each request.
 ///
 /// A *direct call* does its work at once, or declines without any effect. The session then sends a request.
 package protocol LocalSession: LocalReads, LocalWrites {

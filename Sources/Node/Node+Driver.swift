@@ -95,7 +95,7 @@ extension Node {
     raftDriver.completeRead(id, bytes: bytes)
   }
 
-  /// Returns the handle of an SQL session. It is valid until the event `closed`, and must not be used after the node is gone.
+  /// Returns the handle of an SQL session. It is valid until the event `sessionClosed`, and must not be used after the node is gone.
   package func localSession(_ id: SessionID) -> any LocalSession { sessions.session(id) }
 
   /// Lets `body` call the sessions' handles, and appends the effects to `output`. `.turnEnded` must follow if `needsTurn`.

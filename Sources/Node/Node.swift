@@ -293,7 +293,7 @@ package final class Node {
     case .directoryChanged(let directory): peerDispatcher.adopt(directory)
     case .siblingFailed(let fault): lane.fail(fault.text)
     case .requested(let request): router.accept(request)
-    case .session(let id, let event): sessions.handle(event, of: id)
+    case .sessionClosed(let id): sessions.close(id)
     case .sqlTableReplied(let id, let reply): sqlTables.replied(id, reply)
     case .diagnosticAnswered(let query, let reply): diagnostics.answered(query, reply)
     case .journal(let event): raftDriver.journalStep(event)

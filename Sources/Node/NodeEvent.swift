@@ -27,7 +27,8 @@ package enum NodeEvent {
   /// Another lane of this node has failed, which takes the whole node out of service.
   case siblingFailed(NodeFault)
   case requested(Request)
-  case session(SessionID, SessionEvent)
+  /// An SQL session has ended, and has no request in progress.
+  case sessionClosed(SessionID)
   /// The driver has performed one of `NodeEffects.sqlTableRequests`.
   indirect case sqlTableReplied(RequestID, Reply)
   /// The driver has produced the report for one of `NodeEffects.diagnosticQueries`.

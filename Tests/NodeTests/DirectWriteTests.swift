@@ -52,7 +52,7 @@ import Testing
     }
 
     func rollBack(_ session: UInt64) {
-      harness.deliver(harness.machines[0], .session(SessionID(session), .rolledBack(.main)))
+      harness.rollBack(in: SessionID(session), on: harness.machines[0])
     }
 
     func put(_ number: Int) -> Operation {

@@ -257,6 +257,19 @@ final class Harness {
 
   func deliver(_ machine: Machine, _ event: NodeEvent) { machine.node.step(event, at: now, into: &machine.effects) }
 
+  /// Starts a request of a session in its main slot. The reply is added to the machine's `sessionReplies`.
+  func start(_ calls: [SessionCall], in session: SessionID, on machine: Machine) {
+    let local = machine.node.localSession(session)
+    var reply: SessionReply?
+    machine.node.runLocalSessions(at: now, into: &machine.effects) { reply = local.start(SessionRequest(.main, calls)) }
+    if let reply { machine.effects.sessionReplies.append((session, reply)) }
+  }
+
+  func rollBack(in session: SessionID, on machine: Machine) {
+    let local = machine.node.localSession(session)
+    machine.node.runLocalSessions(at: now, into: &machine.effects) { local.rollBack(.main) }
+  }
+
   /// Ends turns and performs effects until no node produces any more.
   func settle() {
     var hasProgress = true

@@ -35,7 +35,7 @@ import Testing
     @discardableResult func run(_ calls: [SessionCall], by session: UInt64) throws -> SessionReply {
       let machine = harness.machines[0]
       machine.sessionReplies = []
-      harness.deliver(machine, .session(SessionID(session), .requested(SessionRequest(.main, calls))))
+      harness.start(calls, in: SessionID(session), on: machine)
       for _ in 0..<2_000 where machine.sessionReplies.isEmpty { harness.pass(.milliseconds(5)) }
       return try #require(machine.sessionReplies.first)
     }

@@ -35,7 +35,7 @@ import Testing
       let machine = harness.machines[node]
       machine.sessionReplies = []
       for session in 1...UInt64(sessions) {
-        harness.deliver(machine, .session(SessionID(session), .requested(SessionRequest(.main, calls))))
+        harness.start(calls, in: SessionID(session), on: machine)
       }
       for _ in 0..<2_000 where machine.sessionReplies.count < sessions { harness.pass(.milliseconds(1)) }
       try #require(machine.sessionReplies.count == sessions && machine.sessionReplies.allSatisfy { $0.failure == nil })

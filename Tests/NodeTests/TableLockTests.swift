@@ -38,7 +38,7 @@ import Testing
 
     func start(_ calls: [SessionCall]) {
       harness.machines[0].sessionReplies = []
-      harness.deliver(harness.machines[0], .session(session, .requested(SessionRequest(.main, calls))))
+      harness.start(calls, in: session, on: harness.machines[0])
     }
 
     var reply: SessionReply? { harness.machines[0].sessionReplies.first }
@@ -52,7 +52,7 @@ import Testing
     }
 
     func beginAndLock() throws { try run([.begin(.readCommitted, user: "ada")] + lock) }
-    func rollBack() { harness.deliver(harness.machines[0], .session(session, .rolledBack(.main))) }
+    func rollBack() { harness.rollBack(in: session, on: harness.machines[0]) }
 
     func moveLeaders(to index: Int) throws {
       for shard in shards.catalog.shards(of: table.id) {

@@ -2,18 +2,7 @@ import FSAPI
 import FSPrimitives
 import FSTables
 
-/// A fact about an SQL session that the driver reports.
-package enum SessionEvent: Sendable {
-  /// The session has no other request in progress.
-  case requested(SessionRequest)
-  /// Ends the current request if it is reading or waiting for a lock. A commit is never interrupted.
-  case cancelled
-  case rolledBack(SessionRequest.Slot)
-  /// The session has ended, and has no request in progress.
-  case closed
-}
-
-/// Holds this node's SQL sessions, and passes each event to its session.
+/// Holds this node's SQL sessions.
 final class SessionService {
   private let components: NodeSession.Components
   /// Iterated only where the order does not matter, or followed by a sort.
@@ -43,15 +32,8 @@ final class SessionService {
     return session
   }
 
-  func handle(_ event: SessionEvent, of id: SessionID) {
-    switch event {
-    case .requested(let request):
-      if let reply = session(id).start(request) { components.lane.effects.sessionReplies.append((id, reply)) }
-    case .cancelled: sessions[id]?.cancel()
-    case .rolledBack(let slot): sessions[id]?.rollBack(slot)
-    case .closed: sessions.removeValue(forKey: id)?.close()
-    }
-  }
+  /// Rolls back the transactions of a session that has ended.
+  func close(_ id: SessionID) { sessions.removeValue(forKey: id)?.close() }
 
   private var sortedSessions: [NodeSession] { sessions.values.sorted { $0.id < $1.id } }
 

@@ -111,7 +111,7 @@ final class SQLSessions {
   }
 
   private func remove(_ id: SessionID) {
-    inbox.put(.session(id, .closed))
+    inbox.put(.sessionClosed(id))
     if sweeper?.id == id { sweeper = nil }
     guard let entry = entries.removeValue(forKey: id) else { return }
     counts[entry.kind.rawValue] -= 1

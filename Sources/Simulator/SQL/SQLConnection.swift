@@ -77,7 +77,7 @@ final class SQLConnection {
   /// Disconnects, which rolls back an open transaction.
   func close() {
     session.take()?.close()
-    whenRunning { [self] in if !isLost { clients.world.stepNode(machine, .session(id, .closed)) } }
+    whenRunning { [self] in if !isLost { clients.world.stepNode(machine, .sessionClosed(id)) } }
   }
 
   /// Called by the simulation.
