@@ -8,6 +8,7 @@ import FSTables
 /// The shard grants the locks in the order of the calls, and then reads all rows. The results are those of separate calls, except
 /// that the locks after an `expect` that fails may already have been taken.
 struct LockGroup {
+  /// `StatementRunner` determines which of them are held.
   private(set) var rows: [LockRequest.Row] = []
   private var calls: [SessionCall] = []
   private var shard: ShardID?
@@ -38,7 +39,7 @@ struct LockGroup {
       })
     else { return false }
     for key in wanted.sorted(by: [UInt8].precedes) where keys.insert(key).inserted {
-      rows.append(LockRequest.Row(key: key, isHeld: transaction.buffer[key] != nil, options: options))
+      rows.append(LockRequest.Row(key: key, isHeld: false, options: options))
     }
     if case .expect(let key, let row, _) = call { expected[key] = .some(row) }
     shard = place

@@ -105,6 +105,8 @@ final class StatementRunner {
     found.isExpected = isExpected
     // Rows that fit on their own must not fail because of those that travel with them.
     found.bytesMax = 2 * TableLimits.pageBytesMax
+    // An earlier attempt may have locked some of them.
+    let rows = rows.map { LockRequest.Row(key: $0.key, isHeld: transaction.buffer[$0.key] != nil, options: $0.options) }
     lock(rows: rows, SessionLock(.update), in: transaction, into: found, until: deadline) { problem in
       done(problem.map { .failure($0) } ?? .success(found.rows))
     }
