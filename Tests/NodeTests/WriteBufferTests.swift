@@ -6,7 +6,7 @@ import Testing
 
 extension WriteBuffer {
   /// Locks a missing row with a one-byte key, and writes one byte to it.
-  fileprivate mutating func put(_ key: UInt8, _ value: UInt8) {
+  fileprivate func put(_ key: UInt8, _ value: UInt8) {
     noteLocked([key], .update, RowState(version: nil, storedBytes: 0, row: nil, isOwn: false))
     write([key], [value])
   }
@@ -16,7 +16,7 @@ extension WriteBuffer {
 
 @Suite struct WriteBufferTests {
   @Test func aRollbackRestoresEarlierWritesAndUnlocksLaterRows() {
-    var buffer = WriteBuffer(seed: 1)
+    let buffer = WriteBuffer(seed: 1)
     buffer.put(1, 10)
     let bytes = (all: buffer.byteCount, writes: buffer.writeBytes)
     buffer.addSavepoint("s")
@@ -34,7 +34,7 @@ extension WriteBuffer {
   }
 
   @Test func aSavepointHidesAnEarlierOneOfTheSameNameUntilItIsReleased() {
-    var buffer = WriteBuffer(seed: 1)
+    let buffer = WriteBuffer(seed: 1)
     for value: UInt8 in [10, 11] {
       buffer.put(1, value)
       buffer.addSavepoint("s")
@@ -50,7 +50,7 @@ extension WriteBuffer {
   }
 
   @Test func storedWritesAreUndoneByDiscardingTheirGenerations() {
-    var buffer = WriteBuffer(seed: 1)
+    let buffer = WriteBuffer(seed: 1)
     buffer.put(1, 9)
     buffer.put(1, 10)
     buffer.addSavepoint("s")
@@ -70,7 +70,7 @@ extension WriteBuffer {
 
   /// The model copies all writes at each savepoint. Every third key has a stored row.
   @Test(arguments: 1...4 as ClosedRange<UInt64>) func theBufferAgreesWithADictionary(seed: UInt64) {
-    var buffer = WriteBuffer(seed: seed)
+    let buffer = WriteBuffer(seed: seed)
     var random = SeededRandom(seed: seed)
     var writes: [UInt8: [UInt8]?] = [:]
     var saved: [[UInt8: [UInt8]?]] = []

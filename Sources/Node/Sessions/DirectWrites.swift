@@ -90,7 +90,11 @@ final class DirectWrites {
       return false
     }
     transaction.noteLocks(in: replica.shard)
-    transaction.buffer.noteLocked(key, mode, found.state)
+    if isHeld {
+      transaction.buffer.noteLocked(key, mode, found.state)
+    } else {
+      transaction.buffer.noteFirstLock(key, mode, found.state)
+    }
     coordinator.recount(transaction)
     key.withBytes { reads.count(replica, $0, isScan: false, bytes: 0) }
     return true

@@ -142,25 +142,34 @@ final class NodeSession: LocalSession {
     default: break
     }
     if run.request.freesSpace, lane.catalog.clusterVersion >= .second { slot.owned?.freesSpace = true }
+    if case .commit = call {
+      return components.calls.commit(in: slot) { [self] end in
+        complete(run, SessionCalls.result(of: end), commits: true)
+      }
+    }
     let limits = SessionCalls.Limits(
       statement: run.limit, lock: run.request.lockTimeout.map { lane.now + $0 } ?? .never
     ) { [self] in current === run }
     if run.results.count + 1 < run.request.calls.count, call.groupedAccess != nil, proceedTogether(run, slot, limits) {
       return
     }
-    components.calls.execute(call, in: slot, limits) { [self] result in
-      guard current === run else { return }
-      if call.commits { rollBack(run.request.slot) }
-      switch result {
-      case .failure(let failure): finish(run, failure)
-      case .success(let result):
-        run.results.append(result)
-        // Calls that complete at once must not deepen the stack.
-        if run.results.count % 16 == 0 {
-          lane.resumeSoon { if self.current === run { self.proceed(run) } }
-        } else {
-          proceed(run)
-        }
+    let commits = call.commits
+    components.calls.execute(call, in: slot, limits) { [self] result in complete(run, result, commits: commits) }
+  }
+
+  /// Handles the result of a call.
+  private func complete(_ run: Run, _ result: Result<SessionResult, SessionFailure>, commits: Bool) {
+    guard current === run else { return }
+    if commits { rollBack(run.request.slot) }
+    switch result {
+    case .failure(let failure): finish(run, failure)
+    case .success(let result):
+      run.results.append(result)
+      // Calls that complete at once must not deepen the stack.
+      if run.results.count % 16 == 0 {
+        lane.resumeSoon { if self.current === run { self.proceed(run) } }
+      } else {
+        proceed(run)
       }
     }
   }

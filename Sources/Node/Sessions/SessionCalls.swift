@@ -112,6 +112,19 @@ final class SessionCalls {
     }
   }
 
+  /// Executes `SessionCall.commit`, which has no limits. `result(of:)` translates the end.
+  func commit(in slot: TransactionSlot, then done: @escaping (TransactionEnd) -> Void) {
+    guard let transaction = slot.transaction else { return done(.aborted(.expired("has ended"))) }
+    if transaction.end == nil { _ = coordinator.abortIfOverMemory(transaction) }
+    if let end = transaction.end { return done(end) }
+    coordinator.commit(transaction, until: deadline, then: done)
+  }
+
+  static func result(of end: TransactionEnd) -> Result<SessionResult, SessionFailure> {
+    if case .committed(let timestamp) = end { return .success(.committed(timestamp)) }
+    return .failure(.problem(problem(after: end) ?? .commitInDoubt))
+  }
+
   /// Begins a transaction in an empty slot if that needs no wait, and returns its timestamp.
   func beginWithoutSnapshot(in slot: TransactionSlot, user: String) -> Timestamp? {
     guard let transaction = coordinator.beginWithoutSnapshot(user: user) else { return nil }
@@ -229,15 +242,8 @@ final class SessionCalls {
     case .savepoint(let name): finish(coordinator.addSavepoint(name, to: transaction))
     case .rollBackTo(let name): finish(coordinator.rollBack(transaction, toSavepoint: name))
     case .release(let name): finish(coordinator.release(savepoint: name, of: transaction))
-    case .commit:
-      coordinator.commit(transaction, until: deadline) { end in
-        if case .committed(let timestamp) = end {
-          done(.success(.committed(timestamp)))
-        } else {
-          finish(Self.problem(after: end))
-        }
-      }
     case .commitOnce(let write, let result): commit(transaction, as: write, result, then: done)
+    case .commit: preconditionFailure("`commit(in:)` executes this call")
     case .begin, .beginWithoutSnapshot, .join, .perform, .takeLeaderSnapshot, .getLatest, .createTable, .dropTable,
       .refreshDirectory,
       .sequence:

@@ -151,7 +151,10 @@ extension StorageTransaction {
   /// Writes rows that are locked for update.
   package func write(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws {
     guard !changes.isEmpty else { return }
-    for change in changes { writtenTables.insert(StateKey.table(of: change.key)) }
+    for change in changes {
+      let table = StateKey.table(of: change.key)
+      if writtenTables.last != table, !writtenTables.contains(table) { writtenTables.append(table) }
+    }
     if !prefetched.isEmpty { prefetched.removeAll { row in changes.contains { $0.key == row.key } } }
     try session.noteWrites(changes)
     session.charge(work: Self.rowWork * changes.count)

@@ -77,8 +77,8 @@ package final class StorageTransaction {
   private var state = State.usable
   /// The timestamp of the last read, as of the last reply.
   private(set) var snapshot: Timestamp?
-  /// Includes writes that were rolled back to a savepoint. Never iterated.
-  var writtenTables: Set<TableID> = []
+  /// Includes writes that were rolled back to a savepoint. Few transactions write to many tables.
+  var writtenTables: [TableID] = []
   /// The rows that the current statement has locked or read before it needs them.
   var prefetched: [PrefetchedRow] = []
   /// Whether the last row lock has needed a request, so that the next one probably will.

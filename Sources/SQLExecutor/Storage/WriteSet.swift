@@ -66,7 +66,7 @@ package final class WriteSet {
   ///
   /// `prefetching` is called only if the locks need a request.
   package func lock(_ keys: [[UInt8]], areNew: Bool = false, prefetching: () -> Prefetch = { Prefetch() }) throws {
-    defer { missing.removeAll(keepingCapacity: keys.count <= Self.searchedMax) }
+    defer { missing.recycle() }
     for key in keys where position(of: key) == nil { missing.append(key) }
     guard !missing.isEmpty else { return }
     let storage = storage
@@ -125,10 +125,9 @@ package final class WriteSet {
   /// Forgets the rows and the writes that have not been flushed. The transaction keeps the locks.
   package func discard() {
     guard byteCount > 0 else { return }
-    let isSmall = entries.count <= Self.searchedMax
-    entries.removeAll(keepingCapacity: isSmall)
-    changes.removeAll(keepingCapacity: isSmall)
-    if !isSmall { positions = [:] }
+    if entries.count > Self.searchedMax { positions = [:] }
+    entries.recycle()
+    changes.recycle()
     byteCount = 0
     memory = nil
   }

@@ -61,7 +61,8 @@ package final class ForeignKeyChecks {
   /// The referenced tables that are locked as a whole. Never iterated.
   private var lockedParents: Set<OID> = []
 
-  /// Beyond this many values, the transaction locks each referenced table instead, which blocks its other writers.
+  /// Beyond this many values, the transaction locks the descriptor of each referenced table instead. Every check of either
+  /// side locks that descriptor first, so none can run beside the transaction.
   private static let lockedValuesMax = 20_000
   /// The values whose locks and rows travel in one request.
   private static let prefetchedValuesMax = 64

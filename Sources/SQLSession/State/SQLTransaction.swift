@@ -331,12 +331,15 @@ package final class SQLTransaction {
   }
 
   /// Locks the descriptors of some tables, which are then current in `catalog`. A table may turn out to have been dropped.
+  ///
+  /// An update lock excludes the other callers of this function, such as all checks of foreign keys that involve the table. Unlike
+  /// `lockCatalogRows`, it does not exclude the remaining writers of a detached table.
   package func lockDescriptors(_ tables: [OID], _ mode: LockMode = .share) throws {
     for _ in 0..<Self.plansMax {
       notePendingLocks()
-      for oid in tables {
+      if !tables.isEmpty {
         let table = try catalogTable()
-        descriptorLocks.lock(oid, mode, in: table, as: stored, storage)
+        for oid in tables { descriptorLocks.lock(oid, mode, in: table, as: stored, storage) }
       }
       do { return try checkPreconditions() } catch is StaleCatalog { try reloadCatalog() }
     }

@@ -9,12 +9,29 @@ import FSPrimitives
 struct OrderedKeyMap<Value> {
   private struct Element {
     let key: [UInt8]
+    /// See `Probe`.
+    let head: UInt64
     var value: Value
     let priority: UInt32
     var left: Int32?
     var right: Int32?
     var previous: Int32?
     var next: Int32?
+  }
+
+  /// A key that is searched for. Its first eight bytes, as a number, decide most comparisons: they include the table.
+  private struct Probe {
+    let bytes: UnsafeRawBufferPointer
+    let head: UInt64
+
+    @inline(__always) init(_ key: UnsafeRawBufferPointer) {
+      bytes = key
+      if key.count >= 8 {
+        head = key.bigEndian(0)
+      } else {
+        head = key.reduce(0) { $0 << 8 | UInt64($1) } << (64 - 8 * key.count)
+      }
+    }
   }
 
   /// A place that refers to a subtree.
@@ -47,6 +64,7 @@ struct OrderedKeyMap<Value> {
   // MARK: Searching
 
   func position(of key: UnsafeRawBufferPointer) -> Int? {
+    let key = Probe(key)
     var node = root
     while let current = node {
       let order = compare(Int(current), with: key)
@@ -58,6 +76,7 @@ struct OrderedKeyMap<Value> {
 
   /// Returns the positions of the largest key before `key`, and of the smallest one at or after it.
   func neighbours(of key: UnsafeRawBufferPointer) -> (before: Int?, atOrAfter: Int?) {
+    let key = Probe(key)
     var before: Int?
     var atOrAfter: Int?
     var node = root
@@ -79,8 +98,13 @@ struct OrderedKeyMap<Value> {
   func previous(before position: Int) -> Int? { elements[position].previous.map { Int($0) } }
 
   /// Returns a negative number, zero or a positive number if the element's key is smaller than, equal to or larger than `key`.
-  @inline(__always) func compare(_ position: Int, with key: UnsafeRawBufferPointer) -> Int {
+  func compare(_ position: Int, with key: UnsafeRawBufferPointer) -> Int {
     elements[position].key.withBytes { $0.order(key) }
+  }
+
+  @inline(__always) private func compare(_ position: Int, with key: Probe) -> Int {
+    let head = elements[position].head
+    return head == key.head ? compare(position, with: key.bytes) : head < key.head ? -1 : 1
   }
 
   // MARK: Changing
@@ -91,13 +115,16 @@ struct OrderedKeyMap<Value> {
     let new = Int32(elements.count)
     let mixed = foldedMultiply(seed ^ UInt64(new), 0x9e37_79b9_7f4a_7c15)
     let priority = UInt32(truncatingIfNeeded: foldedMultiply(mixed, 0xbf58_476d_1ce4_e5b9))
-    elements.append(Element(key: key, value: value, priority: priority))
-    key.withBytes { link(new, $0) }
+    key.withBytes { bytes in
+      let probe = Probe(bytes)
+      elements.append(Element(key: key, head: probe.head, value: value, priority: priority))
+      link(new, probe)
+    }
   }
 
   /// Follows the key's search path down to the level of its priority, and splits the subtree there into the smaller and the
   /// larger keys, which become its children. The last smaller and the last larger key on that path are its neighbours.
-  private mutating func link(_ new: Int32, _ key: UnsafeRawBufferPointer) {
+  private mutating func link(_ new: Int32, _ key: Probe) {
     let priority = elements[Int(new)].priority
     var previous: Int32?
     var next: Int32?

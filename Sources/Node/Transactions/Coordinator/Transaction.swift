@@ -43,7 +43,7 @@ final class Transaction {
 
   /// The tables of its statements so far. Their order is never used.
   var tables: [TableID: Table] = [:]
-  var buffer: WriteBuffer
+  let buffer: WriteBuffer
   var reads = ReadSet()
   /// The size of all keys and rows written so far, including those that were overwritten or rolled back.
   var writtenBytes = 0

@@ -35,8 +35,11 @@ final class TransactionCommitter {
     guard let request = onePhaseCommit(of: transaction) else {
       return commitInSteps(transaction, until: deadline, result: result, then: done)
     }
+    let anchor = request.key
     client.send(request, until: deadline) { [self] response in
-      guard case .success(.spansShards) = response else { return conclude(request, response, then: done) }
+      guard case .success(.spansShards) = response else {
+        return conclude(transaction, at: anchor, response, then: done)
+      }
       commitInSteps(transaction, until: deadline, result: result, then: done)
     }
   }
@@ -162,7 +165,9 @@ final class TransactionCommitter {
             CommitDecision(
               anchor: plan.anchor, timestamp: timestamp, participants: transaction.participants.map(\.key),
               result: plan.result?(timestamp))))
-        client.send(request, until: lane.now + Self.requestTimeout) { self.conclude(request, $0, then: done) }
+        client.send(request, until: lane.now + Self.requestTimeout) {
+          self.conclude(transaction, at: plan.anchor, $0, then: done)
+        }
       }
     }
   }
@@ -277,30 +282,35 @@ final class TransactionCommitter {
   // MARK: - The outcome
 
   /// Interprets the response to a commit or a decision.
-  private func conclude(_ request: ShardRequest, _ result: Result<ShardResponse, Problem>, then done: @escaping Ending)
-  {
+  private func conclude(
+    _ transaction: Transaction, at anchor: [UInt8], _ result: Result<ShardResponse, Problem>,
+    then done: @escaping Ending
+  ) {
+    if case .success(.status(.committed(let timestamp, _), _)) = result { return done(.committed(timestamp)) }
+    let abort = ShardRequest(transaction.id, .abort(anchor))
     switch result {
-    case .success(.status(.committed(let timestamp, _), _)): done(.committed(timestamp))
-    case .success(.status): done(.aborted(Problem(Conflict(.aborted, key: request.key), lane.catalog)))
+    case .success(.status): done(.aborted(Problem(Conflict(.aborted, key: anchor), lane.catalog)))
     case .success(.notExecuted(let reply)): done(.notExecuted(reply))
     case .failure(let problem) where problem.retry == .unknown:
-      settleDoubt(request, problem, until: lane.now + Self.doubtTimeout, then: done)
-    default: done(.aborted(client.problem(result, for: request)))
+      settleDoubt(by: abort, problem, until: lane.now + Self.doubtTimeout, then: done)
+    default: done(.aborted(client.problem(result, for: abort)))
     }
   }
 
   /// Aborts the transaction at its anchor unless it has committed. Either way, the outcome is then final.
   private func settleDoubt(
-    _ doubtful: ShardRequest, _ cause: Problem, until deadline: Instant, then done: @escaping Ending
+    by abort: ShardRequest, _ cause: Problem, until deadline: Instant, then done: @escaping Ending
   ) {
-    client.send(ShardRequest(doubtful.transaction, .abort(doubtful.key)), until: lane.now + Self.requestTimeout) {
+    client.send(abort, until: lane.now + Self.requestTimeout) {
       [self] result in
       switch result {
       case .success(.status(.committed(let timestamp, _), _)): done(.committed(timestamp))
       case .success(.status(.aborted, _)): done(.aborted(cause))
       // A removed node cannot reach the anchor again.
       case .failure(let problem) where lane.now < deadline && problem != .removed:
-        lane.resume(at: lane.now + .milliseconds(50)) { self.settleDoubt(doubtful, cause, until: deadline, then: done) }
+        lane.resume(at: lane.now + .milliseconds(50)) {
+          self.settleDoubt(by: abort, cause, until: deadline, then: done)
+        }
       default: done(.inDoubt)
       }
     }

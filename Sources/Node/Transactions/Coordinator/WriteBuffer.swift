@@ -10,7 +10,7 @@ import FSTables
 ///
 /// Finding or adding a row takes O(log n) steps. The rows are kept in key order, so a scan visits only its range and a commit
 /// sorts nothing. They are also kept in the order in which they were locked, and so a rollback visits only what it undoes.
-struct WriteBuffer {
+final class WriteBuffer {
   struct Write {
     let generation: UInt32
     /// Nil is a deletion.
@@ -29,7 +29,8 @@ struct WriteBuffer {
     fileprivate let isIntent: Bool
     fileprivate(set) var write: Write?
     /// The writes that a rollback to a savepoint can restore, oldest first. There is at most one for each generation.
-    fileprivate var earlierWrites: [Write] = []
+    /// Nil is cheaper to copy than an empty array.
+    fileprivate var earlierWrites: [Write]?
 
     var isWritten: Bool { write != nil }
 
@@ -73,11 +74,16 @@ struct WriteBuffer {
 
   private func position(of key: [UInt8]) -> Int? { key.withBytes { entries.position(of: $0) } }
 
-  mutating func noteLocked(_ key: [UInt8], _ mode: LockMode, _ state: RowState) {
+  func noteLocked(_ key: [UInt8], _ mode: LockMode, _ state: RowState) {
     if let position = position(of: key) {
       if mode == .update { entries[position].mode = mode }
       return
     }
+    noteFirstLock(key, mode, state)
+  }
+
+  /// Like `noteLocked`, for a row that has no entry.
+  func noteFirstLock(_ key: [UInt8], _ mode: LockMode, _ state: RowState) {
     let entry = Entry(
       mode: mode, lockedIn: generation, version: state.version, storedBytes: state.storedBytes, origin: state.origin,
       exists: state.row != nil, isIntent: state.isOwn)
@@ -86,36 +92,39 @@ struct WriteBuffer {
   }
 
   /// Notes that the transaction itself has raised the epoch of a schema key, if it still has that lock.
-  mutating func noteVersion(_ version: Timestamp, of key: [UInt8]) {
+  func noteVersion(_ version: Timestamp, of key: [UInt8]) {
     if let position = position(of: key) { entries[position].version = version }
   }
 
   /// Buffers a write of a row that is locked for update.
-  mutating func write(_ key: [UInt8], _ row: [UInt8]?) {
+  func write(_ key: [UInt8], _ row: [UInt8]?) {
     guard let position = position(of: key), entries[position].mode == .update else {
       preconditionFailure("a row is locked before it is written")
     }
     // An earlier write is needed only if a savepoint lies in between.
     let isLogged = removeWrites(at: position, from: savepoints.last?.generation ?? 0)
     if !isLogged, !savepoints.isEmpty { undoLog.append((generation, position)) }
-    if let earlier = entries[position].write { entries[position].earlierWrites.append(earlier) }
+    if let earlier = entries[position].write {
+      if entries[position].earlierWrites == nil { entries[position].earlierWrites = [] }
+      entries[position].earlierWrites?.append(earlier)
+    }
     entries[position].write = Write(generation: generation, row: row)
     count(keyBytes: key.count, rowBytes: row?.count ?? 0, sign: 1)
   }
 
   /// Removes a row's writes of a generation and later ones. Returns whether there were any.
-  @discardableResult private mutating func removeWrites(at position: Int, from generation: UInt32) -> Bool {
+  @discardableResult private func removeWrites(at position: Int, from generation: UInt32) -> Bool {
     var hasRemoved = false
     while let write = entries[position].write, write.generation >= generation {
       count(keyBytes: entries.key(at: position).count, rowBytes: write.row?.count ?? 0, sign: -1)
-      let earlier = entries[position].earlierWrites.popLast()
+      let earlier = entries[position].earlierWrites?.popLast()
       entries[position].write = earlier
       hasRemoved = true
     }
     return hasRemoved
   }
 
-  private mutating func count(keyBytes: Int, rowBytes: Int, sign: Int) {
+  private func count(keyBytes: Int, rowBytes: Int, sign: Int) {
     writeBytes += sign * (keyBytes + rowBytes + Self.entryBytes)
     byteCount += sign * (rowBytes + 32)
   }
@@ -189,7 +198,7 @@ struct WriteBuffer {
 
   /// Removes the written rows, whose intents replace their locks. Returns the writes in rounds that are stored one after
   /// another. Each round is sorted by key and has a row at most once.
-  mutating func takeWrites() -> [[SizedWrite]] {
+  func takeWrites() -> [[SizedWrite]] {
     var rounds: [[SizedWrite]] = []
     var remainingBytes = 0
     func add(_ write: SizedWrite, toRound round: Int) {
@@ -201,10 +210,11 @@ struct WriteBuffer {
         remainingBytes += key.count + Self.entryBytes
         return
       }
-      for (round, write) in entry.earlierWrites.enumerated() { add(SizedWrite(key, entry, write), toRound: round) }
+      let earlier = entry.earlierWrites ?? []
+      for (round, write) in earlier.enumerated() { add(SizedWrite(key, entry, write), toRound: round) }
       var last = SizedWrite(key, entry, latest)
       last.write.releasesLock = true
-      add(last, toRound: entry.earlierWrites.count)
+      add(last, toRound: earlier.count)
     }
     if !rounds.isEmpty { entries.keep { !$0.isWritten } }
     undoLog = []
@@ -216,7 +226,7 @@ struct WriteBuffer {
   }
 
   /// Returns a generation for something that is stored in a shard without being buffered.
-  mutating func takeGeneration() -> UInt32 {
+  func takeGeneration() -> UInt32 {
     generation += 1
     storedBefore = generation
     return generation - 1
@@ -225,13 +235,13 @@ struct WriteBuffer {
   // MARK: Savepoints
 
   /// Adds a savepoint. It hides an earlier one of the same name until it is released, as in PostgreSQL.
-  mutating func addSavepoint(_ name: String) {
+  func addSavepoint(_ name: String) {
     generation += 1
     savepoints.append((name, generation))
   }
 
   /// Removes a savepoint and all later ones, and keeps their writes. Returns false if there is no such savepoint.
-  mutating func release(savepoint name: String) -> Bool {
+  func release(savepoint name: String) -> Bool {
     guard let index = index(ofSavepoint: name) else { return false }
     savepoints.removeSubrange(index...)
     if savepoints.isEmpty { undoLog.removeAll(keepingCapacity: true) }
@@ -240,7 +250,7 @@ struct WriteBuffer {
 
   /// Undoes everything since a savepoint, which remains. Returns the undone generations and the rows that are no longer
   /// locked, or nil if there is no such savepoint.
-  mutating func rollBack(toSavepoint name: String) -> (
+  func rollBack(toSavepoint name: String) -> (
     generations: Range<UInt32>, unlocked: [(key: [UInt8], base: RowState)]
   )? {
     guard let index = index(ofSavepoint: name) else { return nil }

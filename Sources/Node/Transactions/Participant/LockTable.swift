@@ -47,7 +47,7 @@ final class LockTable {
     let since: Instant
   }
 
-  private var locks: RowLocks
+  private let locks: RowLocks
   private let counter: LockCounter
   private(set) var holders: [TransactionID: Holder] = [:]
   /// The result of the last lookup in `holders`. A transaction usually takes several locks in a row.
@@ -83,23 +83,26 @@ final class LockTable {
   private func find(_ key: [UInt8]) -> RowLocks.Index? { key.withBytes { locks.find($0) } }
 
   func isHeld(_ key: UnsafeRawBufferPointer) -> Bool { locks.find(key).map { locks.hasHolders($0) } ?? false }
-  func isHeld(_ key: [UInt8], by id: TransactionID) -> Bool { find(key).map { locks.isHeld($0, by: id) } ?? false }
+  func isHeld(_ key: [UInt8], by id: TransactionID) -> Bool { find(key).map { isHeld($0, by: id) } ?? false }
+  private func isHeld(_ lock: RowLocks.Index, by id: TransactionID) -> Bool {
+    holder(id).map { locks.isHeld(lock, by: $0) } ?? false
+  }
   func holders(of key: [UInt8]) -> [TransactionID] { find(key).map { locks.holders(of: $0) } ?? [] }
 
   /// Returns nil if the transaction has acquired no lock here.
   func holder(_ id: TransactionID) -> Holder? {
     if let recentHolder, recentHolder.id == id { return recentHolder }
-    return holders[id]
+    guard let holder = holders[id] else { return nil }
+    recentHolder = holder
+    return holder
   }
 
   // MARK: Acquiring
 
   /// Acquires or upgrades a lock if that needs no wait.
   func acquire(_ row: LockRequest.Row, _ mode: LockMode, for id: TransactionID, generation: UInt32) -> Bool {
-    let countBefore = locks.count
-    let lock = locks.findOrAdd(row.key)
-    counter.add(locks.count - countBefore)
-    guard locks[queueOf: lock].isEmpty || locks.isHeld(lock, by: id), locks.admits(id, mode, to: lock) else {
+    let lock = findOrAdd(row.key)
+    guard locks[queueOf: lock].isEmpty || isHeld(lock, by: id), locks.admits(id, mode, to: lock) else {
       return false
     }
     // A lock that the coordinator does not know of is left from a failed statement, perhaps before a savepoint.
@@ -107,12 +110,21 @@ final class LockTable {
     return true
   }
 
+  private func findOrAdd(_ key: [UInt8]) -> RowLocks.Index {
+    let countBefore = locks.count
+    let lock = locks.findOrAdd(key)
+    counter.add(locks.count - countBefore)
+    return lock
+  }
+
   /// Returns the holder for a transaction that is being granted a lock.
   private func activeHolder(_ id: TransactionID) -> Holder {
-    let known = holder(id)
-    let holder = known ?? Holder(id)
-    if known == nil { holders[id] = holder }
-    holder.silentChecks = 0
+    if let holder = holder(id) {
+      holder.silentChecks = 0
+      return holder
+    }
+    let holder = Holder(id)
+    holders[id] = holder
     recentHolder = holder
     return holder
   }
@@ -122,8 +134,10 @@ final class LockTable {
     waiters[handle] = waiter
     switch waiter.cause {
     case .lock:
-      guard let lock = find(waiter.key) else { preconditionFailure("a request waits only for a lock that exists") }
-      let isUpgrade = waiter.transaction.map { locks.isHeld(lock, by: $0) } ?? false
+      // The lock is gone if it was free, and only this request was queued for it.
+      let lock = findOrAdd(waiter.key)
+      if !locks.hasHolders(lock) { released.append(waiter.key) }
+      let isUpgrade = waiter.transaction.map { isHeld(lock, by: $0) } ?? false
       if isUpgrade { locks[queueOf: lock].insert(handle, at: 0) } else { locks[queueOf: lock].append(handle) }
     case .intent(let begin, _): parked[begin, default: []].append(handle)
     case .drain: break

@@ -15,7 +15,7 @@ import FSTables
 ///     holder ─────────────────►  grant                    the grants of one transaction, highest generation first
 ///
 /// Releasing follows the holder's list, so it hashes no key and visits only what it releases.
-struct RowLocks {
+final class RowLocks {
   /// Identifies a lock for as long as it exists.
   typealias Index = Int32
 
@@ -105,9 +105,12 @@ struct RowLocks {
   }
 
   /// Returns the key's lock. If it is new, the caller must grant it.
-  mutating func findOrAdd(_ key: [UInt8]) -> Index {
-    let hash = key.withBytes { self.hash(of: $0) }
-    if let lock = key.withBytes({ find($0, hash: hash) }) { return lock }
+  func findOrAdd(_ key: [UInt8]) -> Index {
+    let (hash, found) = key.withBytes { key -> (UInt64, Index?) in
+      let hash = self.hash(of: key)
+      return (hash, find(key, hash: hash))
+    }
+    if let found { return found }
     if count == buckets.count { doubleBuckets() }
     let lock = unusedLock ?? Index(locks.count)
     if unusedLock == nil { locks.append(Lock()) }
@@ -120,7 +123,7 @@ struct RowLocks {
   }
 
   /// Removes a lock if it has neither a holder nor a queue.
-  mutating func removeIfUnused(_ lock: Index) {
+  func removeIfUnused(_ lock: Index) {
     guard locks[Int(lock)].firstGrant == nil, locks[Int(lock)].queue.isEmpty else { return }
     let bucket = bucket(of: locks[Int(lock)].hash)
     let following = locks[Int(lock)].next
@@ -136,19 +139,27 @@ struct RowLocks {
     locks[Int(lock)].next = unusedLock
     unusedLock = lock
     count -= 1
-    if count == 0, max(locks.count, grants.count) > Self.idleSlotsMax { self = RowLocks(seed: seed) }
+    if count == 0, max(locks.count, grants.count) > Self.idleSlotsMax { freeSlots() }
+  }
+
+  private func freeSlots() {
+    locks = []
+    grants = []
+    buckets = [Index?](repeating: nil, count: Self.bucketsMin)
+    unusedLock = nil
+    unusedGrant = nil
   }
 
   @inline(__always) private func bucket(of hash: UInt64) -> Int { Int(truncatingIfNeeded: hash) & (buckets.count - 1) }
 
-  private mutating func addToBucket(_ lock: Index) {
+  private func addToBucket(_ lock: Index) {
     let bucket = bucket(of: locks[Int(lock)].hash)
     locks[Int(lock)].next = buckets[bucket]
     buckets[bucket] = lock
   }
 
   /// There are never more slots than buckets, so every slot is in use when this is needed.
-  private mutating func doubleBuckets() {
+  private func doubleBuckets() {
     precondition(locks.count == count, "no slot is unused when the buckets are full")
     buckets = [Index?](repeating: nil, count: 2 * buckets.count)
     for lock in locks.indices { addToBucket(Index(lock)) }
@@ -165,7 +176,7 @@ struct RowLocks {
   // MARK: Grants
 
   func hasHolders(_ lock: Index) -> Bool { locks[Int(lock)].firstGrant != nil }
-  func isHeld(_ lock: Index, by id: TransactionID) -> Bool { grant(of: lock, to: id) != nil }
+  func isHeld(_ lock: Index, by holder: Holder) -> Bool { grant(of: lock, to: holder) != nil }
 
   /// Returns the holders of a lock, oldest grant first.
   func holders(of lock: Index) -> [TransactionID] {
@@ -179,10 +190,18 @@ struct RowLocks {
     return holders
   }
 
-  private func grant(of lock: Index, to id: TransactionID) -> Index? {
-    var next = locks[Int(lock)].firstGrant
-    while let grant = next, grants[Int(grant)].holder != id { next = grants[Int(grant)].nextOfLock }
-    return next
+  /// A descriptor has many holders, and a large transaction many locks. Both lists are therefore searched side by side, until the
+  /// shorter one ends.
+  private func grant(of lock: Index, to holder: Holder) -> Index? {
+    var nextOfLock = locks[Int(lock)].firstGrant
+    var nextOfHolder = holder.newestGrant
+    while let ofLock = nextOfLock, let ofHolder = nextOfHolder {
+      if grants[Int(ofHolder)].lock == lock { return ofHolder }
+      if grants[Int(ofLock)].holder == holder.id { return ofLock }
+      nextOfLock = grants[Int(ofLock)].nextOfLock
+      nextOfHolder = grants[Int(ofHolder)].olderOfHolder
+    }
+    return nil
   }
 
   /// Returns whether no other holder conflicts with a mode. `id` is nil for a write outside a transaction.
@@ -193,9 +212,9 @@ struct RowLocks {
   }
 
   /// Grants or upgrades a lock that admits the holder. An existing grant takes the new generation unless `keepsGeneration` is set.
-  mutating func grant(_ lock: Index, _ mode: LockMode, to holder: Holder, generation: UInt32, keepsGeneration: Bool) {
+  func grant(_ lock: Index, _ mode: LockMode, to holder: Holder, generation: UInt32, keepsGeneration: Bool) {
     if !hasHolders(lock) || mode == .update { locks[Int(lock)].mode = mode }
-    if let existing = grant(of: lock, to: holder.id) {
+    if let existing = grant(of: lock, to: holder) {
       if keepsGeneration { return }
       remove(existing, of: holder)
     }
@@ -224,14 +243,14 @@ struct RowLocks {
   }
 
   /// Takes a lock from a holder. Returns false if it did not hold it. The lock itself remains until `removeIfUnused`.
-  mutating func revoke(_ lock: Index, from holder: Holder) -> Bool {
-    guard let grant = grant(of: lock, to: holder.id) else { return false }
+  func revoke(_ lock: Index, from holder: Holder) -> Bool {
+    guard let grant = grant(of: lock, to: holder) else { return false }
     remove(grant, of: holder)
     return true
   }
 
   /// Like `revoke`, for the holder's newest lock among those of these generations, or of all. Returns nil if there is none.
-  mutating func revokeNewest(from holder: Holder, in generations: Range<UInt32>?) -> Index? {
+  func revokeNewest(from holder: Holder, in generations: Range<UInt32>?) -> Index? {
     var next = holder.newestGrant
     while let grant = next, let generations, grants[Int(grant)].generation >= generations.upperBound {
       next = grants[Int(grant)].olderOfHolder
@@ -252,7 +271,7 @@ struct RowLocks {
     return held
   }
 
-  private mutating func remove(_ index: Index, of holder: Holder) {
+  private func remove(_ index: Index, of holder: Holder) {
     let grant = grants[Int(index)]
     if let previous = grant.previousOfLock {
       grants[Int(previous)].nextOfLock = grant.nextOfLock
