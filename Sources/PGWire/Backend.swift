@@ -94,22 +94,22 @@ package final class Backend {
     }
     if input.count < 5 { try fill(to: 5) }
     let length = Int(UInt32(bigEndian: input.bytes.loadUnaligned(fromByteOffset: 1, as: UInt32.self)))
-    guard (4...Self.messageBytesMax).contains(length) else {
-      throw SQLError(
-        .protocolViolation, "invalid message length", detail: "A message has at most \(Self.messageBytesMax) bytes."
-      ).with(severity: .fatal)
-    }
-    if length > Self.flushBytes {
-      do { messageMemory = try session?.reserveMemory(2 * length) } catch {
-        throw SQLError(error).with(severity: .fatal)
-      }
-    }
+    if length < 4 || length > Self.flushBytes { try admitMessage(ofUnusualLength: length) }
     if input.count <= length { try fill(to: 1 + length) }
     idleDeadline = nil
     host.charge(work: Self.workOfMessage + length / 4)
     let bytes = input.bytes
     input.consume(1 + length)
     return (Unicode.Scalar(bytes[0]), UnsafeRawBufferPointer(rebasing: bytes[5..<(1 + length)]))
+  }
+
+  @inline(never) private func admitMessage(ofUnusualLength length: Int) throws {
+    guard (4...Self.messageBytesMax).contains(length) else {
+      throw SQLError(
+        .protocolViolation, "invalid message length", detail: "A message has at most \(Self.messageBytesMax) bytes."
+      ).with(severity: .fatal)
+    }
+    do { messageMemory = try session?.reserveMemory(2 * length) } catch { throw SQLError(error).with(severity: .fatal) }
   }
 
   private func reportReady(_ session: Session) throws {

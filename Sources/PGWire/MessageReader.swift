@@ -12,18 +12,21 @@ struct MessageReader {
 
   init(_ body: UnsafeRawBufferPointer) { self.body = body }
 
+  /// Building the error here keeps the methods that throw it short.
+  @inline(never) private static func makeError() -> any Error { malformed }
+
   /// Skips bytes, and returns their place in `body`.
-  mutating func range(ofCount count: Int) throws -> Range<Int> {
-    guard count >= 0, count <= body.count - offset else { throw Self.malformed }
+  @inline(__always) mutating func range(ofCount count: Int) throws -> Range<Int> {
+    guard count >= 0, count <= body.count - offset else { throw Self.makeError() }
     offset += count
     return (offset - count)..<offset
   }
 
-  mutating func bytes(_ count: Int) throws -> UnsafeRawBufferPointer {
+  @inline(__always) mutating func bytes(_ count: Int) throws -> UnsafeRawBufferPointer {
     body.part(try range(ofCount: count).lowerBound, count)
   }
 
-  mutating func number<Number: FixedWidthInteger>(_: Number.Type = Number.self) throws -> Number {
+  @inline(__always) mutating func number<Number: FixedWidthInteger>(_: Number.Type = Number.self) throws -> Number {
     body.bigEndian(try range(ofCount: MemoryLayout<Number>.size).lowerBound)
   }
 
@@ -62,5 +65,5 @@ struct MessageReader {
     return code == 1
   }
 
-  func finish() throws { guard offset == body.count else { throw Self.malformed } }
+  func finish() throws { guard offset == body.count else { throw Self.makeError() } }
 }

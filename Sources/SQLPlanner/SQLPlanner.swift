@@ -31,5 +31,6 @@
 //
 // 1. Planning takes no locks, and reads only the catalog and the access policy. A `PlanningContext` gives no access to rows.
 // 2. A plan does not depend on the values of its statement's parameters. It depends on the session only by the database, the
-//    catalog, the search path and the settings of `TypeContext`. If it depends on the time, it `hasClockValues` and is not cached.
+//    catalog, the search path and the settings of `TypeContext`. If it depends on anything else, such as the time, it
+//    `hasTransientValues` and is not cached.
 // 3. Nothing changes a plan after the optimizer, so sessions on several threads can share it.

@@ -78,6 +78,18 @@ import Testing
       statistics("calls, rows, cache_hits, last_call", like: "select sum%") == ["2|2|1|2026-01-15 12:00:00+00"])
   }
 
+  @Test func aPreparedStatementIsCountedForTheCurrentRoleAndAfterAReset() {
+    let execute: [Message] = [.bind(statement: "s"), .execute(), .sync]
+    node.run("create role other")
+    _ = node.exchange(
+      [
+        [.parse("select 1 as counted", name: "s")], execute, [.query("select fs_reset_statement_statistics()")],
+        execute, execute,
+        [.query("set role other")], execute,
+      ].flatMap { $0 })
+    #expect(statistics("user_name, calls", like: "%counted") == ["admin|2", "other|1"])
+  }
+
   @Test func aSuspendedPortalIsOneCall() {
     _ = node.exchange([.parse("select generate_series(1, 5)"), .bind(), .execute(rows: 2), .execute(rows: 2), .sync])
     #expect(statistics("calls, rows", like: "select gen%") == ["1|4"])
@@ -93,8 +105,10 @@ import Testing
     func add(_ text: String) {
       statistics.add(
         StatementRecord(
-          summary: StatementSummary(normalized: Array(text.utf8)), database: "d", user: "u", processID: 1, startedAt: 0,
-          duration: .zero, counters: StatementCounters(), sqlState: nil, isResumed: false))
+          summary: StatementSummary(normalized: Array(text.utf8)), database: "d", user: "u", processID: 1,
+          sample: StatementSample(
+            startedAt: 0, duration: .zero, counters: StatementCounters(), hasFailed: false, isResumed: false),
+          sqlState: nil))
     }
     for _ in 0..<50 { add("frequent") }
     for number in 0..<2 * StatementStatistics.entriesMax { add("rare \(number)") }

@@ -20,6 +20,11 @@ struct NamedObjects<Object: AnyObject> {
     removeNamed()
   }
 
+  mutating func removeAll(except kept: Object) {
+    if unnamed !== kept { unnamed = nil }
+    if hasNamed { named = named.filter { $0.value === kept } }
+  }
+
   mutating func removeAll(where isRemoved: (Object) -> Bool) {
     if unnamed.map(isRemoved) == true { unnamed = nil }
     if hasNamed { named = named.filter { !isRemoved($0.value) } }

@@ -18,6 +18,8 @@ package final class Session {
   private let dispatcher: StatementDispatcher
   private let tracker: StatementTracker
   private var portals = NamedObjects<Portal>()
+  /// The last unnamed portal that has run to its end. The next Bind reuses the object.
+  private var finishedPortal: Portal?
   private var reportedValues: [String: String] = [:]
   private var reportedState: (settings: Int, isStandby: Bool)?
 
@@ -122,6 +124,7 @@ package final class Session {
 
   /// Rolls back the transaction, because the client is gone.
   package func close() {
+    finishedPortal = nil
     leaveLaneIfLarge()
     portals.removeAll()
     blocks.rollBack()
@@ -131,8 +134,11 @@ package final class Session {
     state.advisoryLocks.releaseAll()
   }
 
-  private func sendNotices() throws {
-    guard !state.notices.isEmpty else { return }
+  @inline(__always) private func sendNotices() throws {
+    if !state.notices.isEmpty { try sendEachNotice() }
+  }
+
+  @inline(never) private func sendEachNotice() throws {
     defer { state.notices = [] }
     for notice in state.notices { try client.notify(notice) }
   }
@@ -144,12 +150,13 @@ package final class Session {
     state.host.clearCancellation()
     dispatcher.statements[""] = nil
     portals[""] = nil
+    finishedPortal = nil
     let statements = try PreparedStatement.parse(text, state)
     for statement in statements {
       let isLast = statement === statements.last
       blocks.isInMultipleStatements = statements.count > 1
       defer { blocks.isInMultipleStatements = false }
-      let portal = try Portal(statement, parameters: [], formats: .text, state)
+      let portal = Portal(statement, state)
       _ = try execute(portal, rowsMax: .max, announcesColumns: true, commits: isLast)
     }
   }
@@ -158,7 +165,7 @@ package final class Session {
 
   /// A parameter type of 0 is inferred.
   package func parse(name: String, text: [UInt8], parameterTypes: [OID]) throws {
-    if name.isEmpty { dispatcher.statements[name] = nil }
+    if name.isEmpty { close(statement: name) }
     let statements = try PreparedStatement.parse(text, state)
     guard statements.count == 1 else {
       throw SQLError(.syntaxError, "cannot insert multiple commands into a prepared statement")
@@ -203,7 +210,8 @@ package final class Session {
     }
     state.startStatementTimer()
     defer { state.timer.stop() }
-    let parameters = try (0..<values.count).map { position -> Datum in
+    let portal = (name.isEmpty ? finishedPortal.take() : nil) ?? Portal(statement, state)
+    try portal.bind(statement, name: name, formats: resultFormats, parameterCount: values.count, state) { position in
       guard let range = values[position] else { return .null }
       if range.count > SQLLimits.smallValueBytes {
         try SQLLimits.checkLength(range.count)
@@ -214,7 +222,7 @@ package final class Session {
         ? try BinaryFormat.parse(untrusted: value, as: types[position])
         : try TextFormat.parse(untrusted: value, as: types[position], state)
     }
-    portals[name] = try Portal(statement, name: name, parameters: parameters, formats: resultFormats, state)
+    portals[name] = portal
   }
 
   /// The columns are nil if the statement returns no rows.
@@ -233,10 +241,16 @@ package final class Session {
   /// a statement outside a transaction block can commit at once, and be retried if that fails.
   package func execute(portal name: String, rowsMax: Int, commits: Bool) throws -> Bool {
     guard let portal = portals[name] else { throw SQLError.noPortal(name) }
-    return try execute(portal, rowsMax: rowsMax, announcesColumns: false, commits: commits)
+    let isFinished = try execute(portal, rowsMax: rowsMax, announcesColumns: false, commits: commits)
+    if isFinished, portal.isReusable { finishedPortal = portal }
+    return isFinished
   }
 
-  package func close(statement name: String) { dispatcher.statements[name] = nil }
+  package func close(statement name: String) {
+    finishedPortal = nil
+    dispatcher.statements[name] = nil
+  }
+
   package func close(portal name: String) {
     if portals[name] == nil { try? state.cursors.close(name) } else { portals[name] = nil }
   }
@@ -252,7 +266,8 @@ package final class Session {
 
   /// Runs a portal in a context of its own, and records the execution. Returns false if the portal is suspended.
   private func execute(_ portal: Portal, rowsMax: Int, announcesColumns: Bool, commits: Bool) throws -> Bool {
-    guard portal.statement.kind != .empty else {
+    let statement = portal.statement
+    guard statement.kind != .empty else {
       try client.complete(tag: nil)
       return true
     }
@@ -260,12 +275,12 @@ package final class Session {
     defer { state.timer.stop() }
     if portal.largestValueBytes > SQLLimits.smallValueBytes { state.noteValue(bytes: portal.largestValueBytes) }
     return try state.statements.run {
-      try tracker.track(portal) { start in
-        try blocks.checkUsable(for: portal.statement)
+      try tracker.track(statement, isResumed: !portal.isReady) { start in
+        try blocks.checkUsable(for: statement)
         let endings = blocks.endings
-        defer { if blocks.endings != endings { portals.removeAll { $0 !== portal } } }
-        return try working(on: portal.statement, resuming: portal) {
-          try run(portal, at: start, rowsMax: rowsMax, announcesColumns: announcesColumns, commits: commits)
+        defer { if blocks.endings != endings { portals.removeAll(except: portal) } }
+        return try working(on: statement, resuming: portal) {
+          try run(portal, statement, at: start, rowsMax: rowsMax, announcesColumns: announcesColumns, commits: commits)
         }
       }
     }
@@ -285,12 +300,12 @@ package final class Session {
         state.leaveLane()
         try state.cursors.materialize()
       }
-      guard state.host.tracer != nil else { return try body() }
+      guard state.tracer != nil else { return try body() }
       return try state.traced(resuming == nil ? "parse" : statement.spanName, body)
     } catch let error as SQLError { throw error.positioned(in: statement.text) }
   }
 
-  private func completeSuspendedPortals(except resuming: Portal?) throws {
+  @inline(never) private func completeSuspendedPortals(except resuming: Portal?) throws {
     for portal in portals.all where portal !== resuming {
       guard case .running(let result) = portal.state, let execution = result.execution, !execution.isFinished else {
         continue
@@ -300,13 +315,17 @@ package final class Session {
     }
   }
 
-  private func run(_ portal: Portal, at start: Instant, rowsMax: Int, announcesColumns: Bool, commits: Bool) throws
+  private func run(
+    _ portal: Portal, _ statement: PreparedStatement, at start: Instant, rowsMax: Int, announcesColumns: Bool,
+    commits: Bool
+  ) throws
     -> Bool
   {
     var result: StatementResult
     switch portal.state {
     case .ready:
-      result = try dispatcher.start(portal, at: start, rowsWanted: min(rowsMax, Batch.sizeMax), commits: commits)
+      result = try dispatcher.start(
+        statement, portal.parameters, at: start, rowsWanted: min(rowsMax, Batch.sizeMax), commits: commits)
     case .running(let suspended):
       state.leaveLane()
       result = suspended
@@ -315,7 +334,7 @@ package final class Session {
       try client.complete(tag: tag)
       return true
     }
-    if case .transaction(.rollbackTo)? = portal.statement.utility, let number = state.transaction.innermostSavepoint {
+    if case .transaction(.rollbackTo)? = statement.utility, let number = state.transaction.innermostSavepoint {
       portals.removeAll { $0 !== portal && $0.savepoint >= number }
     }
     if result.countsRows { result.tag.count = 0 }
@@ -323,7 +342,7 @@ package final class Session {
     try sendNotices()
     var sent = 0
     if let columns = result.columns {
-      if announcesColumns { try announce(columns, of: portal.statement) }
+      if announcesColumns { try announce(columns, of: statement) }
       while sent < rowsMax, let batch = try result.next(min(rowsMax - sent, Batch.sizeMax)) {
         sent += batch.count
         try client.send(ResultRows(columns: columns, batch: batch, formats: portal.formats, context: state))
@@ -342,7 +361,7 @@ package final class Session {
     return true
   }
 
-  private func announce(_ columns: [ResultColumn], of statement: PreparedStatement) throws {
+  @inline(never) private func announce(_ columns: [ResultColumn], of statement: PreparedStatement) throws {
     if case .cursor(.fetch(let name, _, _))? = statement.utility, state.cursors[name]?.isBinary == true {
       throw SQLError.unsupported("a binary cursor in a simple query")
     }

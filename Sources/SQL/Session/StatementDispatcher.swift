@@ -66,11 +66,13 @@ final class StatementDispatcher {
   }
 
   /// Runs a statement up to its first rows. With `commits`, a statement outside a transaction block is retried after a conflict.
-  func start(_ portal: Portal, at start: Instant, rowsWanted: Int, commits: Bool) throws -> StatementResult {
-    let isRetried = commits && blocks.isAlone && session.transaction.isUnused && portal.statement.isRetryable
+  func start(_ statement: PreparedStatement, _ parameters: [Datum], at start: Instant, rowsWanted: Int, commits: Bool)
+    throws -> StatementResult
+  {
+    let isRetried = commits && blocks.isAlone && session.transaction.isUnused && statement.isRetryable
     while true {
       do {
-        let result = try run(portal.statement, portal.parameters, rowsWanted: rowsWanted)
+        let result = try run(statement, parameters, rowsWanted: rowsWanted)
         if isRetried, result.execution?.isFinished ?? true { try blocks.commit() }
         return result
       } catch let error as SQLError where isRetried && error.isTransient {

@@ -31,14 +31,14 @@ final class StatementTracker {
 
   deinit { monitor.unregister(registration) }
 
-  /// Shows the portal's statement as active while `body` runs it, and then records the execution. The statement's timer must have
+  /// Shows a statement as active while `body` runs it, and then records the execution. The statement's timer must have
   /// been started. `body` gets the time of the start.
-  func track(_ portal: Portal, _ body: (Instant) throws -> Bool) throws -> Bool {
-    let summary = portal.statement.summary(session)
-    let user = session.user
+  func track(_ statement: PreparedStatement, isResumed: Bool, _ body: (Instant) throws -> Bool) throws -> Bool {
+    let summary = statement.summary(session)
+    let role = session.settings.current.role
+    let settingsVersion = session.settingsVersion
     let start = session.host.now
     let startedAt = session.timer.startTime + Microseconds.unixEpoch
-    let isResumed = !portal.isReady
     let transactionStart = transactionStart ?? startedAt
     activity.state.withLock { state in
       state.status = nil
@@ -50,10 +50,16 @@ final class StatementTracker {
     var sqlState: String?
     defer {
       let duration = session.host.now - start
-      let record = StatementRecord(
-        summary: summary, database: databaseName, user: user, processID: session.processID, startedAt: startedAt,
-        duration: duration, counters: session.statement.counters, sqlState: sqlState, isResumed: isResumed)
-      monitor.add(record, slowThreshold: session.settings.current.slowStatementThreshold)
+      let sample = StatementSample(
+        startedAt: startedAt, duration: duration, counters: session.statement.counters, hasFailed: sqlState != nil,
+        isResumed: isResumed)
+      let known = statement.statistics?.settingsVersion == settingsVersion ? statement.statistics?.totals : nil
+      let totals = monitor.add(sample, to: known, slowThreshold: session.settings.current.slowStatementThreshold) {
+        StatementRecord(
+          summary: summary, database: databaseName, user: role ?? session.loginUser,
+          processID: session.processID, sample: sample, sqlState: sqlState)
+      }
+      if totals !== known { statement.statistics = (totals, settingsVersion) }
       publish(at: startedAt + Int64(duration.rawValue / 1_000))
     }
     do { return try body(start) } catch {

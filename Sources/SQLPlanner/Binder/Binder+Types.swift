@@ -54,8 +54,11 @@ extension Binder {
       if base.category == .dateTime, !literal.isNull {
         // In an array, a backslash can precede any letter.
         let text = String(utf8: literal.bytes.filter { !$0.is("\\") }).asciiLowercased
-        hasClockValues = hasClockValues || ["now", "today", "tomorrow", "yesterday"].contains { text.contains($0) }
+        hasTransientValues =
+          hasTransientValues || ["now", "today", "tomorrow", "yesterday"].contains { text.contains($0) }
       }
+      // The session resolves these names, and a plan has no means to notice that the object is gone.
+      if base == .regrole || base == .regtype, !literal.isNull { hasTransientValues = true }
       if isBindingStored, base.isEnum, !literal.isNull { return try enumConstant(literal.bytes, as: type) }
       if type == .regclass, let known = view?.references.first(where: { $0.location == value.location }) {
         return Expression(.integer(known.oid), type: type)

@@ -34,7 +34,7 @@ package final class Binder {
   private(set) var requirements: [Requirement] = []
   package private(set) var usesCatalog = false
   var readsSystemTables = false
-  var hasClockValues = false
+  var hasTransientValues = false
   /// A literal that would mean something else with the default `DateStyle` and `IntervalStyle`.
   package var styleDependentLiteral: String?
   /// The name of a called function that release 1.0 lacks.
@@ -105,7 +105,7 @@ package final class Binder {
       sideEffects: sideEffects,
       columns: columns, lockedTables: lockedTables, holdsWrites: !sideEffects.isEmpty || rereads && readsWhileWriting,
       usesCatalog: usesCatalog, readsSystemTables: readsSystemTables,
-      hasClockValues: hasClockValues,
+      hasTransientValues: hasTransientValues,
       namedObjects: references.map(\.oid), requirements: requirements, memory: memory,
       runsRowByRow: volatileCalls.dependOnOrder)
   }

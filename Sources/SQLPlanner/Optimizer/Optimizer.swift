@@ -40,7 +40,7 @@ package final class Optimizer {
     let parts = [result.plan] + optimizer.subqueries.map(\.plan) + optimizer.commonTables.map(\.plan)
     result.scannedTables = ScannedTables(parts, written: result.lockedTables.map(\.table))
     result.isCacheable =
-      result.needsSnapshot && result.usesCatalog && !result.hasClockValues && result.lockedTables.isEmpty
+      result.needsSnapshot && result.usesCatalog && !result.hasTransientValues && result.lockedTables.isEmpty
       && parts.allSatisfy(isImmutable)
     return result
   }

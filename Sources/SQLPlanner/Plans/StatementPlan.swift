@@ -21,8 +21,8 @@ package final class StatementPlan {
   package let holdsWrites: Bool
   package let usesCatalog: Bool
   package let readsSystemTables: Bool
-  /// Whether the plan contains a value that depends on the time, such as `'today'::date`.
-  package let hasClockValues: Bool
+  /// Whether the plan contains a value that can change by itself, such as `'today'::date` or `'ann'::regrole`.
+  package let hasTransientValues: Bool
   /// The OIDs of the relations and types that the statement names.
   package let namedObjects: [OID]
   package let requirements: [Requirement]
@@ -40,7 +40,7 @@ package final class StatementPlan {
   init(
     plan: Plan, result: [ResultColumn]?, outputs: [ColumnID], verb: String, sideEffects: [CommonTable],
     columns: [ColumnInfo], lockedTables: [(table: TableDescriptor, command: String)], holdsWrites: Bool,
-    usesCatalog: Bool, readsSystemTables: Bool, hasClockValues: Bool, namedObjects: [OID],
+    usesCatalog: Bool, readsSystemTables: Bool, hasTransientValues: Bool, namedObjects: [OID],
     requirements: [Requirement], memory: MemoryReservation?, runsRowByRow: Bool
   ) {
     self.plan = plan
@@ -53,7 +53,7 @@ package final class StatementPlan {
     self.holdsWrites = holdsWrites
     self.usesCatalog = usesCatalog
     self.readsSystemTables = readsSystemTables
-    self.hasClockValues = hasClockValues
+    self.hasTransientValues = hasTransientValues
     self.namedObjects = namedObjects
     self.requirements = requirements
     self.memory = memory
@@ -65,7 +65,7 @@ package final class StatementPlan {
     let copy = StatementPlan(
       plan: plan, result: result, outputs: outputs + more, verb: verb, sideEffects: sideEffects, columns: columns,
       lockedTables: lockedTables, holdsWrites: holdsWrites, usesCatalog: usesCatalog,
-      readsSystemTables: readsSystemTables, hasClockValues: hasClockValues,
+      readsSystemTables: readsSystemTables, hasTransientValues: hasTransientValues,
       namedObjects: namedObjects, requirements: requirements, memory: memory, runsRowByRow: runsRowByRow)
     copy.isCacheable = isCacheable
     copy.scannedTables = scannedTables

@@ -133,6 +133,14 @@ final class PolicyCache: Sendable {
     state.withLock { state in state.readAt.flatMap { now < $0 + AccessPolicy.lease ? state.policy : nil } }
   }
 
+  /// Whether `policy(at:)` would return this version.
+  func hasLease(onVersion version: [UInt8]?, at now: Instant) -> Bool {
+    state.withLock { state in
+      guard let readAt = state.readAt, now < readAt + AccessPolicy.lease else { return false }
+      return state.policy.version == version
+    }
+  }
+
   /// `start` is the time before the read began.
   func publish(_ policy: AccessPolicy, readSince start: Instant) {
     state.withLock { if start >= $0.readAt ?? start { $0 = (policy, start) } }

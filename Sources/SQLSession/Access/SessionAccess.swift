@@ -55,12 +55,15 @@ package final class SessionAccess {
 
   /// Returns a policy whose lease is valid, with the transaction's own changes.
   package func policy() throws -> AccessPolicy {
-    guard hasPolicyTable() || !isAdministrator else { return withChanges(AccessPolicy()) }
+    guard needsPolicy else { return withChanges(AccessPolicy()) }
     return withChanges(try session.engine.policies.policy(at: session.host.now) ?? read())
   }
 
+  /// False for the administrator as long as no policy has been stored.
+  var needsPolicy: Bool { hasPolicyTable() || !isAdministrator }
+
   private func hasPolicyTable() -> Bool {
-    let generation = session.directory.generation
+    let generation = session.directoryGeneration
     if let policyTable, policyTable.generation == generation { return policyTable.exists }
     let exists = ServiceTable(AccessPolicy.tableName, session) != nil
     policyTable = (generation, exists)
@@ -71,7 +74,8 @@ package final class SessionAccess {
   package func currentPolicy() throws -> AccessPolicy { try isConfirmed ? policy() : withChanges(read()) }
 
   private func withChanges(_ committed: AccessPolicy) -> AccessPolicy {
-    session.currentTransaction?.policyChange.applied(to: committed) ?? committed
+    guard let transaction = session.currentTransaction, transaction.changesPolicy else { return committed }
+    return transaction.policyChange.applied(to: committed)
   }
 
   /// Reads the latest committed policy.
@@ -213,20 +217,33 @@ package final class SessionAccess {
   /// Like `authorize`, for a plan that was made with a cached catalog. Throws `StaleCatalog` if that explains a denial.
   package func authorize(_ plan: StatementPlan, of statement: PreparedStatement) throws {
     guard !plan.requirements.isEmpty else { return }
-    if let (instance, scope) = statement.instance(of: plan), try isCleared(instance, in: scope) { return }
+    if let (instance, scope) = statement.instance(of: plan),
+      try isCleared(instance, in: scope) || clear(instance, in: scope)
+    {
+      return
+    }
+    try authorizeFully(plan, of: statement)
+  }
+
+  @inline(never) private func authorizeFully(_ plan: StatementPlan, of statement: PreparedStatement) throws {
     let planned = session.transaction.stored
     if try unmet(plan.requirements) != nil, try session.names().catalog.stored !== planned { throw StaleCatalog() }
     try authorize(plan.requirements, statement: statement.auditedText(hidesConstants: true))
   }
 
+  /// Whether the instance was cleared for this role under the policy that `policy` would return without a request.
+  private func isCleared(_ instance: PlanInstance, in scope: PlanningScope) -> Bool {
+    let session = session
+    guard let known = instance.clearance, known.scope.hasSameBytes(as: scope.bytesWithUsers),
+      session.currentTransaction?.changesPolicy != true
+    else { return false }
+    guard scope.needsPolicy else { return known.policyVersion == nil }
+    return session.engine.policies.hasLease(onVersion: known.policyVersion, at: session.host.now)
+  }
+
   /// Returns whether the session may run a plan without an audit record. The instance remembers that for one policy and role.
-  private func isCleared(_ instance: PlanInstance, in scope: PlanningScope) throws -> Bool {
+  @inline(never) private func clear(_ instance: PlanInstance, in scope: PlanningScope) throws -> Bool {
     let policy = try policy()
-    if let known = instance.clearance, known.scope.compare(scope.bytesWithUsers) == 0,
-      known.policyVersion == policy.version
-    {
-      return true
-    }
     let requirements = instance.plan.requirements
     guard !needsCheck(requirements) || unmet(requirements, in: policy) == nil,
       requirements.allSatisfy({ policy.audited(on: $0.object).isDisjoint(with: $0.privileges) })

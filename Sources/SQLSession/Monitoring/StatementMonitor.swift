@@ -53,12 +53,22 @@ package final class StatementMonitor: Sendable {
 
   // MARK: - Called by sessions
 
+  /// Counts an execution, and returns the totals to which it was added. `known` are those of the statement's previous execution
+  /// by the same user. `record` is called only if they are gone, or if the statement was slow.
+  ///
   /// A session's threshold can only add statements to the slow log.
-  package func add(_ record: StatementRecord, slowThreshold: Nanoseconds?) {
-    statistics.withLock { $0.add(record) }
-    observer?(record.duration, record.sqlState != nil)
+  package func add(
+    _ sample: StatementSample, to known: StatementTotals?, slowThreshold: Nanoseconds?, record: () -> StatementRecord
+  ) -> StatementTotals {
+    observer?(sample.duration, sample.hasFailed)
     let threshold = min(slowNanoseconds.load(ordering: .relaxed), slowThreshold?.rawValue ?? .max)
-    guard record.duration.rawValue >= threshold else { return }
+    if sample.duration.rawValue >= threshold { addSlow(record()) }
+    if let known, known.add(sample) { return known }
+    let new = record()
+    return statistics.withLock { $0.add(new) }
+  }
+
+  private func addSlow(_ record: StatementRecord) {
     slowLog.withLock { log in
       // Removing several at once keeps the cost per statement low.
       if log.records.count >= Self.slowStatementsMax { log.records.removeFirst(Self.slowStatementsMax / 10) }
@@ -83,17 +93,17 @@ package final class StatementMonitor: Sendable {
   /// The rows are rendered from a copy, so sessions do not wait.
   package var statisticsRows: [[UInt8]] { statistics.withLock { $0 }.rows }
 
-  package func resetStatistics() { statistics.withLock { $0 = StatementStatistics() } }
+  package func resetStatistics() { statistics.withLock { $0.removeAll() } }
 
   package var slowStatementRows: [[UInt8]] {
     slowLog.withLock { $0.records }.map { record in
       var json = JSONObjectWriter()
       json.add(record.summary, database: record.database, user: record.user)
-      json.add("started_at", integer: record.startedAt)
-      json.add("duration_ms", milliseconds: record.duration)
+      json.add("started_at", integer: record.sample.startedAt)
+      json.add("duration_ms", milliseconds: record.sample.duration)
       json.add("pid", integer: record.processID)
       json.add("sqlstate", record.sqlState ?? SQLState.successfulCompletion.code)
-      json.add(record.counters)
+      json.add(record.sample.counters)
       return json.finish()
     }
   }
@@ -104,10 +114,11 @@ package final class StatementMonitor: Sendable {
       defer { log.unlogged = 0 }
       return (Array(log.records.suffix(log.unlogged)), log.unlogged)
     }
-    let statements = records.sorted { $0.duration > $1.duration }.prefix(limit).map {
+    let statements = records.sorted { $0.sample.duration > $1.sample.duration }.prefix(limit).map {
       SlowStatement(
-        query: $0.summary.text, database: $0.database, user: $0.user, processID: $0.processID, duration: $0.duration,
-        rows: $0.counters.rows, sqlState: $0.sqlState)
+        query: $0.summary.text, database: $0.database, user: $0.user, processID: $0.processID,
+        duration: $0.sample.duration,
+        rows: $0.sample.counters.rows, sqlState: $0.sqlState)
     }
     return (statements, count - statements.count)
   }

@@ -1,6 +1,7 @@
 import FSEncoding
 import FSPrimitives
 import FSSchema
+import Synchronization
 
 /// What a statement did during one Execute message, or as part of one simple query.
 package struct StatementCounters {
@@ -10,40 +11,96 @@ package struct StatementCounters {
   package var cacheHits = 0
 }
 
+/// What is measured for a finished execution.
+package struct StatementSample: Sendable {
+  /// Microseconds since 1970.
+  let startedAt: Int64
+  let duration: Nanoseconds
+  let counters: StatementCounters
+  let hasFailed: Bool
+  /// Whether the execution continued a suspended portal, whose call has been counted.
+  let isResumed: Bool
+
+  package init(startedAt: Int64, duration: Nanoseconds, counters: StatementCounters, hasFailed: Bool, isResumed: Bool) {
+    self.startedAt = startedAt
+    self.duration = duration
+    self.counters = counters
+    self.hasFailed = hasFailed
+    self.isResumed = isResumed
+  }
+}
+
 /// A finished execution of a statement.
 package struct StatementRecord: Sendable {
-  package let summary: StatementSummary
-  package let database: String
-  package let user: String
-  package let processID: Int32
-  /// Microseconds since 1970.
-  package let startedAt: Int64
-  package let duration: Nanoseconds
-  package let counters: StatementCounters
+  let summary: StatementSummary
+  let database: String
+  let user: String
+  let processID: Int32
+  let sample: StatementSample
   /// Nil if the statement succeeded.
-  package let sqlState: String?
-  /// Whether the execution continued a suspended portal, whose call has been counted.
-  package let isResumed: Bool
+  let sqlState: String?
 
   package init(
-    summary: StatementSummary, database: String, user: String, processID: Int32, startedAt: Int64,
-    duration: Nanoseconds, counters: StatementCounters, sqlState: String?, isResumed: Bool
+    summary: StatementSummary, database: String, user: String, processID: Int32, sample: StatementSample,
+    sqlState: String?
   ) {
     self.summary = summary
     self.database = database
     self.user = user
     self.processID = processID
-    self.startedAt = startedAt
-    self.duration = duration
-    self.counters = counters
+    self.sample = sample
     self.sqlState = sqlState
-    self.isResumed = isResumed
+  }
+}
+
+/// The totals of one normalized text for one database and user. A prepared statement keeps them, and so needs no lookup.
+package final class StatementTotals: Sendable {
+  fileprivate struct State {
+    /// False after an eviction or a reset.
+    var isListed = true
+    /// The number of executions, which decays with each eviction.
+    var usage = 0.0
+    var calls: UInt64 = 0
+    var errors: UInt64 = 0
+    var counters = StatementCounters()
+    var totalTime = Nanoseconds.zero
+    var maxTime = Nanoseconds.zero
+    var lastCall: Int64 = 0
+    var durations = DurationHistogram()
+  }
+
+  fileprivate let summary: StatementSummary
+  /// Increases with the order of creation.
+  fileprivate let number: UInt64
+  fileprivate let state = Mutex(State())
+
+  fileprivate init(_ summary: StatementSummary, number: UInt64) {
+    self.summary = summary
+    self.number = number
+  }
+
+  /// Returns false, and adds nothing, if the statistics no longer list these totals.
+  @discardableResult func add(_ sample: StatementSample) -> Bool {
+    state.withLock { state in
+      guard state.isListed else { return false }
+      state.usage += 1
+      if !sample.isResumed || state.calls == 0 { state.calls += 1 }
+      if sample.hasFailed { state.errors += 1 }
+      state.counters.rows += sample.counters.rows
+      state.counters.retries += sample.counters.retries
+      state.counters.cacheHits += sample.counters.cacheHits
+      state.totalTime = Nanoseconds(state.totalTime.rawValue &+ sample.duration.rawValue)
+      state.maxTime = max(state.maxTime, sample.duration)
+      state.lastCall = max(state.lastCall, sample.startedAt)
+      state.durations.add(sample.duration)
+      return true
+    }
   }
 }
 
 /// The totals of the executions on one node, by database, user and normalized text.
 ///
-/// Invariant: there are at most `entriesMax` entries.
+/// Invariant: there are at most `entriesMax` entries, and each has at least one call.
 struct StatementStatistics {
   private struct Key: Hashable {
     let fingerprint: Int64
@@ -53,62 +110,56 @@ struct StatementStatistics {
     func hash(into hasher: inout Hasher) { hasher.combine(fingerprint) }
   }
 
-  private struct Entry {
-    let summary: StatementSummary
-    /// Increases with the order of creation.
-    let number: UInt64
-    /// The number of executions, which decays with each eviction.
-    var usage = 0.0
-    var calls: UInt64 = 0
-    var errors: UInt64 = 0
-    var totals = StatementCounters()
-    var totalTime = Nanoseconds.zero
-    var maxTime = Nanoseconds.zero
-    var lastCall: Int64 = 0
-    var durations = DurationHistogram()
-
-    mutating func add(_ record: StatementRecord) {
-      usage += 1
-      if !record.isResumed || calls == 0 { calls += 1 }
-      if record.sqlState != nil { errors += 1 }
-      totals.rows += record.counters.rows
-      totals.retries += record.counters.retries
-      totals.cacheHits += record.counters.cacheHits
-      totalTime = Nanoseconds(totalTime.rawValue &+ record.duration.rawValue)
-      (maxTime, lastCall) = (max(maxTime, record.duration), max(lastCall, record.startedAt))
-      durations.add(record.duration)
-    }
-  }
-
-  /// Iterated only if followed by a sort.
-  private var entries: [Key: Entry] = [:]
+  /// Iterated only if followed by a sort, or where the order does not matter.
+  private var entries: [Key: StatementTotals] = [:]
   private var lastNumber: UInt64 = 0
 
   static let entriesMax = 1_000
 
-  mutating func add(_ record: StatementRecord) {
+  /// Returns the totals to which the record was added.
+  @discardableResult mutating func add(_ record: StatementRecord) -> StatementTotals {
     let key = Key(fingerprint: record.summary.fingerprint, database: Name(record.database), user: Name(record.user))
-    if let index = entries.index(forKey: key) { return entries.values[index].add(record) }
+    let totals = entries[key] ?? addEntry(key, record.summary)
+    totals.add(record.sample)
+    return totals
+  }
+
+  private mutating func addEntry(_ key: Key, _ summary: StatementSummary) -> StatementTotals {
     if entries.count >= Self.entriesMax { evict() }
     lastNumber += 1
-    entries[key, default: Entry(summary: record.summary, number: lastNumber)].add(record)
+    let totals = StatementTotals(summary, number: lastNumber)
+    entries[key] = totals
+    return totals
   }
 
   /// Removes the least used tenth, as pg_stat_statements does, so that a flood of unique statements leaves the frequent ones.
   private mutating func evict() {
-    let ranked = entries.map { (key: $0.key, rank: ($0.value.usage, $0.value.number)) }.sorted { $0.rank < $1.rank }
-    for (key, _) in ranked.prefix(Self.entriesMax / 10) { entries[key] = nil }
-    for (key, _) in ranked { entries[key]?.usage *= 0.95 }
+    let ranks = entries.map { key, totals in
+      let usage = totals.state.withLock { state in
+        defer { state.usage *= 0.95 }
+        return state.usage
+      }
+      return (key: key, rank: (usage, totals.number))
+    }
+    for (key, _) in ranks.sorted(by: { $0.rank < $1.rank }).prefix(Self.entriesMax / 10) {
+      entries.removeValue(forKey: key)?.state.withLock { $0.isListed = false }
+    }
+  }
+
+  mutating func removeAll() {
+    for totals in entries.values { totals.state.withLock { $0.isListed = false } }
+    entries = [:]
   }
 
   /// The rows of `fs_statement_statistics`, as JSON objects.
   var rows: [[UInt8]] {
-    entries.sorted { $0.value.number < $1.value.number }.map { key, entry in
+    entries.sorted { $0.value.number < $1.value.number }.map { key, totals in
+      let entry = totals.state.withLock { $0 }
       var json = JSONObjectWriter()
-      json.add(entry.summary, database: key.database.text, user: key.user.text)
+      json.add(totals.summary, database: key.database.text, user: key.user.text)
       json.add("calls", entry.calls)
       json.add("errors", entry.errors)
-      json.add(entry.totals)
+      json.add(entry.counters)
       json.add("total_ms", milliseconds: entry.totalTime)
       json.add("mean_ms", milliseconds: Nanoseconds(entry.totalTime.rawValue / entry.calls))
       json.add("p99_ms", milliseconds: min(entry.durations.percentile99, entry.maxTime))

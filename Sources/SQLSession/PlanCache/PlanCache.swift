@@ -151,7 +151,7 @@ final class PlanCache: Sendable {
       entry.wasUsed = true
       return (entry, entry.plans)
     }
-    return found?.entry.shape.compare(shape.bytes) == 0 ? found : nil
+    return found?.entry.shape.hasSameBytes(as: shape.bytes) == true ? found : nil
   }
 
   /// Adds an entry unless its shape has one, and adds a plan to that.
@@ -159,7 +159,7 @@ final class PlanCache: Sendable {
     let hash = new.shape.withBytes { stableHash($0) }
     update { state in
       let entry = state.entries[hash] ?? new
-      guard entry.shape.compare(new.shape) == 0, entry.kind == new.kind else { return }
+      guard entry.shape.hasSameBytes(as: new.shape), entry.kind == new.kind else { return }
       if entry === new {
         state.entries[hash] = new
         state.clock.append(hash)

@@ -15,19 +15,22 @@ final class PlanningScope {
     /// An encoding of the above, of the schemas of the search path, and of the settings with which literals are read.
     let bytes: [UInt8]
 
-    func matches(_ other: Key) -> Bool { catalog === other.catalog && bytes.compare(other.bytes) == 0 }
+    func matches(_ other: Key) -> Bool { catalog === other.catalog && bytes.hasSameBytes(as: other.bytes) }
   }
 
   let key: Key
   /// The key's bytes, followed by the current role and the user who has logged in.
   let bytesWithUsers: [UInt8]
-  /// False if names can refer to objects that only this session sees, as after an uncommitted schema change.
+  /// False if names can refer to objects that only this session sees, as after an uncommitted schema change or at an old snapshot.
   let isShareable: Bool
+  /// See `SessionAccess.needsPolicy`.
+  let needsPolicy: Bool
 
+  private let hasPrivateCatalog: Bool
   private let database: DatabaseDescriptor
   private let directoryGeneration: UInt64
-  /// Nil if the scope depends on more than `isCurrent` compares.
-  private let settings: Settings?
+  /// Whether the scope depends on more than `isCurrent` compares.
+  private let isMomentary: Bool
 
   init(_ session: SessionState) {
     let transaction = session.transaction
@@ -53,11 +56,13 @@ final class PlanningScope {
       catalog: transaction.stored, database: transaction.database.oid, directoryGeneration: generation, bytes: bytes)
     Self.append([session.user, session.loginUser], to: &bytes)
     bytesWithUsers = bytes
-    isShareable = !transaction.hasPrivateCatalog
+    hasPrivateCatalog = transaction.hasPrivateCatalog
+    isShareable = !hasPrivateCatalog && transaction.stored === session.catalog(of: transaction.database)
     database = transaction.database
     // A directory that arrives in the meantime must not pass for the one in the key.
-    directoryGeneration = names.catalog.directory?.generation ?? session.directory.generation
-    self.settings = names.catalog.hidden.isEmpty && session.statement.actingOwner == nil ? settings : nil
+    directoryGeneration = names.catalog.directory?.generation ?? session.directoryGeneration
+    needsPolicy = session.access.needsPolicy
+    isMomentary = !names.catalog.hidden.isEmpty || session.statement.actingOwner != nil
   }
 
   private static func append(_ texts: [String], to bytes: inout [UInt8]) {
@@ -68,12 +73,12 @@ final class PlanningScope {
     }
   }
 
-  /// Whether the session for which this scope was made is still in it. The user who has logged in must be the same.
+  /// Whether the session for which this scope was made is still in it. Its user and its settings must be the same.
   func isCurrent(in session: SessionState) -> Bool {
     let transaction = session.transaction
-    return settings === session.settings.current && key.catalog === transaction.stored
-      && directoryGeneration == session.directory.generation && database == transaction.database
-      && isShareable == !transaction.hasPrivateCatalog && !transaction.hidesNativeTables
+    return !isMomentary && key.catalog === transaction.stored
+      && directoryGeneration == session.directoryGeneration && database == transaction.database
+      && hasPrivateCatalog == transaction.hasPrivateCatalog && !transaction.hidesNativeTables
       && session.statement.actingOwner == nil
   }
 }

@@ -32,7 +32,7 @@ final class ResultCache: Sendable {
 
     static func == (a: Key, b: Key) -> Bool {
       a.digest == b.digest && a.position == b.position && a.parameters == b.parameters
-        && a.parameterTypes == b.parameterTypes && a.text.compare(b.text) == 0 && a.scope.compare(b.scope) == 0
+        && a.parameterTypes == b.parameterTypes && a.text.hasSameBytes(as: b.text) && a.scope.hasSameBytes(as: b.scope)
     }
 
     func hash(into hasher: inout Hasher) { hasher.combine(digest) }

@@ -19,7 +19,7 @@ package final class AdvisoryLocks {
     var isInTransaction = false
   }
 
-  private unowned let session: SessionState
+  private unowned(unsafe) let session: SessionState
   private var held: [Held] = []
   /// The locks that only the current transaction has. Never iterated.
   private var inTransaction: Set<String> = []

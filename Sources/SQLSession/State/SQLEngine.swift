@@ -14,23 +14,45 @@ package final class SQLEngine: Sendable {
 
   /// One session's copy of the directory and of a catalog. Each is read again only after the engine has changed.
   struct View {
-    private var directory: (value: TableDirectory, generation: UInt64)?
-    private var catalog: (value: StoredCatalog, database: DatabaseDescriptor, generation: UInt64)?
+    private var generation: UInt64?
+    private var directory = TableDirectory(generation: 0, tables: [], isStandby: false)
+    /// Nil unless `catalog` is the current one of this database.
+    private var database: DatabaseDescriptor?
+    private var catalog = StoredCatalog.empty
 
-    mutating func directory(in engine: SQLEngine) -> TableDirectory {
-      let generation = engine.generation.load(ordering: .acquiring)
-      if let directory, directory.generation == generation { return directory.value }
-      let value = engine.directory
-      directory = (value, generation)
-      return value
+    @inline(__always) private mutating func refresh(from engine: SQLEngine) {
+      let current = engine.generation.load(ordering: .acquiring)
+      if generation != current { reload(from: engine, generation: current) }
     }
 
-    mutating func catalog(of database: DatabaseDescriptor, in engine: SQLEngine) -> StoredCatalog {
-      let generation = engine.generation.load(ordering: .acquiring)
-      if let catalog, catalog.generation == generation, catalog.database == database { return catalog.value }
-      let value = engine.catalog(of: database)
-      catalog = (value, database, generation)
-      return value
+    @inline(never) private mutating func reload(from engine: SQLEngine, generation: UInt64) {
+      self.generation = generation
+      directory = engine.directory
+      database = nil
+    }
+
+    @inline(__always) mutating func directory(in engine: SQLEngine) -> TableDirectory {
+      refresh(from: engine)
+      return directory
+    }
+
+    @inline(__always) mutating func directoryGeneration(in engine: SQLEngine) -> UInt64 {
+      refresh(from: engine)
+      return directory.generation
+    }
+
+    @inline(__always) mutating func isStandby(in engine: SQLEngine) -> Bool {
+      refresh(from: engine)
+      return directory.isStandby
+    }
+
+    mutating func catalog(of wanted: DatabaseDescriptor, in engine: SQLEngine) -> StoredCatalog {
+      refresh(from: engine)
+      if database != wanted {
+        catalog = engine.catalog(of: wanted)
+        database = wanted
+      }
+      return catalog
     }
   }
 

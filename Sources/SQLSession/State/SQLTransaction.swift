@@ -26,7 +26,7 @@ package final class SQLTransaction {
 
   private unowned(unsafe) let session: SessionState
   package let database: DatabaseDescriptor
-  package private(set) var storage: StorageTransaction
+  package let storage: StorageTransaction
   /// In microseconds since 2000.
   package private(set) var startTime: Int64
   private(set) var isReadOnly: Bool
@@ -45,7 +45,7 @@ package final class SQLTransaction {
   private var hasCheckedVersion = false
   private let descriptorLocks = DescriptorLocks()
   private let catalogLocks = CatalogLocks()
-  package private(set) lazy var foreignKeys = ForeignKeyChecks(session)
+  package let foreignKeys: ForeignKeyChecks
   /// The number of rows that were written in each table. Iterated only where the order does not matter.
   package var changedRows: [OID: Int] = [:]
 
@@ -57,6 +57,7 @@ package final class SQLTransaction {
   /// The native tables that are dropped after the commit.
   package var droppedNative: [String] = []
   var policyChange = PolicyChange()
+  var changesPolicy: Bool { policyChange.edited != nil }
   /// Includes records that were rolled back to a savepoint.
   var auditRecordCount: UInt64 = 0
   /// The native tables that the commit replaces.
@@ -75,6 +76,7 @@ package final class SQLTransaction {
   ) {
     self.session = session
     self.database = database
+    foreignKeys = ForeignKeyChecks(session)
     initialSettings = session.settings.committed
     initialSettingsVersion = session.settingsVersion
     storage = StorageTransaction(
@@ -88,7 +90,7 @@ package final class SQLTransaction {
 
   /// Whether `restart` can make this ended transaction as new. One that has only read and written rows qualifies.
   var isReusable: Bool {
-    !hasPrivateCatalog && !readsDroppedDatabase && savepoints.isEmpty && policyChange.edited == nil
+    !hasPrivateCatalog && !readsDroppedDatabase && savepoints.isEmpty && !changesPolicy && !policyChange.isRestrictive
       && auditRecordCount == 0 && reserved.token.isEmpty && reserved.oids.isEmpty
       && changedRows.count <= Self.reusedTablesMax
       && storage.isResettable
@@ -96,6 +98,7 @@ package final class SQLTransaction {
 
   /// Begins the session's next transaction in this object, which saves allocating it and its buffers.
   func restart() {
+    let session = session
     let settings = session.settings.current
     initialSettings = session.settings.committed
     initialSettingsVersion = session.settingsVersion
@@ -125,7 +128,7 @@ package final class SQLTransaction {
       guard level != storage.isolation else { return }
       // Preparing a statement may have begun a transaction, which has only read the catalog.
       storage.rollBack()
-      storage = StorageTransaction(.main, isolation: level, session)
+      storage.reset(isolation: level)
       isCatalogChecked = false
       return
     }
@@ -325,9 +328,20 @@ package final class SQLTransaction {
     let isSealed = loaded.version == DatabaseOccupancy.sealedVersion
     guard !isSealed || readsDroppedDatabase else { throw SQLError.dropped(database) }
     // Other sessions would take a sealed catalog in the cache for a current one.
-    stored = changesCatalog || isSealed ? loaded : session.engine.publish(loaded, of: database)
+    let isPublished = try !changesCatalog && !isSealed && mayBeLatest(loaded)
+    stored = isPublished ? session.engine.publish(loaded, of: database) : loaded
     isCatalogChecked = true
     needsReload = false
+  }
+
+  /// Returns false if the transaction's snapshot is so old that its catalog would displace a newer one, and all plans with it.
+  private func mayBeLatest(_ loaded: StoredCatalog) throws -> Bool {
+    guard storage.isolation != .readCommitted || storage.fixedSnapshot != nil,
+      loaded.version != session.catalog(of: database).version, let location = try catalogLocation()
+    else { return true }
+    // A snapshot can be readable although the latest version is not.
+    guard let latest = try? session.perform(.getLatest([location.versionKey])) else { return false }
+    return latest.rows[0] == loaded.version
   }
 
   /// Locks the descriptors of some tables, which are then current in `catalog`. A table may turn out to have been dropped.
@@ -516,9 +530,10 @@ package final class SQLTransaction {
 
   /// `end` commits the node's transaction.
   package func commit(by end: (StorageTransaction) throws -> Void) throws {
+    let session = session
     try foreignKeys.checkPending()
     try session.advisoryLocks.verify()
-    try policyChange.write(session)
+    if changesPolicy { try policyChange.write(session) }
     if changesCatalog {
       storage.beginStatement()
       let version = try lockVersion(of: catalogTable())
@@ -531,7 +546,7 @@ package final class SQLTransaction {
     if !changedRows.isEmpty, session.engine.staleStatistics.note(changedRows, in: database, stored) {
       session.host.requestSweep()
     }
-    policyChange.awaitLeases(session)
+    if policyChange.isRestrictive { policyChange.awaitLeases(session) }
     if !convertedNative.isEmpty { awaitConversions() }
     for name in droppedNative {
       do { try session.perform(.dropTable(name)) } catch {
@@ -557,6 +572,7 @@ package final class SQLTransaction {
   }
 
   private func finish(with settings: Settings, hasCommitted: Bool) {
+    let session = session
     descriptorLocks.forgetLocks()
     catalogLocks.transactionEnded()
     session.cursors.transactionEnded(hasCommitted: hasCommitted)

@@ -14,23 +14,20 @@ import FSTables
 package final class SessionState: CatalogContext, StorageSession {
   package let engine: SQLEngine
   package unowned(unsafe) let host: any SessionHost
-  /// Whether the host has a tracer.
-  private let isTraced: Bool
   /// The user who has logged in.
   package var loginUser: String { didSet { lastScope = nil } }
   /// The role whose privileges apply.
   package var user: String { statement.actingOwner ?? settings.current.role ?? loginUser }
   /// What `loginUser` has presented.
   package var credential = LoginCredential.token
-  package private(set) lazy var access = SessionAccess(self)
   package let processID: Int32
   package var database = DatabaseDescriptor.standard
   package let memory: MemoryAccount
   package let timer: StatementTimer
-  package private(set) lazy var statements = StatementStack(self)
+  /// Nil if tracing is off.
+  package let tracer: (any StatementTracer)?
   package var sequences = Sequences()
-  package private(set) lazy var cursors = Cursors()
-  package private(set) lazy var advisoryLocks = AdvisoryLocks(self)
+  package let cursors = Cursors()
   /// The foreign keys that have been checked.
   var references = CatalogCache<Reference>()
   /// The statements that check foreign keys, by their text. Never iterated.
@@ -39,7 +36,7 @@ package final class SessionState: CatalogContext, StorageSession {
   /// The values that RESET restores.
   package var initialSettings = Settings()
   /// The current settings, and those that remain after a commit, which SET LOCAL does not change.
-  package var settings = (current: Settings(), committed: Settings())
+  package var settings = (current: Settings(), committed: Settings()) { didSet { lastScope = nil } }
   /// Pays for `settings`.
   private(set) lazy var settingsMemory = MemoryReservation(memory)
   var settingsBytes: Int { settings.current.byteCount + settings.committed.byteCount }
@@ -53,6 +50,10 @@ package final class SessionState: CatalogContext, StorageSession {
   package private(set) var oldestTransaction: Timestamp?
   private(set) lazy var regularExpressions = RegularExpressionCache(memory)
 
+  /// These refer back to the session, so they are nil until the end of `init`. Lazy properties would cost a call at each use.
+  private var storedAccess: SessionAccess?
+  private var storedStatements: StatementStack?
+  private var storedAdvisoryLocks: AdvisoryLocks?
   /// A committed transaction, whose object the next one uses.
   private var spareTransaction: SQLTransaction?
   private var lastScope: PlanningScope?
@@ -63,24 +64,43 @@ package final class SessionState: CatalogContext, StorageSession {
   package init(engine: SQLEngine, host: any SessionHost, user: String, processID: Int32) {
     self.engine = engine
     self.host = host
-    isTraced = host.tracer != nil
     self.processID = processID
     loginUser = user
     memory = MemoryAccount(engine.memory)
     timer = StatementTimer(host)
-    memory.isSuperuser = { [weak self] in self?.access.isKnownSuperuser == true }
+    tracer = host.tracer
+    storedAccess = SessionAccess(self)
+    storedStatements = StatementStack(self)
+    storedAdvisoryLocks = AdvisoryLocks(self)
+    // A weak reference would make every retain of the session slow. Only the session's own statements add to the account.
+    memory.isSuperuser = { [unowned self] in access.isKnownSuperuser }
+  }
+
+  @inline(__always) package var access: SessionAccess {
+    guard let storedAccess else { preconditionFailure("the session is initialized") }
+    return storedAccess
+  }
+
+  @inline(__always) package var statements: StatementStack {
+    guard let storedStatements else { preconditionFailure("the session is initialized") }
+    return storedStatements
+  }
+
+  @inline(__always) package var advisoryLocks: AdvisoryLocks {
+    guard let storedAdvisoryLocks else { preconditionFailure("the session is initialized") }
+    return storedAdvisoryLocks
   }
 
   /// The innermost statement that is running.
-  package var statement: StatementContext { statements.current }
+  @inline(__always) package var statement: StatementContext { statements.current }
 
   // MARK: - Transactions
 
   /// The current transaction. The object is created when it is first needed, and its first request begins it on the node.
-  package var transaction: SQLTransaction { currentTransaction ?? openTransaction() }
+  @inline(__always) package var transaction: SQLTransaction { currentTransaction ?? openTransaction() }
 
   /// Creates the transaction unless it exists. A rollback restores the settings as they are at its creation.
-  @discardableResult package func openTransaction() -> SQLTransaction {
+  @discardableResult @inline(never) package func openTransaction() -> SQLTransaction {
     if let currentTransaction { return currentTransaction }
     let transaction: SQLTransaction
     if let spare = spareTransaction.take(), spare.database == database {
@@ -110,10 +130,11 @@ package final class SessionState: CatalogContext, StorageSession {
 
   /// The same as `engine.directory`, but it takes no lock while nothing changes.
   package var directory: TableDirectory { shared.directory(in: engine) }
+  var directoryGeneration: UInt64 { shared.directoryGeneration(in: engine) }
   /// Likewise for `engine.catalog(of:)`.
   func catalog(of database: DatabaseDescriptor) -> StoredCatalog { shared.catalog(of: database, in: engine) }
 
-  package var isStandby: Bool { directory.isStandby }
+  package var isStandby: Bool { shared.isStandby(in: engine) }
   package var databaseName: String { database.name }
   /// The letters of the database on which the session is working.
   var letters: Letters { (currentTransaction?.database ?? database).locale.letters }
@@ -207,7 +228,9 @@ package final class SessionState: CatalogContext, StorageSession {
   // MARK: - Requests
 
   package var local: (any LocalSession)? {
-    statement.needsRequests || isTraced && host.tracer?.isRecording == true ? nil : host.local
+    if statement.needsRequests { return nil }
+    if let tracer, tracer.isRecording { return nil }
+    return host.local
   }
 
   /// Passes the node's tables to the engine if they have changed. A request does that too, but a direct call does not.
@@ -346,7 +369,7 @@ package final class SessionState: CatalogContext, StorageSession {
 
   /// Runs `body` in a span of its own, whose parent is the setting `traceparent`.
   package func traced<Result>(_ name: @autoclosure () -> String, _ body: () throws -> Result) throws -> Result {
-    guard let tracer = host.tracer else { return try body() }
+    guard let tracer else { return try body() }
     tracer.beginSpan(name(), under: settings.current.traceParent)
     defer { tracer.endSpan() }
     do { return try body() } catch {

@@ -11,37 +11,48 @@ package final class Portal {
     case finished(tag: CommandTag?)
   }
 
-  package let statement: PreparedStatement
-  package let parameters: [Datum]
-  package let formats: Formats
+  package private(set) var statement: PreparedStatement
+  package private(set) var parameters: [Datum] = []
+  package private(set) var formats = Formats.text
   package var state = State.ready
-  package let savepoint: Cursors.SavepointNumber
+  package private(set) var savepoint: Cursors.SavepointNumber
   /// The memory of the largest parameter, in bytes.
-  package let largestValueBytes: Int
-  private let memory: MemoryReservation?
+  package private(set) var largestValueBytes = 0
+  private var memory: MemoryReservation?
 
   /// A session has only one unnamed portal, so a small one is not counted.
   private static var uncountedBytesMax: Int { 4 << 10 }
 
-  /// Throws 53200.
-  package init(
-    _ statement: PreparedStatement, name: String = "", parameters: [Datum], formats: Formats, _ session: SessionState
-  ) throws {
-    var bytes = 512 + name.utf8.count + (formats.count ?? 0)
-    var largest = 0
-    for parameter in parameters {
-      let size = parameter.byteCount
-      bytes += size
-      largest = max(largest, size)
-    }
-    memory = name.isEmpty && bytes <= Self.uncountedBytesMax ? nil : try MemoryReservation(session.memory, bytes: bytes)
+  /// Creates a portal without parameters, as a simple query needs it.
+  package init(_ statement: PreparedStatement, _ session: SessionState) {
     self.statement = statement
-    self.parameters = parameters
-    self.formats = formats
     savepoint = session.cursors.latestSavepoint
-    largestValueBytes = largest
   }
 
+  /// Makes this a new portal. `value` is called for each parameter. Throws its errors, and 53200.
+  package func bind(
+    _ statement: PreparedStatement, name: String, formats: Formats, parameterCount: Int, _ session: SessionState,
+    value: (_ position: Int) throws -> Datum
+  ) throws {
+    if self.statement !== statement { self.statement = statement }
+    self.formats = formats
+    state = .ready
+    savepoint = session.cursors.latestSavepoint
+    largestValueBytes = 0
+    while parameters.count > parameterCount { parameters.removeLast() }
+    var bytes = 512 + name.utf8.count + (formats.count ?? 0)
+    for position in 0..<parameterCount {
+      let parameter = try value(position)
+      let size = parameter.byteCount
+      if position < parameters.count { parameters[position] = parameter } else { parameters.append(parameter) }
+      bytes += size
+      largestValueBytes = max(largestValueBytes, size)
+    }
+    if !name.isEmpty || bytes > Self.uncountedBytesMax { memory = try MemoryReservation(session.memory, bytes: bytes) }
+  }
+
+  /// Whether the portal is unnamed, and holds so little that it may be kept for another `bind` once it has finished.
+  package var isReusable: Bool { memory == nil }
   package var isReady: Bool { if case .ready = state { true } else { false } }
 }
 

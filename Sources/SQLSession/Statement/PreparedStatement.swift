@@ -10,9 +10,8 @@ import FSSQLTypes
 /// A query or a modification that the `PlanCache` knows is not parsed until it needs a plan of its own, which it may never do. It
 /// always keeps its own text, so every error comes from parsing and planning that text.
 package final class PreparedStatement {
-  /// The raw values of the first four are their commands.
-  package enum Kind: String, Sendable {
-    case query = "SELECT", insert = "INSERT", update = "UPDATE", delete = "DELETE"
+  package enum Kind: Sendable {
+    case query, insert, update, delete
     /// Any other statement.
     case utility
     /// The text has no statement.
@@ -25,6 +24,8 @@ package final class PreparedStatement {
     let instance: PlanInstance
     /// Set if the plan was found in the cache, or added to it.
     let shared: SharedPlan?
+    /// Whether the plan is too large to run on the lane.
+    let isLarge: Bool
   }
 
   package let text: [UInt8]
@@ -40,6 +41,8 @@ package final class PreparedStatement {
   /// Nil if the statement cannot share its plan.
   private let shape: StatementShape?
   private var cachedSummary: StatementSummary?
+  /// Where the last execution was counted, and the version of the settings, and so of the role, with which it began.
+  package var statistics: (totals: StatementTotals, settingsVersion: Int)?
 
   /// Nil if the statement cannot have parameters.
   package var parameterTypes: [SQLType]?
@@ -115,7 +118,7 @@ package final class PreparedStatement {
   {
     guard let (entry, plans) = engine.plans.find(shape) else { return nil }
     if let utility = entry.utility {
-      guard utility.text.compare(text) == 0 else { return nil }
+      guard utility.text.hasSameBytes(as: text) else { return nil }
     } else {
       guard plans.contains(where: { $0.template.hasFixedLiterals(text, shape.literals) }),
         !shape.literals.contains(where: \.isString) || (try? text.validatedText()) != nil
@@ -205,14 +208,13 @@ package final class PreparedStatement {
   package func plan(_ session: SessionState) throws -> StatementPlan {
     let scope = session.planningScope()
     if planned?.scope !== scope { try replan(in: scope, session) }
-    guard let planned else { return try makePlan(in: scope, session) }
-    let bytes = planned.shared?.byteCount ?? planned.instance.plan.memory?.bytes ?? 0
-    if bytes > Self.lanePlanBytesMax { session.leaveLane() }
-    return planned.instance.plan
+    guard let plan = planned?.instance.plan else { return try makePlan(in: scope, session) }
+    if planned?.isLarge == true { session.leaveLane() }
+    return plan
   }
 
   /// Keeps the plan if it is valid in a new scope, and otherwise looks for a shared one.
-  private func replan(in scope: PlanningScope, _ session: SessionState) throws {
+  @inline(never) private func replan(in scope: PlanningScope, _ session: SessionState) throws {
     if planned?.scope.key.matches(scope.key) == true {
       planned?.scope = scope
       return
@@ -249,11 +251,13 @@ package final class PreparedStatement {
   private func adopt(_ shared: SharedPlan, _ values: [Datum], in scope: PlanningScope, _ session: SessionState) throws {
     releasePlan()
     literalValues = values
-    planned = Planned(scope: scope, instance: engine.plans.takeInstance(of: shared), shared: shared)
+    planned = Planned(
+      scope: scope, instance: engine.plans.takeInstance(of: shared), shared: shared,
+      isLarge: shared.byteCount > Self.lanePlanBytesMax)
     try chargePlan(session)
   }
 
-  private func makePlan(in scope: PlanningScope, _ session: SessionState) throws -> StatementPlan {
+  @inline(never) private func makePlan(in scope: PlanningScope, _ session: SessionState) throws -> StatementPlan {
     engine.plans.countMiss()
     let tracker = shape.map {
       LiteralTracker(text: text, literals: $0.literals, parameterCount: parameterTypes?.count ?? 0)
@@ -273,11 +277,12 @@ package final class PreparedStatement {
     if bytes > Self.lanePlanBytesMax { session.leaveLane() }
     // Another thread may have brought a newer directory since the scope was determined.
     let isKept =
-      !plan.hasClockValues && bytes <= Self.keptPlanBytes.base + Self.keptPlanBytes.perByte * range.count
+      !plan.hasTransientValues && bytes <= Self.keptPlanBytes.base + Self.keptPlanBytes.perByte * range.count
       && session.planningScope().key.matches(scope.key)
     if isKept {
       let shared = literals.flatMap { share(plan, $0.template, bytes: bytes, in: scope, session) }
-      planned = Planned(scope: scope, instance: PlanInstance(plan), shared: shared)
+      planned = Planned(
+        scope: scope, instance: PlanInstance(plan), shared: shared, isLarge: bytes > Self.lanePlanBytesMax)
     }
     try chargePlan(session)
     return plan

@@ -104,7 +104,7 @@ extension StatementContext: ExecutionEnvironment {
   package var storage: StorageTransaction { session.transaction.storage }
   package var catalog: CatalogSnapshot { session.transaction.catalog }
   package var readsLatest: Bool { readMode != .snapshot }
-  package var directoryGeneration: UInt64 { session.directory.generation }
+  package var directoryGeneration: UInt64 { session.directoryGeneration }
   package var definitionPrinter: DefinitionPrinter { DefinitionPrinter(self, names: cachedNames) }
   package var freeMemoryBytes: Int { session.engine.memory.limit - session.engine.reservedBytes }
   package var spillDirectory: String? { session.engine.spillDirectory }

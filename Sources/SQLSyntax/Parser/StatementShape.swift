@@ -12,14 +12,15 @@ package struct Literal: Sendable {
   package func contents(in text: [UInt8]) -> [UInt8] {
     text.withUnsafeBufferPointer { text in
       let quoted = UnsafeBufferPointer(rebasing: text[(range.lowerBound + 1)..<(range.upperBound - 1)])
-      return [UInt8](unsafeUninitializedCapacity: quoted.count) { contents, count in
-        var offset = 0
-        while offset < quoted.count {
-          contents[count] = quoted[offset]
-          count += 1
-          offset += quoted[offset].is("'") ? 2 : 1
-        }
+      guard quoted.contains(where: { $0.is("'") }) else { return Array(quoted) }
+      var contents: [UInt8] = []
+      contents.reserveCapacity(quoted.count)
+      var offset = 0
+      while offset < quoted.count {
+        contents.append(quoted[offset])
+        offset += quoted[offset].is("'") ? 2 : 1
       }
+      return contents
     }
   }
 }

@@ -35,6 +35,13 @@ extension Sequence<UInt8> {
 extension Array where Element == UInt8 {
   package func compare(_ other: [UInt8]) -> Int { withUnsafeBytes { a in other.withUnsafeBytes { a.order($0) } } }
 
+  /// Like `==`, which compares one byte at a time.
+  package func hasSameBytes(as other: [UInt8]) -> Bool {
+    withUnsafeBytes { a in
+      other.withUnsafeBytes { b in a.baseAddress == b.baseAddress && a.count == b.count || a.equals(b) }
+    }
+  }
+
   @usableFromInline package mutating func append(_ text: String) { withText(text) { appendBytes($0) } }
 
   /// Appends a number with leading zeros.
