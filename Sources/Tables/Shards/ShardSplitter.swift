@@ -19,6 +19,30 @@ package final class ShardSplitter {
     let detachedTable: TableID?
   }
 
+  /// The entries that one step copies to the child. A busy shard has millions, so they share one buffer.
+  private struct Copies {
+    private var bytes: [UInt8] = []
+    private var entries: [(start: Int, keyCount: Int, valueCount: Int)] = []
+
+    var isEmpty: Bool { entries.isEmpty }
+    var lastKey: [UInt8]? { entries.last.map { Array(bytes[$0.start..<$0.start + $0.keyCount]) } }
+
+    mutating func append(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) {
+      entries.append((bytes.count, key.count, value.count))
+      bytes.appendBytes(key)
+      bytes.appendBytes(value)
+    }
+
+    func withRows(_ body: (UnsafeBufferPointer<AppendRow>) throws(PrepareFailure) -> Void) throws(PrepareFailure) {
+      try bytes.withBytes { (all) throws(PrepareFailure) in
+        let rows = entries.map {
+          AppendRow(key: all.part($0.start, $0.keyCount), value: all.part($0.start + $0.keyCount, $0.valueCount))
+        }
+        try rows.withUnsafeBufferPointer { (rows) throws(PrepareFailure) in try body(rows) }
+      }
+    }
+  }
+
   private static let stepBytes = 512 << 10
 
   package let child: ShardID
@@ -62,11 +86,11 @@ package final class ShardSplitter {
   func step(_ store: Store) throws(PrepareFailure) -> Remainder? {
     defer { store.endWrite() }
     if let start = next {
-      var copies: [TreeEntry] = []
+      var copies = Copies()
       let rest: [UInt8]?
       do throws(PageMissing) { rest = try read(from: start, &copies, store) } catch {
-        guard let last = copies.last else { throw .missing(error) }
-        rest = last.key + [0]
+        guard let last = copies.lastKey else { throw .missing(error) }
+        rest = last + [0]
       }
       try append(copies, store)
       next = rest
@@ -80,7 +104,7 @@ package final class ShardSplitter {
   private(set) var filledChild: (table: Table, totals: ShardTotals, span: ShardSpan)?
 
   /// Counts rows, advancing `next` past each one, and collects the other entries. Returns the key at which to resume.
-  private func read(from start: [UInt8], _ copies: inout [TreeEntry], _ store: Store) throws(PageMissing)
+  private func read(from start: [UInt8], _ copies: inout Copies, _ store: Store) throws(PageMissing)
     -> [UInt8]?
   {
     let cursor = try store.cursor(parent.shard)
@@ -100,7 +124,7 @@ package final class ShardSplitter {
       } else {
         guard fillsChild, key[0] < TransactionKey.intentKind else { return nil }
         if key[0] != ChangeKey.kind || isDeparting(ChangeKey.row(of: key)) {
-          copies.append(.init(key: Array(key), value: Array(value)))
+          copies.append(key: key, value: value)
         }
       }
       isOn = try cursor.next()
@@ -115,34 +139,20 @@ package final class ShardSplitter {
     return row.table == table.id && spans.right.holds(row.key)
   }
 
-  private func append(_ copies: [TreeEntry], _ store: Store) throws(PrepareFailure) {
+  private func append(_ copies: Copies, _ store: Store) throws(PrepareFailure) {
     guard !copies.isEmpty else { return }
-    var joined: [UInt8] = []
-    joined.reserveCapacity(copies.reduce(0) { $0 + $1.byteCount })
-    for entry in copies {
-      joined.append(contentsOf: entry.key)
-      joined.append(contentsOf: entry.value)
-    }
-    try joined.withBytes { (all) throws(PrepareFailure) in
-      var offset = 0
-      let rows = copies.map { entry in
-        defer { offset += entry.byteCount }
-        return AppendRow(
-          key: all.part(offset, entry.key.count), value: all.part(offset + entry.key.count, entry.value.count))
+    try copies.withRows { (rows) throws(PrepareFailure) in
+      do throws(AppendFailure) { try store.prepareAppend(child, rows) } catch {
+        guard case .notPrepared(let failure) = error else { preconditionFailure("entries of a tree are in order") }
+        throw failure
       }
-      try rows.withUnsafeBufferPointer { (rows) throws(PrepareFailure) in
-        do throws(AppendFailure) { try store.prepareAppend(child, rows) } catch {
-          guard case .notPrepared(let failure) = error else { preconditionFailure("entries of a tree are in order") }
-          throw failure
-        }
-        store.append(child, rows)
+      store.append(child, rows)
+      for row in rows {
+        copied.hash &+= entryHash(key: row.key, value: row.value)
+        if row.key[0] == ChangeKey.kind { copied.changeBytes += UInt64(row.key.count + row.value.count) }
+        guard row.key[0] == TransactionKey.recordKind else { continue }
+        copied.transactions.count(key: row.key, valueBytes: row.value.count)
       }
-    }
-    for entry in copies {
-      copied.hash &+= entry.hash
-      if entry.key[0] == ChangeKey.kind { copied.changeBytes += UInt64(entry.byteCount) }
-      guard entry.key[0] == TransactionKey.recordKind else { continue }
-      copied.transactions.count(key: entry.key, valueBytes: entry.value.count)
     }
   }
 
