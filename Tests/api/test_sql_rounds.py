@@ -140,24 +140,22 @@ class Reads(unittest.TestCase):
         self.assert_no_request_to_the_oracle("select id from lookups where code = -%s::integer")
 
     def assert_one_round_trip(self, query):
-        """The node also renews its lease on the catalog four times a second, so only some series are free of other requests."""
+        """The node also renews its lease on the catalog up to four times a second, and reads the catalog if it is too late."""
         node = next(node for node in NODES if node != leader())
-        counts = []
+        keys = range(2, 502)
         with postgres.connect(cluster, node=node) as connection:
-
-            def measure():
-                return cluster.metric(node, "filestore_forwarded_total"), total("oracle_requests")
-
-            def finds_quiet_reads():
-                before = measure()
-                for key in range(2, 7):
-                    self.assertEqual(len(connection.execute(query, [key], prepare=True).fetchall()), 1)
-                counts.append(tuple(new - old for old, new in zip(before, measure())))
-                return counts[-1] == (5, 0)
-
-            self.assertTrue(
-                any(finds_quiet_reads() for _ in range(100)),
-                f"the forwarded requests and those to the oracle during each 5 reads: {counts}")
+            connection.execute(query, [1], prepare=True)
+            start = time.monotonic()
+            oracle_requests = total("oracle_requests")
+            forwarded = cluster.metric(node, "filestore_forwarded_total")
+            for key in keys:
+                self.assertEqual(len(connection.execute(query, [key], prepare=True).fetchall()), 1)
+            forwarded = cluster.metric(node, "filestore_forwarded_total") - forwarded
+            oracle_requests = total("oracle_requests") - oracle_requests
+            periodic_max = PERIODIC_COMMANDS_PER_SECOND * (1 + time.monotonic() - start)
+        self.assertGreaterEqual(forwarded, len(keys))
+        self.assertLessEqual(forwarded, len(keys) + 2 * periodic_max)
+        self.assertLessEqual(oracle_requests, periodic_max)
 
     def test_a_read_by_key_on_another_node_takes_one_round_trip(self):
         self.assert_one_round_trip("select abalance from pgbench_accounts where aid = %s")
