@@ -4,7 +4,7 @@ import FSSQLSession
 import FSSQLSyntax
 import FSSchema
 
-/// What one session has derived from the tables that calls have named. It is valid for one catalog and one directory.
+/// What one session has derived from the tables that calls have named. It is valid for one database, catalog and directory.
 final class RowTables {
   /// A table that a name has been resolved to.
   final class Entry {
@@ -22,29 +22,40 @@ final class RowTables {
     let table: Name
   }
 
+  private var database = DatabaseDescriptor.standard
   private var catalog: StoredCatalog?
   private var directory: TableDirectory?
   /// Never iterated.
   private var entries: [Key: Entry] = [:]
   /// A call looks up its table several times.
   private var last: (key: Key, entry: Entry)?
+  /// The columns of all entries, to which their memory is about proportional.
+  private var columnCount = 0
 
-  private static let entriesMax = 256
+  private static let columnsMax = 2_048
 
   /// Looks up a table in the catalog of the session's transaction. Returns nil if there is none.
   func find(_ name: String, in schemaName: String, _ session: SessionState) -> Entry? {
     let transaction = session.transaction
     guard !transaction.hasPrivateCatalog else { return Self.resolve(name, in: schemaName, transaction.catalog) }
-    if catalog !== transaction.stored || directory !== session.directory || entries.count == Self.entriesMax {
+    if catalog !== transaction.stored || directory !== session.directory || database != transaction.database {
       removeAll()
+      database = transaction.database
       catalog = transaction.stored
       directory = session.directory
     }
     let key = Key(schema: Name(schemaName), table: Name(name))
     if let last, last.key == key { return last.entry }
-    guard let entry = entries[key] ?? Self.resolve(name, in: schemaName, transaction.catalog) else { return nil }
-    entries[key] = entry
+    guard let entry = entries[key] ?? Self.resolve(name, in: schemaName, transaction.catalog).map({ add($0, as: key) })
+    else { return nil }
     last = (key, entry)
+    return entry
+  }
+
+  private func add(_ entry: Entry, as key: Key) -> Entry {
+    if columnCount > Self.columnsMax { removeAll() }
+    entries[key] = entry
+    columnCount += 1 + entry.descriptor.columns.count
     return entry
   }
 
@@ -58,6 +69,7 @@ final class RowTables {
   func removeAll() {
     entries = [:]
     last = nil
+    columnCount = 0
   }
 }
 

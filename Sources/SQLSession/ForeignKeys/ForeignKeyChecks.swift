@@ -94,7 +94,7 @@ package final class ForeignKeyChecks {
         Event(
           key: key.oid, child: table.oid, kind: .referenced, isImmediate: false, options: key.options, values: values))
     }
-    guard !table.referencedBy.isEmpty, changes.contains(where: { $0.old != nil }) else { return }
+    guard !table.referencedBy.isEmpty, Self.mayRemoveKeys(changes, of: table) else { return }
     for (child, key) in session.transaction.catalog.references(to: table) {
       session.charge(work: 8 * changes.count)
       func event(_ kind: Event.Kind, _ action: ForeignKeyAction) -> Event {
@@ -106,19 +106,33 @@ package final class ForeignKeyChecks {
       var deleted = event(.deleted, key.options.onDelete)
       var updated = event(.updated, key.options.onUpdate)
       for change in changes {
-        guard let row = change.old?.values, case let old = positions.map({ row[$0] }), !old.contains(where: \.isNull)
-        else { continue }
-        guard let new = change.new.map({ row in positions.map { row[$0] } }) else {
-          deleted.values.append(old)
+        guard let old = change.old?.values, !positions.contains(where: { old[$0].isNull }) else { continue }
+        guard let new = change.new else {
+          deleted.values.append(positions.map { old[$0] })
           continue
         }
-        guard !old.elementsEqual(new, by: { $0.isIdentical(to: $1) }) else { continue }
-        updated.values.append(old)
-        updated.replacements.append(new)
+        guard !positions.allSatisfy({ old[$0].isIdentical(to: new[$0]) }) else { continue }
+        updated.values.append(positions.map { old[$0] })
+        updated.replacements.append(positions.map { new[$0] })
       }
       try note(deleted)
       try note(updated)
     }
+  }
+
+  /// Returns whether a row is deleted, or changed in a column of a unique index. Only such columns can be referenced.
+  private static func mayRemoveKeys(_ changes: [TableWriter.Change], of table: TableDescriptor) -> Bool {
+    func changesKey(of index: IndexDescriptor) -> Bool {
+      index.columns.contains { column in
+        guard column.id != 0 else { return false }
+        let position = table.position(ofColumn: column.id)
+        return changes.contains { change in
+          guard let old = change.old?.values else { return false }
+          return change.new.map { !old[position].isIdentical(to: $0[position]) } ?? true
+        }
+      }
+    }
+    return table.primaryKey.map(changesKey) == true || table.indexes.contains { $0.isUnique && changesKey(of: $0) }
   }
 
   /// Returns the distinct values with which changed rows have begun to refer to the other table.

@@ -51,6 +51,8 @@ struct SequenceReserve {
     guard let needed = rule.advance(values.counter, by: count) else { return nil }
     let spare = Int(min(UInt64(spare), rule.stepsToLimit(from: needed.counter.value) / 16))
     self.rule = rule
+    // From now on there is a row, to which `release` must be able to return.
+    values.counter = values.counter ?? SequenceCounter(value: rule.first, isUsed: false)
     values.count = needed.count + spare
     #if PLANTED_BUGS
       if PlantedBug.reserveNotStored.isPlanted { return needed.counter }
