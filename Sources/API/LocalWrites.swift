@@ -1,4 +1,5 @@
 import FSPrimitives
+import FSSchema
 import FSTables
 
 /// The direct locks and writes of a session (Docs/Decisions/0091). Each call declines unless it can succeed at once, so only
@@ -16,6 +17,10 @@ package protocol LocalWrites: AnyObject {
   /// Buffers a write of a row that is locked for update. A nil row is a deletion. Returns false to decline, because the buffer
   /// is full or the transaction has ended.
   func write(_ key: [UInt8], _ row: [UInt8]?, in slot: SessionRequest.Slot) -> Bool
+
+  /// Whether this lane leads one shard with a whole table and a key, in which no transaction has a lock. A write outside
+  /// any transaction is then one command, and waits for nobody.
+  func leadsWithoutLocks(_ table: TableID, and key: [UInt8]) -> Bool
 }
 
 package enum DirectLock {

@@ -47,7 +47,7 @@ extension Operation {
   }
 
   /// The row key as written in the path.
-  var keyText: String? {
+  package var keyText: String? {
     switch self {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _):
       String(decoding: path.key, as: UTF8.self)

@@ -30,7 +30,8 @@
 //   after a conflict if it is the whole transaction. `TransactionBlocks` runs BEGIN, COMMIT and the savepoints.
 // - Copy/: the formats of COPY.
 // - Explain/: plans as text.
-// - RowAPI/: the row API and change feeds for these tables. `TableService` is its entry point.
+// - RowAPI/: the row API and change feeds for these tables. `TableService` is its entry point, and
+//   `DirectTableService` the one for gets and puts that need no transaction.
 // - Access/: `AccessService` serves the calls of the HTTP API about roles and tokens.
 // - Maintenance/: removes unused storage, and refreshes statistics.
 //

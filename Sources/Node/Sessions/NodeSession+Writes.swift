@@ -1,5 +1,6 @@
 import FSAPI
 import FSPrimitives
+import FSSchema
 import FSTables
 
 extension NodeSession: LocalWrites {
@@ -24,5 +25,10 @@ extension NodeSession: LocalWrites {
   func write(_ key: [UInt8], _ row: [UInt8]?, in name: SessionRequest.Slot) -> Bool {
     guard let transaction = slot(name).transaction else { return false }
     return components.directWrites.write(key, row, in: transaction)
+  }
+
+  func leadsWithoutLocks(_ table: TableID, and key: [UInt8]) -> Bool {
+    guard let replica = key.withBytes({ components.directReads.leader(of: $0, at: nil) }) else { return false }
+    return replica.machine.ownsWhole(table) && replica.locks?.count ?? 0 == 0
   }
 }

@@ -71,24 +71,12 @@ extension RowCall {
   /// could notice, so the transaction's catalog may be out of date.
   func isAllowedWithoutAudit() -> Bool {
     request.operation.allSatisfyTables { name, privileges in
-      entry(name).map(unauditedPrivileges)?.isSuperset(of: withLock(privileges)) ?? false
+      entry(name)?.unauditedPrivileges(of: session, in: policy).isSuperset(of: withLock(privileges)) ?? false
     }
   }
 
   private func withLock(_ privileges: Privileges) -> Privileges {
     request.transaction?.lock == nil ? privileges : privileges.union(.update)
-  }
-
-  private func unauditedPrivileges(on entry: RowTables.Entry) -> Privileges {
-    if let known = entry.privileges.value(for: session.loginUser, in: policy) { return known }
-    let access = session.access
-    let usage = session.cachedNames.usage(ofSchemaOf: .table(entry.descriptor), in: database)
-    let usesSchema = usage.allSatisfy {
-      access.unauditedPrivileges(on: $0.object, in: policy).isSuperset(of: $0.privileges)
-    }
-    let held = usesSchema ? access.unauditedPrivileges(on: session.securable(.table(entry.descriptor)), in: policy) : []
-    entry.privileges.set(held, for: session.loginUser, in: policy)
-    return held
   }
 
   func requirements(_ privileges: Privileges, on table: TableDescriptor) -> [Requirement] {

@@ -18,9 +18,6 @@ final class RowCall {
   /// The access policy when the call began, or when its rows were last authorized.
   var policy: AccessPolicy
 
-  /// The work of describing one column of a table (`WorkCounter`).
-  private static let columnWork = 128
-
   /// Throws `not-found` if the database does not exist.
   init(_ request: SQLTableRequest, _ session: SessionState, _ tables: RowTables) throws {
     self.request = request
@@ -123,11 +120,7 @@ final class RowCall {
         .tableNotFound, "There is no table \(name) in schema \(schemaName). GET /v1/tables lists the tables.",
         table: name)
     }
-    if let table = entry.table { return table }
-    session.charge(work: Self.columnWork * entry.descriptor.columns.count)
-    let table = try RowTable(entry.descriptor, session)
-    entry.table = table
-    return table
+    return try entry.table(for: session)
   }
 
   /// Throws `conflict` if the request was encoded for other columns.

@@ -89,7 +89,7 @@ struct RowReads {
     }
   }
 
-  private static let rowNotFound = Rejection(.rowNotFound, "There is no row with this key.")
+  static let rowNotFound = Rejection(.rowNotFound, "There is no row with this key.")
 
   private func reply(with row: KeyedRow, etag: Timestamp?, to query: Query, _ layout: TableLayout) throws -> Reply {
     guard row.row.count <= bytesMax else { return Reply(responseBytesNeeded: row.row.count) }

@@ -31,6 +31,8 @@ final class RowTable {
   let allPositions: [Int]
   let keyPositions: [Int]
   let keyTypes: [SQLType]
+  /// Nil until `DirectTableService` has found that the table qualifies.
+  var blindPut: BlindPut?
   private let columns: [Column]
   private var knownLayout: TableLayout?
   private var knownWriter: RowTableWriter?
@@ -125,7 +127,7 @@ final class RowTable {
   }
 
   private func value(pathPart: UnsafeRawBufferPointer, as type: SQLType) throws -> Datum {
-    guard let text = pathPart.contains(UInt8(ascii: "%")) ? Percent.decode(pathPart) : Array(pathPart) else {
+    guard let text = pathPart.contains(UInt8(ascii: "%")) ? Percent.decode(pathPart) : [UInt8](copying: pathPart) else {
       throw facade.invalidKey("The key has a % without two hexadecimal digits.")
     }
     guard type == .bytea else { return try asKey { try datum(.text(text), as: type) } }
@@ -201,8 +203,21 @@ final class RowTable {
     return try values.map { ($0.column, try datum($0.value, for: $0.column)) }
   }
 
+  /// Checks that the assignments agree with a key. Afterwards, they have the key's columns only if they are a put's.
+  func merge(key values: [Datum], into assignments: inout Assignments, isPut: Bool) throws {
+    for (position, value) in zip(keyPositions, values) {
+      let stored = isPut ? try fitted(value, for: position) : value
+      guard stored == value, assignments.allSatisfy({ $0.position != position || $0.value == value }) else {
+        throw facade.invalidKey(
+          "Key column \(descriptor.columns[position].name) would not have the value that the key gives.")
+      }
+      assignments.removeAll { $0.position == position }
+      if isPut { assignments.append((position, stored)) }
+    }
+  }
+
   /// Makes a value fit the length or the precision of a column, as an assignment does.
-  func fitted(_ value: Datum, for position: Int) throws -> Datum {
+  private func fitted(_ value: Datum, for position: Int) throws -> Datum {
     let modifier = columns[position].modifier
     guard modifier >= 0, !value.isNull else { return value }
     return try TypeModifier.apply(modifier, to: value, of: columns[position].type, isExplicit: false)

@@ -9,12 +9,39 @@ final class RowTables {
   /// A table that a name has been resolved to.
   final class Entry {
     let descriptor: TableDescriptor
-    /// What each user may do without an audit record.
-    var privileges = UserCache<Privileges>()
-    /// Nil until a call has been authorized.
-    var table: RowTable?
+    /// Whether the table is one of SQL whose values can be converted without the catalog.
+    let isSelfContained: Bool
+    private var privileges = UserCache<Privileges>()
+    private var table: RowTable?
 
-    init(_ descriptor: TableDescriptor) { self.descriptor = descriptor }
+    /// The work of describing one column of a table (`WorkCounter`).
+    private static let columnWork = 128
+
+    init(_ descriptor: TableDescriptor) {
+      self.descriptor = descriptor
+      isSelfContained = descriptor.native == nil && !descriptor.columns.contains { ($0.type.element ?? $0.type).isOID }
+    }
+
+    func table(for session: SessionState) throws -> RowTable {
+      if let table { return table }
+      session.charge(work: Self.columnWork * descriptor.columns.count)
+      let described = try RowTable(descriptor, session)
+      table = described
+      return described
+    }
+
+    /// Returns what the session's user may do with the rows without an audit record.
+    func unauditedPrivileges(of session: SessionState, in policy: AccessPolicy) -> Privileges {
+      if let known = privileges.value(for: session.loginUser, in: policy) { return known }
+      let access = session.access
+      let usage = session.cachedNames.usage(ofSchemaOf: .table(descriptor), in: session.transaction.database)
+      let usesSchema = usage.allSatisfy {
+        access.unauditedPrivileges(on: $0.object, in: policy).isSuperset(of: $0.privileges)
+      }
+      let held = usesSchema ? access.unauditedPrivileges(on: session.securable(.table(descriptor)), in: policy) : []
+      privileges.set(held, for: session.loginUser, in: policy)
+      return held
+    }
   }
 
   private struct Key: Hashable {

@@ -159,15 +159,7 @@ struct RowWrites {
       values = try table.key(encoded: change.key)
       if hasRow { assignments = try table.assignments(of: change) }
     }
-    for (position, value) in zip(table.keyPositions, values) {
-      let fitted = item.kind == .put ? try table.fitted(value, for: position) : value
-      guard fitted == value, assignments.allSatisfy({ $0.position != position || $0.value == value }) else {
-        throw table.facade.invalidKey(
-          "Key column \(table.descriptor.columns[position].name) would not have the value that the key gives.")
-      }
-      assignments.removeAll { $0.position == position }
-      if item.kind == .put { assignments.append((position, fitted)) }
-    }
+    try table.merge(key: values, into: &assignments, isPut: item.kind == .put)
     let key = try table.layout().key(values)
     return Step(kind: item.kind, condition: item.condition, table: table, key: key, assignments: assignments)
   }
@@ -272,6 +264,8 @@ struct RowWrites {
 
   // MARK: - Replies
 
+  static let unexpectedResult = Problem(.internalError, "The write has an unexpected result.")
+
   private func reply(_ result: CommandResult) -> Reply {
     if case .replayed(let first) = result {
       var reply = reply(first)
@@ -281,9 +275,7 @@ struct RowWrites {
     let isSingle = operation.table != nil
     if case .batch(let outcomes) = result {
       guard isSingle, let outcome = outcomes.first else { return Reply(outcome: .batch, body: result.encoded()) }
-      var reply = Reply(outcome: Reply.Outcome(outcome), etag: outcome.etag == .zero ? nil : outcome.etag)
-      if case .created = outcome, case .put(let path, _, _) = operation { reply.resource = .row(path) }
-      return reply
+      return Reply(outcome, toSingle: operation)
     }
     var rejection = result.rejection(table: operation.table)
     var current = Timestamp?.none
@@ -292,9 +284,16 @@ struct RowWrites {
         table: items[position].table, operation: isSingle ? nil : position, kind: items[position].kind)
       current = outcome.currentVersion
     }
-    var problem =
-      rejection.map { Problem($0, of: operation) } ?? Problem(.internalError, "The write has an unexpected result.")
+    var problem = rejection.map { Problem($0, of: operation) } ?? Self.unexpectedResult
     problem.currentETag = current == .zero ? nil : current
     return Reply(problem)
+  }
+}
+
+extension Reply {
+  /// The reply to a put, a patch or a delete that has succeeded.
+  init(_ outcome: RowOutcome, toSingle operation: Operation) {
+    self.init(outcome: Reply.Outcome(outcome), etag: outcome.etag == .zero ? nil : outcome.etag)
+    if case .created = outcome, case .put(let path, _, _) = operation { resource = .row(path) }
   }
 }

@@ -80,5 +80,7 @@ package enum RowCodec {
 
 extension Array where Element == UInt8 {
   /// Like `Array(bytes)`, but by a single copy. `init(unsafeUninitializedCapacity:)` would look up type metadata each time.
-  @inline(__always) init(copying bytes: UnsafeRawBufferPointer) { self.init(bytes.assumingMemoryBound(to: UInt8.self)) }
+  @inline(__always) package init(copying bytes: UnsafeRawBufferPointer) {
+    self.init(bytes.assumingMemoryBound(to: UInt8.self))
+  }
 }

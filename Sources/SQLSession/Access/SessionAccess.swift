@@ -62,6 +62,11 @@ package final class SessionAccess {
   /// False for the administrator as long as no policy has been stored.
   var needsPolicy: Bool { hasPolicyTable() || !isAdministrator }
 
+  /// Returns the committed policy, or nil if it would have to be read.
+  package func leasedPolicy() -> AccessPolicy? {
+    needsPolicy ? session.engine.policies.policy(at: session.host.now) : AccessPolicy()
+  }
+
   private func hasPolicyTable() -> Bool {
     let generation = session.directoryGeneration
     if let policyTable, policyTable.generation == generation { return policyTable.exists }

@@ -442,7 +442,7 @@ package final class SQLTransaction {
     let isChecked = try isCatalogKnownToBeLatest()
     if isChecked, let local = session.local {
       switch key.withBytes(local.committedRow) {
-      case .found(let row, let etag): return (Array(row), etag)
+      case .found(let row, let etag): return ([UInt8](copying: row), etag)
       case .missing: return nil
       case .declined: break
       }
@@ -453,7 +453,7 @@ package final class SQLTransaction {
   }
 
   /// Checks the catalog's version without a request.
-  private func isCatalogKnownToBeLatest() throws -> Bool {
+  package func isCatalogKnownToBeLatest() throws -> Bool {
     try catalogLocation().map { storage.hasRow($0.versionKey, equalTo: stored.version, .latest) } ?? true
   }
 
@@ -543,9 +543,7 @@ package final class SQLTransaction {
     }
     try end(storage)
     finish(with: session.settings.committed, hasCommitted: true)
-    if !changedRows.isEmpty, session.engine.staleStatistics.note(changedRows, in: database, stored) {
-      session.host.requestSweep()
-    }
+    if !changedRows.isEmpty { noteCommitted(rows: changedRows) }
     if policyChange.isRestrictive { policyChange.awaitLeases(session) }
     if !convertedNative.isEmpty { awaitConversions() }
     for name in droppedNative {
@@ -555,6 +553,11 @@ package final class SQLTransaction {
           detail: SQLError(error).detail)
       }
     }
+  }
+
+  /// Counts rows that have been written in each table, and has its statistics renewed once they are stale.
+  package func noteCommitted(rows: [OID: Int]) {
+    if session.engine.staleStatistics.note(rows, in: database, stored) { session.host.requestSweep() }
   }
 
   /// Locks a catalog's version so that it can be written, and returns its row. No lane has a lease on it afterwards.

@@ -93,7 +93,7 @@ final class AccessControl {
   }
 
   /// An access list can outlive its table, and must not then apply to a table of SQL with the same name.
-  private func isNative(_ table: String) -> Bool {
+  func isNative(_ table: String) -> Bool {
     if let known = lastNative, known.generation == catalogGeneration, known.name == Name(table) { return true }
     guard node.table(named: table) != nil else { return false }
     lastNative = (Name(table), catalogGeneration)

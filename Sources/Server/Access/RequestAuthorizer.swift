@@ -76,11 +76,25 @@ final class RequestAuthorizer {
     if connection.cachedToken.isAdministrator, !access.lease.isStored { return true }
     if scope == nil, case .operation(let operation) = route, let principal = connection.cachedToken.principal,
       connection.cachedToken.principalGeneration == access.lease.generation, view.header(.authorization) != nil,
-      access.lease.isValid(at: now), access.allowsDirectly(operation, principal)
+      access.lease.isValid(at: now)
     {
-      return true
+      if access.allowsDirectly(operation, principal) { return true }
+      if !connection.cachedToken.isAdministrator, leavesToSQL(operation, of: principal.name, &scope) { return true }
     }
     return decide(route, typed: typed, &scope, view, handle, connection, session)
+  }
+
+  /// Decides like `decide` about a get or a put that the user's access lists do not allow directly.
+  @inline(never) private func leavesToSQL(_ operation: Operation, of user: String, _ scope: inout TableScope?)
+    -> Bool
+  {
+    switch operation {
+    case .get, .put: guard operation.rule(in: nil) == .tables else { return false }
+    default: return false
+    }
+    scope = TableScope()
+    scope?.user = user
+    return true
   }
 
   @inline(never) private func decide(

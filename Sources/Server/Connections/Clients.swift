@@ -40,6 +40,7 @@ package final class Clients {
   private let postgreSQL: PostgreSQLHandler
   let arrivals: PeerArrivals
   let tableCalls: SQLTableDispatcher
+  private let directCalls: DirectTableCalls
 
   private var wakeUps = WakeUps()
   private var nextSweep = Instant.zero
@@ -66,9 +67,10 @@ package final class Clients {
       node: parts.node, clock: clock, availability: availability, connections: connections, access: access,
       identities: identities, replies: replies)
     let laneRequests = LaneRequests(lanes: lanes, clock: clock)
+    directCalls = DirectTableCalls(access: access, inbox: parts.inbox, sessions: sql, availability: availability)
     submitter = RequestSubmitter(
       inbox: parts.inbox, clock: clock, connections: connections, admission: admission, scheduler: scheduler,
-      tracing: parts.tracing, replies: replies)
+      tracing: parts.tracing, replies: replies, directCalls: directCalls)
 
     let scans = ScanHandler(
       clock: clock, limits: limits, connections: connections, scheduler: scheduler, tracing: parts.tracing,
@@ -121,6 +123,7 @@ package final class Clients {
     let workers = SQLTableWorkers(sessions: sql, inbox: parts.inbox, workersMax: limits.sqlRequestsMax)
     tableCalls = SQLTableDispatcher(
       inbox: parts.inbox, connections: connections, identities: identities, workers: workers)
+    directCalls.deliver = { [unowned http] in http.reply($0, $1) }
     parts.faults?.isPeer = { [weak connections] slot in connections?.slots[slot]?.peer != nil }
   }
 
@@ -291,7 +294,9 @@ package final class Clients {
   }
 
   /// Handles the node's reply to a request.
-  package func reply(_ id: RequestID, _ reply: Reply) { http.reply(id, reply) }
+  package func reply(_ id: RequestID, _ reply: Reply) {
+    if !directCalls.take(reply, to: id) { http.reply(id, reply) }
+  }
 
   // MARK: - Closing
 

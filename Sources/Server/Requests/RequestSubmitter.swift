@@ -14,10 +14,11 @@ final class RequestSubmitter {
   private let scheduler: InputScheduler
   private let tracing: Tracing?
   private let replies: ReplyWriter
+  private let directCalls: DirectTableCalls
 
   init(
     inbox: Inbox, clock: TurnClock, connections: ConnectionTable, admission: AdmissionController,
-    scheduler: InputScheduler, tracing: Tracing?, replies: ReplyWriter
+    scheduler: InputScheduler, tracing: Tracing?, replies: ReplyWriter, directCalls: DirectTableCalls
   ) {
     self.inbox = inbox
     self.clock = clock
@@ -26,6 +27,7 @@ final class RequestSubmitter {
     self.scheduler = scheduler
     self.tracing = tracing
     self.replies = replies
+    self.directCalls = directCalls
   }
 
   private var now: Instant { clock.now }
@@ -53,9 +55,12 @@ final class RequestSubmitter {
         connection: connection.number, slot: Int32(connection.slot), kind: kind, isStream: false,
         isConditionalRead: kind == .read && head.ifNoneMatch != nil,
         isUnrestricted: connection.cachedToken.isAdministrator, stream: handle, startedAt: startedAt))
-    passToNode(
-      Request(id: id, deadline: now + timeout, operation: operation, isDirect: head.route != nil, trace: trace),
-      kind, slot: connection.slot)
+    var request = Request(
+      id: id, deadline: now + timeout, operation: operation, isDirect: head.route != nil, trace: trace)
+    guard admission.submit(&request, kind, slot: connection.slot),
+      !directCalls.take(request, isAdministrator: connection.cachedToken.isAdministrator)
+    else { return }
+    inbox.put(.requested(request))
   }
 
   /// Passes a request that is in the pending table to the node, now or when admission control lets it run.

@@ -74,6 +74,8 @@ final class SessionFiber: @unchecked Sendable {
 
   func complete(_ result: Result<[UInt8], SQLError>) { fiber.onLane { notifyClient(.completed(result)) } }
 
+  func returnToLane() { fiber.move(to: .lane) }
+
   /// Ends a call, and so returns to the lane.
   func reply(_ reply: Reply) {
     fiber.move(to: .lane)

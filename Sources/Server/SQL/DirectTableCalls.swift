@@ -1,0 +1,105 @@
+import DequeModule
+import FSAPI
+import FSNode
+import FSPrimitives
+import FSSQL
+
+/// Offers the gets and puts of tables of SQL to a `DirectTableService` before the node sees them (Docs/Decisions/0096).
+///
+/// One fiber serves all of them, since none waits. Its state is only used on the lane.
+///
+/// Invariant: a request that has been taken is either answered or passed to the node. Admission control bounds their number.
+final class DirectTableCalls: @unchecked Sendable {
+  private let access: AccessControl
+  private let inbox: Inbox
+  private let sessions: SQLSessions
+  private let availability: Availability
+  /// Sends a reply to its client.
+  var deliver: (RequestID, Reply) -> Void = { _, _ in }
+
+  private var fiber: SessionFiber?
+  private var waiting: Deque<Request> = []
+  /// The puts whose batches the node is executing, by the slot of their ids.
+  private var rewritten: [Request?] = []
+
+  init(access: AccessControl, inbox: Inbox, sessions: SQLSessions, availability: Availability) {
+    self.access = access
+    self.inbox = inbox
+    self.sessions = sessions
+    self.availability = availability
+  }
+
+  /// Returns false if the caller must pass the request to the node.
+  @inline(__always) func take(_ request: Request, isAdministrator: Bool) -> Bool {
+    if case .scoped = request.operation {} else if !isAdministrator { return false }
+    return takeIfSuitable(request, isAdministrator: isAdministrator)
+  }
+
+  private func takeIfSuitable(_ request: Request, isAdministrator: Bool) -> Bool {
+    if case .scoped(let scope, let operation) = request.operation {
+      guard scope.database == nil, scope != .storage, scope.user != nil || isAdministrator,
+        DirectTableService.table(of: operation) != nil
+      else { return false }
+    } else {
+      guard let name = DirectTableService.table(of: request.operation), !access.isNative(name) else {
+        return false
+      }
+    }
+    guard request.trace == nil, !availability.isDraining, let fiber = fiber ?? start() else { return false }
+    waiting.append(request)
+    fiber.signal()
+    return true
+  }
+
+  private func start() -> SessionFiber? {
+    fiber = try? sessions.start(.service, deliver: { [unowned self] _ in finish() }) {
+      [unowned self] fiber, engine, _ in
+      let service = DirectTableService(engine: engine, host: fiber)
+      while fiber.waitForSignal() {
+        while let request = waiting.popFirst() { serve(request, service, on: fiber) }
+      }
+    }
+    return fiber
+  }
+
+  /// The fiber's only message is that it ends.
+  private func finish() {
+    fiber = nil
+    while let request = waiting.popFirst() { inbox.put(.requested(request)) }
+  }
+
+  private func serve(_ request: Request, _ service: DirectTableService, on fiber: SessionFiber) {
+    let outcome =
+      if case .scoped(let scope, let operation) = request.operation {
+        service.serve(operation, in: scope, responseBytesMax: request.responseBytesMax)
+      } else {
+        service.serve(request.operation, in: TableScope(), responseBytesMax: request.responseBytesMax)
+      }
+    fiber.returnToLane()
+    switch outcome {
+    case .declined: inbox.put(.requested(request))
+    case .replied(let reply): deliver(request.id, reply)
+    case .rewritten(let batch):
+      while rewritten.count <= request.id.slot { rewritten.append(nil) }
+      rewritten[request.id.slot] = request
+      inbox.put(
+        .requested(Request(id: request.id, deadline: request.deadline, operation: .scoped(.storage, .write(batch)))))
+    }
+    fiber.endStatement()
+  }
+
+  /// Takes the node's reply if it is for the batch of a put. Returns false if the caller must deliver it.
+  @inline(__always) func take(_ reply: Reply, to id: RequestID) -> Bool {
+    guard id.slot < rewritten.count, rewritten[id.slot] != nil else { return false }
+    finishPut(id, after: reply)
+    return true
+  }
+
+  private func finishPut(_ id: RequestID, after reply: Reply) {
+    guard let put = rewritten[id.slot].take() else { return }
+    guard let final = DirectTableService.reply(to: put.operation.unscoped, after: reply) else {
+      return inbox.put(.requested(put))
+    }
+    deliver(id, final)
+  }
+}
