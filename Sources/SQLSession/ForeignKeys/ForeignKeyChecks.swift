@@ -48,7 +48,7 @@ package final class ForeignKeyChecks {
     }
   }
 
-  private unowned let session: SessionState
+  private unowned(unsafe) let session: SessionState
   private(set) var state = State()
   /// The events of the current statement.
   private var noted: [Event] = []

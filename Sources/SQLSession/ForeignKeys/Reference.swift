@@ -22,7 +22,7 @@ package final class Reference {
   private let layout: TableLayout
   /// For each column of that index, the position among the key's. Nil if the order is the same.
   private let order: [Int]?
-  private unowned let session: SessionState
+  private unowned(unsafe) let session: SessionState
 
   private static let statementsMax = 256
   /// The bytes of a key with which its lock starts.
