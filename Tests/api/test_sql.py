@@ -440,6 +440,36 @@ class RowAPI(SQLCase):
         self.b.execute("drop table t")
         self.assertEqual(self.problem(self.client.get, "x")["code"], "table-not-found")
 
+    def test_every_node_answers_alike_for_a_table_without_indexes(self):
+        self.a.execute("create table plain (k integer primary key, v integer not null, note text default 'none')")
+        for node in NODES:
+            client = self.client.via(node).on("plain")
+            self.assertIsNone(client.get(node))
+            created, replaced = (client.row("PUT", node, {"v": v, "note": None}) for v in (1, 2))
+            self.assertEqual((created.status, replaced.status), (201, 200))
+            row = client.row("GET", node)
+            self.assertEqual((row.json, row.headers["etag"]), ({"k": node, "v": 2, "note": None}, replaced.headers["etag"]))
+            stale = self.problem(client.using({"if-match": created.headers["etag"]}).row, "PUT", node, {"v": 3, "note": ""})
+            self.assertEqual((stale["code"], stale["table"]), ("condition-failed", "plain"))
+            self.problem(client.row, "PUT", node, {"note": ""})
+            client.put(node, 4)
+            self.assertEqual(self.rows(self.b, "select v, note from plain where k = %s", node), [(4, "none")])
+
+    def test_a_new_index_has_the_rows_of_concurrent_puts(self):
+        self.a.execute("create table plain (k integer primary key, v integer)")
+
+        def write(node):
+            for key in range(node * 1000, node * 1000 + 60):
+                self.client.via(node).on("plain").put(key, key)
+
+        writers = [self.threads.submit(write, node) for node in NODES]
+        while self.rows(self.a, "select count(*) from plain")[0][0] < 30 and not any(writer.done() for writer in writers):
+            pass
+        self.a.execute("create index by_v on plain (v)")
+        for writer in writers:
+            writer.result()
+        self.assertEqual(sum(map(len, self.client.on("plain").pages("&index=by_v"))), 180)
+
     def test_a_row_must_be_one_valid_object(self):
         for body in (b"[]", b'{"v":1', b'{"v":1}x', b'{"v":1,"v":2}', b'{"x":1,"v":tru}', b'{"v":[1,}'):
             self.assertEqual(self.problem(self.client.row, "PUT", 1, body)["code"], "invalid-json", body)
