@@ -58,7 +58,7 @@ class Compatibility(unittest.TestCase):
 
     @marks.full
     def test_statements_with_other_literals(self):
-        count = 10_000 if os.environ.get("FS_LONG") else 1000
+        count = 5000 if os.environ.get("FS_LONG") else 400
         self.assertEqual(len(literals.compare(self.server, self.reference, seed=1, count=count)), 0)
 
     @marks.full

@@ -89,9 +89,24 @@ package final class LiteralTemplate {
       let contents = values[source].bytes
       guard !Self.mayNameTime(contents, as: type) else { return nil }
       return try TextFormat.parse(contents, as: type, modifier: modifier, context)
-    case .folded(let operation): return try context.makeConstantEvaluator()(operation.substituting(values))
+    case .folded(let operation): return try Self.fold(operation, values, context)
     case .element(let array, let position): return values[array].array.elements[position]
     case .check: preconditionFailure("a check has no value")
+    }
+  }
+
+  /// Most values of an INSERT are cast, and IN makes an array. Compiling these two operations would cost far more than they do.
+  private static func fold(_ operation: Expression, _ values: [Datum], _ context: any PlanningContext) throws -> Datum {
+    func value(of argument: Expression) -> Datum {
+      argument.literalParameter.map { values[$0] } ?? argument.constant ?? .null
+    }
+    switch operation.operation {
+    case .cast(let isExplicit) where operation.type.element == nil:
+      let argument = operation.arguments[0]
+      let converted = try Cast.convert(value(of: argument), from: argument.type, to: operation.type, context)
+      return try TypeModifier.apply(operation.modifier, to: converted, of: operation.type, isExplicit: isExplicit)
+    case .array: return .list(operation.arguments.map(value), of: operation.type.element ?? .text)
+    default: return try context.makeConstantEvaluator()(operation.substituting(values))
     }
   }
 
