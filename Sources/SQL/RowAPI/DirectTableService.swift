@@ -47,7 +47,8 @@ package final class DirectTableService {
   /// `scope` must be in the default database. If it has no user, the call is the administrator's.
   package func serve(_ operation: Operation, in scope: TableScope, responseBytesMax: Int) -> Outcome {
     session.loginUser = scope.user ?? Role.administratorName
-    session.startStatementTimer()
+    // A table whose storage the node does not know yet needs a request. The calls behind this one must not wait long for it.
+    session.startStatementTimer(timeout: .milliseconds(100))
     defer {
       session.timer.stop()
       if !session.notices.isEmpty { session.notices = [] }
