@@ -272,4 +272,18 @@ import Testing
     let view = try #require(world.harness.machines[leader].node.view(of: world.shards.catalog.firstShard(of: world.a)))
     #expect(view.totals.history.horizon > snapshot)
   }
+
+  @Test func overlappingSnapshotsOfAShardWithoutWritesDoNotStopGarbageCollection() throws {
+    let world = try World(retention: .seconds(1))
+    var snapshots: [Timestamp] = []
+    // Each snapshot replaces the previous one, so one is always held. The writes are in another shard.
+    for step in UInt8(0)..<100 {
+      snapshots.append(try #require(world.snapshot(of: [world.a])))
+      if step == 40 || step == 41 { try world.write([(world.key(world.c, 1), [step])]) }
+      world.harness.pass(.milliseconds(100))
+    }
+    let view = try #require(world.harness.machines[0].node.view(of: world.shards.catalog.firstShard(of: world.c)))
+    #expect(view.totals.history.records == 0)
+    #expect(snapshots[99] > snapshots[41])
+  }
 }

@@ -100,11 +100,15 @@ final class HistoryGC {
     guard !replica.raft.isTransferring, !replica.history.advanceInFlight,
       spaceBudget.hasSpaceForInternalCommands(of: replica)
     else { return }
+    // All local snapshots of a shard without writes have the same timestamp. If they overlap, they would stop garbage
+    // collection in the whole cluster. A command gives the next ones a newer timestamp.
+    let hasOldestSnapshot = !replica.isPlaceholder && lane.hooks.oldestTransaction == replica.latestTimestamp()
     guard isHistoryAging(replica) else {
       _ = replica.takeElapsed(lane.now)
+      if hasOldestSnapshot { proposeAdvanceNow(replica) }
       return
     }
-    guard hasAgingVersions(replica) || lane.now >= replica.history.recordsAt else {
+    guard hasAgingVersions(replica) || hasOldestSnapshot || lane.now >= replica.history.recordsAt else {
       return replica.history.isClockLagging = true
     }
     // Garbage collection relies on the local list of pins, which may be stale after a restart or during a partition.

@@ -135,6 +135,8 @@ final class DirectReads {
     let latest = replica.latestTimestamp()
     guard latest > .zero, reader(replica).isFresh(at: latest) else { return nil }
     replica.machine.trackChanges(after: latest)
+    // `HistoryGC` must see the snapshot, and a shard with a single voter can serve reads without any timer.
+    if lane.now >= replica.history.advanceAt { replicaSet.touch(replica) }
     return latest
   }
 
