@@ -84,37 +84,44 @@ class Commands(unittest.TestCase):
 
 
 class RoundTrips(unittest.TestCase):
-    """A node also forwards requests in the background, so each test takes the lowest count of several attempts."""
+    """A node also renews its lease on the catalog and its block of transaction IDs, together at most 6 times a second."""
 
     @classmethod
     def setUpClass(cls):
         with postgres.connect(cluster) as connection:
             connection.execute("create table visits (id integer primary key, lookup integer references lookups, note text unique)")
 
-    def fewest_round_trips(self, *statements):
-        """Returns the requests that each statement, and then the commit, sends from a node that does not lead the shard."""
+    def assert_one_round_trip_each(self, *statements):
+        """Checks the statements and their commit on a node that does not lead the shard."""
         node = leader() % len(NODES) + 1
-        attempts = []
+        keys = range(2, 302)
         with postgres.connect(cluster, node=node) as connection:
-            for key in range(1, 16):
+
+            def run(key):
                 connection.execute("begin")
-                counts = []
-                for statement, parameters in [(text, {"key": key}) for text in statements] + [("commit", None)]:
-                    before = cluster.metric(node, "filestore_forwarded_total")
-                    connection.execute(statement, parameters)
-                    counts.append(cluster.metric(node, "filestore_forwarded_total") - before)
-                attempts.append(counts)
-        return [min(counts) for counts in zip(*attempts)]
+                for statement in statements:
+                    connection.execute(statement, {"key": key})
+                connection.execute("commit")
+
+            run(1)
+            start = time.monotonic()
+            before = cluster.metric(node, "filestore_forwarded_total")
+            for key in keys:
+                run(key)
+            forwarded = cluster.metric(node, "filestore_forwarded_total") - before
+            periodic_max = PERIODIC_COMMANDS_PER_SECOND * (2 + time.monotonic() - start)
+        needed = len(keys) * (len(statements) + 1)
+        self.assertGreaterEqual(forwarded, needed)
+        self.assertLessEqual(forwarded, needed + periodic_max)
 
     def test_each_statement_that_locks_takes_one(self):
-        counts = self.fewest_round_trips(
+        self.assert_one_round_trip_each(
             "update pgbench_accounts set abalance = abalance + 1 where aid = %(key)s",
             "insert into pgbench_history (aid) values (%(key)s)",
             "delete from events where id = %(key)s")
-        self.assertEqual(counts, [1, 1, 1, 1])
 
     def test_an_insert_takes_one_with_its_index_and_its_foreign_key(self):
-        self.assertEqual(self.fewest_round_trips("insert into visits values (%(key)s::integer, %(key)s::integer, gen_random_uuid()::text)"), [1, 1])
+        self.assert_one_round_trip_each("insert into visits values (%(key)s::integer, %(key)s::integer, gen_random_uuid()::text)")
 
 
 class Reads(unittest.TestCase):
