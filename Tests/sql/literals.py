@@ -78,9 +78,8 @@ def compare(server, reference, seed, count):
             elif not binary and not shared[0].state:
                 theirs = differential.outcome(postgres, kind, statement, False)
                 if not theirs[0].state and differential.difference(statement, kind, shared, theirs):
-                    counts["differ from PostgreSQL"] += 1
-                    print(f"{statement}\n  FileStore:  {differential.show(shared[0], theirs[0])}"
-                          f"\n  PostgreSQL: {differential.show(theirs[0], shared[0])}")
+                    problems.append(f"{statement}\n  FileStore:  {differential.show(shared[0], theirs[0])}"
+                                    f"\n  PostgreSQL: {differential.show(theirs[0], shared[0])}")
     print(f"seed {seed}: {dict(counts)}", flush=True)
     if counts["succeeded"] < 0.5 * count * VARIANTS:
         problems.append("too few results were compared")
