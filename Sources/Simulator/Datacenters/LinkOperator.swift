@@ -22,7 +22,8 @@ final class LinkOperator {
   func start() {
     workload.start()
     first.after(.milliseconds(1000 + first.random.below(8000))) { [self] in
-      first.insist(.link(.attach(first.other.peer, token: "1"))) { [self] _ in
+      // Linked clusters start at version 2.
+      first.insist(.link(.attach(first.other.peer, token: "1", standbyVersion: .second))) { [self] _ in
         first.other.insist(.link(.follow(first.peer, bytesPerSecond: world.options.seed % 7 == 0 ? 50_000 : 0))) { _ in
           self.actLater()
         }
