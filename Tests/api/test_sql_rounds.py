@@ -84,7 +84,7 @@ class Commands(unittest.TestCase):
 
 
 class RoundTrips(unittest.TestCase):
-    """A node also renews its lease on the catalog and its block of transaction IDs, together at most 6 times a second."""
+    """A node also renews its lease on the catalog and its block of transaction IDs, each a few times a second."""
 
     @classmethod
     def setUpClass(cls):
