@@ -95,13 +95,17 @@ extension StorageTransaction {
   /// Reads a row at the snapshot. Returns false, without a visit, if there is none.
   package func get(_ key: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) throws -> Void) throws -> Bool {
     if let isFound = try getDirectly(key, visit: visit) { return isFound }
-    return try Self.visit(rows([Array(key)]) { .get($0) }[0], visit)
+    let row = try rows([Array(key)]) { .get($0) }[0]
+    session.noteValue(bytes: row?.count ?? 0)
+    return try Self.visit(row, visit)
   }
 
   /// Like `get`, for the latest version.
   package func getLatest(_ key: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) throws -> Void) throws -> Bool {
     if let isFound = try getLatestDirectly(key, visit: visit) { return isFound }
-    return try Self.visit(rows([Array(key)]) { .inspect($0, .latest) }[0], visit)
+    let row = try rows([Array(key)]) { .inspect($0, .latest) }[0]
+    session.noteValue(bytes: row?.count ?? 0)
+    return try Self.visit(row, visit)
   }
 
   private static func visit(_ row: [UInt8]?, _ visit: (UnsafeRawBufferPointer) throws -> Void) rethrows -> Bool {
@@ -184,6 +188,8 @@ extension StorageTransaction {
     let range = BorrowedRange(lower: lower, upper: upper, isDescending: isDescending)
     if let page = try scanDirectly(range, limit: limit, validation, visit: visit) { return page.rest }
     let page = try execute([.scan(range.copy, limit: limit, validation)])[0].page
+    // The visitor cannot count its work, and a reply can be much larger than a direct page.
+    session.charge(work: page.rows.reduce(0) { $0 + $1.row.count } / 16)
     for row in page.rows {
       try row.key.withUnsafeBytes { key in try row.row.withUnsafeBytes { try visit(key, $0) } }
     }

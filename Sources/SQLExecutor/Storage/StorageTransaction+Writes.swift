@@ -84,13 +84,18 @@ extension StorageTransaction {
       }
       if count == keys.count { return }
     }
-    let indexes = (count..<keys.count).map { order?[$0] ?? $0 }
-    let rest = indexes.map { keys[$0] }
-    let extra = rest.count <= Self.prefetchingKeysMax ? prefetching().calls : []
+    // The node handles a request in one turn of its event loop, so a request must not have many keys.
+    let requestKeysMax = 256
+    if count == 0, order == nil, keys.count > requestKeysMax { order = Self.order(of: keys) }
+    let extra = keys.count - count <= Self.prefetchingKeysMax ? prefetching().calls : []
     locksByRequest = true
-    let found =
-      try extra.isEmpty ? rows(rest) { .lock($0, lock) } : execute([.lock(rest, lock)], prefetching: extra)[0].rows
-    for (index, row) in zip(indexes, found) { try take(index, row) }
+    for start in stride(from: count, to: keys.count, by: requestKeysMax) {
+      let indexes = (start..<min(start + requestKeysMax, keys.count)).map { order?[$0] ?? $0 }
+      let part = indexes.map { keys[$0] }
+      let found =
+        try extra.isEmpty ? rows(part) { .lock($0, lock) } : execute([.lock(part, lock)], prefetching: extra)[0].rows
+      for (index, row) in zip(indexes, found) { try take(index, row) }
+    }
   }
 
   /// Returns the indexes of the keys in key order, or nil if the keys are sorted.

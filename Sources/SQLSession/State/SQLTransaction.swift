@@ -432,6 +432,7 @@ package final class SQLTransaction {
       let isChecked = try isCatalogKnownToBeLatest()
       if isChecked, let isFound = try storage.getLatestDirectly(key, visit: visit) { return isFound }
       guard let row = try requestLatest([Array(key)], checksCatalog: !isChecked)[0].row else { return false }
+      session.noteValue(bytes: row.count)
       try row.withUnsafeBytes(visit)
       return true
     }
