@@ -41,6 +41,7 @@ final class Certificates {
   private let configuration: ServerConfiguration
   private let store: CertificateStore
   private let tasks: BackgroundTasks<Outcome>
+  private let checks = CheckThread()
   private let log: Logger
   private(set) var current: NodeCredentials
   private var isReloadWaiting = false
@@ -83,16 +84,16 @@ final class Certificates {
   func check() {
     warnOfExpiry()
     guard tasks.count == 0 else { return }
-    let (store, previous) = (self.store, changed)
-    tasks.start(
-      {
+    let finish = tasks.expect()
+    do throws(SystemError) {
+      try checks.submit { [store, previous = changed] in
         let found = store.read()
-        return Outcome.checked(found, loaded: found == previous ? store.load(found) : nil)
-      },
-      orElse: { reason in
-        let error = TLSError("check", reason)
-        return Outcome.checked(.failure(error), loaded: .failure(error))
-      })
+        finish(.checked(found, loaded: found == previous ? store.load(found) : nil))
+      }
+    } catch {
+      let failure = TLSError("check", "\(error)")
+      finish(.checked(.failure(failure), loaded: .failure(failure)))
+    }
   }
 
   private func startWaitingTask() {
