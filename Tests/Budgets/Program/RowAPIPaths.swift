@@ -13,6 +13,8 @@ final class SQLRowPath: HotPath {
   /// - Parameter operation: Returns the call for the number of an item.
   init(_ operation: @escaping (Int) -> Operation) {
     self.operation = operation
+    // The cluster starts with a table of the row API that has this name.
+    connection.query("drop table items")
     connection.query(
       "create table items (id text primary key, name text not null, amount bigint not null, "
         + "changed timestamptz not null, note text)")
