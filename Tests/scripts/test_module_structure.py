@@ -1,6 +1,7 @@
 """The rules of structure that apply to all modules of Sources (Docs/Decisions/0084)."""
 
 import collections
+import re
 import unittest
 
 from swift_sources import Modules, read_sources
@@ -63,6 +64,12 @@ def repeated_names(files):
     return {name: [type.path for type in types[name]] for name in UNIQUE_NAMES if len(types.get(name, [])) > 1}
 
 
+def standard_mutexes(files):
+    """Returns the files of SQL that use `Mutex`, which is unsafe in a function that can move to another thread."""
+    return sorted(path for path, text in files.items()
+                  if path.startswith(("SQL", "Server/SQL/", "Server/Audit/")) and re.search(r"\bMutex[<(]", text))
+
+
 class ModuleStructure(unittest.TestCase):
     maxDiff = None
 
@@ -85,6 +92,11 @@ class ModuleStructure(unittest.TestCase):
 
     def test_names_on_the_path_of_a_statement_have_one_meaning(self):
         self.assertEqual(repeated_names(self.files), {})
+
+    def test_sessions_use_a_mutex_that_is_safe_on_fibers(self):
+        # The first and the last are below SessionMutex. No function that locks them, or into which that is inlined, may move.
+        allowed = ["SQLPlanner/Plans/ScannedTables.swift", "SQLSession/SessionMutex.swift", "SQLTypes/DateTime/ZoneDatabase.swift"]
+        self.assertEqual(standard_mutexes(self.files), allowed)
 
 
 class RulesCanFail(unittest.TestCase):

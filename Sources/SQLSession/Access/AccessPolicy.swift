@@ -15,7 +15,6 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLSyntax
 import FSSchema
-import Synchronization
 
 /// One version of the cluster's roles and privileges.
 package struct AccessPolicy: Sendable {
@@ -124,7 +123,7 @@ package struct AccessPolicy: Sendable {
 
 /// The most recent policy that the sessions of a node have read.
 final class PolicyCache: Sendable {
-  private let state = Mutex<(policy: AccessPolicy, readAt: Instant?)>((AccessPolicy(), nil))
+  private let state = SessionMutex<(policy: AccessPolicy, readAt: Instant?)>((AccessPolicy(), nil))
 
   var latest: AccessPolicy { state.withLock { $0.policy } }
 

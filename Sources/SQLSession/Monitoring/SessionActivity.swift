@@ -1,5 +1,4 @@
 import FSEncoding
-import Synchronization
 
 /// What a client's session is doing, for other threads to read.
 package final class SessionActivity: Sendable {
@@ -19,12 +18,12 @@ package final class SessionActivity: Sendable {
 
   let processID: Int32
   private let startedAt: Int64
-  package let state: Mutex<State>
+  package let state: SessionMutex<State>
 
   package init(processID: Int32, startedAt: Int64) {
     self.processID = processID
     self.startedAt = startedAt
-    state = Mutex(State(changedAt: startedAt))
+    state = SessionMutex(State(changedAt: startedAt))
   }
 
   var isActive: Bool { state.withLock { $0.status == nil } }

@@ -36,9 +36,9 @@ package final class StatementMonitor: Sendable {
   }
 
   package let normalizer = StatementNormalizer()
-  private let statistics = Mutex(StatementStatistics())
-  private let slowLog = Mutex(SlowLog())
-  private let registry = Mutex(Registry())
+  private let statistics = SessionMutex(StatementStatistics())
+  private let slowLog = SessionMutex(SlowLog())
+  private let registry = SessionMutex(Registry())
   private let slowNanoseconds = Atomic(UInt64.max)
   private let observer: Observer?
 

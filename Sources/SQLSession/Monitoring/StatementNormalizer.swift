@@ -2,7 +2,6 @@ import FSCPgQuery
 import FSPrimitives
 import FSSQLSyntax
 import FSSQLTypes
-import Synchronization
 
 /// The normalized text of a statement, as monitoring shows it.
 package final class StatementSummary: Sendable {
@@ -25,7 +24,7 @@ package final class StatementSummary: Sendable {
 /// comments and the literals of most utility statements.
 package final class StatementNormalizer: Sendable {
   /// The summaries by `StatementShape`. Never iterated.
-  private let summaries = Mutex<[[UInt8]: StatementSummary]>([:])
+  private let summaries = SessionMutex<[[UInt8]: StatementSummary]>([:])
 
   private static let summariesMax = 256
   private static let shapeBytesMax = 2_048

@@ -1,7 +1,6 @@
 import FSEncoding
 import FSPrimitives
 import FSSchema
-import Synchronization
 
 /// What a statement did during one Execute message, or as part of one simple query.
 package struct StatementCounters {
@@ -72,7 +71,7 @@ package final class StatementTotals: Sendable {
   fileprivate let summary: StatementSummary
   /// Increases with the order of creation.
   fileprivate let number: UInt64
-  fileprivate let state = Mutex(State())
+  fileprivate let state = SessionMutex(State())
 
   fileprivate init(_ summary: StatementSummary, number: UInt64) {
     self.summary = summary

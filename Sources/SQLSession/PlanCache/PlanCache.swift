@@ -4,7 +4,6 @@ import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
-import Synchronization
 
 /// The counters of a lane's plan cache.
 package struct PlanCacheStatistics: Sendable {
@@ -130,7 +129,7 @@ final class PlanCache: Sendable {
 
   /// In bytes.
   private let capacity: Int
-  private let state = Mutex(State())
+  private let state = SessionMutex(State())
 
   /// The plans of one entry: in all, and for one scope.
   private static let plansMax = 128

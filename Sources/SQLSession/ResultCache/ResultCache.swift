@@ -4,7 +4,6 @@ import FSSQLExecutor
 import FSSQLTypes
 import FSSchema
 import FSTables
-import Synchronization
 
 /// The counters of a node's result cache.
 package struct ResultCacheStatistics: Sendable {
@@ -76,7 +75,7 @@ final class ResultCache: Sendable {
 
   /// In bytes.
   let capacity: Int
-  private let state = Mutex(State())
+  private let state = SessionMutex(State())
 
   init(capacity: Int) { self.capacity = capacity }
 

@@ -71,7 +71,7 @@ package final class SQLEngine: Sendable {
   package let monitor: StatementMonitor
   /// Distinguishes the row ids of different nodes.
   private let nonce: Int64
-  private let state = Mutex(State())
+  private let state = SessionMutex(State())
   /// Increases, under the lock, with each new directory or catalog.
   private let generation = Atomic<UInt64>(0)
 

@@ -1,6 +1,5 @@
 import FSSQLCatalog
 import FSSQLTypes
-import Synchronization
 
 /// Counts the rows that this node's sessions write, and finds the tables whose statistics have become stale.
 package final class StaleStatistics: Sendable {
@@ -16,7 +15,7 @@ package final class StaleStatistics: Sendable {
   }
 
   private let isEnabled: Bool
-  private let state = Mutex(State())
+  private let state = SessionMutex(State())
 
   /// Statistics are stale once this many rows, and this share of the table, have changed.
   private static let changedRowsMin = 500.0

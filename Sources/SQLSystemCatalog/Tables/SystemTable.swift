@@ -1,7 +1,6 @@
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLTypes
-import Synchronization
 
 /// A table of `pg_catalog` or `information_schema`. Its rows are computed from the catalog when it is read.
 ///
@@ -18,7 +17,7 @@ package final class SystemTable: Sendable {
   /// Returns the rows that describe the system tables, which are the same in every database and for every user.
   private let makeBuiltInRows: RowSource?
   /// Those rows as one vector for each column, once they have been read.
-  private let builtInVectors = Mutex<[[Datum]]?>(nil)
+  private let builtInVectors = SessionMutex<[[Datum]]?>(nil)
 
   static let all: [SystemTable] = [
     relationTables, typeTables, indexingTables, clusterTables, accessTables, emptyTables, views, informationSchema,

@@ -1,6 +1,5 @@
 import FSSQLSession
 import Glibc
-import Synchronization
 
 /// The audit records of this node that are not in the cluster's log yet. They need neither a quorum nor free space in the
 /// store, so auditing never locks an operator out.
@@ -30,14 +29,14 @@ final class AuditQueue: Sendable {
 
   private let path: String?
   private let origin = UInt64.random(in: 0...(1 << 53))
-  private let state: Mutex<State>
+  private let state: SessionMutex<State>
   /// Held during file operations. The value is the size of the file.
-  private let file = Mutex(0)
+  private let file = SessionMutex(0)
 
   /// Without a directory, the queue is only in memory.
   init(directory: String?) {
     path = directory.map { $0 + "/" + Self.fileName }
-    state = Mutex(State(isLoaded: path.map { access($0, F_OK) != 0 } ?? true))
+    state = SessionMutex(State(isLoaded: path.map { access($0, F_OK) != 0 } ?? true))
   }
 
   var statistics: (waiting: Int, discarded: UInt64, writeFailures: UInt64) {

@@ -1,10 +1,10 @@
 import FSPrimitives
-import Synchronization
+import FSSQLSession
 
 /// The durations of this node's SQL statements, for `filestore_sql_statement_seconds`. The threads of the sessions
 /// record them, and the node's thread reads them.
 final class StatementLatencies: Sendable {
-  private let histograms = Mutex((succeeded: Histogram(), failed: Histogram()))
+  private let histograms = SessionMutex((succeeded: Histogram(), failed: Histogram()))
 
   func record(_ duration: Nanoseconds, hasFailed: Bool) {
     histograms.withLock { hasFailed ? $0.failed.record(duration) : $0.succeeded.record(duration) }
