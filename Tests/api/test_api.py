@@ -383,7 +383,8 @@ class A2_Rows(Case):
     def test_large_values_are_forwarded_by_a_follower(self):
         node = cluster.follower()
         text = "ü" * 500_000
-        self.assertEqual(self.call("PUT", "/v1/tables/t/rows/large", {"r": 1, "s": text}, node=node).status, 201)
+        written = self.call("PUT", "/v1/tables/t/rows/large", {"r": 1, "s": text}, node=node)
+        self.assertEqual(written.status, 201, written.body)
         self.assertEqual(self.call("GET", "/v1/tables/t/rows/large", node=node).json["s"], text)
         keys = ["large"] * 12
         found = self.call("POST", "/v1/lookup", {"table": "t", "keys": keys, "columns": ["s"]}, node=node)
