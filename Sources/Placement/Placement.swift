@@ -57,7 +57,7 @@ package struct PlacementSettings: Sendable {
 
   package init() {}
 
-  /// Returns the size of the rows at which the shard of an SQL database gives up its largest table.
+  /// Returns the size of the rows at which the largest table is detached from the shard of an SQL database.
   ///
   /// A repair keeps the old tree beside the new one, pages may be half empty, and the sender holds the pages that change
   /// meanwhile, so the shard may take an eighth of its lane's `diskBytes`. Its snapshot should take at most ten minutes.

@@ -20,7 +20,7 @@ final class BlindPut {
   private let columnCount: Int
   private let notNullPositions: [Int]
   private let defaultedPositions: [Int]
-  /// The rows that the table's statistics have not been told about.
+  /// The rows that have not been reported to the table's statistics.
   private var uncountedRows = 0
 
   private static let uncountedRowsMax = 16

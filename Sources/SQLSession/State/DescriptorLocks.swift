@@ -137,7 +137,7 @@ final class DescriptorLocks {
     descriptor.row = row
   }
 
-  /// Notes that the arranged locks have been taken, or that they have been given up. An epoch may have been the reason.
+  /// Notes that the arranged locks have been taken, or cancelled, possibly because a schema epoch has changed.
   func settlePending(areTaken: Bool) {
     guard !pending.isEmpty || !pendingEpochs.isEmpty else { return }
     if areTaken {

@@ -74,7 +74,7 @@ package enum Formats: Equatable {
   }
 }
 
-/// What a client is told about a finished statement, such as `UPDATE 3`.
+/// The tag that reports a finished statement to the client, such as `UPDATE 3`.
 package struct CommandTag {
   /// Everything before the count.
   package let name: String

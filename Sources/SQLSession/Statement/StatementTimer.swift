@@ -13,7 +13,7 @@ package final class StatementTimer {
   private var deadline: Instant?
   private var stepsUntilCheck = 0
 
-  /// The work that the host has not been told about.
+  /// The work that has not been reported to the host.
   private var unreportedWork = 0
   /// What a unit of work counts, given the statement's largest value.
   private var weight = 1

@@ -86,7 +86,7 @@ final class CatalogLeaseHolder {
     }
   }
 
-  /// Gives up a lease, and the one that may be on its way.
+  /// Releases a lease, including one that has been requested but not yet received.
   func revoke(_ revocation: LeaseRevocation, by leader: NodeID) {
     if let lease = leases[revocation.table] {
       lease.expiry = .zero

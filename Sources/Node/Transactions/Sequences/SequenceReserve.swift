@@ -60,7 +60,7 @@ struct SequenceReserve {
     return rule.advance(values.counter, by: values.count)?.counter
   }
 
-  /// Gives up the reserved values. Returns the counter to store, or nil if the row is already exact.
+  /// Discards the reserved values. Returns the counter to store, or nil if the row is already exact.
   mutating func release() -> SequenceCounter? { exchange(&values.count, with: 0) > 0 ? values.counter : nil }
 }
 

@@ -58,7 +58,7 @@ final class CommonTableRun {
 
 /// The runs of one common table.
 ///
-/// When the outer values change, a reader of the earlier run may still be open, and must go on seeing that run's rows. The query is
+/// When the outer values change, a reader of the earlier run may still be open, and must still see that run's rows. The query is
 /// then compiled a second time. A run without readers is reused, so there are never more runs than readers.
 final class CompiledCommonTable: ExecutionCache {
   private let table: CommonTable
