@@ -1,10 +1,11 @@
+import Foundation
 import Testing
 
 @testable import TestSQL
 
 /// A statement that may take long must count enough work to leave the lane, and a short one must not.
 @Suite struct LaneWorkTests {
-  private let node = MemoryNode()
+  private let node = MemoryNode(spillDirectory: FileManager.default.temporaryDirectory.path)
   /// The server's budget for one slice.
   private static let sliceWork = 8_192
 
@@ -39,6 +40,12 @@ import Testing
 
   @Test func aSessionThatHoldsMuchMemoryLeavesBeforeItCanFreeIt() {
     let hold = "declare c cursor with hold for select repeat(g::text, 1000000) from generate_series(10, 19) g"
+    #expect(leavesLane(hold, "select 1"))
+    #expect(!leavesLane(hold, "close c", "select 1"))
+  }
+
+  @Test func aSessionThatHasATemporaryFileLeavesBeforeItCanDeleteIt() {
+    let hold = "set work_mem = '64kB'; declare c cursor with hold for select g from generate_series(1, 10000) g"
     #expect(leavesLane(hold, "select 1"))
     #expect(!leavesLane(hold, "close c", "select 1"))
   }

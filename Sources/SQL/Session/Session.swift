@@ -92,8 +92,12 @@ package final class Session {
     return reservation
   }
 
-  /// Any message can free the session's portals and cursors, and that work is not counted. Call this before each.
-  package func leaveLaneIfLarge() { if state.memory.used > Self.laneMemoryBytesMax { state.leaveLane() } }
+  /// Any message can free the session's portals and cursors, and that work is not counted. Deleting their temporary files can even
+  /// block. Call this before each message.
+  package func leaveLaneIfLarge() {
+    let memory = state.memory
+    if memory.used > Self.laneMemoryBytesMax || memory.temporaryFileCount > 0 { state.leaveLane() }
+  }
 
   private static var laneMemoryBytesMax: Int { 16 << 20 }
 

@@ -47,6 +47,8 @@ package final class MemoryAccount {
   /// The bytes that the session has reserved.
   package private(set) var used = 0
   private var taken = 0
+  /// The temporary files that the session has open. Closing one can block.
+  package var temporaryFileCount = 0
 
   private static let chunkBytes = 256 << 10
 
