@@ -171,6 +171,32 @@
     case laneReleasedEarly = "lane-released-early"
     /// A removed replica keeps the entries that it does not know to be committed.
     case removedLogKept = "removed-log-kept"
+    /// A run is proposed although another transaction has locked one of its keys.
+    case runIgnoresLocks = "run-ignores-locks"
+    /// A lock does not wait for the runs that are on their way through the log.
+    case runSkipsBarrier = "run-skips-barrier"
+    /// A run inserts a key although a committed row has it.
+    case runIgnoresRows = "run-ignores-rows"
+    /// A run inserts a key although a transaction has an intent on it.
+    case runIgnoresIntents = "run-ignores-intents"
+    /// The rows that a run inserts are not added to the change index.
+    case runNotCaptured = "run-not-captured"
+    /// The entry of a run is applied after a later write of its transaction to the same row.
+    case runOverwritesLaterWrite = "run-overwrites-later-write"
+    /// A bulk load keeps one of two equal keys that it sorts together, and reports no duplicate.
+    case bulkLoadMissesDuplicate = "bulk-load-misses-duplicate"
+    /// A bulk load does not send the last entries of a secondary index.
+    case bulkLoadDropsLastRun = "bulk-load-drops-last-run"
+    /// An update or a delete leaves the chunks of a large value behind.
+    case replacedValueKept = "replaced-value-kept"
+    /// The large values of a locked row are read at the statement's snapshot.
+    case valueReadAtOldSnapshot = "value-read-at-old-snapshot"
+    /// An update of other columns removes the chunks of a large value.
+    case valueFreedTooEarly = "value-freed-too-early"
+    /// A scan that reads a leaf at a time returns rows that are newer than its snapshot.
+    case leafScanIgnoresVersions = "leaf-scan-ignores-versions"
+    /// A parallel scan drops the blocks that are still being processed when a direct read is declined.
+    case parallelScanLosesBlock = "parallel-scan-loses-block"
 
     /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?
