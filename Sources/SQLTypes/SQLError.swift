@@ -207,10 +207,19 @@ package struct SQLState: Hashable, Sendable {
 @usableFromInline package enum SQLLimits {
   /// The number of rows that an operator produces at once.
   package static let batchRowsMax = 1_000
-  /// Bytes of the text of one query, which may contain several statements.
+  /// Bytes of a value in a table, and of all values of a row.
+  package static let valueBytesMax = 64 << 20
+  package static let rowBytesMax = 256 << 20
+  /// Bytes of a computed value, a parameter or a field of COPY. The text of the largest `bytea` fits.
+  package static let textBytesMax = 129 << 20
+  /// Bytes of a message, a line of COPY, or a row of a result.
+  package static let messageBytesMax = 272 << 20
+  /// Bytes of the text of one query, which may contain several statements. Its long string constants do not count.
   package static let queryBytesMax = 4 << 20
-  /// Bytes of one value.
-  package static let valueBytesMax = 16 << 20
+  /// Bytes of memory for an array, a record or a JSON document, whose parts have an overhead.
+  private static let treeBytesMax = 2 << 30
+  /// A smaller value is built without asking for memory first.
+  private static let unreservedBytesMax = 1 << 20
   /// A step on a value up to this size counts as one unit of work (`WorkCounter`).
   @inlinable package static var smallValueBytes: Int { 256 }
   /// Levels of nesting in a statement or a value.
@@ -227,14 +236,26 @@ package struct SQLState: Hashable, Sendable {
   /// The stack that a session needs for the deepest statement, even in an instrumented build. See `StackGuard`.
   package static let stackBytes = 128 << 20
 
+  /// Checks the size of a string that is being built, and reserves its memory. Throws 54000 or 53200.
   package static func checkLength(_ bytes: Int) throws {
-    guard bytes > valueBytesMax else { return }
-    throw SQLError(
-      .programLimitExceeded, "requested length too large", detail: "A value has at most \(valueBytesMax) bytes.")
+    guard bytes > unreservedBytesMax else { return }
+    guard bytes <= textBytesMax else {
+      throw SQLError(
+        .programLimitExceeded, "requested length too large", detail: "A string has at most \(textBytesMax) bytes.")
+    }
+    try MemoryAccount.current?.reserveTransient(bytes)
   }
 
-  /// The memory of an array's elements includes their overhead, so it may exceed the size of a value.
-  static func checkArrayMemory(_ bytes: Int) throws { try checkLength(bytes / 4) }
+  /// Like `checkLength`, for the memory of a value of any type.
+  package static func checkMemory(_ bytes: Int) throws {
+    guard bytes > unreservedBytesMax else { return }
+    guard bytes <= treeBytesMax else {
+      throw SQLError(
+        .programLimitExceeded, "value is too large", detail: "A value can take at most \(treeBytesMax) bytes of memory."
+      )
+    }
+    try MemoryAccount.current?.reserveTransient(bytes)
+  }
 
   package static func checkArrayLength(_ count: Int) throws {
     guard count > arrayElementsMax else { return }

@@ -9,6 +9,8 @@ struct fs_stack {
   uintptr_t lowest, highest;
   /// Set by the stack's user once it has touched pages that should not stay in memory.
   bool has_grown;
+  /// The `MemoryAccount` of the SQL session that runs on the stack, if any.
+  void *_Nullable memory_account;
 };
 
 /// The stack on which the caller runs: that of its fiber, or else that of its thread.

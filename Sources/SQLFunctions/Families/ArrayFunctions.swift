@@ -79,7 +79,7 @@ extension FunctionTable {
   /// Throws 54000 if an array with these copies is too large. They share their storage, so even measuring the array would take
   /// much longer than building it.
   private static func checkSize(of element: Datum, repeated count: Int) throws {
-    try SQLLimits.checkLength(element.byteCount * count / 8)
+    try SQLLimits.checkMemory(element.byteCount * count)
   }
 
   /// Returns whether each element of the first argument equals the second argument.

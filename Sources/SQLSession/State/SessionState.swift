@@ -67,7 +67,7 @@ package final class SessionState: CatalogContext, StorageSession {
     self.processID = processID
     loginUser = user
     memory = MemoryAccount(engine.memory)
-    timer = StatementTimer(host)
+    timer = StatementTimer(host, memory)
     tracer = host.tracer
     storedAccess = SessionAccess(self)
     storedStatements = StatementStack(self)

@@ -8,6 +8,7 @@ import FSSQLTypes
 /// It also counts the statement's work for the host (`WorkCounter`). A loop that checks for interrupts is thereby counted.
 package final class StatementTimer {
   private unowned(unsafe) let host: any SessionHost
+  private let memory: MemoryAccount
   /// The start of the client's current or most recent statement, in microseconds since 2000.
   package private(set) var startTime: Int64 = 0
   private var deadline: Instant?
@@ -24,7 +25,10 @@ package final class StatementTimer {
   /// A single step on a larger value may take too long for the event loop.
   private static let laneValueBytesMax = 64 << 10
 
-  init(_ host: any SessionHost) { self.host = host }
+  init(_ host: any SessionHost, _ memory: MemoryAccount) {
+    self.host = host
+    self.memory = memory
+  }
 
   /// `time` is in microseconds since 2000. Without a timeout, the statement has no deadline.
   func start(at time: Int64, timeout: Nanoseconds?) {
@@ -36,6 +40,7 @@ package final class StatementTimer {
   package func stop() {
     deadline = nil
     weight = 1
+    memory.releaseTransient()
   }
 
   /// The time until the deadline, or nil if there is none.

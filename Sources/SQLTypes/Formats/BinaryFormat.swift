@@ -170,7 +170,7 @@ package enum BinaryFormat {
     let elements = try (0..<count).map { _ in
       let element = try reader.readSized().map { try parse($0, as: type) } ?? .null
       size += element.byteCount
-      try SQLLimits.checkLength(size / 8)
+      try SQLLimits.checkMemory(size)
       return element
     }
     return SQLArray(elements, of: type, lowerBound: lowerBound)

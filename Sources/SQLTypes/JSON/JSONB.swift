@@ -21,7 +21,7 @@
   }
 
   init(text: [UInt8]) throws {
-    var budget = 4 * SQLLimits.valueBytesMax
+    var budget = SQLLimits.valueBytesMax
     try self.init(JSONDocument(text), budget: &budget)
   }
 
@@ -47,7 +47,7 @@
   /// Returns the value as a datum. Throws if it is too large or too deeply nested, which a recursive query can cause.
   package func checked() throws -> Datum {
     guard depth <= SQLLimits.depthMax else { throw SQLError.tooComplex }
-    try SQLLimits.checkLength(byteCount / 8)
+    try SQLLimits.checkMemory(byteCount)
     return .jsonb(self)
   }
 

@@ -86,6 +86,10 @@ package struct JSONDocument {
     let decodesStrings: Bool
     var count = 0
 
+    /// An estimate of the memory of each value in the document, together with its `jsonb` form.
+    private static var valueBytes: Int { 256 }
+    private static var valuesBetweenChecks: Int { 4_096 }
+
     mutating func document() throws -> JSONDocument {
       let document = try value(depth: 0)
       // Unlike between tokens, a form feed and a vertical tab are white space here.
@@ -111,7 +115,7 @@ package struct JSONDocument {
       guard depth < SQLLimits.depthMax else { throw SQLError.tooComplex }
       try StackGuard.check()
       count += 1
-      try SQLLimits.checkArrayLength(count)
+      if count % Self.valuesBetweenChecks == 0 { try SQLLimits.checkMemory(count * Self.valueBytes) }
       scanner.skipSpace()
       let start = scanner.offset
       let content: Content

@@ -1,3 +1,4 @@
+import FSCFiber
 import Synchronization
 
 /// The bytes that all statements on a node may hold together, in memory or on disk.
@@ -49,11 +50,45 @@ package final class MemoryAccount {
   private var taken = 0
   /// The temporary files that the session has open. Closing one can block.
   package var temporaryFileCount = 0
+  /// The part of `used` that pays for a value under construction.
+  private var transientBytes = 0
 
   private static let chunkBytes = 256 << 10
 
   package init(_ pool: MemoryPool) { self.pool = pool }
   deinit { pool.give(taken) }
+
+  /// The account of the session that runs on the caller's stack.
+  static var current: MemoryAccount? {
+    fs_stack_current().pointee.memory_account.map { Unmanaged.fromOpaque($0).takeUnretainedValue() }
+  }
+
+  /// Makes this account pay for the large values that `body` builds. The parsers and formatters of values have no context, so
+  /// they find the account through their stack, as they do its bounds.
+  package func payingForTransients<Result>(_ body: () throws -> Result) rethrows -> Result {
+    let stack = fs_stack_current()
+    let previous = stack.pointee.memory_account
+    stack.pointee.memory_account = Unmanaged.passUnretained(self).toOpaque()
+    defer {
+      stack.pointee.memory_account = previous
+      releaseTransient()
+    }
+    return try body()
+  }
+
+  /// Pays for a value that is being built, until `releaseTransient`. Only the largest of several counts. Throws 53200.
+  func reserveTransient(_ bytes: Int) throws {
+    guard bytes > transientBytes else { return }
+    try add(bytes - transientBytes)
+    transientBytes = bytes
+  }
+
+  /// Called when a value that was being built is gone, or gets a reservation of its own.
+  package func releaseTransient() {
+    guard transientBytes > 0 else { return }
+    remove(transientBytes)
+    transientBytes = 0
+  }
 
   fileprivate func add(_ bytes: Int) throws {
     let needed = (used + bytes) / Self.chunkBytes * Self.chunkBytes - taken

@@ -177,7 +177,7 @@ extension Datum: Hashable, Comparable {
     elements = try elements.map { element in
       let converted = element.isNull ? element : try convert(element)
       bytes += converted.byteCount
-      try SQLLimits.checkArrayMemory(bytes)
+      try SQLLimits.checkMemory(bytes)
       return converted
     }
   }
@@ -222,7 +222,7 @@ package struct Field: Hashable, Sendable {
     byteCount = values.reduce(96) { $0 + $1.byteCount }
     self.depth = 1 + values.reduce(0) { max($0, depth(of: $1)) }
     guard self.depth <= SQLLimits.depthMax else { throw SQLError.tooComplex }
-    try SQLLimits.checkLength(byteCount / 4)
+    try SQLLimits.checkMemory(byteCount)
   }
 }
 
