@@ -154,7 +154,7 @@ let package = Package(
     sql("FSSQLFunctions", ["FSSQLTypes", "FSCPCRE2", "FSCOpenSSL"]),
     sql("FSSQLCatalog", ["FSSQLTypes", "FSSQLSyntax", "FSCOpenSSL"]),
     sql("FSSQLPlanner", ["FSSQLFunctions", "FSSQLCatalog"]),
-    sql("FSSQLExecutor", ["FSSQLPlanner", "FSCOpenSSL"]),
+    sql("FSSQLExecutor", ["FSSQLPlanner", "FSCOpenSSL", "FSCZstd"]),
     sql("FSSQLSession", ["FSSQLExecutor", "FSCPgQuery"]),
     sql("FSSQLDefinitions", ["FSSQLSession"], cold),
     sql("FSSQLSystemCatalog", ["FSSQLSession"], cold),

@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLExecutor
 import FSSQLSession
 import FSSQLTypes
 import FSSchema
@@ -95,6 +96,7 @@ struct TableConverter {
     let source = try transaction.layout(of: old)
     let target = try transaction.layout(of: table)
     let storage = transaction.storage
+    let largeValues = ExecutionContext(session.statement, parameters: []).largeValues
     let texts = table.columns.indices.filter { table.columns[$0].type == .text }
     func naming<Result>(_ row: [Datum], _ body: () throws -> Result) throws -> Result {
       do { return try body() } catch let error as SQLError {
@@ -111,7 +113,7 @@ struct TableConverter {
       let changes = try rows.map { row in
         try naming(row) { () -> (key: [UInt8], row: [UInt8]?) in
           for position in texts where !row[position].isNull { _ = try row[position].bytes.validatedText() }
-          return (try target.key(target.keyValues(of: row)), try target.encode(row))
+          return (try target.key(target.keyValues(of: row)), try largeValues.store(target.encode(row), in: target))
         }
       }
       var keys: Set<[UInt8]> = []

@@ -21,6 +21,7 @@ package final class ExecutionContext {
   var changedKeys: Set<[UInt8]> = []
   private var writeSet: WriteSet?
   private var isWriting = false
+  private var largeValueWriter: LargeValueWriter?
 
   /// The columns that subqueries and lateral items take from enclosing queries. Iterated only to clear them.
   private var outerValues: [ColumnID: OuterValue] = [:]
@@ -73,6 +74,7 @@ package final class ExecutionContext {
     parameters.reset()
     if isWriting { writeSet?.end() }
     isWriting = false
+    largeValueWriter = nil
     boundEnvironment = nil
   }
 
@@ -105,7 +107,17 @@ package final class ExecutionContext {
     return writes
   }
 
-  package func flushWrites() throws { if isWriting { try writeSet?.flush() } }
+  /// The statement's writer of large values. It is created by the first use.
+  package var largeValues: LargeValueWriter {
+    let writer = largeValueWriter ?? LargeValueWriter(environment)
+    largeValueWriter = writer
+    return writer
+  }
+
+  package func flushWrites() throws {
+    if isWriting { try writeSet?.flush() }
+    try largeValueWriter?.deleteReplaced()
+  }
 
   // MARK: - Outer values
 
@@ -144,7 +156,8 @@ package final class ExecutionContext {
     guard bytes > SQLLimits.smallValueBytes else { return }
     environment.noteValue(bytes: bytes)
     try environment.checkInterrupt()
-    try SQLLimits.checkLength(bytes / 8)
+    try SQLLimits.checkMemory(bytes)
+    environment.memory.releaseTransient()
     try reservation(&scratch).add(bytes)
   }
 

@@ -16,6 +16,10 @@ package protocol ExecutionEnvironment: FunctionContext {
   /// Whether the statement accesses one row, and so reads its latest version instead of taking a snapshot.
   var readsLatest: Bool { get }
 
+  /// Makes a statement that `readsLatest` take a snapshot with its next read, which may throw `StaleCatalog`. A row and the
+  /// chunks of its large values are several reads, between which the row could change.
+  func switchToSnapshot() throws
+
   /// Changes whenever `layout(of:index:)` could return another stored table for the same descriptor.
   var directoryGeneration: UInt64 { get }
 
@@ -33,7 +37,9 @@ package protocol ExecutionEnvironment: FunctionContext {
 
   // MARK: Writes
 
-  /// Returns a key for a table without a primary key.
+  var largeValueSettings: LargeValueSettings { get }
+
+  /// Returns a key for a table without a primary key, or the id of a large value.
   func nextRowID() -> (time: Int64, node: Int64)
   /// Notes rows that have been written, for the table's statistics and optionally for its foreign keys.
   func note(_ changes: [TableWriter.Change], of table: TableDescriptor, checksForeignKeys: Bool) throws

@@ -30,6 +30,7 @@ package final class ConstraintChecker {
     for position in notNullPositions {
       for index in changes.indices {
         guard let row = changes[index].new, row[position].isNull else { continue }
+        if changes[index].largeValues?.keeps(position) == true { continue }
         throw try nullViolation(row, at: position, isExisting: false)
       }
     }

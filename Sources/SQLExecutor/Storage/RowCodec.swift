@@ -46,6 +46,17 @@ package enum RowCodec {
     return integer
   }
 
+  /// Like the other `value`, but a string keeps the array instead of copying it.
+  static func value(owning cell: [UInt8], _ type: SQLType) throws -> Datum {
+    switch type {
+    case .text, .varchar, .bpchar:
+      try cell.withUnsafeBytes { try validate(text: $0) }
+      return type == .bpchar ? .padded(cell) : .bytes(cell)
+    case .bytea, .json, .jsonb: return try BinaryFormat.parse(cell, as: type)
+    default: return try cell.withUnsafeBytes { try value($0, type) }
+    }
+  }
+
   /// The row API can write any bytes to the underlying table, so nothing is trusted.
   package static func value(_ cell: UnsafeRawBufferPointer, _ type: SQLType) throws -> Datum {
     switch type {

@@ -33,7 +33,7 @@ package final class TableLayout: Sendable {
   private let nullsAreDistinct: Bool
   /// For all columns of a table, or for those that the entries of a secondary index contain.
   private let encoder: TupleEncoder
-  private let decoder: TupleDecoder
+  let decoder: TupleDecoder
 
   package init(_ table: TableDescriptor, index: IndexDescriptor?, in stored: Table) {
     self.table = table
@@ -53,7 +53,10 @@ package final class TableLayout: Sendable {
     decoder = TupleDecoder(table, positions: positions)
   }
 
-  package var wholeRange: KeyRange { KeyRange(lower: prefix, upper: prefixEnd(prefix)) }
+  /// The keys of all rows or entries. The chunks of large values follow them.
+  package var wholeRange: KeyRange {
+    KeyRange(lower: prefix, upper: allowsPointers ? prefix + [Self.chunkMark] : prefixEnd(prefix))
+  }
 
   var corruption: SQLError {
     SQLError(
@@ -93,6 +96,14 @@ package final class TableLayout: Sendable {
     guard encodeKeyPrefix(values, in: &key) else { return false }
     if !isNative { KeyValueTable.keyTerminator.withUnsafeBytes { key.appendBytes($0) } }
     return true
+  }
+
+  /// Turns the bytes with which some keys start into the end of their range.
+  func moveToEnd(ofPrefix key: inout [UInt8]) {
+    guard key.count > prefix.count || !allowsPointers else { return key.append(Self.chunkMark) }
+    // The first byte of a state key is never FF.
+    while key[key.count - 1] == 0xFF { key.removeLast() }
+    key[key.count - 1] += 1
   }
 
   /// Returns an empty buffer into which the key for these values is likely to fit.
@@ -191,7 +202,15 @@ package final class TableLayout: Sendable {
     buffer.appendFields(bytesMax: FieldWriter.varintBytesMax) { $0.writeVarint(keyBytes) }
     Self.append(rowKey: rowKey, to: &buffer)
     if !encoder.isEmpty { try encoder.append(row, to: &buffer) }
+    guard buffer.count <= KeyValueTable.valueBytesMax else { throw entryTooLarge(bytes: buffer.count) }
     return KeyValueTable.row(buffer)
+  }
+
+  private func entryTooLarge(bytes: Int) -> SQLError {
+    SQLError(
+      .programLimitExceeded,
+      "index row size \(bytes) exceeds maximum \(KeyValueTable.valueBytesMax) for index \"\(index?.name ?? "")\"",
+      hint: "Do not include a column with large values in an index.")
   }
 
   /// Returns the key in this table to which an entry of one of its indexes points.
@@ -213,6 +232,7 @@ package final class TableLayout: Sendable {
 
   // MARK: - Rows
 
+  /// The result may be too large to be stored without `LargeValueWriter.store`.
   package func encode(_ row: [Datum]) throws -> [UInt8] {
     var buffer: [UInt8] = []
     buffer.reserveCapacity(128)
@@ -280,6 +300,54 @@ package final class TableLayout: Sendable {
       values.insert(value, at: position)
     }
     return values
+  }
+
+  // MARK: - Large values
+
+  /// Starts the keys of chunks. No component of a key starts with it.
+  static var chunkMark: UInt8 { 0xFF }
+
+  /// Whether rows can have values outside of them. Index entries and the rows of the row API's own tables cannot.
+  var allowsPointers: Bool { !isNative && !isSecondary }
+
+  /// The keys of all chunks.
+  package var chunkRange: KeyRange { KeyRange(lower: wholeRange.upper, upper: prefixEnd(prefix)) }
+
+  /// Returns whether a stored row is a `PointerRow`.
+  package func hasPointers(_ row: UnsafeRawBufferPointer) -> Bool {
+    allowsPointers && KeyValueTable.value(in: row).first == StoredCell.pointerRowFormat
+  }
+
+  package func hasPointers(_ row: [UInt8]) -> Bool { row.withUnsafeBytes { hasPointers($0) } }
+
+  /// Returns the pointers of a stored row, including those of dropped columns.
+  package func pointers(in row: [UInt8]) throws -> [ValuePointer] {
+    guard hasPointers(row) else { return [] }
+    return try row.withUnsafeBytes { try pointerRow($0).pointers }
+  }
+
+  private func pointerRow(_ row: UnsafeRawBufferPointer) throws -> PointerRow {
+    guard let parsed = PointerRow(KeyValueTable.value(in: row)) else { throw corruption }
+    return parsed
+  }
+
+  /// Like `decode`, but a value that is outside the row is null.
+  func decodeInline(key: [UInt8], row: [UInt8], with decoder: TupleDecoder) throws -> [Datum] {
+    guard hasPointers(row) else { return try decode(key: key, row: row, with: decoder) }
+    do { return try row.withUnsafeBytes { try decoder.values(in: pointerRow($0).inline) } } catch { throw corruption }
+  }
+
+  package func decodeInline(key: [UInt8], row: [UInt8]) throws -> [Datum] {
+    try decodeInline(key: key, row: row, with: decoder)
+  }
+
+  /// Returns the key of a chunk. The chunks of a value are adjacent and in order.
+  package func chunkKey(_ pointer: ValuePointer, _ number: Int) -> [UInt8] {
+    var components = [Self.chunkMark]
+    for part in [pointer.time, pointer.node, Int64(number)] { KeyCodec.append(.int(part), to: &components) }
+    var key = prefix
+    KeyValueTable.appendKeyPart(components, to: &key)
+    return key + KeyValueTable.keyTerminator
   }
 }
 

@@ -3,6 +3,7 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLTypes
+import FSTables
 
 /// Changes the rows of one table, keeps its indexes in step, and notes the changes that concern foreign keys.
 ///
@@ -19,6 +20,8 @@ package final class TableWriter {
     /// The locked row that is replaced.
     package var old: (key: [UInt8], values: [Datum])?
     package var new: [Datum]?
+    /// Must be set if the old row has large values.
+    package var largeValues: ReplacedValues?
 
     package init(old: (key: [UInt8], values: [Datum])? = nil, new: [Datum]? = nil) {
       self.old = old
@@ -129,6 +132,56 @@ package final class TableWriter {
     return lastKey
   }
 
+  /// Like the other `apply`, but first checks the new rows. A row with large values is processed on its own, so that only the
+  /// values of one row are in memory.
+  @discardableResult
+  package func apply(_ changes: [Change], checking constraints: ConstraintChecker) throws -> [UInt8]? {
+    var start = 0
+    var lastKey: [UInt8]?
+    for position in changes.indices where changes[position].largeValues != nil {
+      if start < position { try apply(Array(changes[start..<position]), checking: constraints) }
+      let reader = LargeValueReader()
+      defer { reader.release() }
+      lastKey = try apply([prepare(changes[position], checking: constraints, reader)])
+      start = position + 1
+    }
+    guard start < changes.count else { return lastKey }
+    let rest = start == 0 ? changes : Array(changes[start...])
+    try constraints.check(rest)
+    return try apply(rest)
+  }
+
+  /// Returns a change with those large values that the indexes, the foreign keys and the checks need, and checks its new row.
+  package func prepare(_ original: Change, checking constraints: ConstraintChecker, _ reader: LargeValueReader) throws
+    -> Change
+  {
+    guard let largeValues = original.largeValues else {
+      try constraints.check([original])
+      return original
+    }
+    let table = primary.table
+    let indexes = (original.new != nil && updatesKeepKeys ? affectedByUpdates : secondary).map { $0.descriptor }
+    var used = Set(table.foreignKeys.flatMap { $0.columns })
+    for index in indexes + (table.primaryKey.map { [$0] } ?? []) { used.formUnion(index.usedColumns) }
+    let checked = Set(table.checks.flatMap { $0.expression.columns })
+    func read(_ pointers: [ValuePointer]) throws -> [Datum] {
+      try reader.values(pointers, of: primary, from: .lockedRow, context.environment)
+    }
+    var change = original
+    try largeValues.load(into: &change, with: read) { column, isKept in
+      used.contains(column) || isKept && checked.contains(column)
+    }
+    do { try constraints.check([change]) } catch let error as SQLError
+      where error.state == .notNullViolation || error.state == .checkViolation
+    {
+      // The error shows the whole row.
+      try largeValues.load(into: &change, with: read) { _, isKept in isKept }
+      try constraints.check([change])
+      throw error
+    }
+    return change
+  }
+
   private func clear() {
     removals.recycle()
     additions.recycle()
@@ -161,17 +214,27 @@ package final class TableWriter {
     if let row = change.new {
       let key = try key(of: row, replacing: change.old?.key, primary)
       keepsKey = change.old.map { Self.areEqual($0.key, key) } ?? false
-      let stored = try primary.encode(row, buffer: &buffer)
-      if stored.count > SQLLimits.smallValueBytes { context.environment.noteValue(bytes: stored.count) }
+      let stored = try encode(row, replacing: change.largeValues, primary)
       additions.append(Addition(key: key, row: stored, unique: keepsKey ? nil : (primary.index, keyValues)))
       newKey = key
     }
+    if let largeValues = change.largeValues { context.largeValues.remove(largeValues.removed, in: primary) }
     if !keepsKey, let old = change.old { removals.append(Removal(key: old.key, owner: nil)) }
     for index in keepsKey ? affectedByUpdates : secondary { try translate(change, newKey: newKey, in: index) }
     for index in start.removals..<removals.count { keys.append(removals[index].key) }
     for index in start.additions..<additions.count { keys.append(additions[index].key) }
     ends.append((removals.count, additions.count))
     return newKey
+  }
+
+  /// Returns the stored form of a new row, and writes the chunks of its new large values.
+  private func encode(_ row: [Datum], replacing old: ReplacedValues?, _ primary: TableLayout) throws -> [UInt8] {
+    let stored = try primary.encode(old?.withoutKept(row) ?? row, buffer: &buffer)
+    guard stored.count > SQLLimits.smallValueBytes || old != nil else { return stored }
+    let environment = context.environment
+    environment.noteValue(bytes: stored.count)
+    guard stored.count > environment.largeValueSettings.inlineRowBytes || old != nil else { return stored }
+    return try context.largeValues.store(stored, keeping: old?.kept ?? [], in: primary)
   }
 
   /// Returns the key of a new row. If it has to be encoded, leaves its values in `keyValues`.

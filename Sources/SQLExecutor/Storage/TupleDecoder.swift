@@ -27,9 +27,10 @@ struct TupleDecoder: Sendable {
 
   var isEmpty: Bool { columns.isEmpty }
 
-  /// Calls `visit` once for each column, in order, with its index and its value. Throws if the bytes are invalid.
+  /// Calls `visit` once for each column, in order, with its index and its value. Throws if the bytes are invalid, or if one of the
+  /// values is outside the row.
   @inline(__always) func decode(_ bytes: UnsafeRawBufferPointer, visit: (Int, consuming Datum) -> Void) throws {
-    var reader = ByteReader(bytes)
+    var reader = ByteReader(bytes.first == StoredCell.pointerRowFormat ? try inlinePart(of: bytes) : bytes)
     var next = 0
     guard try reader.read(UInt8.self) == StoredCell.rowFormat else { throw BinaryReader.invalid }
     let lastColumn = try reader.readVarint()
@@ -45,6 +46,19 @@ struct TupleDecoder: Sendable {
       visit(next, columns[next].id > lastColumn ? try missingValue(of: next) : .null)
       next += 1
     }
+  }
+
+  @inline(never) private func inlinePart(of bytes: UnsafeRawBufferPointer) throws -> UnsafeRawBufferPointer {
+    guard let row = PointerRow(bytes), columns.allSatisfy({ row.cell(ofColumn: UInt16($0.id)) == nil }) else {
+      throw BinaryReader.invalid
+    }
+    return row.inline
+  }
+
+  /// Returns the index of a column among those that are decoded, or nil if it is not one of them.
+  func index(ofColumn id: UInt16) -> Int? {
+    let index = columns.partition { $0.id >= UInt64(id) }
+    return index < columns.count && columns[index].id == UInt64(id) ? index : nil
   }
 
   private func missingValue(of index: Int) throws -> Datum {

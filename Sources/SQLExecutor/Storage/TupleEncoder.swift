@@ -2,7 +2,6 @@ import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLTypes
-import FSSchema
 import FSTables
 
 /// Encodes some columns of a table's rows (`RowCodec`): all for the table itself, or those that an index covers.
@@ -15,6 +14,9 @@ struct TupleEncoder: Sendable {
 
   private let columns: [Column]
   private let lastColumn: UInt64
+
+  /// The limit of a row's values, and space for their ids and lengths.
+  private static var bytesMax: Int { SQLLimits.rowBytesMax + 16 * SQLLimits.columnsMax }
 
   /// The positions are in ascending order.
   init(_ table: TableDescriptor, positions: [Int]) {
@@ -33,7 +35,6 @@ struct TupleEncoder: Sendable {
       $0.write(format)
       $0.writeVarint(lastColumn)
     }
-    let bytesMax = KeyValueTable.valueBytesMax
     for column in columns {
       switch row[column.position] {
       case .null: continue
@@ -44,15 +45,15 @@ struct TupleEncoder: Sendable {
           try RowCodec.validate(text: cell)
           Self.append(cell, id: column.id, to: &out)
         }
+      case .bytes(let bytes) where column.type == .bytea:
+        bytes.withUnsafeBytes { Self.append($0, id: column.id, to: &out) }
       case let value:
         var cell: [UInt8] = []
         cell.reserveCapacity(16)
         try RowCodec.append(value, as: column.type, to: &cell)
         cell.withUnsafeBytes { Self.append($0, id: column.id, to: &out) }
       }
-      guard out.count <= bytesMax else {
-        throw SQLError(.programLimitExceeded, "row is too big: maximum size \(bytesMax)")
-      }
+      guard out.count <= Self.bytesMax else { throw SQLError.rowTooBig(SQLLimits.rowBytesMax) }
     }
   }
 

@@ -1,5 +1,6 @@
 import FSAPI
 import FSSQLCatalog
+import FSSQLExecutor
 import FSSQLTypes
 import Synchronization
 
@@ -63,6 +64,7 @@ package final class SQLEngine: Sendable {
   /// Where statements keep the rows that do not fit in memory, and how much of them. If nil, such statements fail.
   let spillDirectory: String?
   let spillSpace: MemoryPool
+  let largeValues: LargeValueSettings
   let resultCache: ResultCache
   let plans: PlanCache
   package let staleStatistics: StaleStatistics
@@ -83,8 +85,9 @@ package final class SQLEngine: Sendable {
     planCacheBytes: Int = 4 << 20, nonce: UInt32,
     spillDirectory: String? = nil,
     audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil),
-    autoAnalyze: Bool = true
+    autoAnalyze: Bool = true, largeValues: LargeValueSettings = LargeValueSettings()
   ) {
+    self.largeValues = largeValues
     self.builtIns = builtIns
     staleStatistics = StaleStatistics(isEnabled: autoAnalyze)
     self.audit = audit

@@ -259,6 +259,13 @@ package final class SQLTransaction {
 
   private func notePendingLocks() { descriptorLocks.settlePending(areTaken: !storage.hasPreconditions) }
 
+  /// Arranges for the next request to check the catalog again, for a statement that has turned out to need a snapshot.
+  func expectCatalogAtSnapshot() throws {
+    guard let location = try catalogLocation() else { return }
+    isCatalogChecked = false
+    expectCatalog(at: location)
+  }
+
   private func expectCatalog(at location: CatalogLocation) {
     if !isCatalogChecked { storage.expect(location.versionKey, row: stored.version, versionRead) }
     isCatalogChecked = true

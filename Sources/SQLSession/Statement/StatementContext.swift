@@ -115,6 +115,15 @@ extension StatementContext: ExecutionEnvironment {
     spillDirectory == nil ? .max : min(session.settings.current.workMemory, session.engine.memory.limit / 8)
   }
 
+  package var largeValueSettings: LargeValueSettings {
+    session.directory.clusterVersion >= .second ? session.engine.largeValues : .unfinalized
+  }
+
+  package func switchToSnapshot() throws {
+    readMode = .snapshot
+    try session.transaction.expectCatalogAtSnapshot()
+  }
+
   package func layout(of table: TableDescriptor, index: IndexDescriptor?) throws -> TableLayout {
     try session.transaction.layout(of: table, index: index)
   }

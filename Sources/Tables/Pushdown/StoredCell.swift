@@ -4,6 +4,8 @@ import FSPrimitives
 package enum StoredCell {
   /// The first byte of a row.
   package static let rowFormat: UInt8 = 1
+  /// The first byte of a `PointerRow`.
+  @inlinable package static var pointerRowFormat: UInt8 { 2 }
   /// Begins a `numeric` whose digits fit in 64 bits. PostgreSQL's binary form never begins with it.
   package static let smallDecimalTag: UInt8 = 0xFF
 

@@ -43,8 +43,7 @@ class ModifyOperator: UnaryOperator {
   /// Checks the constraints for the new rows in `changes`, and writes the changes.
   final func applyChanges() throws {
     defer { changes.recycle() }
-    try constraints.check(changes)
-    try writer.apply(changes)
+    try writer.apply(changes, checking: constraints)
   }
 
   /// Notes a row as changed, and returns false if the statement has already changed it.

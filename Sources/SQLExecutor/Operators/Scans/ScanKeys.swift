@@ -103,15 +103,15 @@ final class ScanKeys {
     let last = areBoundsReversed ? low : high
     // A bound that cannot be encoded is left out. The filter above the scan applies it.
     if encode(bound: first, in: &startKey, layout) {
-      if (areBoundsReversed ? upper : lower)?.isInclusive == false { Self.moveToEnd(ofPrefix: &startKey) }
+      if (areBoundsReversed ? upper : lower)?.isInclusive == false { layout.moveToEnd(ofPrefix: &startKey) }
     } else if !layout.encodeKeyPrefix(values, in: &startKey) {
       return
     }
     if encode(bound: last, in: &endKey, layout) {
-      if (areBoundsReversed ? lower : upper)?.isInclusive == true { Self.moveToEnd(ofPrefix: &endKey) }
+      if (areBoundsReversed ? lower : upper)?.isInclusive == true { layout.moveToEnd(ofPrefix: &endKey) }
     } else {
       guard layout.encodeKeyPrefix(values, in: &endKey) else { return }
-      Self.moveToEnd(ofPrefix: &endKey)
+      layout.moveToEnd(ofPrefix: &endKey)
     }
     if startKey.compare(endKey) < 0 {
       ranges.append(KeyRange(lower: startKey, upper: endKey, isDescending: isBackward))
@@ -124,11 +124,5 @@ final class ScanKeys {
     values.append(bound)
     defer { values.removeLast() }
     return layout.encodeKeyPrefix(values, in: &key)
-  }
-
-  /// Like `prefixEnd`, in place. The first byte of a row's key is never FF.
-  private static func moveToEnd(ofPrefix key: inout [UInt8]) {
-    while key[key.count - 1] == 0xFF { key.removeLast() }
-    key[key.count - 1] += 1
   }
 }

@@ -1,0 +1,66 @@
+// Large values (Docs/Decisions/0104).
+//
+// When a row is too large, its largest values are cut into chunks, which are compressed one by one and written as further
+// rows of the same stored table. The row keeps a `ValuePointer` for each:
+//
+//     key of the row          ─►  02 | pointers | the other columns
+//     FF | value's id | 0     ─►  chunk
+//     FF | value's id | 1     ─►  chunk
+//
+// The layers below SQL see only rows of a bounded size, so transactions, splits, backups and the standby need no special case.
+//
+// # Invariants
+//
+// 1. A chunk is never changed, and an id is never used again. A read that finds all chunks of a value therefore has that
+//    value, whatever its timestamp.
+// 2. Exactly one row points to a value. Its chunks are written and deleted by the transaction that writes and removes the
+//    pointer, which holds the row's lock. So every snapshot has the chunks of its rows, and no others.
+// 3. A chunk is written before its pointer, and deleted after it. A transaction thus also finds the values of the rows that it
+//    has written itself.
+
+import FSSQLTypes
+import FSSchema
+
+/// The sizes that decide which values leave their rows. The simulator makes them small.
+package struct LargeValueSettings: Sendable {
+  /// A larger row moves values out until it has this size. By default, that is the most that a direct read returns.
+  package var inlineRowBytes = 64 << 10
+  /// The size of a chunk before compression.
+  package var chunkBytes = 256 << 10
+
+  /// For cluster version 1, at which every row that fits stays whole.
+  package static let unfinalized = LargeValueSettings(inlineRowBytes: TableLimits.rowBytesMax, chunkBytes: 256 << 10)
+
+  package init() {}
+
+  package init(inlineRowBytes: Int, chunkBytes: Int) {
+    precondition(inlineRowBytes >= SQLLimits.smallValueBytes, "small rows are not examined")
+    precondition((1..<KeyValueTable.valueBytesMax).contains(chunkBytes), "a chunk fits in a row")
+    self.inlineRowBytes = inlineRowBytes
+    self.chunkBytes = chunkBytes
+  }
+
+  /// Returns whether a value should leave a row that still has `rowBytes`. Medium values leave only a row that could not be
+  /// stored otherwise, because each of them costs a chunk.
+  func moves(valueBytes: Int, rowBytes: Int) -> Bool {
+    if rowBytes > TableLimits.rowBytesMax { return valueBytes >= SQLLimits.smallValueBytes }
+    return rowBytes > inlineRowBytes && valueBytes >= inlineRowBytes / 8
+  }
+}
+
+/// The chunks that one request locks, writes or reads.
+struct ChunkGroup {
+  private(set) var keys: [[UInt8]] = []
+  private var bytes = 0
+
+  private static let keysMax = 256
+  private static let bytesMax = 1 << 20
+
+  var isFull: Bool { keys.count >= Self.keysMax || bytes >= Self.bytesMax }
+
+  /// `bytes` is at least the size of the stored chunk.
+  mutating func add(_ key: [UInt8], bytes: Int) {
+    keys.append(key)
+    self.bytes += bytes
+  }
+}
