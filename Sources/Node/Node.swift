@@ -428,7 +428,7 @@ package final class Node {
     laneRegistration.work()
     if lane.now >= router.routing.dueAt { router.retryRouting() }
     if !router.routing.forwardWindows.isEmpty { router.resumeForwards() }
-    if lane.now >= lane.tasks.dueAt { lane.tasks.run(at: lane.now) }
+    if lane.now >= lane.tasks.dueAt { lane.tasks.run(at: lane.now, budget: lane.budget) }
     if !proposer.staged.isEmpty { proposer.continueStaging() }
     if lane.system.isLeader { replicaSet.prefetchProposing(replicaSet.readySet.touched) }
     replicaSet.forEachTouched {

@@ -92,6 +92,11 @@ package struct NodeLimits: Sendable {
   /// The apply budget per turn: command bytes plus `Applier.commandCost` per command. It amounts to about 2 ms, so that
   /// a backlog does not delay heartbeats, votes and requests. Commands are never split, and at least one is applied.
   package var applyBytesMax = 2 << 20
+  /// A second apply budget per turn, in changes to the tree (`ShardMachine.stagedWork`). It limits the commands that are small but
+  /// change many entries, such as those that store or resolve intents.
+  package var applyChangesMax = 4_096
+  /// The rows of transactions that one turn handles before large requests have to wait. See `TurnBudget`.
+  package var turnRowsMax = 2_048
   /// Bytes of the newest entries after the checkpoint that startup keeps in memory. Older entries are reread when they
   /// are applied or sent.
   package var recoveredBytesMax = 32 << 20

@@ -43,6 +43,7 @@ final class Lane {
   /// The command that is being built. A component writes it and then calls `Proposer` in the same step.
   var commands = CommandWriter()
   let tasks = TaskQueue()
+  let budget: TurnBudget
   let tracer: Tracer
 
   /// Not retained: the owner holds the lane and outlives every call into a component.
@@ -53,6 +54,7 @@ final class Lane {
     system = opened.shards.replicas[0]
     self.boot = boot
     self.now = now
+    budget = TurnBudget(rowsMax: opened.settings.limits.turnRowsMax)
     tracer = Tracer(seed: ~settings.seed ^ boot << 32 ^ UInt64(settings.me.node.rawValue) << 48)
   }
 
@@ -79,7 +81,10 @@ final class Lane {
   }
   /// Requests a turn. Every event does, so only code that a session can call between events has to.
   func noteWork() { hasWork = true }
-  func finishTurn() { hasWork = false }
+  func finishTurn() {
+    hasWork = false
+    budget.reset()
+  }
 
   func markOpen() { isOpen = true }
   func beginDraining() { isDraining = true }

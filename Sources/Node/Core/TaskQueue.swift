@@ -25,11 +25,12 @@ final class TaskQueue {
     dueAt = min(dueAt, time)
   }
 
-  /// Runs the tasks that are due, including those that they submit.
-  func run(at now: Instant) {
+  /// Runs the tasks that are due, including those that they submit, until they have spent a whole budget.
+  func run(at now: Instant, budget: TurnBudget) {
     while let first = timers.first, first.at <= now { ready.append(timers.removeFirst().task) }
+    budget.reset()
     for _ in 0..<Self.tasksPerTurn {
-      guard let task = ready.popFirst() else { break }
+      guard !budget.isExhausted, let task = ready.popFirst() else { break }
       task()
     }
     dueAt = ready.isEmpty ? timers.first?.at ?? .never : .zero

@@ -114,9 +114,11 @@ final class DirectReads {
     case .get, .scan, .evaluate, .checkTable: break
     default: return nil
     }
-    guard let replica = request.key.withBytes({ leader(of: $0, at: request.readTimestamp) }),
+    guard !lane.budget.defers(request),
+      let replica = request.key.withBytes({ leader(of: $0, at: request.readTimestamp) }),
       let response = try? lane.hooks.read(replica, request)
     else { return nil }
+    lane.budget.spend(rows: response.rowCount(for: request))
     switch response {
     case .blocked, .wrongShard: return nil
     default:

@@ -161,6 +161,7 @@ final class ReadPath {
     if request.operation.isWrite { return lane.hooks.writeConfirmed(replica, handle, request) }
     if replica.apply.isInBatch { return waitForApply(replica, handle, through: replica.appliedIndex.next) }
     if needsTimestampCheck(replica, request) { return timestamps.awaitReadTimestamp(handle) }
+    if case .shard(let read) = request.operation, lane.budget.defers(read) { return waitForTurn(handle) }
     var partial = router.takePartial(of: handle) ?? PartialRead()
     do throws(PageMissing) {
       let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)
@@ -171,6 +172,12 @@ final class ReadPath {
       router.setPartial(partial, of: handle)
       waitForPage(error, handle)
     }
+  }
+
+  private func waitForTurn(_ handle: RequestHandle) {
+    let stage = RequestStage.waitingForTurn(isReadable: true)
+    router.setStage(stage, of: handle)
+    lane.tasks.soon { [self] in if router.requests[handle]?.stage == stage { runRead(handle) } }
   }
 
   /// Handles a read whose result depends on the outcome of a prepared transaction.
@@ -256,6 +263,7 @@ final class ReadPath {
   @inline(never) private func perform(_ replica: Replica, _ request: ShardRequest) throws(PageMissing) -> Reply {
     if replicaSet.isUnrecoverable(replica) { return Reply(.unrecoverable(replica.shard)) }
     let response = try lane.hooks.read(replica, request)
+    lane.budget.spend(rows: response.rowCount(for: request))
     guard case .blocked(let other, let key) = response else { return Reply(response) }
     blocker = .transaction(other, key: key)
     return .staleRoute

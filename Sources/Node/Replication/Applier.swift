@@ -43,6 +43,8 @@ final class Applier {
   private var isApplying = false
   /// The part of `NodeLimits.applyBytesMax` that is left in this turn.
   private var applyBudget: Int
+  /// The same for `NodeLimits.applyChangesMax`.
+  private var changeBudget: Int
   /// Prefetch state for the entry being applied.
   private let lookahead = Lookahead()
   /// Commands that ran out of memory are retried once the number of frozen pages has dropped to this.
@@ -68,7 +70,10 @@ final class Applier {
     self.raftDriver = raftDriver
     self.readPath = readPath
     applyBudget = lane.settings.limits.applyBytesMax
+    changeBudget = lane.settings.limits.applyChangesMax
   }
+
+  @inline(__always) private var hasBudget: Bool { applyBudget > 0 && changeBudget > 0 }
 
   /// The fixed cost of a command, in bytes. A 1 KiB row takes about twice as long to apply as a 100-byte row.
   private static let commandCost = 1 << 10
@@ -151,7 +156,10 @@ final class Applier {
   func exhaustBudget() { applyBudget = 0 }
 
   /// Restores the apply budget for the next turn.
-  func resetBudget() { applyBudget = lane.settings.limits.applyBytesMax }
+  func resetBudget() {
+    applyBudget = lane.settings.limits.applyBytesMax
+    changeBudget = lane.settings.limits.applyChangesMax
+  }
 
   /// Queues the replica for a later turn if it has entries left to apply.
   private func noteUnapplied(_ replica: Replica) {
@@ -163,7 +171,7 @@ final class Applier {
   /// Applies entries within the budget. Returns false if no entry was completed.
   private func applyShare(of replica: Replica) -> Bool {
     var appliedAny = false
-    while applyBudget > 0, lane.fault == nil, !replica.lacksState, let entry = replica.nextCommitted,
+    while hasBudget, lane.fault == nil, !replica.lacksState, let entry = replica.nextCommitted,
       hasLogSpace(entry, replica)
     {
       precondition(entry.index == replica.appliedIndex.next, "entries are applied in order, each once")
@@ -236,7 +244,7 @@ final class Applier {
       if !replica.proposals.appended.isEmpty { replyToApplied(replica, entry, cursor.ordinal, outcome) }
       cursor.advance(over: range)
       replica.latestVersion = version
-      if applyBudget <= 0, !cursor.isAtEnd {
+      if !hasBudget, !cursor.isAtEnd {
         replica.apply.cursor = cursor
         return false
       }
@@ -259,9 +267,11 @@ final class Applier {
   private func count(_ outcome: CommandResult, _ replica: Replica) -> Bool {
     switch outcome {
     case .unknownCommand: return false
+    case .row:
+      lane.statistics.commandsApplied += 1
+      return true
     case .transaction:
       lane.statistics.commandsApplied += 1
-      // The command may be small although it resolves many intents.
       applyBudget -= 8 * Self.commandCost
     case .advanced, .expired, .recordsExpired, .tableRemoved, .jobSet, .jobRejected, .splitMergeApplied, .splitPending,
       .partStaged, .definitionPending:
@@ -277,6 +287,7 @@ final class Applier {
       applyBudget -= TableLimits.partBytesMax
     default: lane.statistics.commandsApplied += 1
     }
+    changeBudget -= replica.machine.stagedWork
     return true
   }
 

@@ -519,7 +519,7 @@ final class RequestRouter {
       guard request.shard == replica.shard else { return false }
       return switch request.stage {
       case .waitingForRead, .waitingForApply, .waitingForPage, .waitingForTimestamp, .waitingForParts, .transferring,
-        .waitingForLock:
+        .waitingForLock, .waitingForTurn:
         true
       default: false
       }

@@ -75,6 +75,9 @@ enum RequestStage: Equatable {
   case waitingForTimestamp
   /// Waits for a row lock, or for another transaction's intent to be resolved. Nothing was executed.
   case waitingForLock
+  /// A large request of a transaction waits for the next `TurnBudget`. Nothing was executed. With `isReadable`, the applied state
+  /// is already current enough for it.
+  case waitingForTurn(isReadable: Bool)
   /// A flow on this node is handling the request, and will finish or reroute it.
   case coordinating(mayTakeEffect: Bool)
   /// The table was created but has no leader yet.

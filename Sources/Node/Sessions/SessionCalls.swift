@@ -209,9 +209,7 @@ final class SessionCalls {
     case .setAnchor(let key):
       transaction.anchor = transaction.anchor ?? key
       finish(nil)
-    case .write(let changes):
-      if let problem = statements.buffer(changes, in: transaction) { return finish(problem) }
-      coordinator.relieveMemory(transaction, until: deadline, then: finish)
+    case .write(let changes): write(changes[...], in: transaction, then: finish)
     case .storeWrites: coordinator.storeBuffer(of: transaction, until: deadline, then: finish)
     case .lockTable(let table):
       TableLocker(lane: lane, client: client, transaction: transaction, limits: limits).lock(table) {
@@ -248,6 +246,21 @@ final class SessionCalls {
       .refreshDirectory,
       .sequence:
       preconditionFailure("these calls need no transaction")
+    }
+  }
+
+  /// Buffers as many writes in each turn as its budget allows. Nothing is stored before the last one, because storing a row's
+  /// earlier write gives up the lock that a later one needs.
+  private func write(
+    _ changes: ArraySlice<(key: [UInt8], row: [UInt8]?)>, in transaction: Transaction,
+    then done: @escaping ShardClient.Completion
+  ) {
+    let part = changes.prefix(lane.settings.limits.turnRowsMax)
+    lane.budget.spend(rows: part.count)
+    if let problem = statements.buffer(part, in: transaction) { return done(problem) }
+    guard part.count < changes.count else { return coordinator.relieveMemory(transaction, until: deadline, then: done) }
+    lane.resumeSoon { [self] in
+      if transaction.end == nil { write(changes[part.endIndex...], in: transaction, then: done) } else { done(nil) }
     }
   }
 

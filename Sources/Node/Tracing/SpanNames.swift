@@ -84,7 +84,7 @@ extension RequestStage {
     case .waitingForRead, .waitingForFreshness: "raft read index"
     case .waitingForApply: SpanName.apply
     case .waitingForPage: SpanName.pageRead
-    case .waitingToStage, .waitingToForward: "queue wait"
+    case .waitingToStage, .waitingToForward, .waitingForTurn: "queue wait"
     case .batched, .waitingForTimestamp: SpanName.timestampWait
     case .appended: SpanName.replicate
     case .forwarded: "forward"

@@ -39,6 +39,8 @@ import FSStore
   package var isClosed: Bool { state.isClosed }
   /// Incremented by every command that changes the tree.
   package var changes: UInt64 { state.changes }
+  /// The changes to the tree that the last staged command has made, plus one for each KiB of their keys and values.
+  package var stagedWork: Int { buffers.staging.steps.count + buffers.staging.bytes.count >> 10 }
   /// Non-nil while parts of the tree may be ahead of the commands being applied.
   package var replay: Replay? {
     get { state.replay }

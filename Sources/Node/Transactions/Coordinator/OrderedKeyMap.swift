@@ -1,22 +1,30 @@
 import FSEncoding
 import FSPrimitives
 
-/// A map from state keys to values that can be walked in key order, and from which the newest element can be removed.
+/// A map from state keys to values that can be walked in key order, and that knows its newest element.
 ///
-/// The elements are stored in one array in order of insertion, and an element's *position* is its index there. They are linked in
-/// two ways. A treap (Seidel and Aragon, 1996) finds a key: it is a search tree by key and a heap by a random priority, which
-/// keeps its expected depth at O(log n). A doubly linked list leads from each element to its neighbours in key order.
+/// The elements are stored in the slots of one array. An element's *position* is the index of its slot, and is valid until the
+/// element is removed. They are linked in three ways. A treap (Seidel and Aragon, 1996) finds a key: it is a search tree by key and
+/// a heap by a random priority, which keeps its expected depth at O(log n). Two doubly linked lists lead from each element to its
+/// neighbours in key order and in order of insertion.
+///
+/// A search starts where the previous one has ended. Finding or adding keys in ascending order therefore takes constant expected
+/// time for each, and so does every removal.
 struct OrderedKeyMap<Value> {
   private struct Element {
-    let key: [UInt8]
+    var key: [UInt8]
     /// See `Probe`.
     let head: UInt64
     var value: Value
     let priority: UInt32
+    var parent: Int32?
     var left: Int32?
     var right: Int32?
     var previous: Int32?
+    /// In an unused slot, the next unused one.
     var next: Int32?
+    var older: Int32?
+    var newer: Int32?
   }
 
   /// A key that is searched for. Its first eight bytes, as a number, decide most comparisons: they include the table.
@@ -44,15 +52,20 @@ struct OrderedKeyMap<Value> {
   private var elements: [Element] = []
   private var root: Int32?
   private var smallest: Int32?
-  /// Chooses the priorities. A client that knew it could order its keys so that the tree degenerates.
-  private let seed: UInt64
+  private var latest: Int32?
+  private var unused: Int32?
+  /// The element with the largest key that is not above the key of the last search.
+  private var recent: Int32?
+  private(set) var count = 0
+  /// Chooses the priorities, and changes with each one. A client that knew it could order its keys so that the tree degenerates.
+  private var seed: UInt64
 
   /// Most transactions need no second allocation.
   private static var initialCapacity: Int { 8 }
+  /// A search of a smaller map starts at the root, which is as fast.
+  private static var resumingCountMin: Int { 16 }
 
   init(seed: UInt64) { self.seed = seed }
-
-  var count: Int { elements.count }
 
   func key(at position: Int) -> [UInt8] { elements[position].key }
 
@@ -63,15 +76,31 @@ struct OrderedKeyMap<Value> {
 
   // MARK: Searching
 
-  func position(of key: UnsafeRawBufferPointer) -> Int? {
-    let key = Probe(key)
+  /// Returns the position of a key, and notes where the search has ended.
+  mutating func find(_ key: UnsafeRawBufferPointer) -> Int? {
+    search(Probe(key)) ? recent.map { Int($0) } : nil
+  }
+
+  /// Sets `recent`, and returns whether that element has the key.
+  private mutating func search(_ key: Probe) -> Bool {
+    if count >= Self.resumingCountMin, let start = recent, case let order = compare(Int(start), with: key), order <= 0 {
+      guard order < 0, let next = elements[Int(start)].next else { return order == 0 }
+      let nextOrder = compare(Int(next), with: key)
+      if nextOrder > 0 { return false }
+      if nextOrder == 0 {
+        recent = next
+        return true
+      }
+    }
+    recent = nil
     var node = root
     while let current = node {
       let order = compare(Int(current), with: key)
-      if order == 0 { return Int(current) }
+      if order <= 0 { recent = current }
+      if order == 0 { return true }
       node = order < 0 ? elements[Int(current)].right : elements[Int(current)].left
     }
-    return nil
+    return false
   }
 
   /// Returns the positions of the largest key before `key`, and of the smallest one at or after it.
@@ -94,6 +123,8 @@ struct OrderedKeyMap<Value> {
 
   /// The position of the smallest key.
   var first: Int? { smallest.map { Int($0) } }
+  /// The position of the element that was added last.
+  var newest: Int? { latest.map { Int($0) } }
   func next(after position: Int) -> Int? { elements[position].next.map { Int($0) } }
   func previous(before position: Int) -> Int? { elements[position].previous.map { Int($0) } }
 
@@ -109,110 +140,122 @@ struct OrderedKeyMap<Value> {
 
   // MARK: Changing
 
-  /// Adds a key that the map does not have. Its position is the previous `count`.
+  /// Adds a key that the map does not have.
+  ///
+  /// The element becomes a leaf of the tree. Of two neighbours in key order, one is an ancestor of the other, and the lower one has
+  /// no child on the side that faces it. Rotations then lift the element to the level of its priority.
   mutating func append(_ key: [UInt8], _ value: Value) {
-    if elements.isEmpty { elements.reserveCapacity(Self.initialCapacity) }
-    let new = Int32(elements.count)
-    let mixed = foldedMultiply(seed ^ UInt64(new), 0x9e37_79b9_7f4a_7c15)
-    let priority = UInt32(truncatingIfNeeded: foldedMultiply(mixed, 0xbf58_476d_1ce4_e5b9))
-    key.withBytes { bytes in
+    let head = key.withBytes { bytes -> UInt64 in
       let probe = Probe(bytes)
-      elements.append(Element(key: key, head: probe.head, value: value, priority: priority))
-      link(new, probe)
+      let isFound = search(probe)
+      precondition(!isFound, "a key is added once")
+      return probe.head
     }
+    let previous = recent
+    let next = if let previous { elements[Int(previous)].next } else { smallest }
+    let priority = nextPriority()
+    let new = takeSlot(for: Element(key: key, head: head, value: value, priority: priority))
+    if let previous, elements[Int(previous)].right == nil {
+      set(.right(of: previous), to: new)
+    } else {
+      set(next.map { Link.left(of: $0) } ?? .root, to: new)
+    }
+    while let parent = elements[Int(new)].parent, elements[Int(parent)].priority < priority {
+      rotate(new, above: parent)
+    }
+    connectByKey(previous, new)
+    connectByKey(new, next)
+    connectByAge(latest, new)
+    latest = new
+    recent = new
+    count += 1
   }
 
-  /// Follows the key's search path down to the level of its priority, and splits the subtree there into the smaller and the
-  /// larger keys, which become its children. The last smaller and the last larger key on that path are its neighbours.
-  private mutating func link(_ new: Int32, _ key: Probe) {
-    let priority = elements[Int(new)].priority
-    var previous: Int32?
-    var next: Int32?
-    var place = Link.root
-    while let node = target(of: place), elements[Int(node)].priority >= priority {
-      if compare(Int(node), with: key) < 0 {
-        previous = node
-        place = .right(of: node)
-      } else {
-        next = node
-        place = .left(of: node)
-      }
-    }
-    var rest = target(of: place)
-    set(place, to: new)
-    var smaller = Link.left(of: new)
-    var larger = Link.right(of: new)
-    while let node = rest {
-      if compare(Int(node), with: key) < 0 {
-        previous = node
-        set(smaller, to: node)
-        smaller = .right(of: node)
-        rest = target(of: smaller)
-      } else {
-        next = node
-        set(larger, to: node)
-        larger = .left(of: node)
-        rest = target(of: larger)
-      }
-    }
-    set(smaller, to: nil)
-    set(larger, to: nil)
-    connect(previous, new)
-    connect(new, next)
+  private mutating func nextPriority() -> UInt32 {
+    seed &+= 1
+    let mixed = foldedMultiply(seed, 0x9e37_79b9_7f4a_7c15)
+    return UInt32(truncatingIfNeeded: foldedMultiply(mixed, 0xbf58_476d_1ce4_e5b9))
   }
 
-  /// Removes the element that was added last. Its two subtrees are merged in its place, by their priorities.
-  mutating func removeLast() {
-    let last = elements.count - 1
-    let key = elements[last].key
-    var place = Link.root
-    while let node = target(of: place), Int(node) != last {
-      place = key.withBytes { compare(Int(node), with: $0) } < 0 ? .right(of: node) : .left(of: node)
+  @inline(__always) private mutating func takeSlot(for element: consuming Element) -> Int32 {
+    if let slot = unused {
+      unused = elements[Int(slot)].next
+      elements[Int(slot)] = element
+      return slot
     }
-    var smaller = elements[last].left
-    var larger = elements[last].right
+    if elements.isEmpty { elements.reserveCapacity(Self.initialCapacity) }
+    elements.append(element)
+    return Int32(elements.count - 1)
+  }
+
+  /// Exchanges the levels of a node and its parent. The subtree whose keys lie between theirs passes to the parent.
+  private mutating func rotate(_ node: Int32, above parent: Int32) {
+    let place = link(to: parent)
+    if elements[Int(parent)].left == node {
+      set(.left(of: parent), to: elements[Int(node)].right)
+      set(.right(of: node), to: parent)
+    } else {
+      set(.right(of: parent), to: elements[Int(node)].left)
+      set(.left(of: node), to: parent)
+    }
+    set(place, to: node)
+  }
+
+  /// Removes an element. Its two subtrees are merged in its place, by their priorities. The value is released only when the slot
+  /// is used again.
+  mutating func remove(at position: Int) {
+    let removed = Int32(position)
+    var place = link(to: removed)
+    var smaller = elements[position].left
+    var larger = elements[position].right
     while let low = smaller, let high = larger {
       if elements[Int(low)].priority >= elements[Int(high)].priority {
         set(place, to: low)
         place = .right(of: low)
-        smaller = target(of: place)
+        smaller = elements[Int(low)].right
       } else {
         set(place, to: high)
         place = .left(of: high)
-        larger = target(of: place)
+        larger = elements[Int(high)].left
       }
     }
     set(place, to: smaller ?? larger)
-    connect(elements[last].previous, elements[last].next)
-    elements.removeLast()
+    if recent == removed { recent = elements[position].previous }
+    connectByKey(elements[position].previous, elements[position].next)
+    connectByAge(elements[position].older, elements[position].newer)
+    elements[position].key = []
+    elements[position].next = unused
+    unused = removed
+    count -= 1
   }
 
-  /// Keeps the elements for which `isKept` is true, in their order of insertion. It changes their positions.
-  mutating func keep(where isKept: (Value) -> Bool) {
-    let all = elements
-    self = OrderedKeyMap(seed: seed)
-    for element in all where isKept(element.value) { append(element.key, element.value) }
+  @inline(__always) private func link(to node: Int32) -> Link {
+    guard let parent = elements[Int(node)].parent else { return .root }
+    return elements[Int(parent)].left == node ? .left(of: parent) : .right(of: parent)
   }
 
-  @inline(__always) private func target(of link: Link) -> Int32? {
-    switch link {
-    case .root: root
-    case .left(let node): elements[Int(node)].left
-    case .right(let node): elements[Int(node)].right
-    }
-  }
-
-  @inline(__always) private mutating func set(_ link: Link, to target: Int32?) {
+  private mutating func set(_ link: Link, to target: Int32?) {
+    var parent: Int32?
     switch link {
     case .root: root = target
-    case .left(let node): elements[Int(node)].left = target
-    case .right(let node): elements[Int(node)].right = target
+    case .left(let node):
+      elements[Int(node)].left = target
+      parent = node
+    case .right(let node):
+      elements[Int(node)].right = target
+      parent = node
     }
+    if let target { elements[Int(target)].parent = parent }
   }
 
-  /// Makes two elements neighbours in the list. Nil stands for its start or its end.
-  private mutating func connect(_ first: Int32?, _ second: Int32?) {
+  /// Makes two elements neighbours in key order. Nil stands for the start or the end of the list.
+  private mutating func connectByKey(_ first: Int32?, _ second: Int32?) {
     if let first { elements[Int(first)].next = second } else { smallest = second }
     if let second { elements[Int(second)].previous = first }
+  }
+
+  private mutating func connectByAge(_ older: Int32?, _ newer: Int32?) {
+    if let older { elements[Int(older)].newer = newer }
+    if let newer { elements[Int(newer)].older = older } else { latest = older }
   }
 }

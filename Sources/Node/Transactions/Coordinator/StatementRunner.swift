@@ -339,11 +339,11 @@ final class StatementRunner {
       guard bytes <= 2 * TableLimits.batchBytesMax else { return .failure(Self.tooManyBytes) }
     }
     let changes = operations.filter { $0.kind != .check }.map { (key: $0.key, row: states[$0.key]?.row) }
-    return buffer(changes, in: transaction).map { .failure($0) } ?? .success(.applied(outcomes))
+    return buffer(changes[...], in: transaction).map { .failure($0) } ?? .success(.applied(outcomes))
   }
 
   /// Buffers writes of rows that are locked for update. A transaction that becomes too large is aborted.
-  func buffer(_ changes: [(key: [UInt8], row: [UInt8]?)], in transaction: Transaction) -> Problem? {
+  func buffer(_ changes: ArraySlice<(key: [UInt8], row: [UInt8]?)>, in transaction: Transaction) -> Problem? {
     transaction.writtenBytes += changes.reduce(0) { $0 + $1.key.count + ($1.row?.count ?? 0) }
     let bytesMax = lane.settings.transactions.writtenBytesMax
     guard transaction.writtenBytes <= bytesMax else {

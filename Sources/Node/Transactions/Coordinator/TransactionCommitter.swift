@@ -19,6 +19,9 @@ final class TransactionCommitter {
   /// How long an outcome in doubt is pursued. A client can still ask for it afterwards.
   private static let doubtTimeout = Nanoseconds.seconds(60)
 
+  /// The writes that are taken from the buffer at once, and the locks that are validated at once. They bound the work of a turn.
+  private var stepRows: Int { 4 * lane.settings.limits.turnRowsMax }
+
   init(lane: Lane, client: ShardClient) {
     self.lane = lane
     self.client = client
@@ -54,7 +57,7 @@ final class TransactionCommitter {
     let transaction: Transaction
     let anchor: [UInt8]
     let writes: [SizedWrite]
-    let checks: [SizedCheck]
+    let checks: LockChecks
     let result: ((Timestamp) -> RecordedResult)?
 
     var ranges: [KeyRange] { transaction.reads.ranges }
@@ -119,15 +122,8 @@ final class TransactionCommitter {
     _ transaction: Transaction, until deadline: Instant, result: ((Timestamp) -> RecordedResult)?,
     then done: @escaping Ending
   ) {
-    var writes: [SizedWrite] = []
-    var checks: [SizedCheck] = []
-    transaction.buffer.forEach { key, entry in
-      if let write = entry.write {
-        writes.append(SizedWrite(key, entry, write))
-      } else {
-        checks.append(SizedCheck(locked: key, entry))
-      }
-    }
+    let writes = transaction.buffer.writes
+    var checks = transaction.buffer.lockChecks(from: [], countMax: stepRows)
     guard let anchor = transaction.anchor ?? writes.first?.write.key else {
       // Without writes, the transaction is serialized at its snapshot. Only its locks must still be held.
       return validate(checks, ranges: [], of: transaction, through: nil, until: deadline) { problem in
@@ -136,8 +132,8 @@ final class TransactionCommitter {
     }
     let reads = transaction.reads.checks { transaction.buffer[$0] != nil }
     if !reads.isEmpty {
-      checks += reads
-      checks.sort { [UInt8].precedes($0.check.key, $1.check.key) }
+      checks.rows += reads
+      checks.rows.sort { [UInt8].precedes($0.check.key, $1.check.key) }
     }
     let plan = Plan(transaction: transaction, anchor: anchor, writes: writes, checks: checks, result: result)
     prepare(plan, until: deadline, then: done)
@@ -176,12 +172,14 @@ final class TransactionCommitter {
   func storeBufferedWrites(
     _ transaction: Transaction, until deadline: Instant, then done: @escaping ShardClient.Completion
   ) {
-    let rounds = transaction.buffer.takeWrites()
+    let rounds = transaction.buffer.takeWrites(countMax: stepRows)
+    let hasMore = transaction.buffer.writeBytes > 0
     transaction.anchor = transaction.anchor ?? rounds.first?.first?.write.key
     client.forEach(rounds, width: 1) { writes, next in
       self.store(writes, alsoIn: [], of: transaction, prepares: false, until: deadline, noting: { _ in }, then: next)
-    } then: {
-      done($0)
+    } then: { [self] problem in
+      guard problem == nil, hasMore, transaction.end == nil else { return done(problem) }
+      storeBufferedWrites(transaction, until: deadline, then: done)
     }
   }
 
@@ -193,6 +191,7 @@ final class TransactionCommitter {
     noting: @escaping (Timestamp) -> Void, then done: @escaping ShardClient.Completion
   ) {
     guard let anchor = transaction.anchor else { preconditionFailure("the anchor is chosen before the first intent") }
+    lane.budget.spend(rows: writes.count)
     let runs = client.partition(
       writes, countMax: lane.settings.transactions.commandRows, key: \.write.key, bytes: \.weight)
     let parts = runs.map { (key: $0[0].write.key, rows: $0.map(\.write)) } + others.map { (key: $0, rows: []) }
@@ -243,12 +242,12 @@ final class TransactionCommitter {
   /// Confirms that what the transaction has read is still current at its commit timestamp. Each shard first closes that
   /// timestamp, so no later write can precede the transaction, and reads need no locks.
   private func validate(
-    _ checks: [SizedCheck], ranges: [KeyRange], of transaction: Transaction, through timestamp: Timestamp?,
+    _ checks: LockChecks, ranges: [KeyRange], of transaction: Transaction, through timestamp: Timestamp?,
     until deadline: Instant, then done: @escaping ShardClient.Completion
   ) {
     let since = transaction.tracksReads ? transaction.id.begin : nil
     let runs = client.partition(
-      checks.map(\.check), countMax: TransactionLimits.keysMax, key: \.key, bytes: \.key.count)
+      checks.rows.map { $0.check }, countMax: TransactionLimits.keysMax, key: \.key, bytes: \.key.count)
     client.forEach(runs) { [self] run, next in
       client.sendAll(run, until: deadline) {
         transaction.request(.check($0, since: since, through: timestamp))
@@ -258,6 +257,10 @@ final class TransactionCommitter {
         next($0)
       }
     } then: { [self] problem in
+      if problem == nil, let rest = checks.rest {
+        let more = transaction.buffer.lockChecks(from: rest, countMax: stepRows)
+        return validate(more, ranges: ranges, of: transaction, through: timestamp, until: deadline, then: done)
+      }
       guard problem == nil, let timestamp else { return done(problem) }
       client.forEach(ranges) {
         self.validate($0, of: transaction, through: timestamp, until: deadline, then: $1)

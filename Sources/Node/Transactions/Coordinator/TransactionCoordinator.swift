@@ -164,6 +164,7 @@ final class TransactionCoordinator {
     for (key, base) in unlocked where transaction.tracksReads {
       transaction.reads.add(key, base, countMax: settings.readSetMax)
     }
+    lane.budget.spend(rows: unlocked.count)
     unlock(transaction, generations: generations)
     recount(transaction)
     return nil
@@ -219,6 +220,7 @@ final class TransactionCoordinator {
       }
       committer.discardIntents(of: transaction)
     }
+    lane.budget.spend(rows: transaction.buffer.count)
     unlock(transaction, generations: nil)
     recount(transaction)
     remember(end, of: transaction.id)

@@ -8,7 +8,7 @@ import FSTables
 /// to a savepoint drops the locks and writes from its generation on. Intents cannot be dropped here, so their generations
 /// are listed in `discarded`, which the shards honour.
 ///
-/// Finding or adding a row takes O(log n) steps. The rows are kept in key order, so a scan visits only its range and a commit
+/// Finding or adding a row takes O(log n) steps, or O(1) in ascending order. The rows are kept in key order, so a scan visits only its range and a commit
 /// sorts nothing. They are also kept in the order in which they were locked, and so a rollback visits only what it undoes.
 final class WriteBuffer {
   struct Write {
@@ -70,9 +70,9 @@ final class WriteBuffer {
   // MARK: Single rows
 
   subscript(key: [UInt8]) -> Entry? { key.withBytes { self[$0] } }
-  subscript(key: UnsafeRawBufferPointer) -> Entry? { entries.position(of: key).map { entries[$0] } }
+  subscript(key: UnsafeRawBufferPointer) -> Entry? { entries.find(key).map { entries[$0] } }
 
-  private func position(of key: [UInt8]) -> Int? { key.withBytes { entries.position(of: $0) } }
+  private func position(of key: [UInt8]) -> Int? { key.withBytes { entries.find($0) } }
 
   func noteLocked(_ key: [UInt8], _ mode: LockMode, _ state: RowState) {
     if let position = position(of: key) {
@@ -196,33 +196,74 @@ final class WriteBuffer {
 
   // MARK: Intents
 
-  /// Removes the written rows, whose intents replace their locks. Returns the writes in rounds that are stored one after
-  /// another. Each round is sorted by key and has a row at most once.
-  func takeWrites() -> [[SizedWrite]] {
+  /// The latest write of each row, in key order.
+  var writes: [SizedWrite] {
+    var writes: [SizedWrite] = []
+    var next = writeBytes > 0 ? entries.first : nil
+    while let position = next {
+      if let write = entries[position].write {
+        writes.append(SizedWrite(entries.key(at: position), entries[position], write))
+      }
+      next = entries.next(after: position)
+    }
+    return writes
+  }
+
+  /// Returns the checks for at most `countMax` rows that are locked but not written, in key order from `start` on.
+  func lockChecks(from start: [UInt8], countMax: Int) -> LockChecks {
+    var checks = LockChecks()
+    var next = start.withBytes { entries.neighbours(of: $0).atOrAfter }
+    while let position = next, checks.rows.count < countMax {
+      if !entries[position].isWritten {
+        checks.rows.append(SizedCheck(locked: entries.key(at: position), entries[position]))
+      }
+      next = entries.next(after: position)
+    }
+    checks.rest = next.map { entries.key(at: $0) }
+    return checks
+  }
+
+  /// Removes the first `countMax` written rows, whose intents replace their locks. Returns the writes in rounds that are stored one
+  /// after another. Each round is sorted by key and has a row at most once.
+  ///
+  /// If written rows are left, they must be taken too before the buffer is used in any other way.
+  func takeWrites(countMax: Int = .max) -> [[SizedWrite]] {
     var rounds: [[SizedWrite]] = []
-    var remainingBytes = 0
+    var takenCount = 0
     func add(_ write: SizedWrite, toRound round: Int) {
       if round == rounds.count { rounds.append([]) }
       rounds[round].append(write)
     }
-    forEach { key, entry in
-      guard let latest = entry.write else {
-        remainingBytes += key.count + Self.entryBytes
-        return
+    var next = entries.first
+    while let position = next, takenCount < countMax, writeBytes > 0 {
+      next = entries.next(after: position)
+      guard let latest = entries[position].write else { continue }
+      let key = entries.key(at: position)
+      let entry = entries[position]
+      var round = 0
+      if let earlier = entry.earlierWrites {
+        for write in earlier {
+          add(SizedWrite(key, entry, write), toRound: round)
+          round += 1
+        }
       }
-      let earlier = entry.earlierWrites ?? []
-      for (round, write) in earlier.enumerated() { add(SizedWrite(key, entry, write), toRound: round) }
       var last = SizedWrite(key, entry, latest)
       last.write.releasesLock = true
-      add(last, toRound: earlier.count)
+      add(last, toRound: round)
+      removeWrites(at: position, from: 0)
+      removeEntry(at: position)
+      takenCount += 1
     }
-    if !rounds.isEmpty { entries.keep { !$0.isWritten } }
     undoLog = []
-    byteCount = remainingBytes
-    writeBytes = 0
     generation += 1
     storedBefore = generation
     return rounds
+  }
+
+  private func removeEntry(at position: Int) {
+    assert(!entries[position].isWritten, "the writes of an entry are removed first")
+    byteCount -= entries.key(at: position).count + Self.entryBytes
+    entries.remove(at: position)
   }
 
   /// Returns a generation for something that is stored in a shard without being buffered.
@@ -260,12 +301,9 @@ final class WriteBuffer {
       undoLog.removeLast()
     }
     var unlocked: [(key: [UInt8], base: RowState)] = []
-    while case let last = entries.count - 1, last >= 0, entries[last].lockedIn >= undone.lowerBound {
-      assert(!entries[last].isWritten, "the undo log has every write after a savepoint")
-      let key = entries.key(at: last)
-      unlocked.append((key, entries[last].base))
-      byteCount -= key.count + Self.entryBytes
-      entries.removeLast()
+    while let newest = entries.newest, entries[newest].lockedIn >= undone.lowerBound {
+      unlocked.append((entries.key(at: newest), entries[newest].base))
+      removeEntry(at: newest)
     }
     if storedBefore > undone.lowerBound {
       discarded = discarded.filter { $0.lowerBound < undone.lowerBound } + [undone]
@@ -279,6 +317,14 @@ final class WriteBuffer {
   private func index(ofSavepoint name: String) -> Int? {
     savepoints.lastIndex { $0.name.utf8.elementsEqual(name.utf8) }
   }
+}
+
+/// Some of the checks that a commit validates.
+struct LockChecks {
+  /// Sorted by key.
+  var rows: [SizedCheck] = []
+  /// The key from which the buffer has further locks to check.
+  var rest: [UInt8]?
 }
 
 /// A write with the size of the row that it replaces, which the command has to load.

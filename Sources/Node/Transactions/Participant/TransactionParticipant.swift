@@ -67,11 +67,25 @@ final class TransactionParticipant {
   }
 
   func execute(_ replica: Replica, _ handle: RequestHandle, _ request: ShardRequest) {
-    if request.isWrite { return propose(replica, handle, request) }
-    if case .lock(let lock) = request.action, replica.machine.misrouting(of: request) == nil {
-      return acquire(replica, handle, lock, for: request.transaction)
+    if request.isWrite {
+      if takeTurn(handle, request) { propose(replica, handle, request) }
+    } else if case .lock(let lock) = request.action, replica.machine.misrouting(of: request) == nil {
+      if takeTurn(handle, request) { acquire(replica, handle, lock, for: request.transaction) }
+    } else {
+      readPath.read(replica, handle)
     }
-    readPath.read(replica, handle)
+  }
+
+  /// Counts a request in this turn's budget. Returns false if it has to wait for a later one, and will then be routed again.
+  private func takeTurn(_ handle: RequestHandle, _ request: ShardRequest) -> Bool {
+    guard lane.budget.defers(request) else {
+      lane.budget.spend(rows: request.rowCount)
+      return true
+    }
+    let stage = RequestStage.waitingForTurn(isReadable: false)
+    router.setStage(stage, of: handle)
+    lane.tasks.soon { [router] in if router.requests[handle]?.stage == stage { router.route(handle) } }
+    return false
   }
 
   /// Returns the response to a request that the shard cannot serve, or nil if it can.

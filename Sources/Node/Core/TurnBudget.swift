@@ -1,0 +1,54 @@
+import FSTables
+
+/// Limits the rows of transactions that one turn locks, reads, buffers or proposes (Docs/Decisions/0105).
+///
+/// Each request is bounded, but any number of them can arrive together. Once the budget is spent, a large request waits in the
+/// `TaskQueue`. The tasks of a turn have a budget of their own, so new requests cannot starve them. Small requests never wait.
+final class TurnBudget {
+  private let rowsMax: Int
+  @exclusivity(unchecked) private var spentRows = 0
+
+  init(rowsMax: Int) { self.rowsMax = rowsMax }
+
+  var isExhausted: Bool { spentRows >= rowsMax }
+
+  func spend(rows: Int) { spentRows += rows }
+  func reset() { spentRows = 0 }
+
+  /// Returns whether a request has to wait for a later budget.
+  func defers(_ request: ShardRequest) -> Bool { isExhausted && request.rowCount > rowsMax / 64 }
+}
+
+extension ShardRequest {
+  /// What a range counts as if the number of its rows is not known.
+  fileprivate static let rangeRows = 1_000
+
+  /// The number of rows that the leader may have to handle for the request, apart from applying it.
+  var rowCount: Int {
+    switch action {
+    case .get(let keys, _): keys.count
+    case .lock(let lock): lock.rows.count
+    case .check(let checks, _, _): checks.count
+    case .write(let write): write.rows.count
+    case .commit(let writes, let checks): writes.count + checks.count
+    case .scan(_, let limit, _): limit
+    case .evaluate, .checkRange: Self.rangeRows
+    default: 1
+    }
+  }
+}
+
+extension ShardResponse {
+  /// Returns about how many rows the shard has read for this response.
+  func rowCount(for request: ShardRequest) -> Int {
+    switch (self, request.action) {
+    case (.rows(let rows, _), _): rows.count
+    case (.checked(let count), _): count
+    case (.page(_, let covered), .checkRange(let range, _, _)),
+      (.evaluated(_, let covered), .evaluate(let range, _, _, _)):
+      covered == range ? 1 : ShardRequest.rangeRows
+    case (.page(let rows, _), _): rows.count
+    default: 1
+    }
+  }
+}
