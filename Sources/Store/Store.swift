@@ -97,6 +97,7 @@ package final class Store {
   let path: UnsafeMutablePointer<PathStep>
   /// The key of the cached walk. See Tree+Walk.swift.
   let walkedKey: UnsafeMutableRawPointer
+  let hints = SlotHints()
   let scratchPage: UnsafeMutableRawPointer
   let separators: UnsafeMutableRawPointer
   let overflowScratch: UnsafeMutableRawPointer
@@ -174,6 +175,7 @@ package final class Store {
     path.deallocate()
     scratchPage.deallocate()
     walkedKey.deallocate()
+    hints.deallocate()
     separators.deallocate()
     overflowScratch.deallocate()
     retainedScratch.deallocate()

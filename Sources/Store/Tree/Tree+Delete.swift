@@ -14,16 +14,21 @@ extension Store {
     let state = preparedShard(shard)
     guard contains(state.pointee.tree, key) else { return false }
     touch(state)
-    return delete(state.pointee.tree, key)
+    deleteExisting(state.pointee.tree, key)
+    return true
   }
 
   func delete(_ tree: UnsafeMutablePointer<Tree>, _ key: UnsafeRawBufferPointer) -> Bool {
     guard contains(tree, key) else { return false }
+    deleteExisting(tree, key)
+    return true
+  }
+
+  private func deleteExisting(_ tree: UnsafeMutablePointer<Tree>, _ key: UnsafeRawBufferPointer) {
     changeCount &+= 1
     let (leaf, index, _) = locate(tree, key)
     removeRecord(tree, leaf, index)
     rebalance(tree, key)
-    return true
   }
 
   /// Looks up the key without copying any page.
@@ -34,9 +39,9 @@ extension Store {
     var page = prepared(tree.pointee.root, .tree, level: level)
     while level > 0 {
       level -= 1
-      page = prepared(page.child(page.childIndex(key)), .tree, level: level)
+      page = prepared(page.child(hints.childIndex(key, in: page)), .tree, level: level)
     }
-    return page.find(key).found
+    return hints.find(key, in: page).found
   }
 
   /// Removes a record from a dirty leaf, frees its overflow pages and updates the tree's counts.

@@ -60,7 +60,7 @@ extension Store {
   /// Descends to the leaf of `key`, records the path in `path` and makes every page on it dirty.
   func descend(_ tree: UnsafeMutablePointer<Tree>, _ key: UnsafeRawBufferPointer) -> Page {
     if isWalked(tree, key) { return makePathDirty(tree) }
-    return descend(tree) { $0.childIndex(key) }
+    return descend(tree) { hints.childIndex(key, in: $0) }
   }
 
   /// Descends in the same way, with `slot` choosing the child of each inner page.
@@ -97,7 +97,7 @@ extension Store {
       return (makePathDirty(tree), walk.index, walk.isFound)
     }
     let leaf = descend(tree, key)
-    let (index, found) = leaf.find(key)
+    let (index, found) = hints.find(key, in: leaf)
     return (leaf, index, found)
   }
 

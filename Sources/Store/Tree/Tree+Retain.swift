@@ -68,7 +68,7 @@ extension Store {
       noteMoved(OverflowList(checked: UnsafeRawBufferPointer(start: retainedScratch, count: old.storedCount)))
     }
     if tree.pointee.height == 0 { createRoot(tree) }
-    let (index, found) = descend(tree, retainedKey).find(retainedKey)
+    let (_, index, found) = locate(tree, retainedKey)
     precondition(!found, "a retained key is used only once")
     tree.pointee.rows += 1
     tree.pointee.bytes += UInt64(retainedKey.count + old.valueCount)

@@ -20,7 +20,7 @@ struct LastWalk {
 
 extension Store {
   /// Performs `get` for a key that is about to be written. A following `prepareWrite` or `prepareDelete`, and the
-  /// change itself, reuse the walk if nothing intervenes.
+  /// change itself, reuse the walk if nothing intervenes. It is also faster than `get` for keys in ascending order.
   package func getToWrite(
     _ shard: ShardID, _ key: UnsafeRawBufferPointer
   ) throws(PageMissing) -> UnsafeRawBufferPointer? {
@@ -54,7 +54,7 @@ extension Store {
     path[level].page = page
     if pins { pin(page) }
     while level > 0 {
-      let slot = page.childIndex(key)
+      let slot = hints.childIndex(key, in: page)
       path[level].slot = slot
       level -= 1
       let child = page.child(slot)
@@ -63,7 +63,7 @@ extension Store {
       path[level].page = page
       if pins { pin(page) }
     }
-    let (index, found) = page.find(key)
+    let (index, found) = hints.find(key, in: page)
     if key.count <= LastWalk.keyCountMax, let start = key.baseAddress {
       walkedKey.copyMemory(from: start, byteCount: key.count)
       state.pointee.walk = LastWalk(tree: tree, index: index, isFound: found, keyCount: key.count)

@@ -148,7 +148,7 @@ extension Store {
       try walk(tree, key, pins: true)
     }
     guard forDelete else { return }
-    for level in 0..<height - 1 where willBeSmall(path[level].page, key) {
+    for level in 0..<height - 1 where willBeSmall(path[level].page) {
       try pinSibling(path[level + 1].page, path[level + 1].slot, level: UInt8(level))
     }
   }
@@ -161,14 +161,13 @@ extension Store {
     if page.birth != epoch { pinnedCount += 1 }
   }
 
-  /// Returns whether the page will be small enough to merge after all deletes prepared on it.
-  private func willBeSmall(_ page: Page, _ key: UnsafeRawBufferPointer) -> Bool {
+  /// Returns whether a page of the last walk will be small enough to merge after all deletes prepared on it.
+  private func willBeSmall(_ page: Page) -> Bool {
     guard page.level == 0 else { return page.usedCount < Store.smallCount }
-    let (index, found) = page.find(key)
-    guard found else { return false }
+    guard state.pointee.walk.isFound else { return false }
     let entry = entry(page.id)
     entry.pointee.preparedDeletes &+= 1
-    let size = Page.slotCount + Page.recordCount(page.record(index))
+    let size = Page.slotCount + Page.recordCount(page.record(state.pointee.walk.index))
     return page.usedCount - Int(entry.pointee.preparedDeletes) * size < Store.smallCount
   }
 
