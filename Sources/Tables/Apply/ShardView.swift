@@ -21,6 +21,11 @@ struct ShardView {
     try key.withBytes { (key) throws(PageMissing) in try get(key) }
   }
 
+  /// Like `get`, but faster for one of many keys that are read in ascending order.
+  func getInOrder(_ key: [UInt8]) throws(PageMissing) -> UnsafeRawBufferPointer? {
+    try key.withBytes { (key) throws(PageMissing) in try store.getToWrite(shard, key) }
+  }
+
   @inline(__always) func cursor() throws(PageMissing) -> TreeCursor { try TreeCursor(shard, store) }
 
   @inline(__always) func snapshot(at version: Timestamp) -> Snapshot {

@@ -17,7 +17,7 @@ struct Staging {
     /// The entry's contribution to the state hash before and after the step; nil if the entry does not exist.
     var oldHash: UInt64?
     var newHash: UInt64?
-    /// The index of the previous step with the same key hash, or -1.
+    /// The index of the previous step with the same key hash, or -1. It is set when the step is indexed.
     var previous: Int
   }
 
@@ -77,13 +77,18 @@ struct Staging {
   private(set) var retainedHash: UInt64 = 0
   /// Whether the store has prepared anything, even if the step was abandoned later.
   private(set) var isStoreTouched = false
-  /// Whether to expect many steps that look each other up. If true, `latest` is maintained.
+  /// Whether to expect many steps that look each other up. If true, repeated lookups use `latest`.
   var isBatch = false
   /// The total size of the rows that a batch has read and written.
   var rowBytes = 0
-  /// The index of the last step for each key hash. Never iterated.
+  /// The index of the last step for each key hash, among the first `indexedCount` steps. Never iterated.
   private var latest: [UInt64: Int] = [:]
+  private var indexedCount = 0
+  private var lookupCount = 0
   var builder = RowBuilder()
+
+  /// This many lookups go through all steps, which is cheaper than indexing them.
+  private static let unindexedLookupsMax = 8
 
   /// Whether the arrays have allocated no memory.
   var isNew: Bool { steps.capacity + bytes.capacity + catalogChanges.capacity == 0 }
@@ -96,7 +101,7 @@ struct Staging {
     steps.removeAll(keepingCapacity: true)
     if !ranges.isEmpty { ranges.removeAll(keepingCapacity: true) }
     bytes.removeAll(keepingCapacity: true)
-    if !latest.isEmpty { latest.removeAll(keepingCapacity: true) }
+    clearIndex()
     if !catalogChanges.isEmpty { catalogChanges.removeAll(keepingCapacity: true) }
     isStoreTouched = false
     isBatch = false
@@ -108,19 +113,39 @@ struct Staging {
     self.history = history
     (retainedHash, changeBytes) = (0, 0)
     steps.removeAll(keepingCapacity: true)
-    latest.removeAll(keepingCapacity: true)
+    clearIndex()
     ranges.removeAll(keepingCapacity: true)
     catalogChanges.removeAll(keepingCapacity: true)
+  }
+
+  @inline(__always) private mutating func clearIndex() {
+    if indexedCount > 0 { latest.removeAll(keepingCapacity: true) }
+    indexedCount = 0
+    lookupCount = 0
+  }
+
+  private mutating func indexNewSteps() {
+    while indexedCount < steps.count {
+      let key = steps[indexedCount].key
+      let hash = bytes.withBytes { stableHash($0.part(key.lowerBound, key.count)) }
+      steps[indexedCount].previous = latest.updateValue(indexedCount, forKey: hash) ?? -1
+      indexedCount += 1
+    }
   }
 
   /// Returns the latest step for a key. It is `mutating` for the same reason as `applyChanges`.
   mutating func step(_ key: UnsafeRawBufferPointer) -> Step? {
     guard !steps.isEmpty else { return nil }
-    var index = isBatch ? latest[stableHash(key)] ?? -1 : steps.count - 1
+    lookupCount += 1
+    let usesIndex = isBatch && lookupCount > Self.unindexedLookupsMax
+    if usesIndex { indexNewSteps() }
+    var index = usesIndex ? latest[stableHash(key)] ?? -1 : steps.count - 1
     while index >= 0 {
-      let step = steps[index]
-      if bytes.withBytes({ $0.part(step.key.lowerBound, step.key.count).equals(key) }) { return step }
-      index = isBatch ? step.previous : index - 1
+      let range = steps[index].key
+      if range.count == key.count, bytes.withBytes({ $0.part(range.lowerBound, range.count).equals(key) }) {
+        return steps[index]
+      }
+      index = usesIndex ? steps[index].previous : index - 1
     }
     return nil
   }
@@ -128,8 +153,10 @@ struct Staging {
   /// Appends the header of a stored value and returns its offset.
   mutating func beginValue(_ version: Timestamp, previous: UInt16) -> Int {
     let start = bytes.count
-    bytes.appendLittleEndian(version.rawValue)
-    bytes.appendLittleEndian(previous)
+    bytes.appendFields(bytesMax: StoredValue.headerBytes) { fields in
+      fields.write(version.rawValue)
+      fields.write(previous)
+    }
     return start
   }
 
@@ -197,11 +224,6 @@ struct Staging {
     let start = bytes.count
     bytes.appendBytes(key)
     step.key = start..<bytes.count
-    if isBatch {
-      let hash = stableHash(key)
-      step.previous = latest[hash] ?? -1
-      latest[hash] = steps.count
-    }
     steps.append(step)
   }
 

@@ -35,12 +35,15 @@ struct StagingArea {
 
   /// Like `find`, for a row that the command has not changed.
   @inline(__always) func findApplied(_ stateKey: UnsafeRawBufferPointer) throws(PrepareFailure) -> FoundRow? {
-    let value: UnsafeRawBufferPointer?
-    do throws(PageMissing) { value = try store.getToWrite(shard, stateKey) } catch { throw .missing(error) }
-    guard let value else { return nil }
+    guard let value = try appliedValue(stateKey) else { return nil }
     return FoundRow(
       version: StoredValue.version(value), etag: StoredValue.etag(value), previous: StoredValue.previous(value),
       hash: entryHash(key: stateKey, value: value), stored: .tree(value))
+  }
+
+  /// Returns the value of an entry that the command has not changed. It is valid until the next call to the store.
+  @inline(__always) func appliedValue(_ key: UnsafeRawBufferPointer) throws(PrepareFailure) -> UnsafeRawBufferPointer? {
+    do throws(PageMissing) { return try store.getToWrite(shard, key) } catch { throw .missing(error) }
   }
 
   private func staged(_ step: Staging.Step) -> FoundRow? {
@@ -68,19 +71,16 @@ struct StagingArea {
   /// to about one maximum-size row.
   func entries(
     _ kind: UInt8, through end: Timestamp, max count: Int
-  ) throws(PrepareFailure) -> (entries: [TreeEntry], isAll: Bool) {
-    var result: [TreeEntry] = []
-    var bytes = 0
+  ) throws(PrepareFailure) -> (entries: EntryCopies, isAll: Bool) {
+    var result = EntryCopies()
     do throws(PageMissing) {
       let cursor = try applied.cursor()
       var isOn = try [kind].withBytes { (key) throws(PageMissing) in try cursor.seek(atOrAfter: key) }
       while isOn {
         let key = try cursor.key()
         guard let version = HistoryKey.version(key, of: kind), version <= end else { break }
-        guard result.count < count, bytes <= TableLimits.rowBytesMax else { return (result, false) }
-        let entry = TreeEntry(key: Array(key), value: Array(try cursor.value()))
-        bytes += entry.byteCount
-        result.append(entry)
+        guard result.count < count, result.byteCount <= TableLimits.rowBytesMax else { return (result, false) }
+        try result.append(at: cursor)
         isOn = try cursor.next()
       }
     } catch { throw .missing(error) }
@@ -89,14 +89,16 @@ struct StagingArea {
 
   /// Returns at most `count` entries with a prefix, from `start` on. It does not see staged changes.
   func firstEntries(from start: [UInt8], withPrefix prefix: [UInt8], max count: Int)
-    throws(PrepareFailure) -> [TreeEntry]
+    throws(PrepareFailure) -> EntryCopies
   {
     try staging { () throws(PageMissing) in
-      var found: [TreeEntry] = []
+      var found = EntryCopies()
       let cursor = try applied.cursor()
       var isOn = try cursor.seek(atOrAfter: start)
-      while isOn, found.count < count, try cursor.key().starts(with: prefix) {
-        found.append(TreeEntry(key: Array(try cursor.key()), value: Array(try cursor.value())))
+      while isOn, found.count < count, case let key = try cursor.key(), key.count >= prefix.count,
+        prefix.withBytes({ key.part(0, $0.count).equals($0) })
+      {
+        try found.append(at: cursor)
         isOn = try cursor.next()
       }
       return found
@@ -107,10 +109,14 @@ struct StagingArea {
 
   /// Stages a put of an entry that is not a row. `old` is the hash of the entry that it replaces.
   func stageMetadata(_ key: [UInt8], old: UInt64? = nil, _ append: (inout [UInt8]) -> Void) throws(PrepareFailure) {
+    try key.withBytes { (key) throws(PrepareFailure) in try stageMetadata(key, old: old, append) }
+  }
+
+  func stageMetadata(_ key: UnsafeRawBufferPointer, old: UInt64? = nil, _ append: (inout [UInt8]) -> Void)
+    throws(PrepareFailure)
+  {
     let start = buffers.staging.appendRawValue(append)
-    try key.withBytes { (key) throws(PrepareFailure) in
-      try put(key, valueStart: start, old: old, isRow: false)
-    }
+    try put(key, valueStart: start, old: old, isRow: false)
   }
 
   /// Stages the deletion of an entry that is not a row.

@@ -23,17 +23,20 @@ struct ReplicatedRowWriter {
 
   /// Applies a replicated intent of a transaction that has committed at `timestamp`. Returns the size of the old row.
   func writeReplicated(
-    _ key: [UInt8], _ intent: ArraySlice<UInt8>, at timestamp: Timestamp, _ version: Timestamp
+    _ key: UnsafeRawBufferPointer, _ intent: UnsafeRawBufferPointer, at timestamp: Timestamp, _ version: Timestamp
   ) throws(PrepareFailure) -> Int {
-    guard let replicated = intent.withUnsafeBytes({ ReplicatedRow($0) }) else {
+    guard let replicated = ReplicatedRow(intent) else {
       preconditionFailure("a replicated intent was validated when it was stored")
     }
     for case let record? in replicated.records.map(CarriedRecord.init) {
-      let result = record.result(for: key)
+      let result = record.result(for: Array(key))
       if try idempotency.obstacle(to: result) == nil { try idempotency.remember(result, version) }
     }
     switch replicated.change {
-    case .put(let row, let etag)?: return try versions.writeLate(key, row[...], etag: etag, at: timestamp, version)
+    case .put(let row, let etag)?:
+      return try row.withBytes { (row) throws(PrepareFailure) in
+        try versions.writeLate(key, row, etag: etag, at: timestamp, version)
+      }
     case .delete?: return try versions.writeLate(key, nil, at: timestamp, version)
     case nil: return 0
     }

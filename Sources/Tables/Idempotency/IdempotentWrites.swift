@@ -93,7 +93,7 @@ struct IdempotentWrites {
     area.buffers.staging.idempotency.clock = clock
     let due = try area.entries(IdempotencyRecord.expiryKind, through: Timestamp(clock), max: TableLimits.expireStepsMax)
     var bytes = 0
-    for expiry in due.entries {
+    for expiry in due.entries.copied {
       guard bytes < TableLimits.partBytesMax / 2 else { return .expired(isFinished: false) }
       try forget(expiry)
       // In a tree assembled from ranges of different timestamps, the record may be missing or have two expiry entries.

@@ -58,11 +58,32 @@ struct HistoryCollector {
   /// Removes both tombstones of a bounded number of deletions. Returns true if none remain.
   private func dropDeletions(through end: Timestamp) throws(PrepareFailure) -> Bool {
     let found = try area.entries(HistoryKey.deletionKind, through: end, max: TableLimits.advanceStepsMax)
-    for entry in found.entries {
-      try area.remove(entry.tombstoneByKey)
-      try area.remove(entry)
+    try found.entries.visit { (key, value) throws(PrepareFailure) in
+      let version = Timestamp(key.bigEndian(1))
+      let ordinal: UInt16 = key.bigEndian(9)
+      if value[0] == HistoryKey.deletedKind {
+        try removeTombstone(value, ordinal: ordinal, retainedBy: version)
+      } else {
+        try HistoryKey.withDeleted(value, version) { (byKey) throws(PrepareFailure) in
+          try removeTombstone(byKey, ordinal: ordinal, retainedBy: nil)
+        }
+      }
+      try area.delete(key, old: entryHash(key: key, value: value), isRow: false)
+      return true
     }
     return found.isAll
+  }
+
+  /// Removes a tombstone by key without reading it. Only that of a late write names the command that has retained the version.
+  private func removeTombstone(_ key: UnsafeRawBufferPointer, ordinal: UInt16, retainedBy version: Timestamp?)
+    throws(PrepareFailure)
+  {
+    try withTemporaryBytes(bytesMax: 10) { value in
+      value.write(ordinal)
+      if let version { value.write(version.rawValue) }
+    } do: { (value) throws(PrepareFailure) in
+      try area.delete(key, old: entryHash(key: key, value: value), isRow: false)
+    }
   }
 
   /// Removes a chunk's versions. They are contiguous, so one range deletion removes any number of them.
@@ -75,6 +96,6 @@ struct HistoryCollector {
   }
 
   private func first(_ kind: UInt8) throws(PrepareFailure) -> TreeEntry? {
-    try area.entries(kind, through: Timestamp(.max), max: 1).entries.first
+    try area.entries(kind, through: Timestamp(.max), max: 1).entries.copied.first
   }
 }

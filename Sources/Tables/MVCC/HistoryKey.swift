@@ -1,4 +1,5 @@
 import FSPrimitives
+import FSStore
 
 // The MVCC history, which shares the tree with the rows. The latest version of a row is stored under the row's own key,
 // so reading it involves no history. A replaced or deleted version moves to the history, keyed by the version of the
@@ -29,14 +30,34 @@ enum HistoryKey {
   static let deletionKind: UInt8 = 0x2A
   static let chunkKind: UInt8 = 0x2B
 
+  /// The size of a key of kind 28 or 2A.
+  static let byTimeBytes = 11
+
   static func appendRetained(_ version: Timestamp, _ ordinal: UInt16, to out: inout [UInt8]) {
-    append(retainedKind, version, to: &out)
-    out.appendBigEndian(ordinal)
+    out.appendFields(bytesMax: byTimeBytes) { write(retainedKind, version, ordinal, to: &$0) }
   }
 
-  static func appendDeletion(_ version: Timestamp, _ ordinal: UInt16, to out: inout [UInt8]) {
-    append(deletionKind, version, to: &out)
-    out.appendBigEndian(ordinal)
+  /// Writes a key of kind 28 or 2A.
+  @inline(__always) static func write(
+    _ kind: UInt8, _ version: Timestamp, _ ordinal: UInt16, to fields: inout FieldWriter
+  ) {
+    fields.write(kind)
+    fields.write(version.rawValue.byteSwapped)
+    fields.write(ordinal.byteSwapped)
+  }
+
+  /// Calls `body` with the key of a row's tombstone by key.
+  @inline(__always) static func withDeleted(
+    _ stateKey: UnsafeRawBufferPointer, _ version: Timestamp,
+    _ body: (UnsafeRawBufferPointer) throws(PrepareFailure) -> Void
+  ) throws(PrepareFailure) {
+    try withTemporaryBytes(
+      bytesMax: stateKey.count + 8,
+      { fields in
+        fields.write(deletedKind)
+        fields.writeBytes(stateKey.rest(1))
+        fields.write(version.rawValue.byteSwapped)
+      }, do: body)
   }
 
   static func appendDeleted(_ stateKey: UnsafeRawBufferPointer, _ version: Timestamp, to out: inout [UInt8]) {

@@ -26,53 +26,65 @@ struct VersionWriter {
     try area.delete(stateKey, old: found.hash, retaining: retained)
     try changeIndex.capture(stateKey, at: version)
     guard previous != StoredValue.noPrevious else { return }
-    var key: [UInt8] = []
-    HistoryKey.appendDeleted(stateKey, version, to: &key)
-    try area.stageMetadata(key) { $0.appendLittleEndian(previous) }
-    key.removeAll(keepingCapacity: true)
-    HistoryKey.appendDeletion(version, previous, to: &key)
-    try area.stageMetadata(key) { $0.append(contentsOf: stateKey) }
+    try HistoryKey.withDeleted(stateKey, version) { (byKey) throws(PrepareFailure) in
+      try area.stageMetadata(byKey) { $0.appendLittleEndian(previous) }
+    }
+    try stageTombstoneByTime(version, previous, value: stateKey)
   }
 
   /// Writes or deletes a row with a version that is older than the command. The history is ordered by command, so the
   /// version that it replaces is linked through a tombstone. Returns that version's size.
+  ///
+  /// The bytes must not point into the store. Without `mayBeStaged`, the command has not changed the row before.
   func writeLate(
-    _ key: [UInt8], _ row: ArraySlice<UInt8>?, etag: Timestamp? = nil, at timestamp: Timestamp, _ version: Timestamp
+    _ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer?, etag: Timestamp? = nil, mayBeStaged: Bool = true,
+    at timestamp: Timestamp, _ version: Timestamp
   ) throws(PrepareFailure) -> Int {
-    try key.withBytes { (key) throws(PrepareFailure) in
-      let found = try area.find(key)
-      var retained = RetainedVersion?.none
-      var oldBytes = 0
-      if let found, found.version != timestamp, case .tree(let stored) = found.stored {
-        oldBytes = stored.count
-        if area.history.isRetained { retained = area.buffers.staging.retain(stored, until: version) }
-      }
-      if let row {
-        let start = area.buffers.staging.beginValue(
-          timestamp, previous: etag == nil ? StoredValue.noPrevious : StoredValue.hasOrigin)
-        if let etag { _ = area.buffers.staging.appendRawValue { $0.appendLittleEndian(etag.rawValue) } }
-        row.withUnsafeBytes { area.buffers.staging.appendValue($0) }
-        try area.put(key, valueStart: start, old: found?.hash, retaining: retained, mayUseReserve: true)
-      } else if let found {
-        try area.delete(key, old: found.hash, retaining: retained)
-      }
-      if row != nil || found != nil { try changeIndex.capture(key, at: timestamp) }
-      #if PLANTED_BUGS
-        if PlantedBug.lateVersionUnlinked.isPlanted { return oldBytes }
-      #endif
-      if let retained { try stageLateTombstones(key, at: timestamp, retainedBy: version, retained.ordinal) }
-      return oldBytes
+    let found = mayBeStaged ? try area.find(key) : try area.findApplied(key)
+    var retained = RetainedVersion?.none
+    var oldBytes = 0
+    if let found, found.version != timestamp, case .tree(let stored) = found.stored {
+      oldBytes = stored.count
+      if area.history.isRetained { retained = area.buffers.staging.retain(stored, until: version) }
     }
+    if let row {
+      let start = area.buffers.staging.beginValue(
+        timestamp, previous: etag == nil ? StoredValue.noPrevious : StoredValue.hasOrigin)
+      if let etag { _ = area.buffers.staging.appendRawValue { $0.appendLittleEndian(etag.rawValue) } }
+      area.buffers.staging.appendValue(row)
+      try area.put(key, valueStart: start, old: found?.hash, retaining: retained, mayUseReserve: true)
+    } else if let found {
+      try area.delete(key, old: found.hash, retaining: retained)
+    }
+    if row != nil || found != nil { try changeIndex.capture(key, at: timestamp) }
+    #if PLANTED_BUGS
+      if PlantedBug.lateVersionUnlinked.isPlanted { return oldBytes }
+    #endif
+    if let retained { try stageLateTombstones(key, at: timestamp, retainedBy: version, retained.ordinal) }
+    return oldBytes
   }
 
   /// Stages the tombstones of a write at `timestamp` that the later command `version` has applied.
   private func stageLateTombstones(
     _ stateKey: UnsafeRawBufferPointer, at timestamp: Timestamp, retainedBy version: Timestamp, _ ordinal: UInt16
   ) throws(PrepareFailure) {
-    var byTime = TreeEntry(key: [], value: [])
-    HistoryKey.appendDeletion(version, ordinal, to: &byTime.key)
-    HistoryKey.appendDeleted(stateKey, timestamp, to: &byTime.value)
-    try stageTombstones(byTime)
+    try HistoryKey.withDeleted(stateKey, timestamp) { (byKey) throws(PrepareFailure) in
+      try area.stageMetadata(byKey) { value in
+        value.appendLittleEndian(ordinal)
+        value.appendLittleEndian(version.rawValue)
+      }
+      try stageTombstoneByTime(version, ordinal, value: byKey)
+    }
+  }
+
+  private func stageTombstoneByTime(_ version: Timestamp, _ ordinal: UInt16, value: UnsafeRawBufferPointer)
+    throws(PrepareFailure)
+  {
+    try withTemporaryBytes(bytesMax: HistoryKey.byTimeBytes) {
+      HistoryKey.write(HistoryKey.deletionKind, version, ordinal, to: &$0)
+    } do: { (key) throws(PrepareFailure) in
+      try area.stageMetadata(key) { $0.appendBytes(value) }
+    }
   }
 
   private func stageTombstones(_ byTime: TreeEntry) throws(PrepareFailure) {

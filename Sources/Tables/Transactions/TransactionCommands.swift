@@ -16,7 +16,7 @@ struct TransactionCommands {
   /// Whether the oracle has marked the command's entry. See `LinkCommands`.
   let isFenced: Bool
 
-  private var versions: VersionWriter { VersionWriter(area: area) }
+  private var rowIntents: RowIntents { RowIntents(area: area) }
   private var locks: TableLockLookup { TableLockLookup(applied: area.applied) }
   private var lockCommands: TableLockCommands { TableLockCommands(area: area) }
   private var idempotency: IdempotentWrites { IdempotentWrites(area: area) }
@@ -87,26 +87,6 @@ struct TransactionCommands {
 
   private func status(_ status: TransactionStatus) -> ShardResponse { .status(status, spanEnd: area.span.end) }
 
-  /// Returns the conflict if a row is not the version that the transaction saw, or another transaction writes it.
-  /// With `checked`, only that row's version counts.
-  private func conflict(with writes: [RowWrite], _ id: TransactionID, checking checked: [UInt8]?)
-    throws(PageMissing) -> Conflict?
-  {
-    for write in writes {
-      if let other = try transactions.writer(of: write.key), other.id != id {
-        return Conflict(.beingChanged, key: write.key, other: other.id)
-      }
-      guard write.key == checked ?? write.key else { continue }
-      if let conflict = try conflict(write.key, expecting: write.version) { return conflict }
-    }
-    return nil
-  }
-
-  private func conflict(_ key: [UInt8], expecting version: Timestamp?) throws(PageMissing) -> Conflict? {
-    let latest = try area.applied.get(key).map(StoredValue.version)
-    return latest == version ? nil : Conflict(.changed, key: key, committedAt: latest)
-  }
-
   // MARK: Several shards
 
   private func storeIntents(_ write: WriteRequest, _ request: ShardRequest, _ version: Timestamp)
@@ -120,18 +100,10 @@ struct TransactionCommands {
       guard own.id == id, !own.isDecided, try transactions.recordedStatus(of: id) == nil else {
         return Conflict(.aborted, key: write.key)
       }
-      return try conflict(with: write.rows, id, checking: write.isReplicated ? write.anchor : nil)
+      return try rowIntents.conflict(with: write, of: id)
     }
     if let obstacle { return .conflict(obstacle) }
-    for row in write.rows {
-      let intent = row.row.map { [write.isReplicated ? 2 : 1] + $0 } ?? [0]
-      guard try transactionEntries.set(TransactionKey.intent(row.key, id.begin, row.generation), to: intent) == nil
-      else {
-        continue
-      }
-      try transactionEntries.set(TransactionKey.listed(row.key, id.begin, row.generation), to: [])
-      own.addIntent(on: row.key)
-    }
+    try rowIntents.store(write, for: &own)
     if write.prepares {
       own.preparedAt = own.preparedAt ?? version
       own.discarded = request.discarded
@@ -213,25 +185,8 @@ struct TransactionCommands {
 
   /// Applies or discards the participant's first intents, oldest generation first, and saves the participant.
   private func resolveIntents(of own: inout Participant, _ countMax: Int, _ version: Timestamp) throws(PrepareFailure) {
-    let begin = own.id.begin
-    let list = TransactionKey.list(own.id.begin)
-    var bytes = 0
     let before = own.intents
-    for listed in try area.firstEntries(from: list, withPrefix: list, max: countMax) {
-      guard bytes < TableLimits.partBytesMax else { break }
-      let (key, generation) = TransactionKey.decodeListed(listed.key)
-      guard let intent = try transactionEntries.set(TransactionKey.intent(key, begin, generation), to: nil) else {
-        preconditionFailure("a listed intent exists")
-      }
-      try transactionEntries.set(listed.key, to: nil)
-      own.intents -= 1
-      bytes += key.count + intent.count
-      guard let timestamp = own.committedAt, !own.discarded.covers(generation) else { continue }
-      bytes +=
-        intent[0] == 2
-        ? try replicatedRows.writeReplicated(key, intent.dropFirst(), at: timestamp, version)
-        : try versions.writeLate(key, intent[0] == 0 ? nil : intent.dropFirst(), at: timestamp, version)
-    }
+    try rowIntents.resolve(of: &own, countMax: countMax, version)
     if own.intents == own.lockedTables.count {
       try lockCommands.resolveTableLocks(of: &own, countMax - Int(before - own.intents))
     }

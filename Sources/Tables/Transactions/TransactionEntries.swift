@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSchema
+import FSStore
 
 // What a shard stores for transactions (Docs/Decisions/0048). It is in the same tree as the rows, so checkpoints,
 // snapshots and the state hash include it, and nothing has to be rebuilt in memory after a restart.
@@ -43,11 +44,19 @@ enum TransactionKey {
     }
   }
 
-  static func intent(_ row: [UInt8], _ begin: Timestamp, _ generation: UInt32) -> [UInt8] {
-    var key = [intentKind] + row.dropFirst()
-    key.appendBigEndian(begin.rawValue)
-    key.appendBigEndian(generation)
-    return key
+  /// Calls `body` with the key of an intent on a row.
+  @inline(__always) static func withIntent(
+    _ row: UnsafeRawBufferPointer, _ begin: Timestamp, _ generation: UInt32,
+    _ body: (UnsafeRawBufferPointer) throws(PrepareFailure) -> Void
+  ) throws(PrepareFailure) {
+    try withTemporaryBytes(
+      bytesMax: row.count + writerBytes,
+      { fields in
+        fields.write(intentKind)
+        fields.writeBytes(row.rest(1))
+        fields.write(begin.rawValue.byteSwapped)
+        fields.write(generation.byteSwapped)
+      }, do: body)
   }
 
   /// Decodes the end of an intent's key.
@@ -57,14 +66,23 @@ enum TransactionKey {
 
   static func list(_ begin: Timestamp) -> [UInt8] { key(listKind, begin) }
 
-  static func listed(_ row: [UInt8], _ begin: Timestamp, _ generation: UInt32) -> [UInt8] {
-    var key = list(begin)
-    key.appendBigEndian(generation)
-    return key + row
+  /// Calls `body` with the key that lists an intent.
+  @inline(__always) static func withListed(
+    _ row: UnsafeRawBufferPointer, _ begin: Timestamp, _ generation: UInt32,
+    _ body: (UnsafeRawBufferPointer) throws(PrepareFailure) -> Void
+  ) throws(PrepareFailure) {
+    try withTemporaryBytes(
+      bytesMax: 1 + writerBytes + row.count,
+      { fields in
+        fields.write(listKind)
+        fields.write(begin.rawValue.byteSwapped)
+        fields.write(generation.byteSwapped)
+        fields.writeBytes(row)
+      }, do: body)
   }
 
-  static func decodeListed(_ key: [UInt8]) -> (row: [UInt8], generation: UInt32) {
-    (Array(key[(1 + writerBytes)...]), key.withBytes { $0.bigEndian(9) })
+  static func decodeListed(_ key: UnsafeRawBufferPointer) -> (row: UnsafeRawBufferPointer, generation: UInt32) {
+    (key.rest(1 + writerBytes), key.bigEndian(9))
   }
 
   static func participant(_ begin: Timestamp) -> [UInt8] { key(participantKind, begin) }

@@ -61,6 +61,7 @@ struct TransactionReader {
     throws(PageMissing) -> ShardResponse
   {
     var rows = [RowState]()
+    rows.reserveCapacity(keys.count)
     var bytes = 0
     while rows.count < keys.count, bytes < TransactionLimits.responseBytes, applied.state.owns(keys[rows.count]) {
       let step: Step
@@ -84,9 +85,10 @@ struct TransactionReader {
   private func get(_ keys: [[UInt8]], at timestamp: Timestamp?, _ request: ShardRequest)
     throws(PageMissing) -> ShardResponse
   {
-    try readEach(keys) { (index) throws(PageMissing) in
+    let writers = try WriterSearch(rowCount: keys.count, in: applied)
+    return try readEach(keys) { (index) throws(PageMissing) in
       let key = keys[index]
-      let writer = try transactions.writer(of: keys[index])
+      let writer = try writers.writer(of: key)
       if let writer, writer.id != request.transaction, writer.blocksRead(at: timestamp) {
         return .stop(.blocked(by: writer.id, key: key))
       }
@@ -95,7 +97,8 @@ struct TransactionReader {
   }
 
   private func readLocked(_ lock: LockRequest, _ request: ShardRequest) throws(PageMissing) -> ShardResponse {
-    let keys = lock.rows.map(\.key)
+    let keys = lock.rows.map { $0.key }
+    let writers = try WriterSearch(rowCount: keys.count, in: applied)
     return try readEach(keys) { (index) throws(PageMissing) in
       let key = keys[index]
       if SchemaEpoch.isSchemaKey(key) {
@@ -105,7 +108,7 @@ struct TransactionReader {
         return .row(state)
       }
       let options = lock.rows[index].options
-      let writer = try transactions.writer(of: key)
+      let writer = try writers.writer(of: key)
       if let writer, writer.id != request.transaction, !options.contains(.onlyReads) || writer.blocksRead(at: nil) {
         return .stop(.blocked(by: writer.id, key: key))
       }
@@ -125,9 +128,11 @@ struct TransactionReader {
   )
     throws(PageMissing) -> RowState
   {
-    let stored = try key.withBytes { (key) throws(PageMissing) in
-      guard let timestamp else { return try applied.get(key) }
-      return try applied.snapshot(at: timestamp).value(key)
+    var stored = try applied.getInOrder(key)
+    if let timestamp {
+      stored = try key.withBytes { (key) throws(PageMissing) in
+        try applied.snapshot(at: timestamp).value(key, newest: stored)
+      }
     }
     var state = RowState(
       version: stored.map(StoredValue.version), storedBytes: stored?.count ?? 0,
@@ -197,16 +202,17 @@ struct TransactionReader {
   private func check(_ checks: [RowCheck], since: Timestamp?, through: Timestamp?, _ id: TransactionID)
     throws(PageMissing) -> ShardResponse
   {
+    let others = try WriterSearch(rowCount: checks.count, besides: id, in: applied)
     let response = try readEach(checks.map(\.key)) { (index) throws(PageMissing) in
       let key = checks[index].key
       if SchemaEpoch.isSchemaKey(key) {
         let epoch = try SchemaEpoch.row(in: applied).state
         return epoch.version == checks[index].version ? .row(epoch) : .stop(.conflict(Conflict(.lockLost, key: key)))
       }
-      if let other = try transactions.writer(of: key), other.id != id, other.blocksRead(at: through) {
+      if let other = try others.writer(of: key), other.blocksRead(at: through) {
         return .stop(other.response(toReadOf: key, by: id))
       }
-      let stored = try applied.get(key)
+      let stored = try applied.getInOrder(key)
       let latest = stored.map(StoredValue.version)
       let storedBytes = stored?.count ?? 0
       // A row that is missing again may have existed at the commit timestamp.
