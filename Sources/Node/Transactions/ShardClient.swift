@@ -147,8 +147,17 @@ final class ShardClient {
   /// Divides items that are sorted by key into runs that the local catalog places in one shard, and that fit one request.
   func partition<Item>(_ items: [Item], countMax: Int, key: (Item) -> [UInt8], bytes: (Item) -> Int) -> [[Item]] {
     var (runs, shard, size) = ([[Item]](), ShardID?.none, 0)
+    // The table of the previous item, if it has only one shard.
+    var wholeTable: TableID?
     for item in items {
-      let (place, more) = (self.shard(of: key(item)), bytes(item))
+      let key = key(item)
+      let table = StateKey.table(of: key)
+      var place = shard
+      if table != wholeTable {
+        place = self.shard(of: key)
+        wholeTable = items.count > 1 && !lane.catalog.isSplit(table) ? table : nil
+      }
+      let more = bytes(item)
       if place != shard || runs[runs.count - 1].count == countMax || size + more > Self.requestBytes {
         runs.append([])
         (shard, size) = (place, 0)

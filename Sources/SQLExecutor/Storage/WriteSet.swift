@@ -31,7 +31,10 @@ package final class WriteSet {
   private var memory: MemoryReservation?
   /// The keys that were locked since the last flush.
   private var entries: [Entry] = []
-  /// The position of each entry, once there are more than `searchedMax`. Never iterated.
+  /// The number of entries at the start whose keys are known to ascend, and the position that was last found.
+  private var sortedCount = 0
+  private var recent = 0
+  /// The position of each entry after those, once there are more than `searchedMax` in all. Never iterated.
   private var positions: [HashedKey: Int] = [:]
   /// Buffers that are empty between calls.
   private var missing: [[UInt8]] = []
@@ -93,15 +96,53 @@ package final class WriteSet {
     try reserve(key.count + (row?.count ?? 0) + 128)
     entries.append(Entry(key: key, row: row))
     guard entries.count > Self.searchedMax else { return }
-    for position in positions.count..<entries.count { positions[HashedKey(bytes: entries[position].key)] = position }
+    while positions.isEmpty, sortedCount < entries.count,
+      sortedCount == 0 || compare(sortedCount - 1, with: entries[sortedCount].key) < 0
+    {
+      sortedCount += 1
+    }
+    for position in (sortedCount + positions.count)..<entries.count {
+      positions[HashedKey(bytes: entries[position].key)] = position
+    }
+  }
+
+  private func compare(_ position: Int, with key: [UInt8]) -> Int {
+    withBytes(entries[position].key, key) { $0.order($1) }
   }
 
   private func position(of key: [UInt8]) -> Int? {
-    guard entries.count <= Self.searchedMax else { return positions[HashedKey(bytes: key)] }
+    guard entries.count <= Self.searchedMax else { return positionAmongMany(of: key) }
     return key.withBytes { key in
       for position in entries.indices where entries[position].key.withBytes({ $0.equals(key) }) { return position }
       return nil
     }
+  }
+
+  /// A large statement locks its keys in ascending order, and then goes through them several times in that order.
+  private func positionAmongMany(of key: [UInt8]) -> Int? {
+    if recent + 1 < entries.count, compare(recent + 1, with: key) == 0 {
+      recent += 1
+      return recent
+    }
+    guard let position = sortedPosition(of: key) ?? (positions.isEmpty ? nil : positions[HashedKey(bytes: key)]) else {
+      return nil
+    }
+    recent = position
+    return position
+  }
+
+  private func sortedPosition(of key: [UInt8]) -> Int? {
+    var low = 0
+    var high = sortedCount
+    // A new key is usually larger than all others.
+    var middle = high - 1
+    while low < high {
+      let order = compare(middle, with: key)
+      if order == 0 { return middle }
+      if order < 0 { low = middle + 1 } else { high = middle }
+      middle = (low + high) / 2
+    }
+    return nil
   }
 
   /// The row of a locked key.
@@ -125,7 +166,11 @@ package final class WriteSet {
   /// Forgets the rows and the writes that have not been flushed. The transaction keeps the locks.
   package func discard() {
     guard byteCount > 0 else { return }
-    if entries.count > Self.searchedMax { positions = [:] }
+    if entries.count > Self.searchedMax {
+      positions = [:]
+      sortedCount = 0
+      recent = 0
+    }
     entries.recycle()
     changes.recycle()
     byteCount = 0

@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSPrimitives
 import FSSchema
 import FSTables
@@ -35,9 +36,10 @@ final class StatementRunner {
     self.coordinator = coordinator
   }
 
-  /// The rows of one statement. Never iterated.
+  /// The rows of one statement.
   private final class Found {
-    var rows: [[UInt8]: RowState] = [:]
+    /// In order of arrival.
+    private(set) var rows: [(key: [UInt8], state: RowState)] = []
     var bytes = 0
     var bytesMax = TableLimits.pageBytesMax
     /// Locking stops after a row for which this is false.
@@ -45,9 +47,11 @@ final class StatementRunner {
     private(set) var hasUnexpectedRow = false
 
     var isTooLarge: Bool { bytes > bytesMax }
+    /// Never iterated.
+    var byKey: [[UInt8]: RowState] { Dictionary(rows.lazy.map { ($0.key, $0.state) }) { _, last in last } }
 
     func add(_ key: [UInt8], _ state: RowState) {
-      rows[key] = state
+      rows.append((key, state))
       bytes += state.row?.count ?? 0
       if isExpected?(state, key) == false { hasUnexpectedRow = true }
     }
@@ -56,7 +60,15 @@ final class StatementRunner {
   private static let tooManyBytes = Problem(
     .tooLarge, "The rows of the request are over \(TableLimits.pageBytesMax) bytes. Name fewer rows at a time.")
 
-  private func sorted(_ keys: [[UInt8]]) -> [[UInt8]] { keys.count < 2 ? keys : Set(keys).sorted(by: [UInt8].precedes) }
+  /// Returns the distinct keys in ascending order. Large statements pass them in that order.
+  private func sorted(_ keys: [[UInt8]]) -> [[UInt8]] {
+    guard keys.indices.dropFirst().contains(where: { ![UInt8].precedes(keys[$0 - 1], keys[$0]) }) else { return keys }
+    var distinct: [[UInt8]] = []
+    for key in keys.sorted(by: [UInt8].precedes) where distinct.last.map({ [UInt8].precedes($0, key) }) ?? true {
+      distinct.append(key)
+    }
+    return distinct
+  }
 
   // MARK: - Reading rows
 
@@ -108,7 +120,7 @@ final class StatementRunner {
     // An earlier attempt may have locked some of them.
     let rows = rows.map { LockRequest.Row(key: $0.key, isHeld: transaction.buffer[$0.key] != nil, options: $0.options) }
     lock(rows: rows, SessionLock(.update), in: transaction, into: found, until: deadline) { problem in
-      done(problem.map { .failure($0) } ?? .success(found.rows))
+      done(problem.map { .failure($0) } ?? .success(found.byKey))
     }
   }
 
@@ -123,8 +135,24 @@ final class StatementRunner {
   ) {
     let found = Found()
     read(unwritten(keys, in: transaction), found) { problem in
-      done(
-        problem.map { .failure($0) } ?? .success(keys.compactMap { found.rows[$0] ?? transaction.buffer[$0]?.state }))
+      done(problem.map { .failure($0) } ?? .success(Self.states(of: keys, among: found, in: transaction)))
+    }
+  }
+
+  /// Builds a dictionary only if the rows have not arrived in the order of `keys`.
+  private static func states(of keys: [[UInt8]], among found: Found, in transaction: Transaction) -> [RowState] {
+    let rows = found.rows
+    var next = 0
+    var byKey: [[UInt8]: RowState]?
+    return keys.compactMap { key in
+      if next < rows.count, withBytes(rows[next].key, key, { $0.equals($1) }) {
+        next += 1
+        return rows[next - 1].state
+      }
+      let entry = transaction.buffer[key]
+      if let entry, entry.isWritten { return entry.state }
+      if byKey == nil { byKey = found.byKey }
+      return byKey?[key] ?? entry?.state
     }
   }
 
@@ -319,7 +347,7 @@ final class StatementRunner {
       if let problem = problem ?? (isWanted() ? nil : .deadlinePassed(executed: false)) {
         return done(.failure(problem))
       }
-      done(apply(operations, to: found?.rows ?? [:], in: transaction))
+      done(apply(operations, to: found?.byKey ?? [:], in: transaction))
     }
   }
 
