@@ -53,7 +53,7 @@ let hot: [SwiftSetting] = [.unsafeFlags(["-enforce-exclusivity=unchecked"], .whe
 
 /// Returns a module of SQL. It may import the node's interface, and the given modules with everything below them.
 func sql(_ name: String, _ dependencies: [Target.Dependency], _ more: [SwiftSetting] = []) -> Target {
-  target(name, ["FSAPI", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables"] + dependencies, hot + more)
+  target(name, ["FSAPI", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables", "FSVectors"] + dependencies, hot + more)
 }
 
 /// Settings for targets off the request path, which are optimized for size (Docs/Decisions/0086).
@@ -134,7 +134,8 @@ let package = Package(
     target("FSRaft", ["FSPrimitives", deque], hot),
     target("FSJournal", ["FSPrimitives", "FSRaft", deque], hot),
     target("FSStore", ["FSPrimitives", "FSEncoding"], hot),
-    target("FSTables", ["FSPrimitives", "FSEncoding", "FSSchema", "FSStore"], hot),
+    target("FSVectors", ["FSPrimitives"], hot),
+    target("FSTables", ["FSPrimitives", "FSEncoding", "FSSchema", "FSStore", "FSVectors"], hot),
     target("FSAPI", ["FSPrimitives", "FSEncoding", "FSSchema", "FSRaft", "FSTables"], hot),
     target("FSPlacement", ["FSPrimitives", "FSRaft"]),
     target("FSCheckers", ["FSPrimitives"]),
