@@ -40,13 +40,19 @@ package final class Function: Sendable, Equatable {
   package let requiresSecondVersion: Bool
   /// Whether the function may run on the event loop. See `BoundedFunctions`.
   package let isBounded: Bool
+  /// Computes the same results as `body` for a batch of typed values.
+  package let kernel: ScalarKernel?
 
-  package init(_ name: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Traits, _ body: Body) {
+  package init(
+    _ name: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Traits, _ body: Body,
+    kernel: ScalarKernel? = nil
+  ) {
     self.name = name
     self.parameters = parameters
     self.result = result
     self.traits = traits
     self.body = body
+    self.kernel = kernel
     comparison = Comparison(rawValue: name)
     requiresSecondVersion = FunctionVersions.requiresSecondVersion(name, parameters)
     isBounded = BoundedFunctions.contains(name, parameters)
@@ -181,7 +187,9 @@ package struct FunctionTable: Sendable {
   ) {
     for name in names.split(separator: " ").map(String.init) {
       for omitted in 0...optional {
-        functions[name, default: []].append(Function(name, Array(parameters.dropLast(omitted)), result, traits, body))
+        let required = Array(parameters.dropLast(omitted))
+        let kernel = ScalarKernel.forFunction(name, required)
+        functions[name, default: []].append(Function(name, required, result, traits, body, kernel: kernel))
       }
     }
   }

@@ -222,6 +222,10 @@ package struct SQLState: Hashable, Sendable {
   private static let unreservedBytesMax = 1 << 20
   /// A step on a value up to this size counts as one unit of work (`WorkCounter`).
   @inlinable package static var smallValueBytes: Int { 256 }
+  /// Bytes of a string in a typed vector. Copies of such small values need no accounting, and larger ones are shared as `Datum`s.
+  @inlinable package static var typedValueBytesMax: Int { smallValueBytes }
+  /// The fewest rows that repay the preparation of a typed vector or a kernel.
+  @inlinable package static var kernelRowsMin: Int { 16 }
   /// Levels of nesting in a statement or a value.
   package static let depthMax = 1_000
   /// Levels of an expression or a common table after binding, together with those of the queries that it uses.

@@ -1,0 +1,134 @@
+import FSSQLTypes
+import FSVectors
+
+// The kernels of text. None depends on a collation. They decline results longer than `SQLLimits.typedValueBytesMax`.
+
+extension ScalarKernel {
+  static func forText(_ name: String, _ parameters: [SQLType]) -> ScalarKernel? {
+    guard parameters[0] == .text || parameters[0] == .bpchar else { return nil }
+    switch name {
+    case "~~", "!~~": return matching(isNegated: name == "!~~")
+    case "length", "char_length", "character_length": return parameters.count == 1 ? length : nil
+    case "substr", "substring": return parameters.dropFirst().allSatisfy { $0 == .int4 } ? substring : nil
+    case "||": return parameters == [.text, .text] ? concatenation : nil
+    default: return nil
+    }
+  }
+
+  private static func matching(isNegated: Bool) -> ScalarKernel {
+    ScalarKernel { operands, result, work in
+      guard operands[1].constantWord != nil, let pattern = LikeKernel(pattern: operands[1].bytes(at: 0)) else {
+        return false
+      }
+      work.charge(work: operands[0].count * pattern.stepsPerByteMax)
+      pattern.apply(operands[0], isNegated: isNegated, into: result)
+      return true
+    }
+  }
+
+  private static var length: ScalarKernel {
+    ScalarKernel { operands, result, _ in
+      let text = operands[0]
+      return text.map(to: .integer, into: result) { (word: Int64) -> Int64? in
+        let start = text.arena + ByteSpan.offset(word)
+        return Int64(UnsafeRawBufferPointer(start: start, count: text.significantLength(of: word)).characterCount)
+      }
+    }
+  }
+
+  private static var substring: ScalarKernel {
+    ScalarKernel { operands, result, _ in
+      let text = operands[0]
+      let starts = operands[1]
+      let counts = operands.count > 2 ? operands[2] : nil
+      result.begin(.bytes)
+      for row in 0..<text.count {
+        guard !text.isNull(at: row), !starts.isNull(at: row), counts?.isNull(at: row) != true else {
+          result.appendNull()
+          continue
+        }
+        let bytes = text.bytes(at: row)
+        let before = Int(starts.word(at: row)) - 1
+        let first = offset(in: bytes, after: before, from: 0)
+        var end = bytes.count
+        if let count = counts?.word(at: row) {
+          guard count >= 0 else { return false }
+          end = offset(in: bytes, after: Int(count) + min(before, 0), from: first)
+        }
+        result.append(bytes: UnsafeRawBufferPointer(rebasing: bytes[first..<end]))
+      }
+      return true
+    }
+  }
+
+  /// Returns the offset that lies some characters after `start`, or the end of the text.
+  private static func offset(in text: UnsafeRawBufferPointer, after characters: Int, from start: Int) -> Int {
+    var offset = start
+    var remaining = characters
+    while remaining > 0, offset < text.count {
+      offset += 1
+      while offset < text.count, !text[offset].startsCharacter { offset += 1 }
+      remaining -= 1
+    }
+    return offset
+  }
+
+  private static var concatenation: ScalarKernel {
+    ScalarKernel { operands, result, _ in
+      let left = operands[0]
+      let right = operands[1]
+      result.begin(.bytes)
+      for row in 0..<left.count {
+        if left.isNull(at: row) || right.isNull(at: row) {
+          result.appendNull()
+        } else if !append(left.bytes(at: row), right.bytes(at: row), to: result) {
+          return false
+        }
+      }
+      return true
+    }
+  }
+
+  /// Declines a value that would have to be truncated.
+  static func forTextCast(from source: SQLType, to target: SQLType, modifier: Int32) -> ScalarKernel {
+    let length = modifier < 0 ? nil : Int(modifier) - 4
+    let pads = target == .bpchar && length != nil
+    let spaces = [UInt8](repeating: 0x20, count: pads ? SQLLimits.typedValueBytesMax : 0)
+    return ScalarKernel { operands, result, _ in
+      let text = operands[0]
+      result.begin(target == .bpchar ? .padded : .bytes)
+      return spaces.withUnsafeBytes { (spaces: UnsafeRawBufferPointer) -> Bool in
+        for row in 0..<text.count {
+          guard !text.isNull(at: row) else {
+            result.appendNull()
+            continue
+          }
+          let bytes = source == target ? text.bytes(at: row) : text.unpaddedBytes(at: row)
+          var padding = 0
+          if let length, pads || bytes.count > length {
+            let missing = length - bytes.characterCount
+            guard missing >= 0 else { return false }
+            if pads { padding = missing }
+          }
+          guard padding <= spaces.count,
+            append(bytes, UnsafeRawBufferPointer(rebasing: spaces[..<padding]), to: result)
+          else { return false }
+        }
+        return true
+      }
+    }
+  }
+
+  /// Appends one string that consists of two parts. Returns false if it is too long.
+  private static func append(_ first: UnsafeRawBufferPointer, _ second: UnsafeRawBufferPointer, to result: ColumnVector)
+    -> Bool
+  {
+    let length = first.count + second.count
+    guard length <= SQLLimits.typedValueBytesMax else { return false }
+    let (start, offset) = result.extendArena(by: length)
+    if let source = first.baseAddress { ByteSpan.copy(from: source, to: start, count: first.count) }
+    if let source = second.baseAddress { ByteSpan.copy(from: source, to: start + first.count, count: second.count) }
+    result.append(word: ByteSpan.word(offset: offset, length: length))
+    return true
+  }
+}

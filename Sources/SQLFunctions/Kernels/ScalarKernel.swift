@@ -1,0 +1,74 @@
+import FSSQLTypes
+import FSVectors
+
+/// Computes an immutable function, a cast or a test for a whole batch of typed values (Docs/Decisions/0098).
+///
+/// A kernel gives exactly the values that the function gives, and never raises an error. It *declines* a batch in which any row
+/// would fail or needs more than a word. The caller then calls the function for each row.
+package struct ScalarKernel: Sendable {
+  package typealias Body = @Sendable (_ operands: [ColumnView], _ result: ColumnVector, _ work: any WorkCounter) -> Bool
+
+  /// Replaces the contents of the result, or returns false to decline. The caller has counted one unit of work for each row.
+  package let apply: Body
+
+  init(_ apply: @escaping Body) { self.apply = apply }
+
+  /// Returns the kernel of a built-in function, or nil if it has none.
+  static func forFunction(_ name: String, _ parameters: [SQLType]) -> ScalarKernel? {
+    guard let first = parameters.first else { return nil }
+    if first.isNumber, parameters != [.int4, .date] { return forNumbers(name, parameters) }
+    return forDates(name, parameters) ?? forText(name, parameters)
+  }
+
+  /// Returns the kernel of a cast to a type with a modifier, or nil if it has none.
+  package static func forCast(from source: SQLType, to target: SQLType, modifier: Int32) -> ScalarKernel? {
+    if source.isInteger || source == .numeric { return forNumberCast(to: target, modifier: modifier) }
+    if source.isText, target.isText { return forTextCast(from: source, to: target, modifier: modifier) }
+    return modifier < 0 ? forDateCast(from: source, to: target) : nil
+  }
+
+  package static func forComparison(_ comparison: Comparison) -> ScalarKernel {
+    let kernel: ComparisonKernel =
+      switch comparison {
+      case .equal: .equal
+      case .notEqual: .notEqual
+      case .less: .less
+      case .lessOrEqual: .lessOrEqual
+      case .greater: .greater
+      case .greaterOrEqual: .greaterOrEqual
+      }
+    return ScalarKernel { operands, result, _ in kernel.apply(operands[0], operands[1], into: result) }
+  }
+
+  /// NOT.
+  package static var negation: ScalarKernel {
+    ScalarKernel { operands, result, _ in
+      LogicKernels.not(operands[0], into: result)
+      return true
+    }
+  }
+
+  package static func forNullTest(isNegated: Bool) -> ScalarKernel {
+    ScalarKernel { operands, result, _ in
+      LogicKernels.isNull(operands[0], isNegated: isNegated, into: result)
+      return true
+    }
+  }
+
+  /// IS TRUE, IS FALSE, or with nil IS UNKNOWN.
+  package static func forTruthTest(_ wanted: Bool?, isNegated: Bool) -> ScalarKernel {
+    ScalarKernel { operands, result, _ in
+      LogicKernels.test(operands[0], is: wanted, isNegated: isNegated, into: result)
+      return true
+    }
+  }
+}
+
+extension SQLType {
+  fileprivate var isText: Bool { self == .text || self == .varchar || self == .bpchar }
+}
+
+extension ColumnView {
+  /// The word that all rows share. Nil unless the view is a constant other than null.
+  var constantWord: Int64? { isConstant && !isNull(at: 0) ? word(at: 0) : nil }
+}
