@@ -41,6 +41,8 @@ package final class ExecutionContext {
   /// Pays for large intermediate values until the outermost expression has been evaluated.
   private var scratch: MemoryReservation?
   private var evaluationDepth = 0
+  /// Created by the execution's first kernel.
+  private var kernelRunner: KernelRunner?
 
   /// An estimate of the memory of everything that has been compiled for this context, in bytes.
   var compiledBytes = 0
@@ -93,6 +95,21 @@ package final class ExecutionContext {
     }
     subqueryResultBytes = 0
     scratch = nil
+    if kernelRunner != nil { kernelRunner = nil }
+  }
+
+  // MARK: - Kernels
+
+  /// The setting `enable_kernels`. It must be read while a plan runs, because sessions share compiled plans.
+  var usesKernels: Bool { environment.usesKernels }
+
+  /// Whether a batch of this size should be typed.
+  @inline(__always) func usesKernels(rows: Int) -> Bool { rows >= SQLLimits.kernelRowsMin && usesKernels }
+
+  var kernels: KernelRunner {
+    let runner = kernelRunner ?? KernelRunner()
+    kernelRunner = runner
+    return runner
   }
 
   // MARK: - Writes

@@ -8,6 +8,9 @@ import FSSQLTypes
 ///
 /// The executor knows nothing else about sessions. Roles, settings and foreign keys are behind these members.
 package protocol ExecutionEnvironment: FunctionContext {
+  /// Whether typed vectors and their kernels may be used. Results are the same either way.
+  var usesKernels: Bool { get }
+
   // MARK: Tables
 
   /// The node's transaction.

@@ -1,6 +1,7 @@
 import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 /// What is needed to call a function for many rows with one buffer of arguments.
 struct CallSite {
@@ -58,12 +59,18 @@ final class CallNode: ExpressionNode {
     try evaluateOperands(rows, into: &arguments)
     let environment = context.environment
     let arguments = arguments
+    if context.usesKernels(rows: rows.count),
+      apply(site.function.kernel, to: arguments, count: rows.count, appendingTo: result)
+    {
+      return
+    }
+    result.reserve(rows.count)
     var call = site.makeCall(environment)
     defer { site.recycle(&call) }
     for row in 0..<rows.count {
       var hasNull = false
       for position in arguments.indices {
-        hasNull = hasNull || arguments[position][row].isNull
+        hasNull = hasNull || arguments[position].isNull(at: row)
         call.values[position] = arguments[position][row]
       }
       guard !hasNull || !site.isStrict else {
@@ -81,11 +88,13 @@ final class CallNode: ExpressionNode {
 
 /// One of the six comparison operators, which all types share.
 final class ComparisonNode: ExpressionNode {
+  private let comparison: Comparison
   private let holdsIfLess: Bool
   private let holdsIfEqual: Bool
   private let holdsIfGreater: Bool
 
   init(_ comparison: Comparison, _ operands: [CompiledExpression], _ context: ExecutionContext) {
+    self.comparison = comparison
     holdsIfLess = comparison.holds(for: -1)
     holdsIfEqual = comparison.holds(for: 0)
     holdsIfGreater = comparison.holds(for: 1)
@@ -95,13 +104,19 @@ final class ComparisonNode: ExpressionNode {
   override func evaluate(_ rows: Rows, appendingTo result: Vector) throws {
     let left = try operands[0].values(rows)
     let right = try operands[1].values(rows)
+    if context.usesKernels(rows: rows.count),
+      apply(.forComparison(comparison), to: [left, right], count: rows.count, appendingTo: result)
+    {
+      return
+    }
     let environment = context.environment
+    result.reserve(rows.count)
     for row in 0..<rows.count {
-      guard !left[row].isNull, !right[row].isNull else {
+      guard !left.isNull(at: row), !right.isNull(at: row) else {
         result.append(.null)
         continue
       }
-      if !left[row].isScalar { try environment.checkInterruptOccasionally() }
+      if left.column != nil || !left[row].isScalar { try environment.checkInterruptOccasionally() }
       let order = left[row].order(right[row])
       result.append(.bool(order < 0 ? holdsIfLess : order == 0 ? holdsIfEqual : holdsIfGreater))
     }
@@ -115,6 +130,7 @@ final class CastNode: ExpressionNode {
   private let modifier: Int32
   private let isExplicit: Bool
   private let preservesValues: Bool
+  private lazy var kernel = ScalarKernel.forCast(from: source, to: target, modifier: modifier)
 
   init(_ cast: Expression, isExplicit: Bool, _ operands: [CompiledExpression], _ context: ExecutionContext) {
     source = cast.arguments[0].type
@@ -127,7 +143,11 @@ final class CastNode: ExpressionNode {
 
   override func evaluate(_ rows: Rows, appendingTo result: Vector) throws {
     let values = try operands[0].values(rows)
+    if context.usesKernels(rows: rows.count), apply(kernel, to: [values], count: rows.count, appendingTo: result) {
+      return
+    }
     let environment = context.environment
+    result.reserve(rows.count)
     // Padding makes each value, or each element of an array, as long as the modifier says.
     if modifier > SQLLimits.smallValueBytes, (target.element ?? target) == .bpchar {
       if target == .bpchar { environment.noteValue(bytes: Int(modifier)) } else { environment.leaveLane() }
@@ -166,7 +186,23 @@ final class TestNode: ExpressionNode {
   override func evaluate(_ rows: Rows, appendingTo result: Vector) throws {
     let first = try operands[0].values(rows)
     let second = operands.count > 1 ? try operands[1].values(rows) : first
+    // These tests are as cheap as converting `Datum`s, so only typed values use a kernel.
+    if first.column != nil, context.usesKernels(rows: rows.count),
+      apply(kernel, to: [first], count: rows.count, appendingTo: result)
+    {
+      return
+    }
+    result.reserve(rows.count)
     for row in 0..<rows.count { result.append(try value(first[row], second[row])) }
+  }
+
+  private var kernel: ScalarKernel? {
+    switch test {
+    case .not: ScalarKernel.negation
+    case .isNull(let isNegated): ScalarKernel.forNullTest(isNegated: isNegated)
+    case .isTruth(let wanted, let isNegated): ScalarKernel.forTruthTest(wanted, isNegated: isNegated)
+    case .isDistinct, .nullIfEqual, .nullIfTrue: nil
+    }
   }
 
   @inline(__always) private func value(_ first: Datum, _ second: Datum) throws -> Datum {

@@ -1,4 +1,6 @@
+import FSSQLFunctions
 import FSSQLTypes
+import FSVectors
 
 /// An expression whose columns have been resolved to vectors. It is evaluated one node and one vector at a time.
 ///
@@ -63,6 +65,9 @@ struct CompiledExpression {
 }
 
 /// An operation within a compiled expression. Each subclass implements one family of operations.
+///
+/// A node evaluates its operands once, and then offers a large batch to its kernel, if it has one. If the kernel declines, the node
+/// computes the same rows from the same operands as `Datum`s. Only that loop raises errors, so kernels cannot change their order.
 class ExpressionNode {
   let context: ExecutionContext
   let operands: [CompiledExpression]
@@ -77,7 +82,6 @@ class ExpressionNode {
     let environment = context.environment
     environment.charge(work: rows.count)
     try environment.checkInterruptOccasionally()
-    result.reserve(rows.count)
     defer { for operand in operands { operand.discard() } }
     try evaluate(rows, appendingTo: result)
   }
@@ -85,6 +89,14 @@ class ExpressionNode {
   /// Appends one value for each row. There is at least one row. The values of the operands are discarded afterwards.
   func evaluate(_ rows: Rows, appendingTo result: Vector) throws {
     preconditionFailure("a subclass evaluates the node")
+  }
+
+  /// Returns false if the node has to compute the values itself.
+  @inline(never) final func apply(_ kernel: ScalarKernel?, to values: [Values], count: Int, appendingTo result: Vector)
+    -> Bool
+  {
+    guard let kernel else { return false }
+    return context.kernels.apply(to: values, count: count, result: result) { kernel.apply($0, $1, context.environment) }
   }
 
   /// Evaluates all operands in order, and replaces `values` with the views of their results.

@@ -1,5 +1,6 @@
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 /// Builds an array or a record, or takes one apart. GREATEST and LEAST, which also need all operands of a row, are here too.
 final class CompositeNode: ExpressionNode {

@@ -1,5 +1,6 @@
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 /// Several expressions that are evaluated for the same rows, each into a vector.
 ///
@@ -86,23 +87,31 @@ final class Conjunction {
 
   var isEmpty: Bool { conditions.isEmpty }
 
-  /// Returns those of the rows that satisfy the conditions. The result is valid until the next call or `reset`.
+  /// Returns those of the rows that satisfy the conditions. The result is valid as long as `rows` is, and until the next
+  /// call or `reset`.
   func select(_ rows: Rows) throws -> Rows {
     guard !conditions.isEmpty else { return rows }
     defer { context.releaseScratch() }
-    matches.assign(rows)
-    for condition in conditions where matches.count > 0 {
+    var remaining = rows
+    for condition in conditions where remaining.count > 0 {
       defer { condition.discard() }
-      // The selection shrinks in place. No position is overwritten before its value has been read.
-      let values = try condition.values(matches.rows)
-      var kept = 0
-      for index in 0..<matches.count where values[index].isTrue {
-        matches[kept] = matches[index]
-        kept += 1
-      }
-      matches.truncate(to: kept)
+      select(among: remaining, where: try condition.values(remaining))
+      // While all rows match, they may still be a range, which kernels read in place.
+      if matches.count < remaining.count { remaining = matches.rows }
     }
-    return matches.rows
+    return remaining
+  }
+
+  /// The rows may be a view of `matches`, which then shrinks in place. No position is overwritten before its value has been read.
+  private func select(among rows: Rows, where values: Values) {
+    if let truths = values.typed { return LogicKernels.select(rows, where: truths, into: matches) }
+    let target = matches.resize(to: rows.count)
+    var kept = 0
+    for index in 0..<rows.count where values.isTrue(at: index) {
+      target[kept] = rows[index]
+      kept += 1
+    }
+    matches.truncate(to: kept)
   }
 
   /// Removes the rows that fail from the `count` rows of the input, and returns the number that remain.

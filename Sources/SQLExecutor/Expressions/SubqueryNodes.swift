@@ -1,5 +1,6 @@
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 // Each of these nodes handles one row at a time: it passes the row's values to the subquery, and then takes the subquery's result.
 

@@ -1,4 +1,5 @@
 import FSSQLTypes
+import FSVectors
 
 /// A node of a compiled plan, from which rows are pulled a batch at a time. Each subclass implements one algorithm.
 ///
@@ -107,7 +108,7 @@ class Operator {
   @inline(never) private func keepSurplus(count: Int, wanted: Int) -> Int {
     let surplus = surplus ?? output.withNewVectors()
     self.surplus = surplus
-    surplus.takeAll(from: output)
+    for (target, source) in zip(surplus.vectors, output.vectors) { target.swapContents(with: source) }
     return drain(0..<count, wanted: wanted)
   }
 

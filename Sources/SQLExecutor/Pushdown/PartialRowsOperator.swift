@@ -2,6 +2,7 @@ import FSPrimitives
 import FSSQLPlanner
 import FSSQLTypes
 import FSTables
+import FSVectors
 
 /// Returns the partial aggregates that the shards compute for a scan, as rows that an `AggregateOperator` combines.
 ///

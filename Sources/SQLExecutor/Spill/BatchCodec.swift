@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLTypes
+import FSVectors
 
 /// Encodes the rows of one `SpillFile`. The types within values stay in memory.
 ///

@@ -1,3 +1,5 @@
+import FSVectors
+
 /// Rows that are divided among several files by the hash of their keys.
 final class Partitions {
   private let context: ExecutionContext

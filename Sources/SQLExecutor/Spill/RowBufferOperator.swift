@@ -1,4 +1,5 @@
 import FSSQLTypes
+import FSVectors
 
 /// Returns rows that were all added after it was opened. They are kept in memory at first, and then on disk.
 final class RowBufferOperator: Operator {

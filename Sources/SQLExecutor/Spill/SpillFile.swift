@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLTypes
+import FSVectors
 
 /// A temporary file of rows, which is written once and then read once.
 final class SpillFile {

@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 /// Computes the entries that rows have in one secondary index.
 package final class IndexWriter {

@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLTypes
+import FSVectors
 
 /// Numbers the distinct keys that it is given, in the order in which they first occur. A key has one value from each of several
 /// vectors, and null equals null.

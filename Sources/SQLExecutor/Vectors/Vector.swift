@@ -1,77 +1,200 @@
 import FSSQLTypes
+import FSVectors
 
-/// The values of one column for some rows, in a buffer that is reused.
+/// The values of one column for some rows, in buffers that are reused.
 ///
 /// A plan's vectors are created when the plan is compiled, and each consumer holds the vectors that it reads. Only their contents
-/// change while the plan runs. Operators and expressions reach values only through this class and `Values`, so these two types
-/// alone decide how a column is represented.
+/// change while the plan runs.
+///
+///              `beginTyped`, `makeTyped`, or copying typed rows
+///     Datums ────────────────────────────────────────────────────► typed (a `ColumnVector`)
+///            ◄────────────────────────────────────────────────────
+///              `removeAll`, `materialize`, or a value that does not fit
+///
+/// Every method works in both states, so only code that wants to be fast asks which one a vector is in (Docs/Decisions/0098). A typed
+/// vector has no string longer than `SQLLimits.typedValueBytesMax`.
 final class Vector {
-  /// The first `count` elements are initialized.
+  /// The first `datumCount` elements are initialized. There are none while the vector is typed.
   private var base = UnsafeMutablePointer<Datum>.allocate(capacity: 1)
   private var capacity = 1
-  private(set) var count = 0
+  private var datumCount = 0
+  /// Kept for the next batch until `reset`. It is empty unless `isTyped`.
+  private var storage: ColumnVector?
+  private var isTyped = false
 
   /// `reset` keeps a buffer of up to this many values, so that short statements allocate nothing and idle plans stay small.
   private static let retainedCapacityMax = 16
 
   deinit {
-    base.deinitialize(count: count)
+    base.deinitialize(count: datumCount)
     base.deallocate()
   }
 
-  /// The value is read and written in place, without a copy.
+  var count: Int { @inline(__always) get { isTyped ? typedCount : datumCount } }
+  private var typedCount: Int { storage?.count ?? 0 }
+
+  /// The typed values, to which a producer may append. Nil while the vector holds `Datum`s.
+  var column: ColumnVector? { isTyped ? storage : nil }
+  /// Nil while the vector holds `Datum`s. Valid until the vector changes.
+  var typed: ColumnView? { isTyped ? storage?.view : nil }
+
+  // MARK: Reading
+
+  /// A `Datum` is read and written in place. A typed value is converted on each read, and a write materializes the vector.
   subscript(row: Int) -> Datum {
-    @inline(__always) unsafeAddress { UnsafePointer(address(of: row)) }
-    @inline(__always) unsafeMutableAddress { address(of: row) }
+    @inline(__always) _read {
+      if hasDatum(at: row) { yield base[row] } else { yield typedValue(at: row) }
+    }
+    @inline(__always) _modify {
+      if isTyped { materialize() }
+      precondition(hasDatum(at: row), "the vector has the row")
+      yield &base[row]
+    }
   }
 
-  @inline(__always) private func address(of row: Int) -> UnsafeMutablePointer<Datum> {
-    precondition(row >= 0 && row < count, "the vector has the row")
-    return base + row
+  @inline(__always) private func hasDatum(at row: Int) -> Bool { UInt(bitPattern: row) < UInt(bitPattern: datumCount) }
+
+  @inline(never) private func typedValue(at row: Int) -> Datum { Datum(typedView, at: row) }
+
+  private var typedView: ColumnView {
+    guard let typed else { preconditionFailure("the vector has the row") }
+    return typed
+  }
+
+  func isNull(at row: Int) -> Bool { hasDatum(at: row) ? base[row].isNull : typedView.isNull(at: row) }
+
+  /// Like `Datum.compare`.
+  func compare(at row: Int, with other: Vector, at otherRow: Int) -> Int {
+    guard isTyped, other.isTyped else { return self[row].order(other[otherRow]) }
+    return typedView.compare(at: row, with: other.typedView, at: otherRow)
   }
 
   /// Returns a view of some rows. It is valid until the vector changes.
-  @inline(__always) func values(at rows: Rows) -> Values { Values(base, count: count, at: rows) }
+  @inline(__always) func values(at rows: Rows) -> Values {
+    Values(UnsafeBufferPointer(start: base, count: datumCount), typed, at: rows)
+  }
 
   /// Returns a view in which every row has the value at `row`. It is valid until the vector changes.
-  @inline(__always) func values(repeating row: Int) -> Values { Values(repeating: address(of: row)) }
+  @inline(__always) func values(repeating row: Int) -> Values {
+    guard hasDatum(at: row) else {
+      return Values(UnsafeBufferPointer(start: nil, count: 0), typedView.slice(row..<row + 1), at: nil)
+    }
+    return Values(UnsafeBufferPointer(start: base + row, count: 1), nil, at: nil)
+  }
 
-  var array: [Datum] { Array(UnsafeBufferPointer(start: base, count: count)) }
+  var array: [Datum] {
+    guard let typed else { return Array(UnsafeBufferPointer(start: base, count: datumCount)) }
+    return (0..<typed.count).map { Datum(typed, at: $0) }
+  }
 
-  /// The approximate memory of the values, in bytes.
+  /// The approximate memory of the values as `Datum`s, in bytes. A typed vector takes less, but can be materialized at any time.
   var byteCount: Int {
+    if let column { return column.count * column.type.datumBytes + column.stringBytes }
     var bytes = 0
-    for row in 0..<count { bytes += base[row].isScalar ? MemoryLayout<Datum>.stride : base[row].byteCount }
+    for row in 0..<datumCount { bytes += base[row].isScalar ? MemoryLayout<Datum>.stride : base[row].byteCount }
     return bytes
+  }
+
+  // MARK: Changing the representation
+
+  /// Removes all values, and returns the column to which typed ones can be appended.
+  @discardableResult func beginTyped(_ type: VectorType, scale: Int = 0) -> ColumnVector {
+    truncateDatums(to: 0)
+    let column = storage ?? ColumnVector()
+    column.begin(type, scale: scale)
+    storage = column
+    isTyped = true
+    return column
+  }
+
+  /// Converts the values if they all fit. Returns whether the vector has that type afterwards.
+  @discardableResult func makeTyped(_ type: VectorType) -> Bool {
+    if let column { return column.type == type }
+    let column = storage ?? ColumnVector()
+    storage = column
+    column.begin(type)
+    column.reserve(datumCount)
+    for row in 0..<datumCount {
+      guard base[row].append(to: column) else {
+        column.begin(type)
+        return false
+      }
+    }
+    truncateDatums(to: 0)
+    isTyped = true
+    return true
+  }
+
+  /// Converts typed values to `Datum`s, so that reading them repeatedly is cheap.
+  @inline(never) func materialize() {
+    guard let column else { return }
+    let view = column.view
+    isTyped = false
+    storage = nil
+    reserve(view.count)
+    for row in 0..<view.count { appendDatum(Datum(view, at: row)) }
+    withExtendedLifetime(column) {}
   }
 
   // MARK: Adding values
 
-  @inline(__always) func reserve(_ more: Int) { if count + more > capacity { grow(to: count + more) } }
+  /// Prepares for more `Datum`s.
+  @inline(__always) func reserve(_ more: Int) { if datumCount + more > capacity { grow(to: datumCount + more) } }
 
   @inline(never) private func grow(to needed: Int) {
+    guard !isTyped else { return }
     capacity = max(needed, capacity < Batch.sizeMax ? 4 * capacity : 2 * capacity)
     let larger = UnsafeMutablePointer<Datum>.allocate(capacity: capacity)
-    larger.moveInitialize(from: base, count: count)
+    larger.moveInitialize(from: base, count: datumCount)
     base.deallocate()
     base = larger
   }
 
+  /// A typed vector stays typed if the value fits.
   @inline(__always) func append(_ value: consuming Datum) {
+    if isTyped { appendToColumn(value) } else { appendDatum(value) }
+  }
+
+  @inline(__always) private func appendDatum(_ value: consuming Datum) {
     reserve(1)
-    (base + count).initialize(to: value)
-    count += 1
+    (base + datumCount).initialize(to: value)
+    datumCount += 1
+  }
+
+  @inline(never) private func appendToColumn(_ value: Datum) {
+    if let storage, value.append(to: storage) { return }
+    materialize()
+    appendDatum(value)
   }
 
   func append(_ value: Datum, count more: Int) {
+    if more > 0, let column, value.isScalar, value.append(to: column) {
+      guard !value.isNull else { return column.appendNulls(count: more - 1) }
+      let word = column.view.word(at: column.count - 1)
+      return column.extend(by: more - 1).initialize(repeating: word, count: more - 1)
+    }
     reserve(more)
     for _ in 0..<more { append(value) }
   }
 
-  /// Copies the first values of a view of another vector.
+  /// Copies the first values of a view of another vector. An empty vector takes the representation of the source.
   func append(_ values: Values, count more: Int) {
+    if let source = values.column, let rows = values.rows, appendTyped(rows.prefix(more), of: source) { return }
     reserve(more)
     for row in 0..<more { append(values[row]) }
+  }
+
+  /// Copies some rows of another vector.
+  func append(_ rows: Rows, of source: Vector) { append(source.values(at: rows), count: rows.count) }
+
+  /// Returns false if the rows have to be appended as `Datum`s.
+  @inline(never) private func appendTyped(_ rows: Rows, of source: ColumnView) -> Bool {
+    guard rows.count > 0 else { return true }
+    // A short first batch must not turn all later ones into `Datum`s. The attempt costs no more than appending the rows.
+    guard isTyped || datumCount <= rows.count && makeTyped(source.type) else { return false }
+    if storage?.append(rows, of: source) == true { return true }
+    materialize()
+    return false
   }
 
   func append(contentsOf values: [Datum]) {
@@ -79,53 +202,86 @@ final class Vector {
     for value in values { append(value) }
   }
 
-  /// Moves the values of some rows here, and leaves nulls in their places.
+  /// Like `append`, but an empty vector shares the strings of a typed source, and keeps all of them in memory until it changes.
+  func gather(_ rows: Rows, of source: Vector) {
+    guard let column = source.column, count == 0, rows.count > 0 else { return append(rows, of: source) }
+    beginTyped(column.type).gather(rows, of: column)
+  }
+
+  /// Like `gather`, for rows that the source does not need any more. It may leave nulls in their places.
   func take(_ rows: Rows, from source: Vector) {
+    guard !source.isTyped else { return gather(rows, of: source) }
     reserve(rows.count)
     for index in 0..<rows.count { append(exchange(&source[rows[index]], with: .null)) }
   }
 
-  /// Moves all values of another vector here, and leaves that one empty.
+  /// Moves all values of another vector here, and leaves that one empty. Strings of rows that it has dropped are left behind.
   func takeAll(from source: Vector) {
-    guard count > 0 else { return swapContents(with: source) }
-    reserve(source.count)
-    (base + count).moveInitialize(from: source.base, count: source.count)
-    count += source.count
-    source.count = 0
+    guard !isTyped, !source.isTyped else { return takeAllTyped(from: source) }
+    guard datumCount > 0 else { return swapDatums(with: source) }
+    reserve(source.datumCount)
+    (base + datumCount).moveInitialize(from: source.base, count: source.datumCount)
+    datumCount += source.datumCount
+    source.datumCount = 0
   }
 
-  private func swapContents(with other: Vector) {
+  @inline(never) private func takeAllTyped(from source: Vector) {
+    if count == 0, source.column?.isPacked == true {
+      swapContents(with: source)
+    } else {
+      append(Rows(count: source.count), of: source)
+    }
+    source.removeAll()
+  }
+
+  func swapContents(with other: Vector) {
+    swapDatums(with: other)
+    swap(&storage, &other.storage)
+    swap(&isTyped, &other.isTyped)
+  }
+
+  private func swapDatums(with other: Vector) {
     swap(&base, &other.base)
     swap(&capacity, &other.capacity)
-    swap(&count, &other.count)
+    swap(&datumCount, &other.datumCount)
   }
 
   /// Makes this a vector of one value.
   func assign(_ value: Datum) {
     removeAll()
-    append(value)
+    appendDatum(value)
   }
 
   // MARK: Removing values
 
   /// Removes all values except those of some rows, which must be in ascending order.
   func keep(_ rows: Rows) {
+    if let column { return column.keep(rows) }
     for index in 0..<rows.count where rows[index] != index {
-      swap(&address(of: index).pointee, &address(of: rows[index]).pointee)
+      precondition(hasDatum(at: index) && hasDatum(at: rows[index]), "the vector has the row")
+      swap(&base[index], &base[rows[index]])
     }
-    truncate(to: rows.count)
+    truncateDatums(to: rows.count)
   }
 
-  @inline(__always) private func truncate(to kept: Int) {
-    for row in kept..<count where !base[row].isScalar { (base + row).deinitialize(count: 1) }
-    count = kept
+  @inline(__always) private func truncateDatums(to kept: Int) {
+    for row in kept..<datumCount where !base[row].isScalar { (base + row).deinitialize(count: 1) }
+    datumCount = kept
   }
 
-  func removeAll() { truncate(to: 0) }
+  func removeAll() {
+    guard isTyped else { return truncateDatums(to: 0) }
+    isTyped = false
+    storage?.begin(.integer)
+  }
 
-  /// Removes all values, and frees a large buffer.
+  /// Removes all values, and frees large buffers.
   func reset() {
-    removeAll()
+    truncateDatums(to: 0)
+    if storage != nil {
+      storage = nil
+      isTyped = false
+    }
     guard capacity > Self.retainedCapacityMax else { return }
     base.deallocate()
     capacity = Self.retainedCapacityMax
@@ -135,29 +291,51 @@ final class Vector {
 
 /// A read-only view of the values that a vector has for some rows. Index 0 is the first of those rows.
 struct Values {
-  private let base: UnsafePointer<Datum>
-  private let count: Int
+  /// Empty if the vector is typed.
+  private let datums: UnsafeBufferPointer<Datum>
+  /// All rows of a typed vector.
+  let column: ColumnView?
   /// Nil if every row has the first value.
-  private let rows: Rows?
+  let rows: Rows?
 
-  fileprivate init(_ base: UnsafePointer<Datum>, count: Int, at rows: Rows) {
-    self.base = base
-    self.count = count
+  fileprivate init(_ datums: UnsafeBufferPointer<Datum>, _ column: ColumnView?, at rows: Rows?) {
+    self.datums = datums
+    self.column = column
     self.rows = rows
   }
 
-  fileprivate init(repeating value: UnsafePointer<Datum>) {
-    base = value
-    count = 1
-    rows = nil
+  /// One typed value for each index. Nil unless the vector is typed and the rows are a range.
+  var typed: ColumnView? {
+    guard let column, let range = rows?.range else { return nil }
+    return column.slice(range)
   }
 
+  /// A typed value is converted on each read.
   subscript(index: Int) -> Datum {
-    @inline(__always) unsafeAddress {
+    @inline(__always) _read {
       let row = rows?[index] ?? 0
-      precondition(row >= 0 && row < count, "the vector has the row")
-      return base + row
+      if hasDatum(at: row) { yield datums[row] } else { yield Datum(typedView, at: row) }
     }
+  }
+
+  @inline(__always) func isNull(at index: Int) -> Bool {
+    let row = rows?[index] ?? 0
+    return hasDatum(at: row) ? datums[row].isNull : typedView.isNull(at: row)
+  }
+
+  /// The value must be a boolean or null.
+  @inline(__always) func isTrue(at index: Int) -> Bool {
+    let row = rows?[index] ?? 0
+    return hasDatum(at: row) ? datums[row].isTrue : typedView.word(at: row) != 0
+  }
+
+  @inline(__always) private func hasDatum(at row: Int) -> Bool {
+    UInt(bitPattern: row) < UInt(bitPattern: datums.count)
+  }
+
+  private var typedView: ColumnView {
+    guard let column else { preconditionFailure("the vector has the row") }
+    return column
   }
 }
 

@@ -1,4 +1,5 @@
 import FSSQLTypes
+import FSVectors
 
 /// The vectors that hold a batch of rows, and the column that each one stands for.
 ///
@@ -80,21 +81,24 @@ struct VectorSet {
 
   // MARK: Running
 
-  /// Returns the approximate memory of the set's `count` rows, in bytes. It equals that of the corresponding `Batch`.
+  /// Returns the approximate memory of the set's `count` rows, in bytes. It is about that of the corresponding `Batch`.
   func byteCount(rows count: Int) -> Int { positions.reduce(8 * count) { $0 + vectors[$1].byteCount } }
 
   /// Removes all rows except some, which must be in ascending order.
   func keep(_ rows: Rows) { for vector in vectors { vector.keep(rows) } }
 
-  // In the next three methods, one of the two sets was made from the other by `withNewVectors`.
+  // In the next four methods, one of the two sets was made from the other by `withNewVectors`.
 
   func append(_ rows: Rows, of source: VectorSet) {
-    for position in vectors.indices {
-      vectors[position].append(source.vectors[position].values(at: rows), count: rows.count)
-    }
+    for position in vectors.indices { vectors[position].append(rows, of: source.vectors[position]) }
   }
 
-  /// Moves some rows here, and leaves nulls in their places.
+  /// Like `append`, but empty vectors share the strings of typed sources.
+  func gather(_ rows: Rows, of source: VectorSet) {
+    for position in vectors.indices { vectors[position].gather(rows, of: source.vectors[position]) }
+  }
+
+  /// Like `gather`, for rows that the source does not need any more.
   func take(_ rows: Rows, from source: VectorSet) {
     for position in vectors.indices { vectors[position].take(rows, from: source.vectors[position]) }
   }
@@ -109,7 +113,7 @@ struct VectorSet {
   /// Copies the first `count` rows of a set with as many columns. This set must have a vector for each column.
   func appendColumns(of source: VectorSet, count: Int) {
     for column in vectors.indices {
-      vectors[column].append(source.vectors[source.positions[column]].values(at: Rows(count: count)), count: count)
+      vectors[column].append(Rows(count: count), of: source.vectors[source.positions[column]])
     }
   }
 

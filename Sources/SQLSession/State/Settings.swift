@@ -49,6 +49,7 @@ package final class Settings {
   package private(set) var isolation = Isolation.readCommitted
   private(set) var isReadOnly = false
   private(set) var usesResultCache = true
+  private(set) var usesKernels = true
   /// The role of SET ROLE. `SessionAccess` checks that the user may act as it.
   package private(set) var role: String?
   private(set) var traceParent: TraceParent?
@@ -71,6 +72,7 @@ package final class Settings {
     isolation = other.isolation
     isReadOnly = other.isReadOnly
     usesResultCache = other.usesResultCache
+    usesKernels = other.usesKernels
     role = other.role
     traceParent = other.traceParent
     workMemory = other.workMemory
@@ -105,6 +107,7 @@ package final class Settings {
     Definition("default_transaction_isolation", "read committed") { Isolation(sql: $0)?.sql },
     Definition("default_transaction_read_only", "off", boolean),
     Definition("default_transaction_deferrable", "off", boolean),
+    Definition("enable_kernels", "on", boolean),
     Definition("enable_result_cache", "on", boolean),
     Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
     Definition("idle_in_transaction_session_timeout", "0", duration),
@@ -307,6 +310,7 @@ package final class Settings {
       values[key] = dateTimeStyle.dates.name
     case "intervalstyle": dateTimeStyle.intervals = IntervalStyle(rawValue: canonical) ?? .postgres
     case "extra_float_digits": extraFloatDigits = Int(canonical) ?? 1
+    case "enable_kernels": usesKernels = canonical == "on"
     case "enable_result_cache": usesResultCache = canonical == "on"
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
     case "role": role = canonical == "none" ? nil : canonical

@@ -109,6 +109,7 @@ extension StatementContext: ExecutionEnvironment {
   package var freeMemoryBytes: Int { session.engine.memory.limit - session.engine.reservedBytes }
   package var spillDirectory: String? { session.engine.spillDirectory }
   package var spillSpace: MemoryPool { session.engine.spillSpace }
+  package var usesKernels: Bool { session.settings.current.usesKernels }
   package var now: Instant { session.host.now }
 
   package var spillBytes: Int {

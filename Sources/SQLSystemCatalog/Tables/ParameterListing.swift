@@ -54,6 +54,7 @@ package struct ParameterListing {
     "default_transaction_deferrable": "Whether new transactions are deferrable.",
     "default_transaction_isolation": "The isolation level of new transactions.",
     "default_transaction_read_only": "Whether new transactions are read-only.",
+    "enable_kernels": "Whether queries may compute on typed vectors.",
     "enable_result_cache": "Whether queries may use the result cache.",
     "escape_string_warning": withoutEffect,
     "extra_float_digits": "The precision with which floating-point numbers are printed.",

@@ -1,5 +1,6 @@
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 /// Groups rows in a hash table and computes their aggregates. Groups are returned in the order of their first rows. Without keys
 /// there is exactly one group, even for no rows.

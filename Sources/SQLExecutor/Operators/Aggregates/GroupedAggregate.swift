@@ -1,6 +1,7 @@
 import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 /// One aggregate of an `AggregateOperator`, with its state for each group.
 ///

@@ -1,3 +1,5 @@
+import FSVectors
+
 /// The two inputs of a hash join.
 struct JoinInputs {
   let left: Operator

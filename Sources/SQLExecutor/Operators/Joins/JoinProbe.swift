@@ -1,6 +1,7 @@
 import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
+import FSVectors
 
 /// Joins one batch of the left input with the rows of a `JoinTable`. All join operators share it, and differ in how they fill the
 /// table.

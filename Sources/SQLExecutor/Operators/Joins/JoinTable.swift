@@ -1,4 +1,5 @@
 import FSSQLTypes
+import FSVectors
 
 /// The rows of a join's right input, hashed by the join keys. Without keys, all rows have the same empty key.
 ///

@@ -1,6 +1,7 @@
 import FSEncoding
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 /// Brings a batch up to date with the rows that have just been locked for it. This is the recheck of read committed, which
 /// PostgreSQL calls EvalPlanQual.

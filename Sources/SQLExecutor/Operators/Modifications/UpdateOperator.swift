@@ -1,6 +1,7 @@
 import FSEncoding
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 /// UPDATE, and DELETE, which is an update without new values. For each batch of the input it takes these steps:
 ///

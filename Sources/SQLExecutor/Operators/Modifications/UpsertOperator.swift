@@ -1,5 +1,6 @@
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 /// INSERT with ON CONFLICT.
 ///

@@ -1,3 +1,5 @@
+import FSVectors
+
 /// Merges sorted runs, by taking the least of their next rows again and again. Of equal rows, those of earlier runs come first, so
 /// the sort stays stable. There are few runs, so they are searched linearly.
 final class MergeOperator: Operator {

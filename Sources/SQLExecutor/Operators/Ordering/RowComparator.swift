@@ -1,5 +1,6 @@
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 /// Compares and sorts rows by some of their columns.
 ///

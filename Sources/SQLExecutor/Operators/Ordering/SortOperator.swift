@@ -1,5 +1,6 @@
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 /// Sorts stably, by an external merge sort (Knuth, The Art of Computer Programming, section 5.4).
 ///

@@ -1,6 +1,7 @@
 import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 /// Runs set-returning functions side by side for one row of an input. Any other expression is treated as a function that returns
 /// one row.

@@ -1,3 +1,5 @@
+import FSVectors
+
 /// Moves rows that another operator has collected into a set of vectors, as many at a time as are wanted. It serves one run.
 final class StoredRowsOperator: Operator {
   private let rows: VectorSet

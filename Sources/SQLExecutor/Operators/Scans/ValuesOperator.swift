@@ -1,5 +1,6 @@
 import FSSQLPlanner
 import FSSQLTypes
+import FSVectors
 
 /// Returns the rows of VALUES. Each row is evaluated only when it is wanted, from left to right.
 final class ValuesOperator: Operator {

@@ -1,4 +1,5 @@
 import FSSQLTypes
+import FSVectors
 
 /// Keeps the first row for each combination of values. It returns rows as they arrive, and remembers their values in a hash table.
 final class DistinctOperator: UnaryOperator {

@@ -1,4 +1,5 @@
 import FSSQLTypes
+import FSVectors
 
 /// INTERSECT ALL and EXCEPT ALL. Without ALL, the left input is a `DistinctOperator`.
 ///
