@@ -156,6 +156,7 @@ extension StorageTransaction {
   /// Writes rows that are locked for update.
   package func write(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws {
     guard !changes.isEmpty else { return }
+    writeCount += 1
     for change in changes {
       let table = StateKey.table(of: change.key)
       if writtenTables.last != table, !writtenTables.contains(table) { writtenTables.append(table) }

@@ -79,6 +79,8 @@ package final class StorageTransaction {
   private(set) var snapshot: Timestamp?
   /// Includes writes that were rolled back to a savepoint. Few transactions write to many tables.
   var writtenTables: [TableID] = []
+  /// Increases with each call that can make the node store the transaction's buffer.
+  var writeCount = 0
   /// The rows that the current statement has locked or read before it needs them.
   var prefetched: [PrefetchedRow] = []
   /// Whether the last row lock has needed a request, so that the next one probably will.

@@ -36,6 +36,8 @@ package final class WriteSet {
   private var recent = 0
   /// The position of each entry after those, once there are more than `searchedMax` in all. Never iterated.
   private var positions: [HashedKey: Int] = [:]
+  /// `StorageTransaction.writeCount` when the first entry was locked.
+  private var writeCountAtLock = 0
   /// Buffers that are empty between calls.
   private var missing: [[UInt8]] = []
   private var changes: [(key: [UInt8], row: [UInt8]?)] = []
@@ -73,6 +75,7 @@ package final class WriteSet {
     for key in keys where position(of: key) == nil { missing.append(key) }
     guard !missing.isEmpty else { return }
     let storage = storage
+    if entries.isEmpty { writeCountAtLock = storage.writeCount }
     try storage.lock(missing, Self.request(isNew: areNew, in: storage), prefetching: prefetching) { index, row in
       // A key may be listed twice.
       if missing.count == 1 || position(of: missing[index]) == nil { try add(missing[index], row) }
@@ -83,6 +86,7 @@ package final class WriteSet {
   @discardableResult package func lock(_ key: [UInt8], isNew: Bool = false) throws -> [UInt8]? {
     if let position = position(of: key) { return entries[position].row }
     let storage = storage
+    if entries.isEmpty { writeCountAtLock = storage.writeCount }
     let row = try storage.lock(key: key, Self.request(isNew: isNew, in: storage))
     try add(key, row)
     return row
@@ -160,6 +164,13 @@ package final class WriteSet {
     guard !entries.isEmpty else { return }
     defer { discard() }
     for entry in entries where entry.isWritten { changes.append((entry.key, entry.row)) }
+    let storage = storage
+    // Other writes, such as the chunks of a large value, may have filled the transaction's buffer. If one of these rows had an
+    // earlier write there, that is now an intent, which has replaced the lock.
+    if storage.writeCount != writeCountAtLock {
+      let request = SessionLock(.update, ignoresSnapshot: true)
+      try storage.lock(changes.map { $0.key }, request, prefetching: { Prefetch() }) { _, _ in }
+    }
     try storage.write(changes)
   }
 
