@@ -104,8 +104,11 @@ package final class TableWriter {
 
   /// Applies changes in order, and returns the key of the last change's new row, if it has one.
   /// Calls `progress` with the position of the change that it is about to process, or with nil for work that concerns them all.
+  /// Calls `noteKey` with the key of each new row.
   @discardableResult
-  package func apply(_ changes: [Change], progress: (Int?) -> Void = { _ in }) throws -> [UInt8]? {
+  package func apply(
+    _ changes: [Change], progress: (Int?) -> Void = { _ in }, noteKey: ([UInt8]) throws -> Void = { _ in }
+  ) throws -> [UInt8]? {
     defer { clear() }
     let environment = context.environment
     let writes = context.writes
@@ -115,6 +118,7 @@ package final class TableWriter {
     for position in changes.indices {
       progress(position)
       lastKey = try translate(changes[position], primary)
+      if let lastKey { try noteKey(lastKey) }
     }
     progress(nil)
     try writes.lock(keys, areNew: true) {

@@ -7,6 +7,9 @@ import FSVectors
 /// For each new row it locks the keys that the row has in the arbiters, which are unique indexes. If none of them exists, the row
 /// is inserted. Otherwise it is skipped, or the existing row is locked and updated. Rows are handled in order, so a row can
 /// conflict with an earlier one of the same statement.
+///
+/// The changes of a batch are written together, so that their keys in other indexes are locked by few requests. They are pending
+/// until the batch ends, or until a row depends on one of them.
 final class UpsertOperator: ModifyOperator {
   /// A row to insert, and its key in each arbiter.
   private struct Candidate {
@@ -26,6 +29,10 @@ final class UpsertOperator: ModifyOperator {
   private let arbiters: [OID]
   /// Nil for DO NOTHING.
   private let update: Update?
+  /// Whether the current batch's changes may be pending.
+  private var defersChanges = false
+  /// The keys of the rows that the pending `changes` replace, and those of their new rows in the arbiters. Never iterated.
+  private var pendingKeys: Set<[UInt8]> = []
 
   init(_ input: Operator, _ modification: Modification, _ conflict: Modification.OnConflict, _ plans: PlanCompiler)
     throws
@@ -55,12 +62,22 @@ final class UpsertOperator: ModifyOperator {
       candidates.removeAll { $0.keys.contains { existing.contains($0.key) } }
     }
     try context.writes.lock(candidates.flatMap { $0.keys.map { $0.key } })
+    // A query of WITH or a volatile function can run between two rows, and must find the earlier one changed.
+    defersChanges = candidates.count > 1 && !context.holdsWrites && !context.runsRowByRow
+    if defersChanges, update != nil { try context.writes.lock(try candidates.compactMap(conflictingRow)) }
     var affected = 0
-    for candidate in candidates {
-      guard let row = try write(candidate) else { continue }
-      output.append(row: row)
-      affected += 1
+    do {
+      for candidate in candidates {
+        guard let row = try write(candidate) else { continue }
+        output.append(row: row)
+        affected += 1
+      }
+    } catch let error as SQLError where error.concernsRow {
+      // The error of an earlier row takes precedence.
+      try writePending()
+      throw error
     }
+    try writePending()
     return affected
   }
 
@@ -78,14 +95,27 @@ final class UpsertOperator: ModifyOperator {
     return candidate
   }
 
-  /// Returns the row that was inserted or updated, if any.
-  private func write(_ candidate: Candidate) throws -> [Datum]? {
+  /// Returns the key of the row with which a candidate conflicts, as of the changes that are not pending.
+  private func conflictingRow(_ candidate: Candidate) throws -> [UInt8]? {
     for (key, isPrimary) in candidate.keys {
       guard let existing = context.writes[key] else { continue }
-      guard let update else { return nil }
-      return try apply(update, to: isPrimary ? key : writer.primary.rowKey(in: existing), excluded: candidate.row)
+      return isPrimary ? key : try writer.primary.rowKey(in: existing)
     }
-    try write(TableWriter.Change(new: candidate.row))
+    return nil
+  }
+
+  /// Returns the row that was inserted or updated, if any.
+  private func write(_ candidate: Candidate) throws -> [Datum]? {
+    var conflict = try conflictingRow(candidate)
+    if !pendingKeys.isEmpty,
+      conflict.map({ pendingKeys.contains($0) }) == true
+        || candidate.keys.contains(where: { pendingKeys.contains($0.key) })
+    {
+      try writePending()
+      conflict = try conflictingRow(candidate)
+    }
+    if let conflict { return try update.flatMap { try apply($0, to: conflict, excluded: candidate.row) } }
+    try write(TableWriter.Change(new: candidate.row), becoming: candidate)
     return candidate.row
   }
 
@@ -106,19 +136,39 @@ final class UpsertOperator: ModifyOperator {
     try constraints.check([new])
     // The condition or the new values have run a query of WITH that changed this row.
     guard !context.changedKeys.contains(key) else { return nil }
-    try write(TableWriter.Change(old: (key, old), new: new))
+    try write(TableWriter.Change(old: (key, old), new: new), becoming: try candidate(new))
     return new
   }
 
-  private func write(_ change: TableWriter.Change) throws {
-    if let key = try writer.apply([change]) { _ = try claim(key) }
+  private func write(_ change: TableWriter.Change, becoming new: @autoclosure () throws -> Candidate) throws {
+    changes.append(change)
+    guard defersChanges else { return try writePending() }
+    if let old = change.old { pendingKeys.insert(old.key) }
+    for (key, _) in try new().keys { pendingKeys.insert(key) }
+  }
+
+  private func writePending() throws {
+    guard !changes.isEmpty else { return }
+    defer {
+      changes.recycle()
+      if !pendingKeys.isEmpty { pendingKeys = [] }
+    }
+    try writer.apply(changes, noteKey: { _ = try claim($0) })
   }
 
   override func release() {
     super.release()
+    if !pendingKeys.isEmpty { pendingKeys = [] }
     values.reset()
     output.vectors.reset()
     update?.rows.vectors.reset()
     update?.values.reset()
+  }
+}
+
+extension SQLError {
+  /// Whether the values of a row have caused the error, as opposed to a cancellation, a conflict or a shortage.
+  fileprivate var concernsRow: Bool {
+    isDataException || [.cardinalityViolation, .notNullViolation, .checkViolation].contains(state)
   }
 }
