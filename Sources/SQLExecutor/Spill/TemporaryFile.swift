@@ -9,14 +9,14 @@ import Glibc
 ///
 /// Every operation can block, so each one first leaves the lane. Releasing the object cannot do that. The session's account counts
 /// the open files instead, and a session that has one handles all its messages on a worker thread (`Session.leaveLaneIfLarge`).
-final class TemporaryFile {
+package final class TemporaryFile {
   private let environment: any ExecutionEnvironment
   private let account: MemoryAccount
   private let space: MemoryPool
   private let descriptor: Int32
   private let cipher: OpaquePointer
   /// In bytes.
-  private(set) var size = 0
+  package private(set) var size = 0
   private var uncheckedBytes = checkIntervalBytes
 
   private static let checkIntervalBytes = 4 << 20
@@ -29,7 +29,7 @@ final class TemporaryFile {
   private static let transformBytesMax = 1 << 30
 
   /// Throws 53100, 53000 or 58030.
-  init(_ environment: any ExecutionEnvironment) throws {
+  package init(_ environment: any ExecutionEnvironment) throws {
     environment.leaveLane()
     let descriptor = open(environment.spillDirectory ?? "", Self.unnamed | O_RDWR | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else { throw Self.failure("create") }
@@ -52,7 +52,7 @@ final class TemporaryFile {
   }
 
   /// Appends a block, which it encrypts in place. Throws 53100 if there is no space. The file cannot be used after an error.
-  func append(_ block: UnsafeMutableRawBufferPointer) throws {
+  package func append(_ block: UnsafeMutableRawBufferPointer) throws {
     guard let start = block.baseAddress else { return }
     environment.leaveLane()
     let offset = size
@@ -68,7 +68,7 @@ final class TemporaryFile {
   }
 
   /// Fills `target` with bytes that have been appended. Throws 58030.
-  func read(at offset: Int, into target: UnsafeMutableRawBufferPointer) throws {
+  package func read(at offset: Int, into target: UnsafeMutableRawBufferPointer) throws {
     precondition(offset >= 0 && offset + target.count <= size, "the bytes have been written")
     guard let start = target.baseAddress else { return }
     environment.leaveLane()

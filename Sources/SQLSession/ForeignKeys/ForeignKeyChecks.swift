@@ -11,25 +11,10 @@ import FSSQLTypes
 /// Both sides end in the same test: if a value is not in the referenced table, no referencing row may have it. A transaction that
 /// adds a reference locks the value for share, and one that removes the value locks it exclusively. Both then read the latest
 /// committed state, so the second one sees the first.
+///
+/// The values of a large statement move to a temporary file in parts, each of which is then handled like a statement of its own.
 package final class ForeignKeyChecks {
-  struct Event {
-    enum Kind: Hashable {
-      /// Rows with these values were written to the referencing table.
-      case referenced
-      /// Rows with these values were deleted from the referenced table, or given other values.
-      case deleted, updated
-    }
-
-    let key: OID
-    let child: OID
-    let kind: Kind
-    /// Whether the event has an action, or else only needs a check that can be deferred.
-    let isImmediate: Bool
-    let options: ForeignKeyOptions
-    var values: [[Datum]]
-    /// For `updated`: the new values, one for each of the old ones.
-    var replacements: [[Datum]] = []
-  }
+  typealias Event = ForeignKeyEvent
 
   /// The part that a rollback to a savepoint restores.
   struct State {
@@ -44,6 +29,7 @@ package final class ForeignKeyChecks {
     var copyBytes: Int {
       deferred.reduce(16 * defers.count) {
         $0 + MemoryLayout<Event>.stride + 8 * ($1.values.count + $1.replacements.count)
+          + MemoryLayout<SpilledValues>.stride * $1.spilled.count
       }
     }
   }
@@ -52,10 +38,15 @@ package final class ForeignKeyChecks {
   private(set) var state = State()
   /// The events of the current statement.
   private var noted: [Event] = []
+  /// The references that `noted` has in memory, by foreign key, except those of single rows. Never iterated.
+  private var notedReferences: [OID: Set<[Datum]>] = [:]
   /// Empty outside `finishStatement`: the events that it is handling, and the checks that follow all actions.
   private var round: [Event] = []
   private var checks: [Event] = []
   private let memory: MemoryReservation
+  /// The memory of the values that have been noted since the last ones were spilled, and the file to which they go next.
+  private var unspilledBytes = 0
+  private var file: TemporaryFile?
   private var isRunning = false
   private var lockedValues = 0
   /// The referenced tables that are locked as a whole. Never iterated.
@@ -66,6 +57,8 @@ package final class ForeignKeyChecks {
   private static let lockedValuesMax = 20_000
   /// The values whose locks and rows travel in one request.
   private static let prefetchedValuesMax = 64
+  /// Values are spilled once they exceed `work_mem`, but within these bounds.
+  private static var unspilledBytes: ClosedRange<Int> { 32 << 10...8 << 20 }
 
   init(_ session: SessionState) {
     self.session = session
@@ -75,21 +68,30 @@ package final class ForeignKeyChecks {
   func restore(_ saved: State) {
     state = saved
     noted = []
+    notedReferences = [:]
+    file = nil
     lockedParents = []
   }
 
   /// Forgets everything, for the session's next transaction.
   func reset() {
-    if !noted.isEmpty || !state.isInitial || !lockedParents.isEmpty { restore(State()) }
-    if memory.bytes > 0 { memory.releaseAll() }
+    if !noted.isEmpty || !state.isInitial || !lockedParents.isEmpty || !notedReferences.isEmpty { restore(State()) }
+    if memory.bytes > 0 || file != nil { releaseValues() }
     lockedValues = 0
+  }
+
+  private func releaseValues() {
+    memory.releaseAll()
+    unspilledBytes = 0
+    file = nil
   }
 
   // MARK: - Noting changes
 
   func note(_ changes: [TableWriter.Change], of table: TableDescriptor) throws {
     for key in table.foreignKeys {
-      let values = try newReferences(in: changes, by: key, of: table)
+      var values = try newReferences(in: changes, by: key, of: table)
+      if changes.count > 1 { values.removeAll { !notedReferences[key.oid, default: []].insert($0).inserted } }
       try note(
         Event(
           key: key.oid, child: table.oid, kind: .referenced, isImmediate: false, options: key.options, values: values))
@@ -113,7 +115,7 @@ package final class ForeignKeyChecks {
         }
         guard !positions.allSatisfy({ old[$0].isIdentical(to: new[$0]) }) else { continue }
         updated.values.append(positions.map { old[$0] })
-        updated.replacements.append(positions.map { new[$0] })
+        if key.options.onUpdate == .cascade { updated.replacements.append(positions.map { new[$0] }) }
       }
       try note(deleted)
       try note(updated)
@@ -135,13 +137,12 @@ package final class ForeignKeyChecks {
     return table.primaryKey.map(changesKey) == true || table.indexes.contains { $0.isUnique && changesKey(of: $0) }
   }
 
-  /// Returns the distinct values with which changed rows have begun to refer to the other table.
+  /// Returns the values with which changed rows have begun to refer to the other table.
   private func newReferences(in changes: [TableWriter.Change], by key: ForeignKeyDescriptor, of table: TableDescriptor)
     throws -> [[Datum]]
   {
     session.charge(work: 8 * changes.count)
     var list: [[Datum]] = []
-    var seen: Set<[Datum]> = []
     for change in changes {
       guard let new = change.new, let values = try key.values(in: new, of: table, session) else { continue }
       if let old = change.old?.values {
@@ -154,27 +155,66 @@ package final class ForeignKeyChecks {
           key.columns.contains(where: differs) || table.primaryKey?.columns.contains(where: { differs($0.id) }) == true
         else { continue }
       }
-      if changes.count == 1 || seen.insert(values).inserted { list.append(values) }
+      list.append(values)
     }
     return list
   }
 
-  private func note(_ event: Event) throws {
+  private func note(_ new: consuming Event) throws {
+    var event = new
     guard !event.values.isEmpty else { return }
+    let bytesBefore = memory.bytes
     for values in event.values { try memory.add(row: values) }
     for values in event.replacements { try memory.add(row: values) }
-    Self.append(event, to: &noted)
+    event.byteCount = memory.bytes - bytesBefore
+    event.add(to: &noted)
+    unspilledBytes += event.byteCount
+    if unspilledBytes > Self.unspilledBytes.lowerBound { try spillIfLarge() }
   }
 
-  /// Joins an event with a recent one of the same kind. A cascading update must see all of a statement's changes at once.
-  private static func append(_ event: Event, to events: inout [Event]) {
-    let recent = max(events.count - 64, 0)..<events.count
-    guard let position = recent.last(where: { events[$0].key == event.key && events[$0].kind == event.kind }) else {
-      return events.append(event)
+  // MARK: - Spilling
+
+  /// Throws 53100.
+  private func spillIfLarge() throws {
+    let statement = session.statement
+    guard statement.spillDirectory != nil, unspilledBytes > min(statement.spillBytes, Self.unspilledBytes.upperBound)
+    else {
+      return
     }
-    events[position].values += event.values
-    events[position].replacements += event.replacements
+    statement.leaveLane()
+    notedReferences = [:]
+    noted = try spilling(noted)
+    checks = try spilling(checks)
+    // A savepoint would keep its copy of these values in memory.
+    if session.transaction.savepointCount == 0 { state.deferred = try spilling(state.deferred) }
+    unspilledBytes = 0
   }
+
+  /// Returns the events with their values moved to the file, as far as possible.
+  private func spilling(_ events: [Event]) throws -> [Event] {
+    try events.map { original in
+      guard original.canSpill, let types = types(of: original) else { return original }
+      let file = try file ?? TemporaryFile(session.statement)
+      self.file = file
+      var event = original
+      event.spilled.append(try SpilledValues(event.values, types: types, memoryBytes: event.byteCount, to: file))
+      event.values = []
+      event.byteCount = 0
+      release(original)
+      return event
+    }
+  }
+
+  /// Returns nil if the foreign key has been dropped.
+  private func types(of event: Event) -> [SQLType]? {
+    guard let (child, key) = find(event) else { return nil }
+    guard event.kind != .referenced else { return key.columns.map { child.column($0).type } }
+    return session.transaction.catalog.table(key.parent).map { parent in
+      key.parentColumns.map { parent.column($0).type }
+    }
+  }
+
+  private func release(_ event: Event) { memory.shrink(to: max(0, memory.bytes - event.byteCount)) }
 
   // MARK: - Prefetching
 
@@ -184,7 +224,11 @@ package final class ForeignKeyChecks {
     guard changes.count <= Self.prefetchedValuesMax else { return prefetch }
     for key in table.foreignKeys {
       // `note` reports the error later.
-      guard let values = try? newReferences(in: changes, by: key, of: table) else { continue }
+      guard var values = try? newReferences(in: changes, by: key, of: table) else { continue }
+      if values.count > 1 {
+        var seen: Set<[Datum]> = []
+        values.removeAll { !seen.insert($0).inserted }
+      }
       let event = Event(
         key: key.oid, child: table.oid, kind: .referenced, isImmediate: false, options: key.options, values: values)
       if !isDeferred(event) { add(event, to: &prefetch) }
@@ -218,24 +262,30 @@ package final class ForeignKeyChecks {
     defer {
       isRunning = false
       noted.removeAll(keepingCapacity: true)
+      if !notedReferences.isEmpty { notedReferences = [:] }
       checks.removeAll(keepingCapacity: true)
     }
     // An action notes further events, which form the next round.
     while !noted.isEmpty {
       swap(&noted, &round)
+      if !notedReferences.isEmpty { notedReferences = [:] }
       defer { round.removeAll(keepingCapacity: true) }
       for event in round {
         if event.isImmediate {
           try run(event)
+          release(event)
         } else if isDeferred(event) {
-          Self.append(event, to: &state.deferred)
+          event.add(to: &state.deferred)
         } else {
-          Self.append(event, to: &checks)
+          event.add(to: &checks)
         }
       }
     }
-    for event in checks { try run(event) }
-    if state.deferred.isEmpty { memory.releaseAll() }
+    for event in checks {
+      try run(event)
+      release(event)
+    }
+    if state.deferred.isEmpty { releaseValues() }
   }
 
   /// Runs all deferred checks.
@@ -286,7 +336,7 @@ package final class ForeignKeyChecks {
     }
     try transaction.lockDescriptors(tables)
     let parent = tables[1]
-    lockedValues += event.values.count
+    lockedValues += event.count
     if lockedValues > Self.lockedValuesMax, !lockedParents.contains(parent) {
       try transaction.lockDescriptors([parent], .update)
       lockedParents.insert(parent)
@@ -294,11 +344,13 @@ package final class ForeignKeyChecks {
     // Locking may have loaded a newer catalog.
     guard let reference = try cachedReference(for: event) ?? addReference(for: event) else { return }
     let locks = !lockedParents.contains(parent)
-    if event.kind == .referenced {
-      try reference.checkParents(of: event.values, locks: locks)
-    } else {
-      try reference.handleRemoval(event, locks: locks)
+    for part in event.spilled {
+      let reservation = try MemoryReservation(session.memory, bytes: part.memoryBytes)
+      defer { reservation.releaseAll() }
+      try reference.handle(event.kind, try part.read(), replacements: [], locks: locks)
     }
+    guard !event.values.isEmpty else { return }
+    try reference.handle(event.kind, event.values, replacements: event.replacements, locks: locks)
   }
 
   /// Returns nil if the foreign key has been dropped.

@@ -65,17 +65,25 @@ package final class Reference {
     return lock
   }
 
+  /// Runs the check or the action for some values of an event. With `locks`, it locks them first.
+  func handle(_ kind: ForeignKeyEvent.Kind, _ list: [[Datum]], replacements: [[Datum]], locks: Bool) throws {
+    guard kind != .referenced else { return try checkParents(of: list, locks: locks) }
+    try handleRemoval(of: list, isDeleted: kind == .deleted, replacements: replacements, locks: locks)
+  }
+
   /// Throws 23503 if a row has one of the values, and the referenced table does not. With `locks`, the values cannot be
   /// removed from that table any more.
-  func checkParents(of list: [[Datum]], locks: Bool) throws {
+  private func checkParents(of list: [[Datum]], locks: Bool) throws {
     #if PLANTED_BUGS
       let locks = locks && !PlantedBug.referenceNotLocked.isPlanted
     #endif
     let list = session.transaction.storage.hasPrefetchedRows ? list.filter { !hasPrefetchedParent($0) } : list
     if list.count == 1, try hasParent(list[0], locks: locks) { return }
-    for values in list.chunks(ofCount: Batch.sizeMax) {
-      let missing = try missingParents(among: values, locks: locks)
-      if let orphan = try firstReferenced(among: missing) { throw try orphaned(orphan) }
+    guard !list.isEmpty else { return }
+    let missing = try missingParents(among: list, locks: locks)
+    // Like PostgreSQL, this reports the first value, unless its row has been changed again.
+    for values in [missing.prefix(1), missing.dropFirst()] {
+      if let orphan = try firstReferenced(among: Array(values)) { throw try orphaned(orphan) }
     }
   }
 
@@ -102,23 +110,38 @@ package final class Reference {
     return try key.withUnsafeBytes { try storage.getLatest($0) { _ in } }
   }
 
-  /// Returns the values that the referenced table does not have now. With `locks`, the others cannot be removed any more.
+  /// Returns the values that the referenced table does not have now, in their order. With `locks`, the others cannot be removed
+  /// any more. Each key is read once, and in ascending order.
   package func missingParents(among list: [[Datum]], locks: Bool) throws -> [[Datum]] {
     session.charge(work: 32 * list.count)
     let storage = session.transaction.storage
-    let keys = list.map(parentKey)
-    let distinct = Set(keys.compactMap(\.self)).sorted { $0.compare($1) < 0 }
-    if locks { _ = try storage.lock(distinct.map(Self.lock), SessionLock(.share)) }
-    let present = Set(zip(distinct, try storage.getLatest(distinct)).compactMap { $1 == nil ? nil : $0 })
-    return zip(list, keys).filter { !($1.map(present.contains) ?? false) }.map(\.0)
+    var probes = list.indices.compactMap { position in parentKey(list[position]).map { (key: $0, position: position) } }
+    probes.sort { withBytes($0.key, $1.key) { $0.order($1) < 0 } }
+    var keys: [[UInt8]] = []
+    // For each of `list`, its position in `keys`.
+    var numbers = [Int?](repeating: nil, count: list.count)
+    for probe in probes {
+      if keys.last != probe.key { keys.append(probe.key) }
+      numbers[probe.position] = keys.count - 1
+    }
+    if locks { try takeLocks(for: keys, .share) }
+    var exists: [Bool] = []
+    for part in keys.chunks(ofCount: Batch.sizeMax) {
+      try session.checkInterrupt()
+      exists += try storage.getLatest(part).map { $0 != nil }
+    }
+    return zip(list, numbers).compactMap { values, number in number.map { exists[$0] } == true ? nil : values }
   }
 
-  /// Applies the action for values that were removed from the referenced table, or checks that nothing refers to them.
-  func handleRemoval(_ event: ForeignKeyChecks.Event, locks: Bool) throws {
-    session.charge(work: 16 * event.values.count)
-    if locks {
-      _ = try session.transaction.storage.lock(event.values.compactMap(parentKey).map(Self.lock), SessionLock(.update))
-    }
+  private func takeLocks(for keys: [[UInt8]], _ mode: LockMode) throws {
+    _ = try session.transaction.storage.lock(keys.map(Self.lock), SessionLock(mode))
+  }
+
+  /// Applies the action for values that were removed from the referenced table, or checks that nothing refers to them. One
+  /// statement covers all values, so a referencing table without a suitable index is read once.
+  private func handleRemoval(of list: [[Datum]], isDeleted: Bool, replacements: [[Datum]], locks: Bool) throws {
+    session.charge(work: 16 * list.count)
+    if locks { try takeLocks(for: list.compactMap(parentKey), .update) }
     let columns = key.columns.map { Quoting.identifier(child.column($0).name) }
     // An action needs privileges of the table's owner, not of the client.
     func authorize(_ privileges: Privileges) throws {
@@ -130,22 +153,20 @@ package final class Reference {
     func assign(_ value: (Int) -> String) throws {
       try authorize(.update)
       let assignments = columns.enumerated().map { "\($1) = \(value($0))" }.joined(separator: ", ")
-      _ = try run("UPDATE \(table) c SET \(assignments) FROM", event.values, replacements: event.replacements)
+      _ = try run("UPDATE \(table) c SET \(assignments) FROM", list, replacements: replacements)
     }
-    let action = event.kind == .deleted ? key.options.onDelete : key.options.onUpdate
+    let action = isDeleted ? key.options.onDelete : key.options.onUpdate
     switch action {
-    case .cascade where event.kind == .deleted:
+    case .cascade where isDeleted:
       try authorize(.delete)
-      _ = try run("DELETE FROM \(table) c USING", event.values)
+      _ = try run("DELETE FROM \(table) c USING", list)
     case .cascade: try assign { "k.v\(columns.count + $0)" }
     case .setNull: try assign { _ in "NULL" }
     case .setDefault, .noAction, .restrict:
       if action == .setDefault { try assign { _ in "DEFAULT" } }
-      for values in event.values.chunks(ofCount: Batch.sizeMax) {
-        // Except with RESTRICT, another row may have taken the place of the removed one.
-        let missing = action == .restrict ? values : try missingParents(among: values, locks: false)
-        if let used = try firstReferenced(among: missing) { throw try stillReferenced(used) }
-      }
+      // Except with RESTRICT, another row may have taken the place of the removed one.
+      let missing = action == .restrict ? list : try missingParents(among: list, locks: false)
+      if let used = try firstReferenced(among: missing) { throw try stillReferenced(used) }
     }
   }
 
@@ -163,8 +184,12 @@ package final class Reference {
     -> Batch?
   {
     // Values from either side have the same representation, and fit the wider of the two types.
-    let own = zip(key.columns, key.parentColumns).map { (child.column($0).type, parent.column($1).type) }.map {
-      Cast.preservesValues(from: $0, to: $1) ? $1 : $0
+    let own = zip(key.columns, key.parentColumns).map { childID, parentID -> SQLType in
+      let referencing = child.column(childID).type
+      let referenced = parent.column(parentID).type
+      let wider = Cast.preservesValues(from: referencing, to: referenced) ? referenced : referencing
+      // The comparison takes text, and would cast the whole array again for each batch.
+      return wider == .varchar ? .text : wider
     }
     let (types, rows) = replacements.isEmpty ? (own, list) : (own + own, zip(list, replacements).map(+))
     let conditions = key.columns.enumerated().map { position, id in

@@ -1,0 +1,44 @@
+import FSSQLCatalog
+import FSSQLSyntax
+import FSSQLTypes
+
+/// The values of one foreign key that have been added or removed in one way, and wait for their check or action.
+struct ForeignKeyEvent {
+  enum Kind: Hashable {
+    /// Rows with these values were written to the referencing table.
+    case referenced
+    /// Rows with these values were deleted from the referenced table, or given other values.
+    case deleted, updated
+  }
+
+  let key: OID
+  let child: OID
+  let kind: Kind
+  /// Whether the event has an action, or else only needs a check that can be deferred.
+  let isImmediate: Bool
+  let options: ForeignKeyOptions
+  /// The newest values. Older ones may be in `spilled`.
+  var values: [[Datum]]
+  /// For an update that cascades: the new values, one for each of the old ones.
+  var replacements: [[Datum]] = []
+  /// The memory of `values` and `replacements`, in bytes.
+  var byteCount = 0
+  var spilled: [SpilledValues] = []
+
+  var count: Int { spilled.reduce(values.count) { $0 + $1.count } }
+
+  /// A cascading update must see all of a statement's changes at once, because a new value may be another row's old one.
+  var canSpill: Bool { !values.isEmpty && replacements.isEmpty }
+
+  /// Joins the event with a recent one of the same kind, or else appends it.
+  func add(to events: inout [ForeignKeyEvent]) {
+    let recent = max(events.count - 64, 0)..<events.count
+    guard let position = recent.last(where: { events[$0].key == key && events[$0].kind == kind }) else {
+      return events.append(self)
+    }
+    events[position].values += values
+    events[position].replacements += replacements
+    events[position].byteCount += byteCount
+    events[position].spilled += spilled
+  }
+}
