@@ -1,7 +1,8 @@
 """Runs random statements on FileStore and PostgreSQL, and compares values, column names, result types and SQLSTATEs.
 
-FileStore runs each query on plain tables and on indexed tables. Exits with 1 if a result differs, if fewer than 70 % of the
-statements succeed, or if a form of statement or a type never occurs in a successful result.
+FileStore runs each query on plain tables and on indexed tables. With --kernels, the tables are large enough for typed vectors, and
+each query runs both with `enable_kernels` on and with it off. Exits with 1 if a result differs, if fewer than 70 % of the statements
+succeed, or if a form of statement or a type never occurs in a successful result.
 """
 
 import argparse
@@ -11,7 +12,7 @@ import re
 import sys
 
 from connection import Connection
-from generator import TABLES, Generator
+from generator import TABLES, BatchGenerator, Generator
 from grammar import TYPES
 
 MODIFICATIONS = ("insert", "update", "delete")
@@ -62,18 +63,22 @@ def show(result, other):
     return f"{result.names} {result.types} {len(result.rows)} rows {rows[:3]}"[:400]
 
 
-def compare(server, reference, seed, count, extra_variants=()):
+def compare(server, reference, seed, count, extra_variants=(), kernels=False):
     """Runs `count` statements. Prints the problems, and returns them.
 
     `extra_variants` holds pairs of a name and a function. It receives a function that creates the tables and returns the
-    connection, and must return that connection.
+    connection, and must return that connection. With `kernels`, each variant also runs without kernels.
     """
-    generator = Generator(seed)
+    generator = (BatchGenerator if kernels else Generator)(seed)
     tables, indexes = generator.schema()
     postgres = prepare(reference, "differential", tables)
     variants = {"plain": prepare(server, "plain", tables), "indexed": prepare(server, "indexed", tables + indexes)}
     for name, create in extra_variants:
         variants[name] = create(functools.partial(prepare, server, name, tables + indexes))
+    for name in list(variants) if kernels else []:
+        # Both variants use the same tables, so one could otherwise get the other's result from the cache.
+        connection = variants[f"{name}, without kernels"] = Connection(server)
+        connection.require(f"set search_path = {name}; set enable_kernels = off; set enable_result_cache = off")
     counts, forms, types, problems = collections.Counter(), set(), set(), []
     for number in range(count):
         form, statement = generator.statement()
@@ -109,8 +114,9 @@ def main():
     parser.add_argument("--reference", required=True, help="libpq connection string of PostgreSQL (locale C.UTF-8, time zone UTC)")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=5000, help="the number of statements")
+    parser.add_argument("--kernels", action="store_true", help="use larger tables, and run with the kernels on and off")
     options = parser.parse_args()
-    problems = compare(options.server, options.reference, options.seed, options.count)
+    problems = compare(options.server, options.reference, options.seed, options.count, kernels=options.kernels)
     return bool(problems)
 
 

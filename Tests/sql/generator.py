@@ -13,6 +13,8 @@ EXACT = ["bool", "int2", "int4", "int8", "text", "bytea", "date", "time", "times
 
 
 class Generator:
+    rows = ROWS
+
     def __init__(self, seed):
         self.random = random.Random(seed)
         self.pick = self.random.choice
@@ -24,7 +26,7 @@ class Generator:
         columns = ", ".join(f"c_{name} {sql}" for name, (sql, _) in TYPES.items())
         tables, indexes = [], []
         for table in TABLES:
-            rows = (f"({row}, {', '.join(self.literal(name) for name in TYPES)})" for row in range(1, ROWS + 1))
+            rows = (f"({row}, {', '.join(self.stored(name, table) for name in TYPES)})" for row in range(1, self.rows + 1))
             tables += [f"create table {table} (id integer {'' if table == 't3' else 'primary key'}, {columns})",
                        f"insert into {table} values {', '.join(rows)}"]
             for name in ORDERED:
@@ -43,6 +45,10 @@ class Generator:
     def literal(self, kind):
         sql, values = TYPES[kind]
         return f"null::{sql}" if self.random.random() < 0.08 else f"'{self.pick(values)}'::{sql}"
+
+    def stored(self, kind, table):
+        """Returns a value for a row of a table."""
+        return self.literal(kind)
 
     def column(self, kind):
         return f"{self.pick(self.aliases)}.c_{kind}"
@@ -77,7 +83,7 @@ class Generator:
         simple = self.pick([
             f"{column} {self.fill('<comparison>')} {first}", f"{first} {self.fill('<comparison>')} {column}", f"{column} is null",
             f"{column} between {first} and {second}", f"{column} in ({first}, {second})", f"{column} is not null",
-            f"{self.pick(self.aliases)}.id {self.fill('<comparison>')} {self.random.randint(0, ROWS)}", self.expression("bool", 1)])
+            f"{self.pick(self.aliases)}.id {self.fill('<comparison>')} {self.random.randint(0, self.rows)}", self.expression("bool", 1)])
         return f"({simple} {self.pick(['and', 'and', 'or'])} {self.condition()})" if self.random.random() < 0.3 else simple
 
     def source(self, alias):
@@ -196,7 +202,7 @@ class Generator:
     # Modifications are rolled back by the caller.
 
     def form_insert(self):
-        kind, key = self.pick(list(TYPES)), self.random.randint(1, 2 * ROWS)
+        kind, key = self.pick(list(TYPES)), self.random.randint(1, 2 * self.rows)
         conflict = self.pick(["", "on conflict do nothing", f"on conflict (id) do update set c_{kind} = excluded.c_{kind} where a.id > 3"])
         return f"insert into t1 as a (id, c_{kind}) values ({key}, {self.expression(kind, 1)}) {conflict} returning *"
 
@@ -208,3 +214,31 @@ class Generator:
     def form_delete(self):
         target, other = self.source("a"), self.source("b")
         return f"delete from {target} using {other} where {self.equality('a', 'b')} and {self.condition()} returning a.id"
+
+
+class BatchGenerator(Generator):
+    """Generates tables and expressions for which FileStore uses its kernels (Docs/Decisions/0098).
+
+    A kernel needs a batch of 16 rows, and declines one that has a value beyond its range. So only t1 has such values.
+    """
+
+    rows = 24
+    EXTREME = re.compile(r"nan|infinity|\de|^-?(3276.|65536|\d{10,}(\.\d+)?)$", re.IGNORECASE)
+
+    def stored(self, kind, table):
+        sql, values = TYPES[kind]
+        if table == "t1" or kind not in NUMBERS + ["date", "timestamp", "timestamptz"]:
+            return self.literal(kind)
+        ordinary = [value for value in values if not self.EXTREME.search(value)]
+        return f"null::{sql}" if self.random.random() < 0.08 else f"'{self.pick(ordinary)}'::{sql}"
+
+    def statement(self):
+        """Half of the statements compute an expression for all rows of a table."""
+        self.aliases = []
+        name = "projection" if self.random.random() < 0.5 else self.pick(sorted(self.forms))
+        return name, self.forms[name]()
+
+    def form_projection(self):
+        source = self.source("a")
+        kind = self.pick(self.pick([list(TYPES), ["bool", "int4", "numeric"], NUMBERS + ["text", "char", "date"]]))
+        return f"select id, {self.expression(kind, self.pick([1, 1, 2]))} from {source}"

@@ -35,8 +35,8 @@ class Compatibility(unittest.TestCase):
         self.server = postgres.connection_string(self.database.cluster)
         self.reference = reference.start(self.addCleanup)
 
-    def compare(self, seed, count):
-        return differential.compare(self.server, self.reference, seed, count, [("split", self.split)])
+    def compare(self, seed, count, kernels=False):
+        return differential.compare(self.server, self.reference, seed, count, [("split", self.split)], kernels)
 
     def test_a_thousand_random_statements(self):
         self.assertEqual(len(self.compare(seed=0, count=1000)), 0)
@@ -54,6 +54,13 @@ class Compatibility(unittest.TestCase):
         problems = []
         for seed in range(1, 11 if os.environ.get("FS_LONG") else 2):
             problems += self.compare(seed, 10_000)
+        self.assertEqual(len(problems), 0)
+
+    @marks.full
+    def test_random_statements_with_and_without_kernels(self):
+        problems = []
+        for seed in range(1, 11 if os.environ.get("FS_LONG") else 2):
+            problems += self.compare(seed, 2_000, kernels=True)
         self.assertEqual(len(problems), 0)
 
     @marks.full
