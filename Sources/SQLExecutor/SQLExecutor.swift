@@ -14,6 +14,9 @@
 // computes a whole vector at a time. A consumer says how many rows it wants, so that a LIMIT keeps later rows from being read or
 // locked. Only the result is copied, into a `Batch`.
 //
+// A vector holds either `Datum`s or, for large batches of common types, the typed values of the module Vectors. Expressions and
+// operators use kernels on typed values, and fall back to `Datum`s with the same results (Docs/Decisions/0098).
+//
 // A sort, a join or an aggregation reserves the memory for the rows that it keeps. Beyond `spillBytes`, it moves them to
 // encrypted temporary files.
 //
@@ -32,7 +35,7 @@
 // - Execution/: the life of a compiled plan. Start with CompiledPlan.swift.
 // - Operators/: Operator.swift has the protocol between operators, and each folder a family of them.
 // - Expressions/: the compiler of expressions, and a node for each family of operations.
-// - Vectors/: columns, selections of rows, and the hash table of keys.
+// - Vectors/: columns, batches of rows, and the hash table of keys.
 // - Storage/: the layout of rows and index entries (Docs/Formats-sql.md), writes, and the node's transaction.
 // - Pushdown/: scans that run a program on the shards (Docs/Decisions/0057).
 // - Spill/: temporary files.

@@ -13,6 +13,7 @@
 // reach the transaction. The few functions that must, such as `nextval` and `pg_get_viewdef`, are in SQLSystemCatalog.
 //
 // - Families/: one file for each family of functions.
+// - Kernels/: versions of the most common functions and casts that compute a whole batch of typed values.
 // - Patterns/: LIKE, SIMILAR TO, and regular expressions, which are translated for PCRE2.
 // - Templates/: the templates of `to_char`, `to_date`, `to_timestamp` and `to_number`.
 //
@@ -22,3 +23,4 @@
 //    store such results.
 // 2. A body whose time grows faster than its input checks for interruptions, and one whose result can be much larger than its
 //    input checks `SQLLimits` first.
+// 3. A kernel gives exactly the results of its function's body, or declines the batch.

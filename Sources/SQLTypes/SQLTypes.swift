@@ -10,7 +10,7 @@
 //                                   ├─ Datum ─┤
 //     binary form ◄─ BinaryFormat ─►┘         └─► Cast ─► a Datum of another type
 //
-// - Values/: `Datum`, `SQLType`, casts, and type modifiers such as the length of a `varchar`.
+// - Values/: `Datum`, `SQLType`, casts, type modifiers such as the length of a `varchar`, and the values of typed columns.
 // - Formats/: the text and binary forms, keys, and the values of the row API.
 // - Numeric/: decimals of arbitrary precision, with PostgreSQL's rules for the scale of a result.
 // - DateTime/: the calendar, time zones, and the input and output of dates, times and intervals.
