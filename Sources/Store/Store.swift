@@ -41,6 +41,9 @@ import FSPrimitives
 /// a fill factor, without searching. Its batches are ordinary batches, so a load may take long: checkpoints freeze the
 /// partly built tree, the right edge may be evicted and reloaded, and a restart resumes after the last row.
 ///
+/// **Sorted batches.** `insertSorted` and `deleteSorted` change many keys in ascending order, with one descent and one
+/// reservation for each leaf. See Store+Sorted.swift.
+///
 /// **Checkpoint.** `beginCheckpoint` freezes the store: it lists the dirty pages, children before parents, and starts
 /// the next epoch. The pages are then written while writers continue on copies. Each page is *sealed* when its write is
 /// issued: its pointers receive the checksums of its children, and its own checksum is recorded in the page table. This

@@ -122,13 +122,13 @@ extension Store {
   @discardableResult
   func place(
     _ tree: UnsafeMutablePointer<Tree>, level: Int, _ index: Int, _ key: UnsafeRawBufferPointer,
-    _ stored: UnsafeRawBufferPointer, isOverflow: Bool
+    _ stored: UnsafeRawBufferPointer, isOverflow: Bool, split rule: SplitRule = .automatic
   ) -> Bool {
     let page = path[level].page
     let size = Page.entryCount(keyCount: key.count, storedCount: stored.count)
     if page.gapCount < size, page.gapCount + page.garbage >= size { page.compact(scratch: scratchPage) }
     guard page.gapCount >= size else {
-      split(tree, level: level, index, NewRecord(key: key, stored: stored, isOverflow: isOverflow))
+      split(tree, level: level, index, NewRecord(key: key, stored: stored, isOverflow: isOverflow), rule)
       return true
     }
     let target = page.insert(at: index, key: key, storedCount: stored.count, isOverflow: isOverflow)
@@ -138,6 +138,16 @@ extension Store {
 }
 
 // MARK: Splitting
+
+/// Where a full page is divided. A caller that knows its next keys chooses the rule for a leaf.
+enum SplitRule {
+  /// Guesses from the new record's position whether the keys ascend, descend or are random.
+  case automatic
+  /// The halves are as equal as possible.
+  case balanced
+  /// The records that follow the new one get a leaf of their own, and all keys below them stay in the left leaf.
+  case afterNewRecord
+}
 
 /// A record to be inserted.
 private struct NewRecord {
@@ -172,10 +182,17 @@ private struct RecordSequence {
 
   /// Returns the position at which the right page begins. Ascending or descending inserts leave full pages behind.
   /// Otherwise the halves are as equal as possible; they fit because no entry exceeds half a page.
-  func splitPosition() -> Int {
-    let spare = source.level == 0 ? 1 : 2
-    if index == source.count, count >= 2 * spare { return count - spare }
-    if index == 0, source.level == 0 { return 1 }
+  func splitPosition(_ rule: SplitRule) -> Int {
+    switch rule {
+    case .automatic:
+      let spare = source.level == 0 ? 1 : 2
+      if index == source.count, count >= 2 * spare { return count - spare }
+      if index == 0, source.level == 0 { return 1 }
+    case .afterNewRecord:
+      // If the new record does not fit on the left, the following ones are smaller than it, and so fit beside it.
+      return (0...index).reduce(0) { $0 + entryCount($1) } <= Page.contentCount ? index + 1 : index
+    case .balanced: break
+    }
     let total = source.usedCount + new.entryCount
     var left = entryCount(0)
     var position = 1
@@ -191,13 +208,14 @@ private struct RecordSequence {
 
 extension Store {
   /// Splits the page of `path` at `level`, inserts the new record into one half and adds the new page to the parent.
-  private func split(_ tree: UnsafeMutablePointer<Tree>, level: Int, _ index: Int, _ new: NewRecord) {
+  private func split(_ tree: UnsafeMutablePointer<Tree>, level: Int, _ index: Int, _ new: NewRecord, _ rule: SplitRule)
+  {
     let left = path[level].page
     left.prefetchRecords()
     let right = newPage(.tree, level: UInt8(level), isCleared: false)
     let records = RecordSequence(source: left, index: index, new: new)
-    let position = records.splitPosition()
-    let separator = copySeparator(records, position, level: level)
+    let position = records.splitPosition(rule)
+    let separator = copySeparator(records, position, level: level, isShortened: level == 0 && rule != .afterNewRecord)
     for i in position..<records.count { records.append(i, to: right, withoutKey: level > 0 && i == position) }
     right.finish()
     right.clearGap()
@@ -212,11 +230,13 @@ extension Store {
   }
 
   /// Returns a copy of the shortest key that is greater than every key of the left page and not greater than any key of
-  /// the right. Levels alternate between two buffers, because the separator from below is still in use when the next
+  /// the right, or else the right page's first key. Levels alternate between two buffers, because the separator from below is still in use when the next
   /// one is made.
-  private func copySeparator(_ records: RecordSequence, _ position: Int, level: Int) -> UnsafeRawBufferPointer {
+  private func copySeparator(_ records: RecordSequence, _ position: Int, level: Int, isShortened: Bool)
+    -> UnsafeRawBufferPointer
+  {
     let key = records.key(position)
-    let count = level == 0 ? sharedCount(records.key(position - 1), key) + 1 : key.count
+    let count = isShortened ? sharedCount(records.key(position - 1), key) + 1 : key.count
     let target = separators + (level & 1) * StoreLimits.keyCountMax
     if let start = key.baseAddress { target.copyMemory(from: start, byteCount: count) }
     return UnsafeRawBufferPointer(start: target, count: count)
