@@ -53,6 +53,12 @@ package enum SessionCall: Sendable {
   case write([(key: [UInt8], row: [UInt8]?)])
   /// Stores the buffered writes as intents. The first of them chooses the shard that decides the commit.
   case storeWrites
+  /// Queues runs, which the node then stores as intents without locks. They are numbered from `firstNumber` on, and have the
+  /// effect of writes at the time of the call. Later locks and reads of their tables wait for them. It requires cluster version 2.
+  indirect case stage([SortedRun], firstNumber: Int)
+  /// Waits until all runs are finished, or else until the queue has space for more. The result is `runs`. A commit fails unless
+  /// this call has reported the end of all runs.
+  case awaitRuns(all: Bool)
   /// Stops all other writers of a table, and drops the table if the transaction commits. A rollback to a savepoint cancels
   /// the drop, but keeps the lock.
   case lockTable(TableID)
@@ -91,6 +97,18 @@ extension SessionCall {
   package var usesSnapshot: Bool {
     switch self {
     case .get, .scan, .evaluate, .checkUnchanged, .expect(_, _, .snapshot), .inspect(_, .snapshot): true
+    default: false
+    }
+  }
+
+  /// Whether the call reads or locks rows of these tables, and sees the transaction's own writes there.
+  package func seesWrites(in tables: [TableID]) -> Bool {
+    guard !tables.isEmpty else { return false }
+    return switch self {
+    case .get(let keys), .inspect(let keys, _), .lock(let keys, _):
+      keys.contains { tables.contains(StateKey.table(of: $0)) }
+    case .expect(let key, _, _): tables.contains(StateKey.table(of: key))
+    case .scan(let range, _, _): tables.contains(StateKey.table(of: range.lower))
     default: false
     }
   }
@@ -197,6 +215,31 @@ package enum SessionResult: Sendable {
   case unchanged(Bool)
   indirect case records(RecordPage)
   case sequence(SequenceValues)
+  indirect case runs(RunProgress)
+}
+
+/// An `insert` entry of a run that was not stored, because its row exists.
+package struct RunDuplicate: Equatable, Sendable {
+  /// The number of the run, and the position of the entry in it.
+  package var run: Int
+  package var position: Int
+
+  package init(run: Int, position: Int) {
+    self.run = run
+    self.position = position
+  }
+}
+
+package struct RunProgress: Sendable {
+  /// The number of the first run that is not finished; nil if all are.
+  package var firstUnfinished: Int?
+  /// The duplicates of the runs before that one, in order. Each is reported once.
+  package var duplicates: [RunDuplicate]
+
+  package init(firstUnfinished: Int? = nil, duplicates: [RunDuplicate] = []) {
+    self.firstUnfinished = firstUnfinished
+    self.duplicates = duplicates
+  }
 }
 
 package struct EvaluatedRange: Sendable {

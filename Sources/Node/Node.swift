@@ -173,7 +173,7 @@ package final class Node {
       writePath: writePath, timestamps: timestamps)
     sessions = SessionService(
       lane: lane, client: transactions.client, coordinator: transactions.coordinator,
-      statements: transactions.statements, writePath: writePath, monitor: transactions.monitor,
+      statements: transactions.statements, runs: transactions.runs, writePath: writePath, monitor: transactions.monitor,
       sequences: transactions.sequences, directReads: directReads, heldSnapshots: transactions.heldSnapshots,
       leases: transactions.leaseHolder,
       participant: transactions.participant)

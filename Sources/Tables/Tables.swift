@@ -31,6 +31,7 @@
 // - *Span*: the keys that a shard owns. *Job*: the catalog's record of a split, detach, merge or move. (`Shards/`)
 // - *Idempotency record*: the outcome of a write that may be retried. (`Idempotency/`)
 // - *Intent*, *participant* and *transaction record*: a shard's part in transactions. (`Transactions/`)
+// - *Run*: sorted writes that become intents without locks, for loads of any size. (`Runs/`)
 // - *Counter* and *rule*: the stored state of a sequence of SQL, and the arithmetic of its values. (`Sequences/`)
 // - *Change index* and *subscription*: the changes that feeds read, and the claims that retain them. (`Changes/`)
 // - *Staged batch*: a batch that is too large for one command, divided into parts. (`Batches/`)
@@ -52,6 +53,7 @@
 //     Batches        StagedBatchCommands
 //     Transactions   TransactionCommands, TransactionEntryWriter,    TransactionReader, TransactionLookup
 //                    OnePhaseCommit
+//     Runs           RunStager, RunResolver
 //     TableLocks     TableLockCommands                               TableLockLookup
 //     Pushdown                                                       ScanEvaluator
 //     Changes        ChangeCapture, SubscriptionCommands             ChangeIndexReader

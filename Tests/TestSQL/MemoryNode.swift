@@ -119,6 +119,7 @@ final class MemoryHost: SessionHost {
     var writes: [[UInt8]: [UInt8]?] = [:]
     var locks: Set<[UInt8]> = []
     var lockedTables: [TableID] = []
+    var duplicates: [RunDuplicate] = []
     var savepoints: [(name: String, writes: [[UInt8]: [UInt8]?], lockedTables: [TableID])] = []
   }
 
@@ -177,6 +178,10 @@ final class MemoryHost: SessionHost {
     case .write(let changes):
       precondition(changes.allSatisfy { transaction.locks.contains($0.key) }, "a row is locked before it is written")
       for (key, row) in changes { transaction.writes[key] = .some(row) }
+    case .stage(let runs, let firstNumber):
+      precondition(node.directory.clusterVersion >= .second, "runs require cluster version 2")
+      for (offset, run) in runs.enumerated() { stage(run, number: firstNumber + offset, &transaction) }
+    case .awaitRuns: return .runs(RunProgress(duplicates: exchange(&transaction.duplicates, with: [])))
     case .savepoint(let name): transaction.savepoints.append((name, transaction.writes, transaction.lockedTables))
     case .rollBackTo(let name):
       while transaction.savepoints.last?.name != name { transaction.savepoints.removeLast() }
@@ -210,6 +215,20 @@ final class MemoryHost: SessionHost {
     case .join, .commitOnce, .perform: preconditionFailure("only the row API makes these calls")
     }
     return .done
+  }
+
+  private func stage(_ run: SortedRun, number: Int, _ transaction: inout Transaction) {
+    var position = 0
+    run.countWhile { entry in
+      let key = Array(entry.key)
+      if entry.kind == .insert, (transaction.writes[key] ?? node.rows[key]) != nil {
+        transaction.duplicates.append(RunDuplicate(run: number, position: position))
+      } else {
+        transaction.writes[key] = .some(entry.kind == .delete ? nil : Array(entry.row))
+      }
+      position += 1
+      return true
+    }
   }
 
   func rollBack(_ slot: SessionRequest.Slot) { transactions[slot] = nil }

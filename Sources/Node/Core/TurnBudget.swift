@@ -30,6 +30,8 @@ extension ShardRequest {
     case .lock(let lock): lock.rows.count
     case .check(let checks, _, _): checks.count
     case .write(let write): write.rows.count
+    // An entry of a run is neither copied nor locked.
+    case .stage(let run): run.entries.count / 4 + 1
     case .commit(let writes, let checks): writes.count + checks.count
     case .scan(_, let limit, _): limit
     case .evaluate, .checkRange: Self.rangeRows

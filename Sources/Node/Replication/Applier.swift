@@ -336,16 +336,16 @@ final class Applier {
   private static let commandsAheadMax = 1024
 
   /// Reads ahead while applying waits for a page at `cursor`. Examines each following command that is in memory once,
-  /// and a part of a staged batch every time that part waits.
+  /// and a part of a staged batch or of a run every time that it waits.
   private func loadAhead(_ replica: Replica, _ entry: Entry, _ cursor: EntryCursor) {
     guard pageLoader.count <= Self.pagesAheadMax / 2 else { return }
     var ahead = replica.apply.ahead ?? (entry.index, cursor)
     if (ahead.index, ahead.cursor.ordinal) < (entry.index, cursor.ordinal) { ahead = (entry.index, cursor) }
     do throws(DecodeError) {
-      try loadPages(at: cursor, replica, if: ShardMachine.runsPart)
+      try loadPages(at: cursor, replica, if: ShardMachine.prefetchesWhileWaiting)
       for _ in 0..<Self.commandsAheadMax where pageLoader.count < Self.pagesAheadMax {
         guard try advance(replica, &ahead) else { break }
-        try loadPages(at: ahead.cursor, replica) { !ShardMachine.runsPart($0) }
+        try loadPages(at: ahead.cursor, replica) { !ShardMachine.prefetchesWhileWaiting($0) }
       }
     } catch {
       // Applying will hit the same error and report it.

@@ -103,12 +103,12 @@ final class Proposer {
     return true
   }
 
-  /// Like `append`, for a transaction's command. Its rows are locked, so lock requests need not wait for it.
-  func appendLocked(_ replica: Replica, _ handle: RequestHandle) {
+  /// Like `append`, for a transaction's command. If it `holdsLocks` on its rows, lock requests need not wait for it.
+  func appendTransaction(_ replica: Replica, _ handle: RequestHandle, holdsLocks: Bool) {
     activity.countLoad(replica, bytes: lane.commands.bytes.count)
     let copiedPages = replica.machine.totals.changes.isCapturing ? spaceBudget.patchedPages(replica) : 0
     guard admitCommand(replica, handle, copiedPages) else { return }
-    batchCommand(replica, handle, copiedPages, holdsLocks: true)
+    batchCommand(replica, handle, copiedPages, holdsLocks: holdsLocks)
   }
 
   /// Returns whether there is capacity for the command in `Lane.commands`. If not, rejects its request.

@@ -27,7 +27,7 @@ extension NodeSession: LocalReads {
     visit: (UnsafeRawBufferPointer?) throws -> Void
   ) rethrows -> Bool {
     if let transaction = slot(name).transaction {
-      guard transaction.allowsDirectReads else { return false }
+      guard transaction.allowsDirectReads(of: StateKey.table(of: key)) else { return false }
       if transaction.buffer.writeBytes > 0, let state = transaction.buffer[key]?.state, state.isOwn {
         guard state.row?.count ?? 0 <= DirectReader.rowBytesMax else { return false }
         if let row = state.row { try row.withUnsafeBytes(visit) } else { try visit(nil) }
@@ -46,14 +46,14 @@ extension NodeSession: LocalReads {
     _ range: BorrowedRange, limit: Int, at timestamp: Timestamp, in name: SessionRequest.Slot,
     visit: (_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) throws -> Void
   ) rethrows -> DirectPage? {
-    guard slot(name).transaction?.allowsDirectReads ?? true else { return nil }
+    guard slot(name).transaction?.allowsDirectScans ?? true else { return nil }
     return try components.directReads.scan(range, limit: limit, at: timestamp, visit: visit)
   }
 
   func evaluate(
     _ program: ScanProgram, on range: KeyRange, limit: Int, at timestamp: Timestamp, in name: SessionRequest.Slot
   ) -> (result: ScanResult, page: DirectPage)? {
-    guard slot(name).transaction?.allowsDirectReads ?? true else { return nil }
+    guard slot(name).transaction?.allowsDirectScans ?? true else { return nil }
     return range.borrowed { components.directReads.evaluate(program, on: $0, limit: limit, at: timestamp) }
   }
 

@@ -218,7 +218,7 @@ extension SessionCall {
     switch self {
     case .expect, .get, .inspect, .getLatest, .lock, .scan, .evaluate, .checkUnchanged, .takeSnapshot,
       .takeLeaderSnapshot, .revokeLeases, .refreshDirectory, .lockTable, .lockSchemaKey, .raiseSchemaEpoch,
-      .readRecords, .sequence:
+      .readRecords, .sequence, .awaitRuns:
       true
     case .perform(let operation): !operation.isWrite
     default: false

@@ -20,6 +20,7 @@ final class SessionCalls {
   private let client: ShardClient
   private let coordinator: TransactionCoordinator
   private let statements: StatementRunner
+  private let runs: RunSender
   private let writePath: WritePath
   private let leases: CatalogLeaseHolder
   private let leaderSnapshots: LeaderSnapshots
@@ -31,9 +32,10 @@ final class SessionCalls {
   private static let revocationPauseMax = Nanoseconds.milliseconds(25)
 
   init(
-    lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner,
+    lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner, runs: RunSender,
     writePath: WritePath, leases: CatalogLeaseHolder, leaderSnapshots: LeaderSnapshots
   ) {
+    self.runs = runs
     self.leases = leases
     self.leaderSnapshots = leaderSnapshots
     self.writePath = writePath
@@ -158,10 +160,17 @@ final class SessionCalls {
     func finish(_ problem: Problem?) { done(problem.map { .failure(.problem($0)) } ?? .success(.done)) }
     /// Completes a read. The shards discard the intents of a coordinator that seems lost, and the read may have missed them.
     func deliver(_ result: Result<SessionResult, SessionFailure>) {
-      guard case .success = result, let anchor = transaction.anchor else { return done(result) }
+      guard case .success = result, let anchor = transaction.anchor, call.seesWrites(in: transaction.tablesWithIntents)
+      else { return done(result) }
       let request = transaction.request(.checkActive(anchor))
       client.send(request, until: deadline) {
         $0 == .success(.done) ? done(result) : finish(self.client.problem($0, for: request))
+      }
+    }
+    if let queue = transaction.runs, call.seesWrites(in: queue.unfinishedTables) {
+      return runs.wait(forAll: true, in: transaction, limits) { [self] failure in
+        if let failure { return done(.failure(failure)) }
+        if transaction.end == nil { execute(call, slot, transaction, limits, then: done) } else { finish(nil) }
       }
     }
     let readDeadline = min(deadline, limits.statement)
@@ -211,6 +220,14 @@ final class SessionCalls {
       finish(nil)
     case .write(let changes): write(changes[...], in: transaction, then: finish)
     case .storeWrites: coordinator.storeBuffer(of: transaction, until: deadline, then: finish)
+    case .stage(let new, let firstNumber):
+      let lockTimeout = limits.lock == .never ? nil : limits.lock - lane.now
+      runs.stage(
+        new, firstNumber: firstNumber, in: transaction, lockTimeout: lockTimeout, until: deadline, then: finish)
+    case .awaitRuns(let all):
+      runs.wait(forAll: all, in: transaction, limits) { failure in
+        done(failure.map { .failure($0) } ?? .success(.runs(transaction.runs?.takeProgress() ?? RunProgress())))
+      }
     case .lockTable(let table):
       TableLocker(lane: lane, client: client, transaction: transaction, limits: limits).lock(table) {
         done($0.map { .failure($0) } ?? .success(.done))

@@ -9,13 +9,13 @@ final class SessionService {
   private var sessions: [SessionID: NodeSession] = [:]
 
   init(
-    lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner,
+    lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner, runs: RunSender,
     writePath: WritePath, monitor: TransactionMonitor, sequences: SequenceService, directReads: DirectReads,
     heldSnapshots: HeldSnapshots, leases: CatalogLeaseHolder, participant: TransactionParticipant
   ) {
     let leaderSnapshots = LeaderSnapshots(lane: lane, client: client, heldSnapshots: heldSnapshots)
     let calls = SessionCalls(
-      lane: lane, client: client, coordinator: coordinator, statements: statements, writePath: writePath,
+      lane: lane, client: client, coordinator: coordinator, statements: statements, runs: runs, writePath: writePath,
       leases: leases, leaderSnapshots: leaderSnapshots)
     let directWrites = DirectWrites(lane: lane, reads: directReads, coordinator: coordinator, participant: participant)
     components = NodeSession.Components(

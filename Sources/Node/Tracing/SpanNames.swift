@@ -53,6 +53,7 @@ extension ShardRequest.Action {
     case .lock, .lockTable, .raiseSchemaEpoch: "lock"
     case .check, .checkRange, .checkTable, .checkActive: "validate"
     case .write(let write): write.prepares ? "prepare" : "write"
+    case .stage: "write"
     case .commit: "commit"
     case .decide: "decide"
     case .abort: "abort"

@@ -6,6 +6,7 @@
 //
 //     read       at the snapshot, or at read committed the latest version; buffered writes are laid over the result
 //     write      lock the row and read its version, then buffer; a full buffer is stored in the shards as intents
+//     load       send sorted runs, which the shards check and store as intents without locks (`RunSender`)
 //     commit     one shard: one command
 //                several: prepare all ─► validate the reads at the commit timestamp ─► decide at the anchor
 //
@@ -33,6 +34,7 @@ final class Transactions {
   let resolver: TransactionResolver
   let coordinator: TransactionCoordinator
   let statements: StatementRunner
+  let runs: RunSender
   let calls: TransactionCalls
   let batches: CrossShardBatches
   let heldSnapshots: HeldSnapshots
@@ -57,6 +59,7 @@ final class Transactions {
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, client: client, committer: committer,
       participant: participant, ids: TransactionIDSource(lane: lane, client: client, timestamps: timestamps))
     statements = StatementRunner(lane: lane, client: client, coordinator: coordinator)
+    runs = RunSender(lane: lane, client: client, coordinator: coordinator, committer: committer)
     heldSnapshots = HeldSnapshots(lane: lane)
     monitor = TransactionMonitor(
       lane: lane, peerSet: peerSet, participant: participant, resolver: resolver, coordinator: coordinator,
@@ -79,10 +82,10 @@ final class Transactions {
 
 /// The limits and timeouts of transactions on one node.
 package struct TransactionSettings: Sendable {
-  /// A transaction is rolled back after this time without a request, and at this age.
+  /// A transaction is rolled back after this time without a request, and this long after its begin or its last run.
   package var idleTimeout = Nanoseconds.seconds(60)
   package var timeout = Nanoseconds.seconds(3600)
-  /// The total size of the keys and rows that one transaction may write.
+  /// The total size of the keys and rows that one transaction may write, apart from its runs.
   package var writtenBytesMax = 1 << 30
   /// The transactions that one node coordinates at the same time.
   package var activeMax = 10_000
@@ -103,6 +106,9 @@ package struct TransactionSettings: Sendable {
   package var statusRetention = Nanoseconds.seconds(660)
 
   package init() {}
+
+  /// `ShardRequest.intentsMax` for a transaction with runs. It follows `commandRows`, so that small runs can take many steps.
+  var runIntentsMax: Int { min(commandRows, TransactionLimits.resolvedIntentsMax) }
 }
 
 /// What a node knows about transactions now, for `/metrics`.

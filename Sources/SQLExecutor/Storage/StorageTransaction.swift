@@ -81,6 +81,7 @@ package final class StorageTransaction {
   var writtenTables: [TableID] = []
   /// Increases with each call that can make the node store the transaction's buffer.
   var writeCount = 0
+  var runs = StagedRuns()
   /// The rows that the current statement has locked or read before it needs them.
   var prefetched: [PrefetchedRow] = []
   /// Whether the last row lock has needed a request, so that the next one probably will.
@@ -120,6 +121,7 @@ package final class StorageTransaction {
     state = .usable
     if !prefetched.isEmpty { prefetched = [] }
     snapshot = nil
+    if runs.isUsed { runs = StagedRuns() }
     if !writtenTables.isEmpty { writtenTables.removeAll(keepingCapacity: writtenTables.count <= Self.reusedTablesMax) }
     footprint = nil
   }
@@ -318,6 +320,7 @@ package final class StorageTransaction {
   package func rollBack(toSavepoint name: String) throws {
     prefetched = []
     preconditions = []
+    runs.forgetDuplicates()
     try execute([.rollBackTo(savepoint: name)])
   }
 
@@ -333,6 +336,7 @@ package final class StorageTransaction {
     if !preconditions.isEmpty { preconditions = [] }
     // Without locks or writes, there is nothing to validate.
     guard mustCommit else { return rollBack() }
+    if runs.isUsed { try settleRuns() }
     let results: [SessionResult]
     if outer != nil {
       results = try execute([.release(savepoint: Self.outerSavepoint)])
@@ -350,6 +354,7 @@ package final class StorageTransaction {
   /// Ends the transaction as `SessionCall.commitOnce` does. `setAnchor` must have been called.
   package func commit(once write: IdempotentWrite, _ result: CommandResult) throws -> CommandResult {
     preconditions = []
+    if runs.isUsed, case .batch = result { try settleRuns() }
     guard case .recorded(let recorded) = try execute([.commitOnce(write, result)])[0] else {
       preconditionFailure("the call returns the recorded result")
     }

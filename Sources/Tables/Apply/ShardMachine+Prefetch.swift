@@ -18,7 +18,10 @@ extension ShardMachine {
       let format: UInt8 = try reader.read()
       let kind: UInt8 = try reader.read()
       guard format == CommandFormat.version else { return [] }
-      if kind == CommandKind.transaction.rawValue { return missingPages(ofCommit: reader, store, limit) }
+      if kind == CommandKind.transaction.rawValue {
+        guard RunPrefetch.concerns(reader) else { return missingPages(ofCommit: reader, store, limit) }
+        return RunPrefetch.missingPages(for: reader, in: ShardView(state: state, store: store), limit: limit)
+      }
       var count: UInt16 = 1
       if kind == CommandKind.batch.rawValue { count = try reader.read() }
       guard kind == CommandKind.batch.rawValue || kind == CommandKind.operation.rawValue else { return [] }
@@ -36,9 +39,17 @@ extension ShardMachine {
     return result
   }
 
+  /// Whether the command's pages are best read ahead each time that it waits for one: it may need more than one call of
+  /// `missingPages` returns, or they depend on the commands before it.
+  package static func prefetchesWhileWaiting(_ command: UnsafeRawBufferPointer) -> Bool {
+    runsPart(command)
+      || command.count > 2 && command[1] == CommandKind.transaction.rawValue
+        && RunPrefetch.concerns(ByteReader(command, offset: 2))
+  }
+
   /// Whether the command checks or writes a part of a staged batch. Its rows cannot be prefetched until that part is
   /// staged.
-  package static func runsPart(_ command: UnsafeRawBufferPointer) -> Bool {
+  private static func runsPart(_ command: UnsafeRawBufferPointer) -> Bool {
     command.count > 2 && (command[1] == CommandKind.checkPart.rawValue || command[1] == CommandKind.writePart.rawValue)
   }
 

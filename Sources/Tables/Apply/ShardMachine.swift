@@ -40,7 +40,11 @@ import FSStore
   /// Incremented by every command that changes the tree.
   package var changes: UInt64 { state.changes }
   /// The changes to the tree that the last staged command has made, plus one for each KiB of their keys and values.
-  package var stagedWork: Int { buffers.staging.steps.count + buffers.staging.bytes.count >> 10 }
+  package var stagedWork: Int {
+    let work = buffers.staging.steps.count + buffers.staging.bytes.count >> 10
+    return buffers.staging.sorted.isEmpty
+      ? work : buffers.staging.sorted.reduce(work) { $0 + $1.count + $1.byteCount >> 10 }
+  }
   /// Non-nil while parts of the tree may be ahead of the commands being applied.
   package var replay: Replay? {
     get { state.replay }
@@ -274,6 +278,8 @@ import FSStore
   @inline(never) private func noteStagedChanges(in times: ChangeTimes, at version: Timestamp) {
     if buffers.staging.ranges.contains(where: \.isRows) { changeTimes = nil }
     times.noteStagedRows(in: buffers, at: version)
+    guard !buffers.staging.sorted.isEmpty else { return }
+    for changes in buffers.staging.sorted { if let table = changes.table { times.note(table, changedAt: version) } }
   }
 
   // MARK: Commit
@@ -293,7 +299,9 @@ import FSStore
 
   private func commit(_ store: Store) {
     buffers.staging.applyChanges(shard, store, &state.totals)
-    if !buffers.staging.steps.isEmpty || !buffers.staging.ranges.isEmpty { state.changes += 1 }
+    if !buffers.staging.steps.isEmpty || !buffers.staging.ranges.isEmpty || !buffers.staging.sorted.isEmpty {
+      state.changes += 1
+    }
     if buffers.staging.isStoreTouched { store.endWrite() }
     for change in buffers.staging.catalogChanges {
       switch change {
@@ -350,6 +358,7 @@ extension Staging {
         }
       }
     }
+    if !sorted.isEmpty { for changes in sorted { changes.apply(shard, store, &totals) } }
     bytes.withBytes { bytes in
       for range in ranges {
         store.deleteRange(

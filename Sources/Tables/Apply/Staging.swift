@@ -62,6 +62,8 @@ struct Staging {
 
   private(set) var steps: [Step] = []
   private(set) var ranges: [DroppedRange] = []
+  /// They are applied after the steps, and share no key with them.
+  private(set) var sorted: [SortedChanges] = []
   private(set) var bytes: [UInt8] = []
   var catalogChanges: [CatalogChange] = []
   /// The MVCC history totals after the command.
@@ -100,6 +102,7 @@ struct Staging {
     (retainedHash, changeBytes) = (0, 0)
     steps.removeAll(keepingCapacity: true)
     if !ranges.isEmpty { ranges.removeAll(keepingCapacity: true) }
+    if !sorted.isEmpty { sorted.removeAll() }
     bytes.removeAll(keepingCapacity: true)
     clearIndex()
     if !catalogChanges.isEmpty { catalogChanges.removeAll(keepingCapacity: true) }
@@ -115,6 +118,7 @@ struct Staging {
     steps.removeAll(keepingCapacity: true)
     clearIndex()
     ranges.removeAll(keepingCapacity: true)
+    sorted.removeAll()
     catalogChanges.removeAll(keepingCapacity: true)
   }
 
@@ -217,6 +221,15 @@ struct Staging {
       DroppedRange(
         from: start..<middle, to: middle..<bytes.count, rows: sums.count, bytes: sums.bytes, hash: sums.hash,
         isRows: from[0] == StateKey.rowKind))
+  }
+
+  /// Prepares and stages sorted changes. See `put` for `mayUseReserve`.
+  mutating func add(_ changes: SortedChanges, mayUseReserve: Bool, shard: ShardID, store: Store) throws(PrepareFailure)
+  {
+    guard !changes.isEmpty else { return }
+    isStoreTouched = true
+    try changes.prepare(shard, store, mayUseReserve: mayUseReserve)
+    sorted.append(changes)
   }
 
   private mutating func add(_ key: UnsafeRawBufferPointer, _ new: Step) {

@@ -159,6 +159,11 @@ struct StagingArea {
     try buffers.staging.dropRange(from: from, to: to, sums, shard: shard, store: store)
   }
 
+  /// Stages sorted changes. The caller updates the totals of their kind.
+  func stage(_ changes: SortedChanges, mayUseReserve: Bool) throws(PrepareFailure) {
+    try buffers.staging.add(changes, mayUseReserve: mayUseReserve, shard: shard, store: store)
+  }
+
   /// Stages a change to the applied state.
   func stage(_ change: Staging.CatalogChange) { buffers.staging.catalogChanges.append(change) }
 

@@ -15,8 +15,13 @@ struct ChangeCapture {
     if area.totals.changes.isCapturing { try stageChange(of: stateKey, at: timestamp) }
   }
 
+  /// Whether the index needs the changes of rows that are committed at this timestamp.
+  func capturesChanges(at timestamp: Timestamp) -> Bool {
+    area.totals.changes.isCapturing && timestamp > area.totals.changes.completeAfter && !area.catalog.isSystemCatalog
+  }
+
   private func stageChange(of stateKey: UnsafeRawBufferPointer, at timestamp: Timestamp) throws(PrepareFailure) {
-    guard timestamp > area.totals.changes.completeAfter, !area.catalog.isSystemCatalog else { return }
+    guard capturesChanges(at: timestamp) else { return }
     let after = area.buffers.staging.step(stateKey)?.value.map {
       area.buffers.staging.bytes[$0].withUnsafeBytes { Array(StoredValue.row($0)) }
     }

@@ -297,6 +297,7 @@ package struct CommandWriter {
     swap(&writer.bytes, &bytes)
     switch request.action {
     case .write(let write): (operations, addsData) = (2 * write.rows.count + 1, write.addsData)
+    case .stage(let run): (operations, addsData) = (run.entries.count + 2, run.entries.addsData)
     case .commit(let writes, _):
       (operations, addsData) = (writes.count + 1, writes.contains { $0.row != nil })
       hasDeletes = writes.contains { $0.row == nil }

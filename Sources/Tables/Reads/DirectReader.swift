@@ -72,7 +72,7 @@ package final class SpareCursor {
 ///
 /// It handles only what needs no waiting and a bounded amount of work. It *declines* everything else: a missing page, an
 /// intent of a prepared transaction, a locked table, a large row, or a scan of old versions. `TransactionReader` then does the
-/// read. The reading transaction must have no intents, and the state must be complete through the timestamp of the read.
+/// read. It ignores the intents of the reading transaction, and the state must be complete through the timestamp of the read.
 package struct DirectReader {
   let applied: ShardView
   /// Nil unless the shard tracks when its tables last changed.
@@ -113,7 +113,11 @@ package struct DirectReader {
     #if PLANTED_BUGS
       if PlantedBug.localSnapshotIgnoresPrepared.isPlanted { return canRead(at: latest) }
     #endif
-    return canRead(at: latest) && hasNoPreparedTransaction(through: nil)
+    guard canRead(at: latest) else { return false }
+    guard hasParticipants else { return true }
+    guard let participants = try? transactions.participants() else { return false }
+    // The command that recorded a commit has a later timestamp than the commit. Runs may take long to resolve after it.
+    return !participants.contains { $0.blocksRead(at: nil) && !$0.hasReadableIntents }
   }
 
   /// Reads a row that the shard owns, at a timestamp or with nil in its latest version.

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 import FSSchema
 import FSStore
@@ -112,7 +113,22 @@ package struct SplitTally: Equatable, Sendable {
         if isCounted { tally.totals.add(bytes: size, hash: hash) } else { tally.progress -= Int64(size) }
       }
     }
+    for changes in staged.sorted where changes.table == table { tally.follow(newRows: changes) }
     return tally
+  }
+
+  private mutating func follow(newRows: SortedChanges) {
+    withBytes(from, next) { from, next in
+      newRows.forEach { key, value in
+        guard key.order(from) >= 0 else { return }
+        let size = key.count + value.count
+        if key.order(next) < 0 {
+          totals.add(bytes: size, hash: entryHash(key: key, value: value))
+        } else {
+          progress -= Int64(size)
+        }
+      }
+    }
   }
 
   /// Returns the size of a row in the tree, with its key.

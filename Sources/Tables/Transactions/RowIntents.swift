@@ -40,7 +40,6 @@ struct RowIntents {
   /// Stages the request's intents, and counts those in `own` that it did not have yet. The command must not have staged any.
   func store(_ request: WriteRequest, for own: inout Participant) throws(PrepareFailure) {
     var added: (first: Int, last: Int)?
-    let before = own.intents
     var count: UInt64 = 0
     for index in request.rows.indices {
       guard try store(request.rows[index], isReplicated: request.isReplicated, own.id.begin) else { continue }
@@ -49,9 +48,9 @@ struct RowIntents {
     }
     guard let added else { return }
     // The keys ascend, so these two extend the participant's range as all of them would.
-    own.addIntent(on: request.rows[added.first].key)
-    own.addIntent(on: request.rows[added.last].key)
-    own.intents = before + count
+    own.cover(request.rows[added.first].key)
+    own.cover(request.rows[added.last].key)
+    own.intents += count
   }
 
   /// Returns false if the intent replaces one from an earlier copy of the request.
@@ -92,6 +91,7 @@ struct RowIntents {
     let begin = own.id.begin
     let committedAt = own.committedAt
     let discarded = own.discarded
+    let hasRuns = own.hasRuns
     var count: UInt64 = 0
     var bytes = 0
     var intent: [UInt8] = []
@@ -114,6 +114,7 @@ struct RowIntents {
       if row.order(previous) <= 0 { mayRepeatRows = true }
       previous = row
       guard let committedAt, discarded.isEmpty || !discarded.covers(generation) else { return true }
+      if hasRuns { count += try RunResolver(area: area).removeIntents(on: row, of: begin, before: generation) }
       bytes += try intent.withBytes { (intent) throws(PrepareFailure) in
         try apply(intent, to: row, mayBeStaged: mayRepeatRows, at: committedAt, version)
       }

@@ -34,6 +34,9 @@ extension ShardRequest {
       writer.writeList(write.rows) { $1.encode(into: &$0) }
       writer.writeSized(write.anchor)
       writer.writeVarint((write.prepares ? 1 : 0) | (write.isReplicated ? 2 : 0))
+    case .stage(let run):
+      writer.write(RunRequest.tag)
+      run.encode(into: &writer)
     case .commit(let writes, let checks):
       writer.write(CommitView.tag)
       writer.writeList(writes) { $1.encode(into: &$0) }
@@ -46,7 +49,7 @@ extension ShardRequest {
       decision.result?.encode(into: &writer)
     case .abort(let key): writer.write(10, key: key)
     case .resolve(let key, let timestamp):
-      writer.write(11, key: key)
+      writer.write(Self.resolveTag, key: key)
       writer.writeTimestamp(timestamp)
     case .forget(let key): writer.write(12, key: key)
     case .evaluate(let range, let program, let limit, let timestamp):
@@ -83,6 +86,19 @@ extension ShardRequest {
     discarded = try reader.readGenerations()
     intentsMax = try reader.readCount(1...TransactionLimits.resolvedIntentsMax)
     action = try Action(from: &reader)
+  }
+
+  static var resolveTag: UInt8 { 11 }
+
+  /// Returns the first byte of the action of the request at `reader`, or nil if that is malformed.
+  static func actionTag(in reader: ByteReader) -> UInt8? {
+    var reader = reader
+    do throws(DecodeError) {
+      _ = try TransactionID(from: &reader)
+      _ = try reader.readGenerations()
+      _ = try reader.readVarint()
+      return try reader.read(UInt8.self)
+    } catch { return nil }
   }
 
   /// Returns a view of the request that fills the rest of `reader`, or nil if that is malformed or not a commit.
@@ -124,6 +140,7 @@ extension ShardRequest.Action {
       var write = WriteRequest(key: key, rows: rows.map { $0.copied }, anchor: anchor, prepares: flags & 1 != 0)
       write.isReplicated = flags & 2 != 0
       self = .write(write)
+    case RunRequest.tag: self = .stage(try RunRequest(from: &reader))
     case CommitView.tag: self = try CommitView(from: &reader).copied
     case 9:
       let (anchor, timestamp) = (try reader.readKey(), try reader.readTimestamp())
@@ -131,7 +148,7 @@ extension ShardRequest.Action {
       let result = try reader.readBool() ? try RecordedResult(from: &reader, mayOnlyAsk: timestamp == nil) : nil
       self = .decide(CommitDecision(anchor: anchor, timestamp: timestamp, participants: participants, result: result))
     case 10: self = .abort(try reader.readKey())
-    case 11: self = .resolve(try reader.readKey(), committedAt: try reader.readTimestamp())
+    case ShardRequest.resolveTag: self = .resolve(try reader.readKey(), committedAt: try reader.readTimestamp())
     case 12: self = .forget(try reader.readKey())
     case 13:
       let (range, program) = (try KeyRange(from: &reader), try ScanProgram(from: &reader))
@@ -275,6 +292,9 @@ extension ShardResponse {
       writer.writeVarint(UInt64(count))
       writer.write(shard.rawValue)
       writer.writeTimestamp(timestamp)
+    case .staged(let response):
+      writer.write(RunRequest.tag)
+      response.encode(into: &writer)
     case .status(let status, let spanEnd):
       writer.write(5, key: spanEnd)
       status.encode(into: &writer)
@@ -335,6 +355,7 @@ extension ShardResponse {
       let spanEnd = Array(try reader.readSized(limit: ShardSpan.keyBytesMax))
       self = .status(try TransactionStatus(from: &reader), spanEnd: spanEnd)
     case 6: self = .notExecuted(try CommandResult(from: &reader, isNested: true))
+    case RunRequest.tag: self = .staged(try RunResponse(from: &reader))
     case 7: self = .done
     case 8:
       let key = try reader.readKey()

@@ -37,6 +37,8 @@ package struct ShardRequest: Equatable, Sendable {
 
     /// Stores writes as intents.
     case write(WriteRequest)
+    /// Stores the first entries of a run as intents, without locks. It requires cluster version 2.
+    indirect case stage(RunRequest)
     /// Commits a transaction whose rows are all in one shard, with a single command.
     case commit([RowWrite], [RowCheck])
     /// Commits a prepared transaction at its anchor.
@@ -78,6 +80,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .lock(let lock): lock.rows[0].key
     case .check(let checks, _, _): checks[0].key
     case .write(let write): write.key
+    case .stage(let run): run.entries.firstKey
     case .commit(let writes, _): writes[0].key
     case .decide(let decision): decision.anchor
     case .checkActive(let key), .abort(let key), .resolve(let key, _), .forget(let key): key
@@ -107,7 +110,7 @@ package struct ShardRequest: Equatable, Sendable {
     switch action {
     case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords, .sequence: false
     case .takeSnapshot, .leaseVersion, .revokeLeases: false
-    case .write, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable, .raiseSchemaEpoch: true
+    case .write, .stage, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable, .raiseSchemaEpoch: true
     }
   }
 
@@ -137,6 +140,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .takeSnapshot(let read): read.byteCount
     case .lock(let lock): lock.rows.reduce(64) { $0 + $1.key.count }
     case .check(let checks, _, _): checks.reduce(64) { $0 + $1.key.count }
+    case .stage(let run): 64 + run.entries.byteCount
     case .write(let write): write.rows.reduce(64) { $0 + $1.byteCount }
     case .commit(let writes, let checks):
       writes.reduce(64) { $0 + $1.byteCount } + checks.reduce(0) { $0 + $1.key.count }
@@ -290,6 +294,8 @@ package enum TransactionLimits {
   static let examinedMax = 4_000
   /// The intents that one command resolves. Each takes up to five changes to the tree.
   package static let resolvedIntentsMax = 200
+  /// The new rows of a run that a command can resolve in place of one such intent, if they are adjacent.
+  package static let sweptPerListedIntent = 5
   /// The shards that one transaction may write to.
   package static let participantsMax = 2_048
   /// The ranges in `ShardRequest.discarded`.

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 /// A shard's response to a `ShardRequest`.
@@ -12,6 +13,8 @@ package enum ShardResponse: Hashable, Sendable {
   case checked(Int)
   /// For `write`: the number of rows that were stored, and the command's timestamp.
   case written(Int, ShardID, at: Timestamp)
+  /// For `stage`.
+  indirect case staged(RunResponse)
   /// For `commit`, `decide` and `abort`. `spanEnd` is the key at which the next shard starts, or empty.
   case status(TransactionStatus, spanEnd: [UInt8])
   /// For `decide`: the idempotency key was used before, or cannot be recorded. The transaction is aborted.
@@ -118,14 +121,27 @@ package struct Conflict: Hashable, Sendable {
 }
 
 extension KeyRange {
-  /// Returns `rows` with the writes that fall into this range applied, in scan order. A nil row is a deletion.
+  /// Returns `rows`, which are in scan order, with the writes that fall into this range applied. A nil row is a deletion. The
+  /// writes have distinct keys, and are sorted first unless they are in scan order too.
   package func overlay(_ rows: [KeyedRow], with writes: [(key: [UInt8], row: [UInt8]?)]) -> [KeyedRow] {
-    let inside = writes.filter { contains($0.key) }
+    func order(_ a: [UInt8], _ b: [UInt8]) -> Int { withBytes(a, b) { $0.order($1) } }
+    func scanOrder(_ a: [UInt8], _ b: [UInt8]) -> Int { isDescending ? order(b, a) : order(a, b) }
+    var inside = writes.filter { order($0.key, lower) >= 0 && order($0.key, upper) < 0 }
     guard !inside.isEmpty else { return rows }
-    let written = Set(inside.map(\.key))
-    let added = inside.compactMap { write in write.row.map { KeyedRow(key: write.key, row: $0) } }
-    return (rows.filter { !written.contains($0.key) } + added).sorted {
-      isDescending ? $1.key.lexicographicallyPrecedes($0.key) : $0.key.lexicographicallyPrecedes($1.key)
+    if (1..<inside.count).contains(where: { scanOrder(inside[$0 - 1].key, inside[$0].key) > 0 }) {
+      inside.sort { scanOrder($0.key, $1.key) < 0 }
     }
+    var merged: [KeyedRow] = []
+    merged.reserveCapacity(rows.count + inside.count)
+    var next = 0
+    for write in inside {
+      while next < rows.count, case let position = scanOrder(rows[next].key, write.key), position <= 0 {
+        if position < 0 { merged.append(rows[next]) }
+        next += 1
+      }
+      if let row = write.row { merged.append(KeyedRow(key: write.key, row: row)) }
+    }
+    merged += rows[next...]
+    return merged
   }
 }

@@ -49,6 +49,11 @@ struct TransactionCommands {
       }
       guard write.isReplicated == isFenced else { return .transaction(id, .fenced) }
       response = try storeIntents(write, request, version)
+    case .stage(let run):
+      guard area.state.owns(run.entries.lastKey) else { return .transaction(id, .wrongShard) }
+      let stager = RunStager(area: area)
+      guard stager.isValid(run.entries) else { return .malformed }
+      response = isFenced ? .fenced : try stager.stage(run, request)
     case .commit: preconditionFailure("a commit that can be decoded has a view")
     case .decide(let decision):
       guard decision.timestamp ?? .zero < version else { return .malformed }
@@ -183,12 +188,15 @@ struct TransactionCommands {
     try resolveIntents(of: &own, request.intentsMax, version)
   }
 
-  /// Applies or discards the participant's first intents, oldest generation first, and saves the participant.
+  /// Applies or discards the participant's first intents, the listed ones before those of its runs, and saves the participant.
   private func resolveIntents(of own: inout Participant, _ countMax: Int, _ version: Timestamp) throws(PrepareFailure) {
     let before = own.intents
     try rowIntents.resolve(of: &own, countMax: countMax, version)
+    if own.hasRuns, own.intents == before {
+      try RunResolver(area: area).resolveExtent(of: &own, intentsMax: countMax, version)
+    }
     if own.intents == own.lockedTables.count {
-      try lockCommands.resolveTableLocks(of: &own, countMax - Int(before - own.intents))
+      try lockCommands.resolveTableLocks(of: &own, max(0, countMax - Int(before - own.intents)))
     }
     try transactionEntries.save(own)
   }

@@ -13,6 +13,7 @@ import FSStore
 //     35 | begin 8 | generation 4 | state key                    nothing; lists a transaction's intents in order
 //     36 | begin 8                                               a `Participant`
 //     37 | table id 4                                            a `TableLock`
+//     38 | begin 8 | table id 4                                  a `RunExtent`; covers the intents that are not listed
 //
 // Numbers in keys are big-endian. All intents on one row belong to one transaction. Records are copied by a split and
 // transferred by a merge. A shard that has participants cannot be split, merged into its neighbour or closed, and a
@@ -103,6 +104,7 @@ enum TransactionKey {
     case listKind: key.count >= 1 + writerBytes + StateKey.rowPrefixBytes && value.isEmpty
     case participantKind: key.count == 9 && Participant(value) != nil
     case TableLock.kind: TableLock.isEntry(key, value)
+    case RunExtent.kind: RunExtent.isEntry(key, value)
     default: false
     }
   }
@@ -173,7 +175,8 @@ extension TransactionRecord {
 /// anchor, until all other participants have recorded the commit.
 ///
 ///     id 16 | anchor, lowest, highest: sized | intents 8 | prepared at 8 | decided 1 | committed at 8
-///         | discarded generations | keys of the other participants | if there are any, the locked tables
+///         | discarded generations | keys of the other participants | with table locks or runs, the locked tables
+///         | with runs, their attempt 4
 package struct Participant: Equatable, Sendable {
   package let id: TransactionID
   /// A key in the shard that decides the outcome.
@@ -181,7 +184,7 @@ package struct Participant: Equatable, Sendable {
   /// The routing prefixes (`StateKey.routingPrefix`) of the lowest and the highest key with an intent.
   package internal(set) var lowest: [UInt8]
   var highest: [UInt8]
-  /// Includes one for each of `lockedTables`.
+  /// Includes one for each of `lockedTables`, and for each `RunExtent`.
   package internal(set) var intents: UInt64 = 0
   var lockedTables: [TableID] = []
   /// The timestamp of the first prepare. The commit timestamp is not lower.
@@ -191,11 +194,18 @@ package struct Participant: Equatable, Sendable {
   var discarded: [Range<UInt32>] = []
   /// At the anchor of a committed transaction: a key in each shard that may not know the outcome yet.
   package internal(set) var others: [[UInt8]] = []
+  /// The highest `RunRequest.attempt` so far. Nil if the transaction has sent no run to this shard.
+  var runAttempt: UInt32?
 
   init(_ id: TransactionID, anchor: [UInt8], key: [UInt8]) {
     (self.id, self.anchor) = (id, anchor)
     (lowest, highest) = (StateKey.routingPrefix(key), StateKey.routingPrefix(key))
   }
+
+  package var hasRuns: Bool { runAttempt != nil }
+
+  /// Whether readers take the committed rows from the intents instead of waiting, because their resolution may take long.
+  var hasReadableIntents: Bool { hasRuns && committedAt != nil && lockedTables.isEmpty }
 
   var isFinished: Bool { isDecided && intents == 0 && others.isEmpty }
 
@@ -218,16 +228,17 @@ package struct Participant: Equatable, Sendable {
     StateKey.table(of: anchor) == table || StateKey.table(of: lowest) <= table && table <= StateKey.table(of: highest)
   }
 
-  mutating func addIntent(on key: [UInt8]) {
+  /// Extends the range of the intents to a key.
+  mutating func cover(_ key: [UInt8]) {
     let prefix = StateKey.routingPrefix(key)
     if prefix.lexicographicallyPrecedes(lowest) { lowest = prefix }
     if !prefixEnd(prefix).lexicographicallyPrecedes(prefixEnd(highest)) { highest = prefix }
-    intents += 1
   }
 
   /// Adds a table lock, which covers all keys of the table from `first` on.
   mutating func addLock(on first: [UInt8]) {
-    addIntent(on: first)
+    cover(first)
+    intents += 1
     lockedTables.append(StateKey.table(of: first))
     if StateKey.table(of: highest) == StateKey.table(of: first) {
       highest = Array(first.prefix(StateKey.rowPrefixBytes))
@@ -244,7 +255,8 @@ package struct Participant: Equatable, Sendable {
     writer.writeTimestamp(committedAt)
     writer.writeGenerations(discarded)
     writer.writeKeys(others)
-    if !lockedTables.isEmpty { writer.writeList(lockedTables) { $0.write($1.rawValue) } }
+    if !lockedTables.isEmpty || hasRuns { writer.writeList(lockedTables) { $0.write($1.rawValue) } }
+    if let runAttempt { writer.write(runAttempt) }
     return writer.bytes
   }
 
@@ -259,9 +271,10 @@ package struct Participant: Equatable, Sendable {
       discarded = try reader.readGenerations()
       others = try reader.readKeys(0...TransactionLimits.participantsMax)
       if !reader.isAtEnd {
-        lockedTables = try reader.readList(1...TableLimits.tablesMax) { (reader) throws(DecodeError) in
+        lockedTables = try reader.readList(0...TableLimits.tablesMax) { (reader) throws(DecodeError) in
           TableID(try reader.read())
         }
+        if !reader.isAtEnd || lockedTables.isEmpty { runAttempt = try reader.read(UInt32.self) }
       }
     } catch { return nil }
     guard reader.isAtEnd else { return nil }

@@ -7,6 +7,9 @@ import FSStore
 struct TransactionLookup {
   let applied: ShardView
 
+  /// The intents of other transactions that are skipped to show that a participant has none in a range.
+  private static let probedIntentsMax = 64
+
   private var locks: TableLockLookup { TableLockLookup(applied: applied) }
 
   /// Returns this shard's part in a transaction, or nil if it has none. Throws if a page has to be loaded first.
@@ -56,7 +59,27 @@ struct TransactionLookup {
   func blocker(in range: KeyRange, at timestamp: Timestamp?, besides own: TransactionID? = nil)
     throws(PageMissing) -> Participant?
   {
-    try participants().first { $0.id != own && $0.blocksRead(at: timestamp) && $0.mayHaveIntents(in: range) }
+    for other in try participants() where other.id != own {
+      if try blocksRead(of: range, at: timestamp, other) { return other }
+    }
+    return nil
+  }
+
+  /// Whether a read of `range` at `timestamp` may depend on a participant's intents.
+  func blocksRead(of range: KeyRange, at timestamp: Timestamp?, _ other: Participant) throws(PageMissing) -> Bool {
+    guard other.blocksRead(at: timestamp), other.mayHaveIntents(in: range) else { return false }
+    // Runs take long to resolve, and their range may include unrelated tables. A look at the intents is then worthwhile.
+    guard other.hasRuns, other.lockedTables.isEmpty else { return true }
+    let cursor = try applied.cursor()
+    var isOn = try cursor.seek(atOrAfter: [TransactionKey.intentKind] + range.lower.dropFirst())
+    for _ in 0..<Self.probedIntentsMax {
+      guard isOn, case let key = try cursor.key(), key[0] == TransactionKey.intentKind else { return false }
+      let row = key.part(1, key.count - 1 - TransactionKey.writerBytes)
+      guard range.upper.withBytes({ row.order($0.rest(1)) < 0 }) else { return false }
+      if TransactionKey.writer(ofIntent: key).begin == other.id.begin { return true }
+      isOn = try cursor.next()
+    }
+    return true
   }
 
   /// Returns the status that this shard has recorded for a transaction, or nil if the transaction may still commit.
@@ -73,9 +96,10 @@ struct TransactionLookup {
   }
 
   /// Visits, in scan order, the entries for the rows in `range` whose keys are `kind`, the row's key and `suffixBytes`
-  /// more. `visit` returns the bytes that it has read. Returns the part of the range that fit the limits of a request.
+  /// more. `visit` returns the bytes that it has read. Returns the part of the range that fit the limits of a request,
+  /// or that was visited until `isFull`.
   func visitEntries(
-    of kind: UInt8, suffixBytes: Int, in range: KeyRange,
+    of kind: UInt8, suffixBytes: Int, in range: KeyRange, until isFull: () -> Bool = { false },
     _ visit: (_ row: [UInt8], TreeCursor) throws(PageMissing) -> Int
   ) throws(PageMissing) -> KeyRange {
     let cursor = try applied.cursor()
@@ -90,7 +114,7 @@ struct TransactionLookup {
       while isOn, case let key = try cursor.key(), key[0] == kind {
         let row = [StateKey.rowKind] + key.dropFirst().dropLast(suffixBytes)
         if range.ends(before: row) { break }
-        if row != last, count >= TransactionLimits.examinedMax || bytes >= TransactionLimits.responseBytes {
+        if row != last, count >= TransactionLimits.examinedMax || bytes >= TransactionLimits.responseBytes || isFull() {
           return range.through(last)
         }
         if range.contains(row) {

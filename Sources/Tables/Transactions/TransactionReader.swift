@@ -90,10 +90,19 @@ struct TransactionReader {
       let key = keys[index]
       let writer = try writers.writer(of: key)
       if let writer, writer.id != request.transaction, writer.blocksRead(at: timestamp) {
-        return .stop(.blocked(by: writer.id, key: key))
+        guard writer.hasReadableIntents else { return .stop(.blocked(by: writer.id, key: key)) }
+        if let committed = try committedState(of: key, by: writer) { return .row(committed) }
       }
       return .row(try state(of: key, at: timestamp, hasIntent: writer?.id == request.transaction, request))
     }
+  }
+
+  /// Returns the row as it will be once the intents of a committed transaction are resolved, or nil if they leave it as it is.
+  private func committedState(of key: [UInt8], by writer: Participant) throws(PageMissing) -> RowState? {
+    guard let write = try writes(of: [Author(writer)], in: KeyRange(only: key)).writes.first else { return nil }
+    guard let row = write.row else { return RowState(version: nil, storedBytes: 0, row: nil, isOwn: false) }
+    return RowState(
+      version: writer.committedAt, storedBytes: StoredValue.headerBytes + row.count, row: row, isOwn: false)
   }
 
   private func readLocked(_ lock: LockRequest, _ request: ShardRequest) throws(PageMissing) -> ShardResponse {
@@ -137,7 +146,7 @@ struct TransactionReader {
     var state = RowState(
       version: stored.map(StoredValue.version), storedBytes: stored?.count ?? 0,
       row: stored.map { Array(StoredValue.row($0)) }, isOwn: false, origin: stored.flatMap(StoredValue.origin))
-    if hasIntent, let own = try ownWrites(in: KeyRange(only: key), request).writes.first {
+    if hasIntent, let own = try writes(of: [Author(request)], in: KeyRange(only: key)).writes.first {
       state.row = own.row
       state.isOwn = true
     }
@@ -159,23 +168,41 @@ struct TransactionReader {
 
   // MARK: Ranges
 
-  /// Returns the transaction's latest intent for each row, in the part of `range` that fit the limits of a request.
-  private func ownWrites(in range: KeyRange, _ request: ShardRequest) throws(PageMissing) -> (
+  /// A transaction whose intents a read sees: its own, or one with `Participant.hasReadableIntents`.
+  private struct Author {
+    let begin: Timestamp
+    let discarded: [Range<UInt32>]
+
+    init(_ request: ShardRequest) {
+      begin = request.transaction.begin
+      discarded = request.discarded
+    }
+
+    init(_ participant: Participant) {
+      begin = participant.id.begin
+      discarded = participant.discarded
+    }
+  }
+
+  /// Returns the authors' latest intent for each row, in the part of `range` that has `limit` rows or fit the limits of a request.
+  private func writes(of authors: [Author], in range: KeyRange, limit: Int = .max) throws(PageMissing) -> (
     writes: [(key: [UInt8], row: [UInt8]?)], covered: KeyRange
   ) {
     var writes: [(key: [UInt8], row: [UInt8]?)] = []
+    var rowCount = 0
     let covered = try transactions.visitEntries(
-      of: TransactionKey.intentKind, suffixBytes: TransactionKey.writerBytes, in: range
+      of: TransactionKey.intentKind, suffixBytes: TransactionKey.writerBytes, in: range, until: { rowCount >= limit }
     ) { (row, cursor) throws(PageMissing) in
       let (begin, generation) = TransactionKey.writer(ofIntent: try cursor.key())
-      guard begin == request.transaction.begin, !request.discarded.covers(generation) else { return 0 }
-      // The intents on one row are ordered by generation.
+      guard authors.contains(where: { $0.begin == begin && !$0.discarded.covers(generation) }) else { return 0 }
+      // The intents on one row belong to one transaction, and are ordered by generation.
       if writes.last?.key == row {
         if range.isDescending { return 0 }
-        writes.removeLast()
+        if writes.removeLast().row != nil { rowCount -= 1 }
       }
       let value = try cursor.value()
       writes.append((row, value[0] == 0 ? nil : Array(value.rest(1))))
+      if value[0] != 0 { rowCount += 1 }
       return row.count + value.count
     }
     return (writes, covered)
@@ -185,16 +212,21 @@ struct TransactionReader {
     throws(PageMissing) -> ShardResponse
   {
     let here = whole.divided(by: applied.span).here
-    if let other = try transactions.blocker(in: here, at: timestamp, besides: request.transaction) {
-      return .blocked(by: other.id, key: other.lowest)
+    var authors: [Author] = []
+    for participant in try transactions.participants() {
+      if participant.id == request.transaction {
+        authors.append(Author(request))
+      } else if try transactions.blocksRead(of: here, at: timestamp, participant) {
+        guard participant.hasReadableIntents else { return .blocked(by: participant.id, key: participant.lowest) }
+        authors.append(Author(participant))
+      }
     }
-    let hasIntents = try transactions.participant(request.transaction) != nil
-    let own = hasIntents ? try ownWrites(in: here, request) : (writes: [], covered: here)
+    let written = authors.isEmpty ? (writes: [], covered: here) : try writes(of: authors, in: here, limit: limit)
     var rows: [KeyedRow] = []
     let covered = try applied.snapshot(at: timestamp).visitRows(
-      in: own.covered, limit: limit, bytesMax: TransactionLimits.responseBytes
+      in: written.covered, limit: limit, bytesMax: TransactionLimits.responseBytes
     ) { rows.append(KeyedRow(key: Array($0), row: Array(StoredValue.row($1)))) }
-    return .page(covered.overlay(rows, with: own.writes), covered: covered)
+    return .page(covered.overlay(rows, with: written.writes), covered: covered)
   }
 
   // MARK: Validation

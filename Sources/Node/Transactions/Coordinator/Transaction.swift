@@ -28,6 +28,8 @@ final class Transaction {
 
   /// When the last request ended.
   var usedAt: Instant
+  /// When the transaction began, or last stored a part of a run. `transaction-timeout` counts from then.
+  var progressAt: Instant
   /// Whether a statement is running.
   var isBusy = false
   var isCommitting = false
@@ -44,6 +46,8 @@ final class Transaction {
   /// The tables of its statements so far. Their order is never used.
   var tables: [TableID: Table] = [:]
   let buffer: WriteBuffer
+  /// Nil until the first run.
+  var runs: RunQueue?
   var reads = ReadSet()
   /// The size of all keys and rows written so far, including those that were overwritten or rolled back.
   var writtenBytes = 0
@@ -55,6 +59,9 @@ final class Transaction {
   var anchor: [UInt8]?
   /// The shards that have stored intents, each with one of its keys.
   private(set) var participants: [(shard: ShardID, key: [UInt8])] = []
+
+  /// The tables whose rows may have intents, or are about to get them from a run.
+  private(set) var tablesWithIntents: [TableID] = []
 
   /// See `WriteBuffer` for the seed.
   init(
@@ -68,6 +75,7 @@ final class Transaction {
     self.firstNewTable = firstNewTable
     beganAt = now
     usedAt = now
+    progressAt = now
     buffer = WriteBuffer(seed: seed)
   }
 
@@ -75,17 +83,25 @@ final class Transaction {
   var snapshot: Timestamp? { isolation == .readCommitted ? nil : id.begin }
   /// Whether reads are validated at commit.
   var tracksReads: Bool { isolation == .serializable && !isReadOnly }
-  /// A request reports the end of a transaction, finds its intents and tracks its reads. A direct read does none of that.
-  var allowsDirectReads: Bool { end == nil && anchor == nil && !tracksReads }
-  var byteCount: Int { buffer.byteCount + reads.byteCount }
+  /// A request reports the end of a transaction and tracks its reads. A direct read does neither.
+  var allowsDirectScans: Bool { end == nil && !tracksReads }
+
+  /// Unlike a direct scan, a direct get includes the transaction's own writes, but it cannot find their intents.
+  func allowsDirectReads(of table: TableID) -> Bool { allowsDirectScans && !tablesWithIntents.contains(table) }
+  var byteCount: Int { buffer.byteCount + reads.byteCount + (runs?.byteCount ?? 0) }
 
   func request(_ action: ShardRequest.Action) -> ShardRequest {
     var request = ShardRequest(id, action, discarded: buffer.discarded)
     request.freesSpace = freesSpace
+    if let runs { request.intentsMax = runs.intentsMax }
     return request
   }
 
   func noteLocks(in shard: ShardID) { if !lockedShards.contains(shard) { lockedShards.append(shard) } }
+
+  func expectIntents(in table: TableID) {
+    if tablesWithIntents.last != table, !tablesWithIntents.contains(table) { tablesWithIntents.append(table) }
+  }
 
   func noteIntents(in shard: ShardID, key: [UInt8]) {
     if !participants.contains(where: { $0.shard == shard }) {

@@ -143,7 +143,9 @@ final class TransactionCommitter {
     let transaction = plan.transaction
     // Shards that already have intents must be prepared too, and the anchor must take part even without a write.
     var others = transaction.participants.map(\.key)
-    if others.isEmpty, !plan.writes.contains(where: { $0.write.key == plan.anchor }) { others.append(plan.anchor) }
+    // The run that chose the anchor may have been rolled back before it stored anything.
+    let mayLackAnchor = transaction.runs == nil ? others.isEmpty : !others.contains(StateKey.routingPrefix(plan.anchor))
+    if mayLackAnchor, !plan.writes.contains(where: { $0.write.key == plan.anchor }) { others.append(plan.anchor) }
     transaction.anchor = plan.anchor
     var timestamp = Timestamp.zero
     store(plan.writes, alsoIn: others, of: transaction, prepares: true, until: deadline) { prepared in
@@ -175,6 +177,7 @@ final class TransactionCommitter {
     let rounds = transaction.buffer.takeWrites(countMax: stepRows)
     let hasMore = transaction.buffer.writeBytes > 0
     transaction.anchor = transaction.anchor ?? rounds.first?.first?.write.key
+    for write in rounds.first ?? [] { transaction.expectIntents(in: StateKey.table(of: write.write.key)) }
     client.forEach(rounds, width: 1) { writes, next in
       self.store(writes, alsoIn: [], of: transaction, prepares: false, until: deadline, noting: { _ in }, then: next)
     } then: { [self] problem in

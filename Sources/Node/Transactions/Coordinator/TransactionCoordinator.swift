@@ -155,6 +155,7 @@ final class TransactionCoordinator {
     guard let (generations, unlocked) = transaction.buffer.rollBack(toSavepoint: name) else {
       return Self.noSavepoint(name)
     }
+    transaction.runs?.abandon(from: generations.lowerBound)
     guard transaction.buffer.discarded.count <= TransactionLimits.discardedMax else {
       let problem = Problem.transactionTooLarge("roll back large writes \(TransactionLimits.discardedMax) times")
       abort(transaction, because: problem)
@@ -183,6 +184,10 @@ final class TransactionCoordinator {
     then done: @escaping (TransactionEnd) -> Void
   ) {
     guard !transaction.isCommitting else { return transaction.waitingForEnd.append(done) }
+    guard transaction.runs?.isSettled ?? true else {
+      let problem = Problem(.internalError, "The transaction was committed before its runs had ended.", retry: .never)
+      return finish(transaction, .aborted(problem), then: done)
+    }
     transaction.isCommitting = true
     committer.commit(transaction, until: deadline, result: result) { self.finish(transaction, $0, then: done) }
   }
@@ -197,7 +202,9 @@ final class TransactionCoordinator {
   func expire() {
     func reason(_ transaction: Transaction) -> String? {
       if transaction.isReplicated { return nil }
-      if lane.now - transaction.beganAt > settings.timeout { return "was open for longer than `transaction-timeout`" }
+      if lane.now - transaction.progressAt > settings.timeout {
+        return "was open for longer than `transaction-timeout`"
+      }
       let isIdle = !transaction.isBusy && lane.now - transaction.usedAt > settings.idleTimeout
       return isIdle ? "had no request for longer than `transaction-idle-timeout`" : nil
     }
@@ -224,6 +231,10 @@ final class TransactionCoordinator {
     unlock(transaction, generations: nil)
     recount(transaction)
     remember(end, of: transaction.id)
+    if let runs = transaction.runs {
+      runs.abandon(from: 0)
+      lane.tasks.soon { runs.wakeWaiter() }
+    }
     let waiting = transaction.waitingForEnd
     transaction.waitingForEnd = []
     done?(end)
@@ -250,7 +261,12 @@ final class TransactionCoordinator {
   }
 
   /// Drops the completions of running commits, which hold references to the components that are waiting.
-  func cancelAll() { for transaction in active.values { transaction.waitingForEnd = [] } }
+  func cancelAll() {
+    for transaction in active.values {
+      transaction.waitingForEnd = []
+      transaction.runs?.waiter = nil
+    }
+  }
 
   func checkInvariants() {
     precondition(active.values.allSatisfy { $0.end == nil }, "an active transaction has not ended")

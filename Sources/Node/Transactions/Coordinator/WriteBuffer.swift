@@ -172,6 +172,9 @@ final class WriteBuffer {
     return (rows, range.through(rows[limit - 1].key))
   }
 
+  /// Whether a row of the range has a buffered write.
+  func hasWrites(in range: KeyRange) -> Bool { writeBytes > 0 && nextWrite(in: range, after: nil) != nil }
+
   /// Returns the next written row of a range in scan order, or the first one if `previous` is nil.
   private func nextWrite(in range: KeyRange, after previous: Int?) -> Int? {
     func step(from position: Int) -> Int? {

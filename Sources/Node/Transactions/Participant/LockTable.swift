@@ -65,6 +65,7 @@ final class LockTable {
   var epoch: UInt64
   /// No further transaction may store intents until this time.
   var drainUntil = Instant.zero
+  var runDrain = RunDrain()
 
   /// The table's locks count in `counter` until `close`. See `RowLocks` for the seed.
   init(epoch: UInt64, seed: UInt64, counter: LockCounter) {
@@ -87,6 +88,11 @@ final class LockTable {
   private func isHeld(_ lock: RowLocks.Index, by id: TransactionID) -> Bool {
     holder(id).map { locks.isHeld(lock, by: $0) } ?? false
   }
+  /// Whether no other transaction holds a lock on the key.
+  func isFree(_ key: UnsafeRawBufferPointer, for id: TransactionID) -> Bool {
+    locks.count == 0 || locks.find(key).map { locks.admits(id, .update, to: $0) } ?? true
+  }
+
   func holders(of key: [UInt8]) -> [TransactionID] { find(key).map { locks.holders(of: $0) } ?? [] }
 
   /// Returns nil if the transaction has acquired no lock here.

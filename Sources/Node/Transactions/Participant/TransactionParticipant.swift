@@ -12,6 +12,7 @@ import FSTables
 /// - Only a leader has a lock table, and every replica with one is listed.
 /// - A lock request reads its rows only after the earlier writes that took no locks are applied.
 /// - A transaction's command is proposed only while all its locks in the shard are held.
+/// - A run is proposed only while no other transaction has locked its rows, and counts as a write that took no locks.
 final class TransactionParticipant {
   private let lane: Lane
   private let spaceBudget: SpaceBudget
@@ -27,6 +28,7 @@ final class TransactionParticipant {
   /// How long new intents are held back so that a split, merge or drop can proceed, and the pause between two attempts.
   private static let drainTime = Nanoseconds.milliseconds(600)
   private static let drainPause = Nanoseconds.seconds(2)
+  private static let resolutionRetryTime = Nanoseconds.milliseconds(10)
   /// The holders of a shared lock that a wait names. A deadlock with a later one is found when these have ended.
   private static let holdersMax = 6
 
@@ -61,6 +63,7 @@ final class TransactionParticipant {
     let keepsOwned = locks.epoch + 1 == epoch
     locks.epoch = epoch
     locks.drainUntil = .zero
+    locks.runDrain = RunDrain()
     for id in locks.sortedHolders { locks.release(of: id) { !keepsOwned || !replica.machine.owns($0) } }
     grantSoon(replica)
     return locks
@@ -244,6 +247,19 @@ final class TransactionParticipant {
     grantSoon(replica)
   }
 
+  /// Wakes the requests that have waited for some time for a transaction whose runs are being resolved. Their rows may be free
+  /// long before the last intent is gone.
+  func retryWaiters(behind id: TransactionID, in replica: Replica) {
+    guard let locks = replica.locks else { return }
+    let due = locks.handles(behind: id.begin).filter { handle in
+      locks.waiters[handle].map { lane.now - $0.since >= Self.resolutionRetryTime } ?? false
+    }
+    wake(due, in: replica)
+  }
+
+  /// Whether the shard's disk space is so short that commands must not count on the same free pages.
+  func isShortOfSpace(_ replica: Replica) -> Bool { spaceBudget.isShortOfPages(replica) }
+
   /// Wakes the requests that wait for a transaction that is not among `writers`, which have intents in the shard.
   func wakeWaiters(in replica: Replica, unlessBehind writers: [TransactionID]) {
     guard let locks = replica.locks, !locks.waiters.isEmpty else { return }
@@ -277,7 +293,9 @@ final class TransactionParticipant {
       if lane.now >= locks.drainUntil { wake(locks.handles { $0.cause == .drain }, in: replica) }
       passBarriers(replica)
       grantSoon(replica)
-      if locks.isEmpty, lane.now >= locks.drainUntil + Self.drainPause { lostLeadership(replica) }
+      if locks.isEmpty, lane.now >= max(locks.drainUntil, locks.runDrain.requestedAt) + Self.drainPause {
+        lostLeadership(replica)
+      }
     }
   }
 
@@ -372,6 +390,7 @@ final class TransactionParticipant {
     var request = request
     var obstacle: ShardResponse?
     switch request.action {
+    case .stage(let run): return propose(run, replica, handle, request)
     case .write(var write):
       let fitting = write.rows.prefix(spaceBudget.storableRows(of: request, at: replica))
       write.rows = Array(fitting.prefix { replica.machine.owns($0.key) })
@@ -398,7 +417,44 @@ final class TransactionParticipant {
     replica.locks?.holder(id)?.hasProposed = true
     lane.commands.transaction(request)
     lane.commands.usesReserve = request.freesSpace && addsOnlyMetadata(request, in: replica)
-    proposer.appendLocked(replica, handle)
+    proposer.appendTransaction(replica, handle, holdsLocks: true)
+  }
+
+  /// Proposes the entries of a run up to the first one that is in another shard or locked. Applying checks the intents and rows.
+  ///
+  /// A lock that is requested later waits until the command is applied, and then finds the intent.
+  private func propose(_ run: RunRequest, _ replica: Replica, _ handle: RequestHandle, _ request: ShardRequest) {
+    let id = request.transaction
+    let machine = replica.machine
+    let locks = locks(of: replica)
+    if lane.now < locks.drainUntil || locks.runDrain.holdsRuns(at: lane.now),
+      (try? machine.participant(id, lane.store)) == nil
+    {
+      return wait(replica, handle, id, request.key, .drain)
+    }
+    #if PLANTED_BUGS
+      let checksLocks = !PlantedBug.runIgnoresLocks.isPlanted
+      let holdsLocks = PlantedBug.runSkipsBarrier.isPlanted
+    #else
+      let checksLocks = true
+      let holdsLocks = false
+    #endif
+    let ownsAll = machine.owns(run.entries.lastKey)
+    let free = run.entries.countWhile {
+      (ownsAll || machine.owns($0.key)) && (!checksLocks || locks.isFree($0.key, for: id))
+    }
+    guard free > 0 else {
+      return client.respond(to: handle, with: .staged(RunResponse(replica.shard, count: 0, isBlocked: true)))
+    }
+    var request = request
+    let count = min(free, spaceBudget.storableRows(of: request, at: replica))
+    if count < run.entries.count {
+      var part = run
+      part.entries = run.entries.part(from: 0, countMax: count)
+      request.action = .stage(part)
+    }
+    lane.commands.transaction(request)
+    proposer.appendTransaction(replica, handle, holdsLocks: holdsLocks)
   }
 
   /// Returns the response to a commit in one phase if the shard does not own all its rows, or a lock has been lost.
@@ -452,6 +508,10 @@ final class TransactionParticipant {
   /// Briefly delays new intents, because a split, merge, drop or table lock waits for the existing ones to be resolved.
   func drain(_ replica: Replica) {
     let locks = locks(of: replica)
+    // A load does not end within that time, so delaying the other transactions would gain nothing.
+    if let load = (try? replica.machine.participants(lane.store))?.first(where: { $0.hasRuns }) {
+      return locks.runDrain.request(oldestLoad: load.id.begin, at: lane.now)
+    }
     guard lane.now >= locks.drainUntil + Self.drainPause else { return }
     locks.drainUntil = lane.now + Self.drainTime
   }

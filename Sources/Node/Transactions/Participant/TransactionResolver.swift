@@ -6,17 +6,21 @@ import FSTables
 
 /// Completes the transactions that have intents in the shards that this node leads.
 ///
-///     decided, with intents        resolve them, one command after another
+///     decided, with intents        resolve them, with a few commands in flight
 ///     committed, at the anchor     tell the other participants, then forget them
 ///     undecided and abandoned      abort at the anchor, and discard the intents unless it has committed
 ///     committed, with a table lock drop the table in the catalog, then release the lock
 ///
 /// Invariants:
 /// - Everything that it needs is in the shard's tree, so a new leader continues where its predecessor stopped.
-/// - Each of these steps runs at most once at a time for a transaction and a shard.
+/// - Each `Step` runs at most once at a time.
 final class TransactionResolver {
   private struct Step: Hashable {
-    enum Kind { case resolve, notify, abort, drop }
+    enum Kind: Hashable {
+      /// One of the commands in flight. Each resolves the intents that are first when it is applied.
+      case resolve(slot: Int)
+      case notify, abort, drop
+    }
 
     let kind: Kind
     let shard: ShardID
@@ -35,6 +39,8 @@ final class TransactionResolver {
   private var silentChecks: [TransactionID: Int] = [:]
 
   private static let requestTimeout = Nanoseconds.seconds(2)
+  /// More would hide a longer round trip, but reads have to wait until the committed ones are applied.
+  private static let resolvingCommandsMax = 6
 
   init(lane: Lane, pageLoader: PageLoader, client: ShardClient, participant: TransactionParticipant) {
     self.lane = lane
@@ -57,7 +63,7 @@ final class TransactionResolver {
     let hasParticipants = replica.machine.totals.transactions.participants > 0
     if hasParticipants { watch(replica) }
     switch response {
-    case .written, .blocked, .wrongShard, .spansShards, .schemaEpochRaised: break
+    case .written, .staged, .blocked, .wrongShard, .spansShards, .schemaEpochRaised: break
     // A shard without participants has nothing to examine. Waiters for intents must not run while a command is being applied.
     case _ where !hasParticipants && replica.locks?.handles(behind: id.begin).isEmpty != false:
       participant.finished(id, in: replica)
@@ -133,9 +139,13 @@ final class TransactionResolver {
     }
   }
 
-  private func send(_ id: TransactionID, _ action: ShardRequest.Action, then done: @escaping ShardClient.Completion) {
-    let request = ShardRequest(id, action)
-    client.send(request, until: lane.now + Self.requestTimeout) { [self] result in
+  private func send(
+    _ id: TransactionID, _ action: ShardRequest.Action, intentsMax: Int = TransactionLimits.resolvedIntentsMax,
+    then done: @escaping ShardClient.Completion
+  ) {
+    var request = ShardRequest(id, action)
+    request.intentsMax = intentsMax
+    client.send(request, until: lane.now + Self.requestTimeout) { [self, request] result in
       switch result {
       // A shard is closed only when it has no participants.
       case .success(.done), .success(.tableDropped): done(nil)
@@ -150,13 +160,20 @@ final class TransactionResolver {
 
   private func complete(_ found: Participant, in replica: Replica) {
     let id = found.id
+    let intentsMax = found.hasRuns ? lane.settings.transactions.runIntentsMax : TransactionLimits.resolvedIntentsMax
+    let resolve = ShardRequest.Action.resolve(found.lowest, committedAt: found.committedAt)
     if found.intents > 0 {
-      run(.resolve, id, in: replica) { send(id, .resolve(found.lowest, committedAt: found.committedAt), then: $0) }
+      let perCommand = UInt64(intentsMax * (found.hasRuns ? TransactionLimits.sweptPerListedIntent : 1))
+      let slotsMax = participant.isShortOfSpace(replica) ? 1 : Self.resolvingCommandsMax
+      for slot in 0..<min(slotsMax, Int((found.intents - 1) / perCommand) + 1) {
+        run(.resolve(slot: slot), id, in: replica) { send(id, resolve, intentsMax: intentsMax, then: $0) }
+      }
+      if found.hasRuns { participant.retryWaiters(behind: id, in: replica) }
     }
     guard !found.others.isEmpty else { return }
     run(.notify, id, in: replica) { done in
       client.forEach(found.others) { key, next in
-        self.send(id, .resolve(key, committedAt: found.committedAt), then: next)
+        self.send(id, .resolve(key, committedAt: found.committedAt), intentsMax: intentsMax, then: next)
       } then: { problem in
         if let problem { done(problem) } else { self.send(id, .forget(found.lowest), then: done) }
       }

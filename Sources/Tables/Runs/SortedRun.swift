@@ -1,0 +1,169 @@
+import FSEncoding
+import FSPrimitives
+import FSSchema
+import FSStore
+
+/// Writes to one table, in key order, that a transaction stores as intents without locking their rows (Docs/Decisions/0102).
+///
+/// The entries are in one buffer, which has the same form in memory, between nodes and in the log:
+///
+///     kind 1 | key length 2 | row length 4 | state key | row          little-endian
+///
+/// Invariant: the keys ascend strictly and belong to one table.
+package struct SortedRun: Equatable, Sendable {
+  package enum Kind: UInt8, Sendable {
+    /// Removes the row, if there is one.
+    case delete
+    /// Adds or replaces the row.
+    case put
+    /// Adds the row. The entry is rejected as a duplicate if the row exists.
+    case insert
+  }
+
+  /// A view of one entry. It borrows the run's bytes.
+  package struct Entry {
+    package let kind: Kind
+    package let key: UnsafeRawBufferPointer
+    /// Empty for a deletion.
+    package let row: UnsafeRawBufferPointer
+
+    var byteCount: Int { SortedRun.entryHeaderBytes + key.count + row.count }
+
+    @inline(__always) init(at offset: Int, in bytes: UnsafeRawBufferPointer) {
+      guard let kind = Kind(rawValue: bytes.littleEndian(offset)) else { preconditionFailure("a run is valid") }
+      self.kind = kind
+      let keyStart = offset + SortedRun.entryHeaderBytes
+      key = bytes.part(keyStart, Int(bytes.littleEndian(offset + 1, as: UInt16.self)))
+      row = bytes.part(keyStart + key.count, Int(bytes.littleEndian(offset + 3, as: UInt32.self)))
+    }
+  }
+
+  private(set) var bytes: [UInt8] = []
+  package private(set) var count = 0
+  /// The offset of the last entry.
+  private var lastOffset = 0
+  /// Whether any entry is not a deletion.
+  private(set) var addsData = false
+
+  package static var entryHeaderBytes: Int { 7 }
+
+  /// Creates an empty run with space for `capacity` bytes.
+  package init(capacity: Int = 0) { bytes.reserveCapacity(capacity) }
+
+  package var byteCount: Int { bytes.count }
+  package var isEmpty: Bool { count == 0 }
+
+  /// These three require an entry.
+  package var table: TableID { bytes.withBytes { StateKey.table(of: Entry(at: 0, in: $0).key) } }
+  package var firstKey: [UInt8] { bytes.withBytes { Array(Entry(at: 0, in: $0).key) } }
+  package var lastKey: [UInt8] { bytes.withBytes { Array(Entry(at: lastOffset, in: $0).key) } }
+
+  /// The smallest range that contains all keys. Requires an entry.
+  package var range: KeyRange { KeyRange(lower: firstKey, upper: lastKey + [0]) }
+
+  /// Adds an entry, whose state key must follow the previous one in the same table.
+  package mutating func append(_ kind: Kind, key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer) {
+    precondition(Self.isValid(kind, key: key, rowBytes: row.count), "an entry of a run is within the limits of a row")
+    if count > 0 {
+      let isInOrder = bytes.withBytes { Self.follows(key, Entry(at: lastOffset, in: $0).key) }
+      precondition(isInOrder, "the keys of a run ascend within one table")
+    }
+    lastOffset = bytes.count
+    bytes.appendFields(bytesMax: Self.entryHeaderBytes + key.count + row.count) { fields in
+      fields.write(kind.rawValue)
+      fields.write(UInt16(key.count))
+      fields.write(UInt32(row.count))
+      fields.writeBytes(key)
+      fields.writeBytes(row)
+    }
+    count += 1
+    if kind != .delete { addsData = true }
+  }
+
+  @inline(__always) private static func isValid(_ kind: Kind, key: UnsafeRawBufferPointer, rowBytes: Int) -> Bool {
+    key.count > StateKey.rowPrefixBytes && key.count <= StateKey.bytesMax && key[0] == StateKey.rowKind
+      && rowBytes <= (kind == .delete ? 0 : TableLimits.rowBytesMax)
+  }
+
+  @inline(__always) private static func follows(_ key: UnsafeRawBufferPointer, _ previous: UnsafeRawBufferPointer)
+    -> Bool
+  {
+    StateKey.table(of: key) == StateKey.table(of: previous) && compareBytes(previous, key) < 0
+  }
+
+  // MARK: Reading and dividing
+
+  /// Visits the entries in order until `visit` returns false. Returns the number of entries for which it returned true.
+  @discardableResult package func countWhile(_ visit: (Entry) -> Bool) -> Int {
+    bytes.withBytes { bytes in
+      var offset = 0
+      for position in 0..<count {
+        let entry = Entry(at: offset, in: bytes)
+        guard visit(entry) else { return position }
+        offset += entry.byteCount
+      }
+      return count
+    }
+  }
+
+  /// Copies consecutive entries: at least one, and otherwise as many as the limits allow.
+  ///
+  /// - Parameters:
+  ///   - start: The offset of the first entry, which is the sum of the `byteCount`s of the parts before it.
+  ///   - end: If set, further entries have lower keys.
+  package func part(from start: Int, countMax: Int, bytesMax: Int = .max, before end: [UInt8]? = nil) -> SortedRun {
+    withBytes(bytes, end ?? []) { (bytes, bound) -> SortedRun in
+      var part = SortedRun()
+      var size = 0
+      repeat {
+        let entry = Entry(at: start + size, in: bytes)
+        let fits = size + entry.byteCount <= bytesMax && (bound.isEmpty || compareBytes(entry.key, bound) < 0)
+        guard part.count == 0 || fits else { break }
+        part.lastOffset = size
+        part.count += 1
+        if entry.kind != .delete { part.addsData = true }
+        size += entry.byteCount
+      } while part.count < countMax && start + size < bytes.count
+      part.bytes = Array(bytes.part(start, size))
+      return part
+    }
+  }
+
+  /// Returns the key of the entry at an offset. See `part`.
+  package func key(at offset: Int) -> [UInt8] { bytes.withBytes { Array(Entry(at: offset, in: $0).key) } }
+
+  /// Returns the entries after the first `skipped`. There must be at least one.
+  package func dropFirst(_ skipped: Int) -> SortedRun {
+    guard skipped > 0 else { return self }
+    let start = bytes.withBytes { bytes in
+      (0..<skipped).reduce(0) { offset, _ in offset + Entry(at: offset, in: bytes).byteCount }
+    }
+    return part(from: start, countMax: .max)
+  }
+
+  // MARK: Encoding
+
+  func encode(into writer: inout ByteWriter) { writer.writeSized(bytes) }
+
+  /// Decodes a run that fits into one command. Throws unless it has an entry and the invariant holds.
+  init(from reader: inout ByteReader) throws(DecodeError) {
+    let source = try reader.readSized(limit: TableLimits.commandBytesMax)
+    var entries = ByteReader(source)
+    var previous: UnsafeRawBufferPointer?
+    repeat {
+      lastOffset = entries.offset
+      guard let kind = Kind(rawValue: try entries.read()) else { throw .invalid("an unknown kind of entry in a run") }
+      let keyBytes = Int(try entries.read(UInt16.self))
+      let rowBytes = Int(try entries.read(UInt32.self))
+      let key = try entries.readBytes(keyBytes)
+      _ = try entries.readBytes(rowBytes)
+      guard Self.isValid(kind, key: key, rowBytes: rowBytes) else { throw .invalid("an invalid entry in a run") }
+      if let previous, !Self.follows(key, previous) { throw .invalid("a run that is out of order") }
+      previous = key
+      count += 1
+      if kind != .delete { addsData = true }
+    } while !entries.isAtEnd
+    guard count <= TransactionLimits.writtenRowsMax else { throw .invalid("a run with too many entries") }
+    bytes = Array(source)
+  }
+}
