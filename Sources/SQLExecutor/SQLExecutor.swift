@@ -35,6 +35,7 @@
 // - Execution/: the life of a compiled plan. Start with CompiledPlan.swift.
 // - Operators/: Operator.swift has the protocol between operators, and each folder a family of them.
 // - Expressions/: the compiler of expressions, and a node for each family of operations.
+// - Subqueries/: the nodes of subqueries, and the hash tables in which correlated ones find their rows (Docs/Decisions/0101).
 // - Vectors/: columns, batches of rows, and the hash table of keys.
 // - Storage/: the layout of rows and index entries (Docs/Formats-sql.md), writes, and the node's transaction.
 // - Pushdown/: scans that run a program on the shards (Docs/Decisions/0057).

@@ -16,8 +16,9 @@
 // # Optimizing
 //
 // `Optimizer` turns subqueries into joins (`Decorrelator`), removes unused columns, folds constants, and pushes conditions toward
-// the scans. It then chooses an index for each scan (`AccessChooser`) and an order for the joins (`JoinOrder`), by the costs that
-// `Estimator` derives from statistics. Last, `PushdownPlanner` compiles the filters and aggregates that shards can compute.
+// the scans. It then chooses an index for each scan (`AccessChooser`), and an order and an algorithm for the joins (`JoinPlanner`),
+// by the `Cost` of the rows that `Estimator` derives from statistics. A subquery that remains correlated finds its rows in a hash
+// table (`CorrelatedFilter`). Last, `PushdownPlanner` compiles the filters and aggregates that shards can compute.
 //
 // # Literals
 //

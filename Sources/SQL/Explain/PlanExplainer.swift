@@ -145,13 +145,18 @@ struct PlanExplainer {
     case .projectSet: return ("ProjectSet", [])
     case .join(let join):
       let keys = try join.keys.map { "(\(try deparser.text($0.left)) = \(try deparser.text($0.right)))" }
-      let method = join.lookup != nil ? "Index" : join.keys.isEmpty || join.isLateral ? "Nested Loop" : "Hash"
+      let method = !join.lookups.isEmpty ? "Index" : join.keys.isEmpty || join.isLateral ? "Nested Loop" : "Hash"
       let kinds: [JoinKind: String] = [
         .left: " Left Join", .full: " Full Join", .semi: " Semi Join", .anti: " Anti Join",
       ]
       let title = method + (kinds[join.kind] ?? (method == "Nested Loop" ? "" : " Join"))
       let filter = join.conditions.isEmpty ? [] : ["Join Filter: " + (try deparser.text(.all(join.conditions)))]
       return (title, (keys.isEmpty ? [] : ["Join Cond: " + keys.joined(separator: " AND ")]) + filter)
+    case .hashedRows(let node):
+      let keys = try node.keys.map { "(\(try deparser.text($0.inner)) = \(try deparser.text($0.outer)))" }
+      let filter = node.conditions.isEmpty ? [] : ["Hash Filter: " + (try deparser.text(.all(node.conditions)))]
+      let title = node.lookups.isEmpty ? "Hashed Rows" : "Batched Rows"
+      return (title, ["Hash Cond: " + keys.joined(separator: " AND ")] + filter)
     case .aggregate(let keys, _):
       return keys.isEmpty ? ("Aggregate", []) : ("HashAggregate", ["Group Key: " + names(keys)])
     case .window: return ("WindowAgg", [])

@@ -14,6 +14,8 @@ final class PlanCompiler {
   /// Each is compiled once, however many expressions or nodes use it. Never iterated.
   private var subqueries: [ObjectIdentifier: CompiledSubquery] = [:]
   private var commonTables: [ObjectIdentifier: CompiledCommonTable] = [:]
+  /// The hash tables of the subquery that is being compiled, as far as its callers know their keys.
+  private var subqueryTables: [HashedRowsOperator] = []
   /// True below an operator that overwrites the columns of locked rows. A renamed column must then keep its earlier values.
   private var copiesRenamedColumns = false
 
@@ -40,7 +42,10 @@ final class PlanCompiler {
 
   func compile(_ subquery: Subquery) throws -> CompiledSubquery {
     if let known = subqueries[ObjectIdentifier(subquery)] { return known }
-    let compiled = CompiledSubquery(subquery, root: try compile(subquery.plan, returning: subquery.columns), context)
+    let enclosing = exchange(&subqueryTables, with: [])
+    defer { subqueryTables = enclosing }
+    let root = try compile(subquery.plan, returning: subquery.columns)
+    let compiled = CompiledSubquery(subquery, root: root, tables: subqueryTables, context)
     subqueries[ObjectIdentifier(subquery)] = compiled
     return compiled
   }
@@ -82,6 +87,7 @@ final class PlanCompiler {
       let input = try compile(plan.inputs[0])
       return try ProjectSetOperator(input, calls, expressions(for: input.output))
     case .join(let join): return try self.join(join, plan.inputs)
+    case .hashedRows(let node): return try hashedRows(node, plan)
     case .aggregate(let keys, let calls): return try aggregate(plan, keys: keys, calls)
     case .window(let window, let calls): return try WindowOperator(compile(plan.inputs[0]), window, calls, self)
     case .sort(let keys): return SortOperator(try compile(plan.inputs[0]), by: keys)
@@ -126,11 +132,16 @@ final class PlanCompiler {
   private func join(_ join: Join, _ inputs: [Plan]) throws -> Operator {
     let left = try compile(inputs[0])
     let right = try compile(inputs[1])
-    if let lookup = join.lookup {
-      return try IndexLookupJoinOperator(join, lookup: lookup, left: left, right: right, self)
-    }
+    if !join.lookups.isEmpty { return try IndexLookupJoinOperator(join, left: left, right: right, self) }
     guard join.isLateral else { return try HashJoinOperator(join, left: left, right: right, self) }
     return try LateralJoinOperator(join, outerColumns: inputs[1].freeColumns.sorted(), left: left, right: right, self)
+  }
+
+  private func hashedRows(_ node: HashedRows, _ plan: Plan) throws -> Operator {
+    let compiled = try HashedRowsOperator(
+      node, columns: plan.outputColumns, direct: compile(plan.inputs[0]), source: compile(plan.inputs[1]), self)
+    if node.areKeysKnownToCaller { subqueryTables.append(compiled) }
+    return compiled
   }
 
   private func aggregate(_ plan: Plan, keys: [ColumnID], _ calls: [AggregateCall]) throws -> Operator {

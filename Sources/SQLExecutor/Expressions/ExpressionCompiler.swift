@@ -48,7 +48,8 @@ final class ExpressionCompiler {
     where expression.modifier < 0 && Cast.preservesValues(from: expression.arguments[0].type, to: expression.type):
       return try compile(expression.arguments[0], slot: slot)
     case .subquery(let subquery):
-      return compiled(try node(for: subquery, in: expression, slot: slot), isUniform: false, slot: slot)
+      let isUniform = subquery.outerColumns.isEmpty && expression.arguments.isEmpty
+      return compiled(try node(for: subquery, in: expression, slot: slot), isUniform: isUniform, slot: slot)
     default:
       let node = try node(for: expression, slot: slot)
       return compiled(
@@ -116,22 +117,25 @@ final class ExpressionCompiler {
     guard let plans else { preconditionFailure("only the expressions of a plan have subqueries") }
     let query = try plans.compile(subquery)
     guard let test = expression.arguments.first else {
-      let outer = OuterBinding(subquery.outerColumns, from: input, context)
-      return SubqueryNode(query, elementType: expression.type.element ?? .text, outer, context)
+      return SubqueryNode(
+        try SubqueryCall(query, from: input, plans), elementType: expression.type.element ?? .text, context)
     }
     let rows = VectorSet(subquery.columns)
     let inner = ExpressionCompiler(for: rows, context, plans: plans)
     // In the usual comparison, only the right operand uses the subquery.
-    guard let function = test.function, test.arguments.count == 2,
+    if let function = test.function, test.arguments.count == 2,
       test.arguments[0].freeColumns.isDisjoint(with: subquery.columns)
-    else {
-      let columns = subquery.outerColumns + test.freeColumns.subtracting(subquery.columns).sorted()
-      return RowSubqueryNode(
-        query, test: try inner.compile(test), over: rows, OuterBinding(columns, from: input, context), context)
+    {
+      return SubqueryComparisonNode(
+        try SubqueryCall(query, from: input, plans),
+        ListComparison(function, isAll: subquery.kind == .all, types: test.arguments.map { $0.type }),
+        left: try compile(test.arguments[0], slot: slot + 1), right: try inner.compile(test.arguments[1]), over: rows,
+        context)
     }
-    return SubqueryComparisonNode(
-      query, ListComparison(function, isAll: subquery.kind == .all, types: test.arguments.map { $0.type }),
-      left: try compile(test.arguments[0], slot: slot + 1), right: try inner.compile(test.arguments[1]), over: rows,
-      OuterBinding(subquery.outerColumns, from: input, context), context)
+    if let node = try RowMembershipNode(query, test: test, from: input, plans) { return node }
+    let testColumns = test.freeColumns.subtracting(subquery.columns).sorted()
+    return RowSubqueryNode(
+      try SubqueryCall(query, from: input, alsoBinding: testColumns, plans), test: try inner.compile(test), over: rows,
+      context)
   }
 }

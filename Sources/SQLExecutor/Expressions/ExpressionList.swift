@@ -66,6 +66,12 @@ final class ExpressionList {
     }
   }
 
+  /// Like `evaluate`, for expressions that the statement might not reach. Returns false in place of an error that depends on the rows.
+  func evaluateEarly(_ rows: Rows) throws -> Bool {
+    do { try evaluate(rows) } catch let error as SQLError where error.dependsOnRows { return false }
+    return true
+  }
+
   private func append(_ rows: Rows) throws {
     for (expression, result) in computed { try expression.append(rows, to: result) }
   }

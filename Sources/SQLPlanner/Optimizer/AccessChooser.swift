@@ -104,7 +104,7 @@ struct AccessChooser {
     let rows = access.isPoint ? ranges : tableRows * estimator.selectivity(of: indexed)
     let perRow =
       access.index == nil ? 1 : scan.isIndexOnly ? (access.isWhole && predicate.isEmpty ? 1.01 : 1) : 1 + Cost.pointRead
-    return (access.isPoint ? rows * Cost.pointRead : ranges * Cost.request) + rows * perRow
+    return (access.isPoint ? rows * Cost.pointRead : Cost.request + ranges * Cost.seek) + rows * perRow
   }
 
   private func access(_ rule: IndexRule) -> Access {
@@ -120,7 +120,7 @@ struct AccessChooser {
       let usable = restrictions.filter { $0.target == key }
       let equalities = usable.filter { $0.comparison == .equal }
       if let match = equalities.first(where: { !$0.isList })
-        ?? (access.prefix.contains(where: \.isList) ? nil : equalities.first)
+        ?? equalities.first(where: { mayAdd($0.value, to: access) })
       {
         access.prefix.append((match.value, match.isList))
         access.conditions.append(match.source)
@@ -146,6 +146,13 @@ struct AccessChooser {
     }
     access.isPoint = rule.index.isUnique
     return access
+  }
+
+  /// An access can have several lists only if they come from the same batch of rows, and so are read side by side.
+  private func mayAdd(_ list: Expression, to access: Access) -> Bool {
+    guard let earlier = access.prefix.first(where: \.isList) else { return true }
+    guard let batch = estimator.batchList(list)?.batch else { return false }
+    return estimator.batchList(earlier.value)?.batch == batch
   }
 
   // MARK: - Conditions that the keys imply

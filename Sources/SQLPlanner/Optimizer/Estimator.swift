@@ -3,16 +3,6 @@ import FSSQLFunctions
 import FSSQLSyntax
 import FSSQLTypes
 
-/// The relative costs by which plans are compared. Reading one row of a range costs 1.
-enum Cost {
-  /// Starting to read a range, which takes a request to a shard.
-  static let request = 25.0
-  /// Reading one of several rows by its key.
-  static let pointRead = 3.0
-  static let sortedRow = 1.0
-  static let tableRowsMin = 1_000.0
-}
-
 /// Estimates how many rows the nodes of a plan return. It uses the tables' statistics, and fixed guesses where there are none.
 /// Conditions on different columns are taken to be independent.
 struct Estimator {
@@ -22,10 +12,25 @@ struct Estimator {
     let isUnique: Bool
   }
 
+  /// An array in which a batch of rows passes its values of one key (`KeyLookup`).
+  struct BatchList {
+    /// The same for all lists of one batch.
+    let batch: ColumnID
+    var length = 1.0
+  }
+
+  /// What the statistics say about an equality between two inputs. Each field is nil if they say nothing.
+  struct Key {
+    /// The larger of the two sides' numbers of different values.
+    let distinctValues: Double?
+    /// The rows of the smaller table.
+    let tableRows: Double?
+  }
+
   /// The columns whose values come from a table unchanged. Never iterated.
   private var sources: [ColumnID: Source] = [:]
-  /// The expected lengths of the arrays that index joins pass to their right input. Never iterated.
-  var listLengths: [ColumnID: Double] = [:]
+  /// By their columns. Never iterated.
+  var batchLists: [ColumnID: BatchList] = [:]
   /// Records the estimates that depend on literals.
   let literals: LiteralTracker?
   /// Set while an estimate is repeated for the literals of another statement: the values of the parameters.
@@ -76,12 +81,20 @@ struct Estimator {
   func length(of list: Expression) -> Double {
     literals?.pinLength(of: list)
     if case .array(let array)? = value(of: list, isRelevant: false) { return Double(max(1, array.elements.count)) }
-    return list.column.flatMap { listLengths[$0] } ?? (list.operation == .array ? Double(list.arguments.count) : 5)
+    return batchList(list)?.length ?? (list.operation == .array ? Double(list.arguments.count) : 5)
   }
+
+  func batchList(_ list: Expression) -> BatchList? { list.column.flatMap { batchLists[$0] } }
 
   /// The number of different values, before any condition is applied. Nil if nothing is known.
   func distinctValues(of value: Expression) -> Double? {
     source(of: value).flatMap { $0.isUnique ? $0.tableRows : $0.statistics.map { max(1, $0.distinctValues) } }
+  }
+
+  /// The number of rows of a table that have one combination of these values, before any condition is applied.
+  func rowsPerValue(of values: [Expression]) -> Double {
+    let rows = values.compactMap { source(of: $0)?.tableRows }.max() ?? Self.tableRows
+    return values.reduce(rows) { $0 / (distinctValues(of: $1) ?? Self.distinctValues) }
   }
 
   // MARK: - Conditions
@@ -177,21 +190,39 @@ struct Estimator {
     return 1 / (distinctValues(of: target) ?? Self.distinctValues)
   }
 
+  func key(_ left: Expression, _ right: Expression) -> Key {
+    let tables = [left, right].compactMap { source(of: $0)?.tableRows }
+    return Key(
+      distinctValues: [left, right].compactMap { distinctValues(of: $0) }.max(),
+      tableRows: tables.count == 2 ? tables.min() : nil)
+  }
+
   /// The share of all pairs of rows that have equal keys. The rows are those of the inputs.
-  func selectivity(ofKeys keys: [(left: Expression, right: Expression)], leftRows: Double, rightRows: Double) -> Double
-  {
-    let counts = keys.map { key in
-      [distinctValues(of: key.left), distinctValues(of: key.right)].compactMap(\.self).max()
-        ?? max(1, min(leftRows, rightRows))
+  static func selectivity(of keys: [Key], leftRows: Double, rightRows: Double) -> Double {
+    let smaller = max(1, min(leftRows, rightRows))
+    var largestCount = 1.0
+    var combinations = 1.0
+    var tableRows = 1.0
+    for key in keys {
+      let count = key.distinctValues ?? smaller
+      largestCount = max(largestCount, count)
+      combinations *= count
+      tableRows = max(tableRows, key.tableRows ?? smaller)
     }
     // The columns of a composite key are not independent: together they identify at most one row of the smaller table.
-    let tables = keys.map {
-      min(source(of: $0.left)?.tableRows ?? leftRows, source(of: $0.right)?.tableRows ?? rightRows)
-    }
-    return 1 / max(counts.max() ?? 1, min(counts.reduce(1, *), tables.max() ?? 1))
+    return 1 / max(largestCount, min(combinations, tableRows))
   }
 
   // MARK: - Plans
+
+  /// Returns the plan with an estimate for each node that lacks one. The sources of its columns must have been added.
+  func estimated(_ original: Plan) -> Plan {
+    guard original.estimatedRows == nil else { return original }
+    var plan = original
+    plan.inputs = plan.inputs.map(estimated)
+    plan.estimatedRows = rows(of: plan)
+    return plan
+  }
 
   /// The inputs must have their estimates.
   func rows(of plan: Plan) -> Double {
@@ -222,11 +253,16 @@ struct Estimator {
     return Double(rows)
   }
 
-  func rows(of join: Join, left: Double, right: Double) -> Double {
-    let pairs =
-      left * right * selectivity(ofKeys: join.keys, leftRows: left, rightRows: right) * selectivity(of: join.conditions)
+  /// The share of all pairs of rows that match.
+  func selectivity(of join: Join, left: Double, right: Double) -> Double {
+    Self.selectivity(of: join.keys.map { key($0.left, $0.right) }, leftRows: left, rightRows: right)
+      * selectivity(of: join.conditions)
+  }
+
+  static func rows(of kind: JoinKind, left: Double, right: Double, selectivity: Double) -> Double {
+    let pairs = left * right * selectivity
     let rows =
-      switch join.kind {
+      switch kind {
       case .inner: pairs
       case .left: max(left, pairs)
       case .right: max(right, pairs)

@@ -2,18 +2,22 @@ import FSSQLFunctions
 import FSSQLSyntax
 import FSSQLTypes
 
-/// Rewrites a statement's plan: turns subqueries into joins, removes unused columns, folds constants, pushes conditions toward the
-/// scans, and chooses the order of joins and the indexes by their estimated costs.
+/// Rewrites a statement's plan: turns subqueries into joins or hashes their rows, removes unused columns, folds constants, pushes
+/// conditions toward the scans, and chooses the order of joins and the indexes by their estimated costs.
 package final class Optimizer {
   private let folder: ConstantFolder
   private let context: any PlanningContext
-  private var columns: [ColumnInfo]
+  private let columns: StatementColumns
   private var estimator: Estimator
   private var nodeCount = 0
   private var used: Set<ColumnID> = []
   /// The subqueries and common tables that have been found, in the order in which they were first used.
   private var subqueries: [Subquery] = []
   private var commonTables: [CommonTable] = []
+  /// The outer columns of the subquery that is being optimized. Empty for any other plan.
+  private var callerColumns: [ColumnID] = []
+  /// False in a statement that runs row by row, and within the inputs of a `HashedRows` node.
+  private var mayHashRows = true
 
   /// Changes a plan that the binder has just made, and returns it. `literals` is the binder's tracker.
   package static func optimize(
@@ -23,18 +27,21 @@ package final class Optimizer {
     let optimizer = Optimizer(columns: statement.columns, memory, literals, context)
     let result = statement
     optimizer.used = Set(statement.outputs)
+    optimizer.mayHashRows = !statement.runsRowByRow
     // A locked row is checked again with the original conditions, so these must stay as they are.
     if statement.lockedTables.isEmpty {
-      result.plan = try Decorrelator.rewrite(result.plan, newColumn: optimizer.newColumn)
+      result.plan = try Decorrelator.rewrite(result.plan, newColumn: optimizer.columns.add(like:))
     }
     result.plan = try optimizer.prune(result.plan)
     for table in statement.sideEffects { try optimizer.note(table) }
     result.plan = try optimizer.finish(result.plan)
     for subquery in optimizer.subqueries {
+      optimizer.callerColumns = subquery.outerColumns
       subquery.plan = try optimizer.finish(subquery.plan, isLimited: subquery.kind == .exists)
     }
+    optimizer.callerColumns = []
     for table in optimizer.commonTables { table.plan = try optimizer.finish(table.plan) }
-    result.columns = optimizer.columns
+    result.columns = optimizer.columns.all
     result.needsSnapshot =
       !optimizer.subqueries.isEmpty || !statement.sideEffects.isEmpty || !accessesOneRow(&result.plan)
     let parts = [result.plan] + optimizer.subqueries.map(\.plan) + optimizer.commonTables.map(\.plan)
@@ -48,7 +55,7 @@ package final class Optimizer {
   private func finish(_ plan: Plan, isLimited: Bool = false) throws -> Plan {
     let optimized = numbered(try optimize(plan, isLimited: isLimited))
     let planner = PushdownPlanner(estimator: estimator, reference: reference) { [self] in
-      newColumn(like: Expression(.null, type: $0))
+      columns.add(like: Expression(.null, type: $0))
     }
     return planner.annotated(optimized)
   }
@@ -68,7 +75,7 @@ package final class Optimizer {
     columns: [ColumnInfo], _ memory: MemoryReservation, _ literals: LiteralTracker?, _ context: any PlanningContext
   ) {
     estimator = Estimator(literals: literals)
-    self.columns = columns
+    self.columns = StatementColumns(columns)
     self.context = context
     folder = ConstantFolder(context, charging: memory)
   }
@@ -149,17 +156,7 @@ package final class Optimizer {
     table.plan = try prune(table.plan)
   }
 
-  private func reference(_ id: ColumnID) -> Expression {
-    Expression(.column(id), type: columns[id].type, modifier: columns[id].modifier)
-  }
-
-  private func newColumn(like value: Expression) -> Expression {
-    columns.append(
-      ColumnInfo(
-        name: value.column.map { columns[$0].name } ?? "key", qualifier: value.column.flatMap { columns[$0].qualifier },
-        type: value.type, modifier: -1, fields: [], depth: 0))
-    return reference(columns.count - 1)
-  }
+  private func reference(_ id: ColumnID) -> Expression { columns.reference(id) }
 
   // MARK: - Conditions and order
 
@@ -207,8 +204,11 @@ package final class Optimizer {
     }
     switch plan.operation {
     case .filter(let own):
-      return try optimize(
-        plan.inputs[0], own.flatMap(\.factoredConjuncts) + conditions, order: order, isLimited: isLimited)
+      let conjuncts = own.flatMap(\.factoredConjuncts)
+      if mayHashRows, let filter = CorrelatedFilter(conjuncts, inherited: conditions, over: plan.inputs[0]) {
+        return try optimizeCorrelated(filter, order: order, isLimited: isLimited)
+      }
+      return try optimize(plan.inputs[0], conjuncts + conditions, order: order, isLimited: isLimited)
     case .scan(var scan):
       estimator.add(plan)
       for position in scan.indexes.indices where scan.indexes[position].isComputed {
@@ -218,7 +218,7 @@ package final class Optimizer {
         }
       }
       scan = AccessChooser(scan, conditions: conditions, estimator).choose(order: order, isLimited: isLimited).scan
-      return Plan(.scan(scan)).filtered(by: Self.cheapestFirst(conditions))
+      return Plan(.scan(scan)).filtered(by: conditions.cheapestFirst)
     case .join(let join):
       estimator.literals?.noteChoice()
       return join.kind == .inner
@@ -244,11 +244,7 @@ package final class Optimizer {
       default: false
       }
     plan.inputs = try plan.inputs.map { try optimize($0, pushed, isLimited: limits) }
-    return plan.filtered(by: Self.cheapestFirst(kept))
-  }
-
-  private static func cheapestFirst(_ conditions: [Expression]) -> [Expression] {
-    conditions.filter { !$0.hasSubquery } + conditions.filter(\.hasSubquery)
+    return plan.filtered(by: kept.cheapestFirst)
   }
 
   /// Columns that only rename others do not stop conditions or an order.
@@ -267,7 +263,7 @@ package final class Optimizer {
       }
     }
     let inner = try optimize(input, pushed, order: Self.rename(order, renamed), isLimited: isLimited)
-    return inner.projecting(projections).filtered(by: Self.cheapestFirst(kept))
+    return inner.projecting(projections).filtered(by: kept.cheapestFirst)
   }
 
   private static func renames(_ projections: [Projection]) -> [ColumnID: ColumnID] {
@@ -321,162 +317,51 @@ package final class Optimizer {
     }
     let above = divide(conditions, avoiding: right)
     let within = divide(join.conditions.flatMap(\.factoredConjuncts), avoiding: left)
-    let inputs = (try optimize(plan.inputs[0], above.pushed), try optimize(plan.inputs[1], within.pushed))
-    return makeJoin(join.kind, JoinInput(inputs.0), JoinInput(inputs.1), within.kept, isLimited: isLimited).plan
-      .filtered(by: Self.cheapestFirst(above.kept))
+    let first = JoinInput(try optimize(plan.inputs[0], above.pushed))
+    let second = JoinInput(try optimize(plan.inputs[1], within.pushed))
+    let planner = JoinPlanner(estimator: estimator, columns: columns, context: context)
+    return planner.join(join.kind, first, second, on: within.kept, isLimited: isLimited).plan
+      .filtered(by: above.kept.cheapestFirst)
   }
 
-  private struct JoinInput {
-    let plan: Plan
-    let columns: Set<ColumnID>
-    let freeColumns: Set<ColumnID>
-
-    init(_ plan: Plan) { (self.plan, columns, freeColumns) = (plan, Set(plan.outputColumns), plan.freeColumns) }
-
-    var rows: Double { plan.estimatedRows ?? 1 }
+  private func optimizeInnerJoins(_ plan: Plan, _ conditions: [Expression]) throws -> Plan {
+    let graph = try JoinGraph(plan, conditions, fold: folder.fold)
+    let inputs = try graph.inputs.map { JoinInput(try optimize($0.plan, $0.conditions)) }
+    return try JoinPlanner(estimator: estimator, columns: columns, context: context).join(inputs, by: graph)
   }
 
-  /// Joins the inputs of adjacent inner joins one at a time.
-  private func optimizeInnerJoins(_ plan: Plan, _ outer: [Expression]) throws -> Plan {
-    var leaves = [Plan]()
-    var all = [Expression]()
-    func flatten(_ plan: Plan) throws {
-      try StackGuard.check()
-      guard case .join(let join) = plan.operation, join.kind == .inner else { return leaves.append(plan) }
-      for input in plan.inputs { try flatten(input) }
-      all += try join.conditions.flatMap { try folder.fold($0).factoredConjuncts }
-    }
-    try flatten(plan)
-    let local = Set(leaves.flatMap(\.outputColumns))
-    // A volatile condition must be evaluated for each row of the result.
-    var pending = (all + outer).map {
-      (condition: $0, needs: $0.isVolatile ? local : $0.freeColumns.intersection(local))
-    }
-    func takeConditions(within available: Set<ColumnID>) -> [Expression] {
-      defer { pending.removeAll { $0.needs.isSubset(of: available) } }
-      return pending.filter { $0.needs.isSubset(of: available) }.map(\.condition)
-    }
-    let inputs = try leaves.map { leaf in
-      let columns = Set(leaf.outputColumns)
-      let own = takeConditions(within: columns)
-      return JoinInput(try optimize(leaf, own + pending.compactMap { $0.condition.weakened(to: columns) }))
-    }
-    var result: JoinInput?
-    for next in order(inputs, pending).map({ inputs[$0] }) {
-      try context.checkInterrupt()
-      result = result.map { makeJoin(.inner, $0, next, takeConditions(within: $0.columns.union(next.columns))) } ?? next
-    }
-    return result?.plan ?? plan
-  }
+  // MARK: - Correlated filters
 
-  private func order(_ inputs: [JoinInput], _ conditions: [(condition: Expression, needs: Set<ColumnID>)]) -> [Int] {
-    let owners = Dictionary(inputs.enumerated().flatMap { position, input in input.columns.map { ($0, position) } }) {
-      first, _ in first
+  /// Returns a `HashedRows` node, or only its direct plan if that is likely to be faster for any number of outer rows.
+  private func optimizeCorrelated(_ filter: CorrelatedFilter, order: [SortColumn], isLimited: Bool) throws -> Plan {
+    mayHashRows = false
+    defer { mayHashRows = true }
+    let direct = try optimize(filter.input, filter.conditions, order: order, isLimited: isLimited)
+    let indexed = filter.indexedKeys(in: direct)
+    let findsFirstInOrder = isLimited && !order.isEmpty && Self.provides(direct, order)
+    if findsFirstInOrder || filter.restrictsScan(in: direct) {
+      let values = (indexed.isEmpty ? Array(filter.keys.indices) : indexed).map { filter.keys[$0].inner }
+      guard estimator.rowsPerValue(of: values) <= CorrelatedFilter.rowsPerKeyMax else { return direct }
     }
-    func owning(_ columns: Set<ColumnID>) -> Set<Int> { Set(columns.compactMap { owners[$0] }) }
-    let links = conditions.map { condition, needs in
-      var link = JoinOrder.Condition(inputs: owning(needs), value: condition)
-      let pair = link.inputs.sorted()
-      if pair.count == 2, let key = Join.key(condition, left: inputs[pair[0]].columns, right: inputs[pair[1]].columns) {
-        link.sides = zip(pair, [key.left, key.right]).map { ($0, $1, lookup(in: inputs[$0], by: $1, count: 1)?.cost) }
-      }
-      return link
+    var node = filter.node(callerColumns: callerColumns, stopsEarly: isLimited && order.isEmpty)
+    guard !indexed.isEmpty else {
+      return Plan(.hashedRows(node), direct, try optimize(filter.input, filter.sourceConditions))
     }
-    context.charge(work: JoinOrder.work(inputCount: inputs.count, conditionCount: links.count))
-    return JoinOrder(
-      inputs: inputs.map { JoinOrder.Input(rows: $0.rows, cost: cost(of: $0), dependencies: owning($0.freeColumns)) },
-      conditions: links,
-      estimator: estimator
-    ).best()
-  }
 
-  /// The cost of running an input once.
-  private func cost(of input: JoinInput) -> Double {
-    input.plan.tableScan.map {
-      AccessChooser($0.scan, conditions: $0.conditions, estimator).choose(order: [], isLimited: false).cost
-    } ?? input.rows
-  }
-
-  private func makeJoin(
-    _ kind: JoinKind, _ left: JoinInput, _ right: JoinInput, _ conditions: [Expression], isLimited: Bool = false
-  ) -> JoinInput {
-    var join = Join(kind: kind, conditions: [], isLateral: !right.freeColumns.isDisjoint(with: left.columns))
-    for condition in Self.cheapestFirst(conditions) {
-      if let key = Join.key(condition, left: left.columns, right: right.columns) {
-        join.keys.append(key)
-      } else {
-        join.conditions.append(condition)
-      }
+    guard node.areKeysKnownToCaller else { return direct }
+    let batch = columns.all.count
+    var conditions = filter.sourceConditions
+    for position in indexed {
+      let key = filter.keys[position]
+      guard let type = key.outer.type.array else { return direct }
+      let list = columns.addBatchList(of: type)
+      estimator.batchLists[list] = Estimator.BatchList(batch: batch)
+      node.lookups.append(KeyLookup(key: position, column: list))
+      conditions.append(
+        Expression(.arrayComparison(key.equals, isAll: false), [key.inner, reference(list)], type: .bool))
     }
-    let rows = estimator.rows(of: join, left: left.rows, right: right.rows)
-    func result(_ first: Plan, _ second: Plan) -> JoinInput {
-      var plan = Plan(.join(join), first, second)
-      plan.estimatedRows = rows
-      return JoinInput(plan)
-    }
-    let lookups = join.keys.indices.compactMap { key in
-      kind == .full || join.isLateral
-        ? nil
-        : lookup(in: right, by: join.keys[key].right, count: isLimited ? min(left.rows, 20) : left.rows).map {
-          (key, $0)
-        }
-    }
-    if let (key, best) = lookups.min(by: { $0.1.cost < $1.1.cost }), best.cost <= cost(of: right) {
-      join.lookup = (key, best.column)
-      return result(left.plan, estimated(best.plan))
-    }
-    // The right input is held in memory, so it should be the smaller one.
-    guard kind == .inner, !join.isLateral, left.rows < right.rows else { return result(left.plan, right.plan) }
-    join.keys = join.keys.map { ($0.right, $0.left) }
-    return result(right.plan, left.plan)
-  }
-
-  /// Returns a plan that reads only the rows of a table that match a list of values, and its cost for `count` values. Returns nil if
-  /// no index finds them.
-  private func lookup(in input: JoinInput, by key: Expression, count: Double) -> (
-    plan: Plan, column: ColumnID, cost: Double
-  )? {
-    guard let (scan, conditions, projections) = input.plan.tableScan, !scan.access.isPoint,
-      let arrayType = key.type.array,
-      let equals = FunctionTable.standard.named("=").first,
-      let value = projections.reversed().reduce(Optional(key), { $0?.inlining($1) })
-    else { return nil }
-    let column = columns.count
-    let list = Expression(.column(columns.count), type: arrayType)
-    let condition = Expression(.arrayComparison(equals, isAll: false), [value, list], type: .bool)
-    estimator.listLengths[column] = count
-    let (chosen, cost) = AccessChooser(scan, conditions: [condition] + conditions, estimator).choose(
-      order: [], isLimited: false)
-    estimator.listLengths[column] = nil
-    guard chosen.access.conditions.contains(condition) else { return nil }
-    estimator.listLengths[column] = min(count, Double(SQLLimits.batchRowsMax))
-    columns.append(ColumnInfo(name: "batch keys", type: arrayType, modifier: -1, fields: [], depth: 0))
-    return (projections.reduce(Plan(.scan(chosen)).filtered(by: conditions)) { $0.projecting($1) }, column, cost)
-  }
-}
-
-extension Expression {
-  /// Like `conjuncts`, but a condition that all branches of an OR have is moved out of it, where it can become a join key.
-  fileprivate var factoredConjuncts: [Expression] {
-    conjuncts.flatMap { condition -> [Expression] in
-      guard condition.operation == .or, condition.size < 10_000, !condition.isVolatile else { return [condition] }
-      let branches = condition.arguments.map(\.conjuncts)
-      let common = branches[0].filter { shared in branches.allSatisfy { $0.contains(shared) } }
-      let rest = branches.map { $0.filter { !common.contains($0) } }
-      return common.isEmpty
-        ? [condition] : rest.contains(where: \.isEmpty) ? common : common + [.any(rest.map(Expression.all))]
-    }
-  }
-
-  /// Returns a condition on only these columns that follows from an OR, if each of its branches compares one with a constant.
-  fileprivate func weakened(to columns: Set<ColumnID>) -> Expression? {
-    guard operation == .or else { return nil }
-    let branches = arguments.map { branch in
-      branch.conjuncts.filter {
-        $0.function?.comparison != nil && $0.arguments[1].isKnown
-          && $0.arguments[0].underlyingColumn.map(columns.contains) == true
-      }
-    }
-    return branches.contains(where: \.isEmpty) ? nil : .any(branches.map(Expression.all))
+    let source = try optimize(filter.input, conditions)
+    let usesIndex = source.accesses.contains { $0.prefix.contains { estimator.batchList($0.value)?.batch == batch } }
+    return usesIndex ? Plan(.hashedRows(node), direct, source) : direct
   }
 }

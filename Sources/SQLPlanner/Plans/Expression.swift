@@ -171,6 +171,38 @@ package struct Expression: Equatable {
     return Cast.isStable(from: arguments[0].type, to: type)
   }
 
+  /// Whether simple rules show that no row can make the expression raise an error. It may then be evaluated for more rows than the
+  /// statement requires.
+  var cannotFail: Bool {
+    switch operation {
+    case .constant, .column, .parameter: return true
+    case .subquery: return false
+    default: break
+    }
+    // Folding raises the errors of constants in any case.
+    if !contains(where: { $0.column != nil }), isImmutable { return true }
+    let isSafe: Bool =
+      switch operation {
+      case .and, .or, .not, .isNull, .isTruth, .isDistinct, .conditional, .coalesce: true
+      case .cast: modifier < 0 && isWideningCast
+      case .arrayComparison(let function, _): function.comparison != nil
+      case .call(let function) where function.name == "~~" || function.name == "!~~": arguments[1].isKnown
+      case .call(let function): function.comparison != nil || isBoundedArithmetic
+      default: false
+      }
+    return isSafe && arguments.allSatisfy(\.cannotFail)
+  }
+
+  private var isWideningCast: Bool {
+    Cast.preservesValues(from: arguments[0].type, to: type) || arguments[0].type.isInteger && type == .numeric
+  }
+
+  /// Whether this is a sum or a product of so few numbers of a declared precision that it stays in the range of `numeric`.
+  private var isBoundedArithmetic: Bool {
+    guard type == .numeric, size < 30, let name = function?.name, ["+", "-", "*"].contains(name) else { return false }
+    return !contains { $0.column != nil && $0.type == .numeric && $0.modifier < 0 }
+  }
+
   /// The expression without the casts that keep its values.
   var withoutCasts: Expression {
     guard case .cast = operation, modifier < 0, Cast.preservesValues(from: arguments[0].type, to: type) else {

@@ -20,6 +20,8 @@ package struct Plan {
     /// Adds the results of set-returning functions, and repeats the input row for each.
     case projectSet([Projection])
     case join(Join)
+    /// Returns the rows of the first input, or finds the same rows in a hash table of the second.
+    indirect case hashedRows(HashedRows)
     /// Returns the keys and the aggregates' columns. Without keys, there is always one row.
     case aggregate(keys: [ColumnID], [AggregateCall])
     /// The input is sorted by the partition and the order.
@@ -71,7 +73,7 @@ package struct Plan {
     case .aggregate(_, let calls), .window(_, let calls): calls.map(\.column)
     case .setOperation(_, _, let columns), .recursion(_, _, let columns): columns.output
     case .modify(let modification): modification.columns
-    case .filter, .join, .sort, .distinct, .limit, .lock: []
+    case .filter, .join, .hashedRows, .sort, .distinct, .limit, .lock: []
     }
   }
 
@@ -80,6 +82,7 @@ package struct Plan {
     case .aggregate(let keys, _): keys + newColumns
     case .setOperation, .recursion: newColumns
     case .join(let join) where join.kind == .semi || join.kind == .anti: inputs[0].outputColumns
+    case .hashedRows: inputs[0].outputColumns
     default: inputs.prefix(2).flatMap(\.outputColumns) + newColumns
     }
   }
@@ -116,6 +119,10 @@ package struct Plan {
         try join.conditions.map(update), try join.keys.map { (try update($0.left), try update($0.right)) }
       )
       operation = .join(join)
+    case .hashedRows(var node):
+      node.keys = try node.keys.map { (try update($0.inner), try update($0.outer)) }
+      node.conditions = try node.conditions.map(update)
+      operation = .hashedRows(node)
     case .aggregate(let keys, let calls): operation = .aggregate(keys: keys, try calls.map { try $0.updating(update) })
     case .window(var window, let calls):
       window.frame = try window.frame.map { offset, _ in
@@ -167,7 +174,8 @@ package struct Plan {
       for expression in node.expressions { used.formUnion(expression.freeColumns) }
       bound.formUnion(node.newColumns)
       if case .recursion(let workTable, _, _) = node.operation { bound.insert(workTable) }
-      if case .join(let join) = node.operation, let column = join.lookup?.column { bound.insert(column) }
+      if case .join(let join) = node.operation { bound.formUnion(join.lookups.map(\.column)) }
+      if case .hashedRows(let hashed) = node.operation { bound.formUnion(hashed.lookups.map(\.column)) }
     }
     return used.subtracting(bound)
   }
@@ -270,7 +278,8 @@ package struct Access {
 
   /// Nil for the primary key.
   package var index: IndexDescriptor?
-  /// The values of the leading columns. A list is an array of alternatives; there is at most one.
+  /// The values of the leading columns. A list is an array of alternatives. Several lists have the same length, and their elements
+  /// at one position belong together.
   package var prefix: [(value: Expression, isList: Bool)] = []
   /// The bounds on the next column.
   package var lower: Bound?
@@ -301,8 +310,33 @@ package struct Join {
   package var keys: [(left: Expression, right: Expression)] = []
   /// Whether the right input uses columns of the left one, and so runs for each row.
   package var isLateral = false
-  /// If set, the right input runs for each batch, with the values of this key as an array in this column.
-  package var lookup: (key: Int, column: ColumnID)?
+  /// If there are any, the right input runs for each batch of the left one.
+  package var lookups: [KeyLookup] = []
+}
+
+/// Passes the values that a batch of rows has for one key to a plan, whose scan finds them in an index.
+package struct KeyLookup {
+  /// The position of the key.
+  package let key: Int
+  /// The outer column that holds the values, as an array.
+  package let column: ColumnID
+}
+
+/// The rows that equal some outer values, in a plan that runs for many outer rows (Docs/Decisions/0101).
+///
+/// The node's first input, the *direct plan*, has all conditions and returns the rows for the current outer values. The second, the
+/// *source*, uses no outer values and returns the same columns.
+package struct HashedRows {
+  /// The pairs that must be equal. One side uses only columns of the source, and the other only outer columns.
+  package var keys: [(inner: Expression, outer: Expression)]
+  /// The further conditions that the source lacks.
+  package var conditions: [Expression]
+  /// If there are any, the source returns the rows for one batch of outer rows. Otherwise it returns all rows.
+  package var lookups: [KeyLookup] = []
+  /// Whether the keys use only the outer columns of the enclosing subquery, whose caller therefore knows them in advance.
+  package var areKeysKnownToCaller: Bool
+  /// The number of runs from which hashing all rows costs less than repeating the direct plan.
+  package var runsMin: Int
 }
 
 /// A call of an aggregate or a window function.

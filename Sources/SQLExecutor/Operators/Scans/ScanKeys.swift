@@ -10,6 +10,8 @@ import FSTables
 ///
 ///     a = 1 AND b IN (2, 3) AND c > 4       (1, 2, 4) < key < end of (1, 2)       (1, 3, 4) < key < end of (1, 3)
 ///
+/// The lists of an index join are read side by side: `a` in [1, 2] and `b` in [7, 8] select (1, 7) and (2, 8).
+///
 /// If the values are a whole unique key, each combination is a point instead of a range. A null, or a value that no key can have,
 /// selects nothing. Keys are encoded in buffers that are reused, so a single point or range needs no allocation.
 final class ScanKeys {
@@ -23,8 +25,8 @@ final class ScanKeys {
   var ranges: [KeyRange] = []
 
   private let prefix: [ScalarExpression]
-  /// The position in `prefix` of the array of alternatives, if there is one.
-  private let listPosition: Int?
+  /// The positions in `prefix` of the arrays of alternatives.
+  private let listPositions: [Int]
   private let lower: Bound?
   private let upper: Bound?
   /// Whether the bounded column is stored in descending order, so that its upper bound comes first.
@@ -44,7 +46,7 @@ final class ScanKeys {
       Bound(value: try ScalarExpression(bound.value, compiler), isInclusive: bound.isInclusive)
     }
     prefix = try access.prefix.map { try ScalarExpression($0.value, compiler) }
-    listPosition = access.prefix.firstIndex { $0.isList }
+    listPositions = access.prefix.indices.filter { access.prefix[$0].isList }
     lower = try access.lower.map(compile)
     upper = try access.upper.map(compile)
     let index = access.index ?? scan.table.primaryKey
@@ -72,25 +74,66 @@ final class ScanKeys {
     let low = try lower?.value.value()
     let high = try upper?.value.value()
     guard !hasNull, low?.isNull != true, high?.isNull != true else { return }
-    guard let listPosition else { return add(low: low, high: high, layout) }
-    let alternatives = values[listPosition].array.elements
-    environment.charge(work: 32 * alternatives.count)
-    for alternative in alternatives where !alternative.isNull {
-      values[listPosition] = alternative
+    guard !listPositions.isEmpty else { return add(low: low, high: high, layout) }
+    addAlternatives(low: low, high: high, layout, environment)
+  }
+
+  @inline(never) private func addAlternatives(
+    low: Datum?, high: Datum?, _ layout: TableLayout, _ environment: any ExecutionEnvironment
+  ) {
+    let lists = listPositions.map { values[$0].array.elements }
+    let count = lists[0].count
+    precondition(lists.allSatisfy { $0.count == count }, "the lists of an access come from the same rows")
+    environment.charge(work: 32 * count)
+    var rows = Array(0..<count)
+    for list in lists { rows.removeAll { list[$0].isNull } }
+    if rows.count > 1, let sorted = Self.distinctIntegers(at: rows, in: lists) { rows = sorted }
+    for row in rows {
+      for index in lists.indices { values[listPositions[index]] = lists[index][row] }
       add(low: low, high: high, layout)
     }
-    if points.count > 1 { points = ordered(points) { $0 } }
-    if ranges.count > 1 { ranges = ordered(ranges) { $0.lower } }
+    if points.count > 1 { order(&points) { $0.compare($1) } }
+    if ranges.count > 1 { order(&ranges) { $0.lower.compare($1.lower) } }
+  }
+
+  /// Returns one row for each combination of values, in ascending order, or nil unless all values are integers. Sorting them costs
+  /// a fraction of sorting their keys, and duplicates are not encoded.
+  private static func distinctIntegers(at rows: [Int], in lists: [[Datum]]) -> [Int]? {
+    let width = lists.count
+    var words = [Int64](repeating: 0, count: lists[0].count * width)
+    for (column, list) in lists.enumerated() {
+      for row in rows {
+        guard case .int(let word) = list[row] else { return nil }
+        words[row * width + column] = word
+      }
+    }
+    return words.withUnsafeBufferPointer { words in
+      func precedes(_ a: Int, _ b: Int) -> Bool {
+        for column in 0..<width where words[a * width + column] != words[b * width + column] {
+          return words[a * width + column] < words[b * width + column]
+        }
+        return false
+      }
+      var distinct: [Int] = []
+      distinct.reserveCapacity(rows.count)
+      for row in rows.sorted(by: precedes) {
+        if let last = distinct.last, !precedes(last, row) { continue }
+        distinct.append(row)
+      }
+      return distinct
+    }
   }
 
   /// Sorts in scan order, and removes duplicates.
-  private func ordered<Element>(_ elements: [Element], by key: (Element) -> [UInt8]) -> [Element] {
-    var distinct: [Element] = []
-    for element in elements.sorted(by: { key($0).compare(key($1)) < 0 }) {
-      if distinct.last.map({ key($0).compare(key(element)) }) != 0 { distinct.append(element) }
+  private func order<Element>(_ elements: inout [Element], by compare: (Element, Element) -> Int) {
+    if !elements.indices.dropFirst().allSatisfy({ compare(elements[$0 - 1], elements[$0]) < 0 }) {
+      var distinct: [Element] = []
+      for element in elements.sorted(by: { compare($0, $1) < 0 }) {
+        if distinct.last.map({ compare($0, element) }) != 0 { distinct.append(element) }
+      }
+      elements = distinct
     }
-    if isBackward { distinct.reverse() }
-    return distinct
+    if isBackward { elements.reverse() }
   }
 
   /// Adds the point or the range for `values`.

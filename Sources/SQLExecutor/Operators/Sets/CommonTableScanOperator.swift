@@ -33,6 +33,8 @@ final class CommonTableRun {
   private let source: Operator
   private var batches: [Batch] = []
   private var memory: MemoryReservation?
+  /// The error with which the query has stopped. A `HashedRowsOperator` ignores errors, so another reader may still arrive there.
+  private var failure: (any Error)?
   fileprivate var readerCount = 0
 
   fileprivate init(_ source: Operator) { self.source = source }
@@ -42,9 +44,15 @@ final class CommonTableRun {
   /// Returns the batch with this number, or nil at the end. All earlier batches must have been read.
   fileprivate func batch(_ number: Int, wanted: Int) throws -> Batch? {
     if number == batches.count {
-      guard let count = try source.next(wanted) else { return nil }
-      try source.context.reservation(&memory).add(source.output.byteCount(rows: count) + 128)
-      batches.append(source.output.batch(count: count))
+      if let failure { throw failure }
+      do {
+        guard let count = try source.next(wanted) else { return nil }
+        try source.context.reservation(&memory).add(source.output.byteCount(rows: count) + 128)
+        batches.append(source.output.batch(count: count))
+      } catch {
+        failure = error
+        throw error
+      }
     }
     return batches[number]
   }
@@ -53,6 +61,7 @@ final class CommonTableRun {
     source.close()
     batches.recycle()
     memory = nil
+    failure = nil
   }
 }
 

@@ -5,6 +5,9 @@ import FSSQLTypes
 ///     x IN (uncorrelated)                       an inner join with the subquery's distinct values
 ///     [NOT] EXISTS, and IN, with an equality    a semi join or an anti join
 ///     a scalar aggregate with equalities        a left join with the grouped aggregate, unless an index serves the subquery
+///
+/// The first two apply only to a whole condition of WHERE. The last computes groups that no outer row needs, so it applies only if
+/// that cannot raise an error. All other subqueries stay in their expressions, and may get a hash table (`CorrelatedFilter`).
 struct Decorrelator {
   private let newColumn: (Expression) -> Expression
   /// How often each subquery occurs in the statement. One that is shared stays as it is. Never iterated.
@@ -31,7 +34,7 @@ struct Decorrelator {
     }
     let subqueries = plan.expressions.flatMap(\.subqueries)
     for subquery in subqueries where visited.insert(ObjectIdentifier(subquery)).inserted {
-      subquery.plan = try rewrite(subquery.plan)
+      subquery.plan = try rewrite(subquery.kind == .exists ? subquery.plan.existenceTest : subquery.plan)
     }
     // A join would not keep the order.
     guard !subqueries.isEmpty, !plan.isSorted else { return plan }
@@ -54,16 +57,26 @@ struct Decorrelator {
   }
 
   private func joinDistinct(_ condition: Expression, to input: inout Plan) -> Bool {
-    guard let subquery = movable(condition), subquery.kind == .any, subquery.outerColumns.isEmpty,
-      let key = Join.key(condition.arguments[0], left: Set(input.outputColumns), right: Set(subquery.columns))
-    else { return false }
-    let value = newColumn(key.right)
-    guard let column = value.column else { return false }
-    let values = Plan(
-      .aggregate(keys: [column], []), subquery.plan.projecting([Projection(column: column, value: key.right)]))
-    input = Plan(
-      .join(Join(kind: .inner, conditions: [condition.arguments[0].with([key.left, value])])), input, values)
+    guard let subquery = movable(condition), subquery.kind == .any, subquery.outerColumns.isEmpty else { return false }
+    let outer = Set(input.outputColumns)
+    let tests = condition.subqueryTests
+    let keys = tests.compactMap { Join.key($0, left: outer, right: Set(subquery.columns)) }
+    guard !keys.isEmpty, keys.count == tests.count else { return false }
+    let (projections, conditions) = grouping(by: keys, of: tests)
+    let values = Plan(.aggregate(keys: projections.map(\.column), []), subquery.plan.projecting(projections))
+    input = Plan(.join(Join(kind: .inner, conditions: conditions)), input, values)
     return true
+  }
+
+  /// Returns a new column for the right side of each equality, and the equalities with those columns.
+  private func grouping(by keys: [(left: Expression, right: Expression)], of equalities: [Expression]) -> (
+    projections: [Projection], conditions: [Expression]
+  ) {
+    let columns = keys.map { newColumn($0.right) }
+    let projections = zip(columns, keys).compactMap { column, key in
+      column.column.map { Projection(column: $0, value: key.right) }
+    }
+    return (projections, keys.indices.map { equalities[$0].with([keys[$0].left, columns[$0]]) })
   }
 
   private func joinExisting(_ condition: Expression, to input: inout Plan) -> Bool {
@@ -73,7 +86,7 @@ struct Decorrelator {
       subquery.kind == .exists || subquery.kind == .any && condition.operation != .not,
       let (plan, correlated) = separate(subquery.plan, from: outer), !correlated.isEmpty
     else { return false }
-    let conditions = correlated + test.arguments.flatMap(\.conjuncts)
+    let conditions = correlated + test.subqueryTests
     guard conditions.contains(where: { Join.key($0, left: outer, right: Set(plan.outputColumns)) != nil }) else {
       return false
     }
@@ -112,18 +125,14 @@ struct Decorrelator {
     }
     guard case .aggregate([], let calls) = top.operation,
       top.expressions.allSatisfy({ $0.freeColumns.isDisjoint(with: outer) }),
-      calls.allSatisfy({ ["count", "sum", "avg", "min", "max"].contains($0.function.name) }),
+      top.cannotFail,
       let (plan, correlated) = separate(top.inputs[0], from: outer), !correlated.isEmpty
     else { return nil }
     let keys = correlated.compactMap { Join.key($0, left: outer, right: Set(plan.outputColumns)) }
     guard keys.count == correlated.count, !keys.contains(where: { Self.isIndexed($0.right, in: plan) }) else {
       return nil
     }
-    let columns = keys.map { newColumn($0.right) }
-    let projections = zip(columns, keys).compactMap { column, key in
-      column.column.map { Projection(column: $0, value: key.right) }
-    }
-    let conditions = keys.indices.map { correlated[$0].with([keys[$0].left, columns[$0]]) }
+    let (projections, conditions) = grouping(by: keys, of: correlated)
     input = Plan(
       .join(Join(kind: .left, conditions: conditions)), input,
       Plan(.aggregate(keys: projections.map(\.column), calls), plan.projecting(projections)))
@@ -131,6 +140,15 @@ struct Decorrelator {
     return value.replacing { node in
       calls.contains { $0.column == node.column && $0.function.name == "count" }
         ? Expression(.coalesce, [node, Expression(.int(0), type: .int8)], type: .int8) : nil
+    }
+  }
+
+  /// Whether the result for no rows is null or zero, and accumulating cannot overflow.
+  fileprivate static func isGroupable(_ call: AggregateCall) -> Bool {
+    switch call.function.name {
+    case "count", "min", "max": true
+    case "sum", "avg": call.type.isInteger || call.type == .numeric
+    default: false
     }
   }
 
@@ -154,6 +172,11 @@ extension Expression {
     forEach { if let subquery = $0.subquery { found.append(subquery) } }
     return found
   }
+
+  /// For ANY: the conditions that a row of the subquery must satisfy.
+  fileprivate var subqueryTests: [Expression] {
+    arguments.flatMap { ($0.operation == .rowComparison ? $0.arguments[0] : $0).conjuncts }
+  }
 }
 
 extension Join {
@@ -174,6 +197,29 @@ extension Join {
 }
 
 extension Plan {
+  /// The plan without the last steps that cannot change whether it has a row. PostgreSQL omits the same steps.
+  fileprivate var existenceTest: Plan {
+    switch operation {
+    case .sort, .distinct: return inputs[0].existenceTest
+    case .project(let projections) where !projections.contains(where: \.value.isVolatile):
+      return inputs[0].existenceTest
+    case .limit(let count?, offset: nil, _):
+      guard case .int(let rows)? = count.withoutCasts.pinValue(), rows > 0 else { return self }
+      return inputs[0].existenceTest
+    default: return self
+    }
+  }
+
+  /// Whether no row can make the plan raise an error.
+  fileprivate var cannotFail: Bool {
+    switch operation {
+    case .commonTable(let table, _): table.references == 1 && table.plan.cannotFail
+    case .aggregate(_, let calls) where !calls.allSatisfy(Decorrelator.isGroupable): false
+    case .window, .limit: false
+    default: expressions.allSatisfy(\.cannotFail) && inputs.allSatisfy(\.cannotFail)
+    }
+  }
+
   fileprivate var isSorted: Bool {
     switch operation {
     case .sort: true

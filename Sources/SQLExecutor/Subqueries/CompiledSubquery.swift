@@ -4,10 +4,13 @@ import FSSQLTypes
 /// The rows of a subquery for one combination of outer values.
 final class SubqueryResult {
   let rows: Batch
-  private let memory: MemoryReservation
+  /// Pays for the rows, and for everything that is derived from them.
+  let memory: MemoryReservation
   /// For a simple ANY or ALL: the right operand for each row, and for IN and NOT IN the set of them.
   var operands: [Datum]?
   var set: Set<Datum>?
+  /// For IN with several columns.
+  var rowSet: RowSet?
 
   init(_ rows: Batch, _ memory: MemoryReservation) {
     self.rows = rows
@@ -22,7 +25,9 @@ final class SubqueryResult {
 final class CompiledSubquery: ExecutionCache {
   let subquery: Subquery
   /// Returns the subquery's columns.
-  private let root: Operator
+  let root: Operator
+  /// The hash tables in the plan whose keys depend only on the subquery's outer values.
+  let tables: [HashedRowsOperator]
   private let outer: [OuterValue]
   private let context: ExecutionContext
   private var isRegistered = false
@@ -36,9 +41,10 @@ final class CompiledSubquery: ExecutionCache {
   /// The memory of a kept result, apart from its rows and its outer values.
   private static let resultOverheadBytes = 128
 
-  init(_ subquery: Subquery, root: Operator, _ context: ExecutionContext) {
+  init(_ subquery: Subquery, root: Operator, tables: [HashedRowsOperator], _ context: ExecutionContext) {
     self.subquery = subquery
     self.root = root
+    self.tables = tables
     self.context = context
     outer = subquery.outerColumns.map(context.outerValue)
   }
@@ -48,6 +54,9 @@ final class CompiledSubquery: ExecutionCache {
     results = [:]
     shared = nil
   }
+
+  /// Whether the rows for the current outer values are known, and will stay so until the execution ends.
+  var hasResult: Bool { !results.isEmpty && results[OuterValues(outer)] != nil }
 
   /// Returns the rows for the current outer values.
   func result() throws -> SubqueryResult {
@@ -84,9 +93,13 @@ final class CompiledSubquery: ExecutionCache {
       try memory.add(root.output.byteCount(rows: count))
       root.output.copy(count: count, to: &rows)
     }
-    guard subquery.kind != .scalar || rows.count < 2 else {
-      throw SQLError(.cardinalityViolation, "more than one row returned by a subquery used as an expression")
-    }
+    guard subquery.kind != .scalar || rows.count < 2 else { throw SQLError.severalSubqueryRows }
     return rows
+  }
+}
+
+extension SQLError {
+  static var severalSubqueryRows: SQLError {
+    SQLError(.cardinalityViolation, "more than one row returned by a subquery used as an expression")
   }
 }

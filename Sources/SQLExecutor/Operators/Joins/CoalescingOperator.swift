@@ -1,0 +1,30 @@
+import FSSQLTypes
+
+/// Combines small batches, for a consumer whose cost depends on their number. A selective filter or join leaves only a few rows of
+/// each batch, and an index join would visit the shards for each.
+///
+/// It reads no more rows than its consumer wants.
+final class CoalescingOperator: UnaryOperator {
+  /// `output` under the input's columns.
+  private let rows: VectorSet
+
+  /// No further batch is added to rows of this size.
+  private static let bytesMax = 256 << 10
+
+  init(_ input: Operator) {
+    let rows = input.output.withNewVectors()
+    self.rows = rows
+    super.init(input, filling: rows)
+  }
+
+  override func produce(wanted: Int) throws -> Int? {
+    var total = 0
+    var bytes = 0
+    while 2 * total < wanted, bytes < Self.bytesMax, let count = try input.next(wanted - total) {
+      total += count
+      if 2 * total < wanted { bytes += input.output.byteCount(rows: count) }
+      rows.takeAll(from: input.output)
+    }
+    return total > 0 ? total : nil
+  }
+}
