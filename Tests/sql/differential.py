@@ -15,7 +15,7 @@ from connection import Connection
 from generator import TABLES, BatchGenerator, Generator
 from grammar import TYPES
 
-MODIFICATIONS = ("insert", "update", "delete")
+MODIFICATIONS = ("insert", "update", "correlated_update", "delete")
 
 
 def prepare(settings, schema, statements):

@@ -140,9 +140,63 @@ class Generator:
             f"(select count(*) {rest}) > 1", f"(select b.c_{kind} {rest} order by b.id limit 1) = a.c_{kind}"])
         return self.pick([f"select id, {test} from {outer}", f"select id from {outer} where {test}"])
 
+    def correlation(self, outer, inner):
+        """Returns a condition with at least one equality between an outer table and an inner one."""
+        parts = [self.equality(*self.random.sample([outer, inner], 2))]
+        for _ in range(self.pick([0, 0, 1, 1, 2])):
+            parts.append(self.pick([self.equality(outer, inner), self.condition(), f"{inner}.id {self.fill('<comparison>')} {outer}.id"]))
+        self.random.shuffle(parts)
+        return " and ".join(parts)
+
+    def correlated_rows(self, outer, inner):
+        """Returns FROM and WHERE of a correlated subquery. Its table may be joined, or have a subquery of its own."""
+        source, further = self.source(inner), ""
+        condition = self.correlation(outer, inner)
+        choice = self.random.random()
+        if choice < 0.15:
+            source += f" {self.pick(['join', 'left join'])} {self.pick(TABLES)} {inner}j on {inner}j.id = {inner}.c_int2"
+        elif choice < 0.3 and inner == "b":
+            further = f" and {self.subquery_test(self.pick([outer, inner]), 'c')}"
+        return f"from {source} where {condition}{further}"
+
+    def subquery_test(self, outer, inner):
+        rest, kind, other = self.correlated_rows(outer, inner), self.pick(ORDERED[:-2]), self.pick(EXACT[:-2])
+        self.aliases.remove(inner)
+        comparison, negation = self.fill("<comparison>"), self.pick(["", "not"])
+        pair, columns = f"({outer}.c_{kind}, {outer}.c_{other})", f"{inner}.c_{kind}, {inner}.c_{other}"
+        return self.pick([
+            f"{negation} exists (select 1 {rest} {self.pick(['', '', 'limit 1', 'offset 1'])})",
+            f"{outer}.c_{kind} {negation} in (select {inner}.c_{kind} {rest})",
+            f"{outer}.c_{kind} {comparison} {self.pick(['any', 'all'])} (select {inner}.c_{kind} {rest})",
+            f"{pair} {negation} in (select {columns} {self.pick([rest, f'from {self.pick(TABLES)} {inner}'])})",
+            f"(select count({self.pick(['*', f'{inner}.c_{kind}'])}) {rest}) {comparison} {self.random.randint(0, 2)}"])
+
+    def subquery_value(self, outer, inner):
+        rest, column = self.correlated_rows(outer, inner), f"{inner}.c_{self.pick(EXACT[:-2])}"
+        self.aliases.remove(inner)
+        return self.pick([
+            f"(select {self.pick(['count(*)', f'count({column}) + 1', f'sum({inner}.c_int2)', f'min({inner}.id)'])} {rest})",
+            f"(select count(*) {rest} having count(*) > 1)", f"(select {column} {rest} order by {inner}.id desc limit 1)",
+            f"array(select {column} {rest} order by {inner}.id)"])
+
+    def form_correlated(self):
+        source = self.source("a")
+        test, guard, value = self.subquery_test("a", "b"), self.condition(), self.subquery_value("a", "b")
+        return self.pick([
+            f"select id from {source} where {test} or {guard}", f"select id from {source} where not ({guard} and {test})",
+            f"select id, {test}, {value} from {source}", f"select id, case when {test} then {value} end from {source} where {guard}",
+            f"select a.id, d.id from {source} join {self.pick(TABLES)} d on {self.equality('a', 'd')} where {test}"])
+
+    def form_scalar_subquery(self):
+        """The subquery can return several rows. No condition can fail, so 21000 is the only possible error."""
+        outer, inner = self.source("a"), self.source("b")
+        value = f"(select b.c_{self.pick(list(TYPES))} from {inner} where {self.equality('a', 'b')})"
+        return f"select id, {self.pick([value, f'case when a.id % 4 = {self.random.randrange(4)} then {value} end'])} from {outer}"
+
     def form_lateral(self):
         outer, inner = self.source("a"), self.source("b")
-        query = f"select b.id, {self.fill('<any>')} as v from {inner} where {self.condition()} order by b.id limit 2"
+        condition = self.pick([self.condition(), self.correlation("a", "b")])
+        query = f"select b.id, {self.fill('<any>')} as v from {inner} where {condition} order by b.id limit 2"
         return f"select a.id, l.* from {outer} {self.pick(['left', ''])} join lateral ({query}) l on true"
 
     def form_set_operation(self):
@@ -210,6 +264,10 @@ class Generator:
         target, kind = self.source("a"), self.pick(list(TYPES))
         joined = self.pick(["where", f"from {self.pick(TABLES)} b where a.id = b.id + 1 and"])
         return f"update {target} set c_{kind} = {self.expression(kind, 1)} {joined} {self.condition()} returning a.*"
+
+    def form_correlated_update(self):
+        target = self.source("a")
+        return f"update {target} set c_text = {self.subquery_value('a', 'b')}::text where {self.subquery_test('a', 'b')} returning a.id"
 
     def form_delete(self):
         target, other = self.source("a"), self.source("b")
