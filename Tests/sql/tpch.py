@@ -6,6 +6,7 @@ Replaces the schema tpch on both servers. Needs the Python environment of requir
 import argparse
 import itertools
 import re
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -18,8 +19,6 @@ from connection import Connection
 
 HERE = Path(__file__).resolve().parent
 TABLES = ("region", "nation", "supplier", "customer", "part", "partsupp", "orders", "lineitem")
-# Each COPY is a transaction, and the size of a transaction is limited.
-ROWS_PER_COPY = 20_000
 
 
 def split_statements(text):
@@ -33,11 +32,9 @@ def read_queries():
 
 
 def copy_table(connection, table, path):
-    with path.open("rb") as file:
-        file.readline()  # Skips the header.
-        while rows := list(itertools.islice(file, ROWS_PER_COPY)):
-            with connection.cursor().copy(f"copy tpch.{table} from stdin (format csv)") as copy:
-                copy.write(b"".join(rows))
+    with path.open("rb") as file, connection.cursor().copy(f"copy tpch.{table} from stdin (format csv, header)") as copy:
+        while block := file.read(1 << 20):
+            copy.write(block)
 
 
 def load(settings, directory):
@@ -49,7 +46,7 @@ def load(settings, directory):
         for table in TABLES:
             print(f"  {table}", flush=True)
             copy_table(loader, table, directory / f"{table}.csv")
-            connection.require(f"analyze {table}")
+            connection.require(f"vacuum analyze {table}")
 
 
 def generate_and_load(options):
@@ -81,14 +78,18 @@ def describe_difference(actual, expected):
     return None if expected.rows else "PostgreSQL returns no rows, so nothing was compared"
 
 
-def compare_query(server, reference, number, statements):
-    """Prints the times of a query and any problem. Returns whether the results are equal."""
-    expected, reference_ms = run_query(reference, statements)
+def compare_query(server, reference, number, statements, rounds):
+    """Prints the median times of a query and any problem. Returns whether the results are equal."""
+    references, servers = [], []
     try:
-        actual, server_ms = run_query(server, statements)
+        for _ in range(rounds):
+            references.append(run_query(reference, statements))
+            servers.append(run_query(server, statements))
     except RuntimeError as error:
         problem = error
     else:
+        (actual, _), (expected, _) = servers[-1], references[-1]
+        server_ms, reference_ms = (statistics.median(milliseconds for _, milliseconds in runs) for runs in (servers, references))
         print(f"Q{number:<2} {len(actual.rows):5} rows   server {server_ms:9.1f} ms   reference {reference_ms:9.1f} ms", flush=True)
         problem = describe_difference(actual, expected)
     if problem:
@@ -102,6 +103,7 @@ def parse_options():
     parser.add_argument("--reference", required=True, help="libpq connection string of PostgreSQL (locale C.UTF-8, time zone UTC)")
     parser.add_argument("--scale", type=float, default=0.1, help="the scale factor (default: 0.1)")
     parser.add_argument("--only", type=int, choices=range(1, 23), action="append", metavar="N", help="run only query N; can be repeated")
+    parser.add_argument("--rounds", type=int, choices=range(1, 101), metavar="N", default=1, help="how often each query runs (default: 1)")
     loading = parser.add_mutually_exclusive_group()
     loading.add_argument("--load-only", action="store_true", help="load the data, and run no queries")
     loading.add_argument("--no-load", action="store_true", help="use the data of an earlier run")
@@ -117,8 +119,9 @@ def main():
     server, reference = Connection(options.server), Connection(options.reference)
     for connection in (server, reference):
         connection.require("set search_path = tpch")
+    server.require("set enable_result_cache = off")
     queries = read_queries()
-    results = [compare_query(server, reference, number, queries[number]) for number in options.only or range(1, 23)]
+    results = [compare_query(server, reference, number, queries[number], options.rounds) for number in options.only or range(1, 23)]
     return 0 if all(results) else 1
 
 
