@@ -25,6 +25,9 @@
 //
 // - Columns/: `ColumnVector` owns values, `ColumnView` reads them, and `Rows` selects some of them.
 // - Kernels/: comparison, arithmetic, logic, LIKE and IN.
+// - Hashing/: keys in a normal form, and the hash table that numbers them (Docs/Decisions/0100).
+// - Aggregates/: counts, exact sums and extremes for each group.
+// - Sorting/: a radix sort of the positions of rows.
 //
 // # Invariants
 //
