@@ -17,8 +17,8 @@
 // A vector holds either `Datum`s or, for large batches of common types, the typed values of the module Vectors. Expressions and
 // operators use kernels on typed values, and fall back to `Datum`s with the same results (Docs/Decisions/0098).
 //
-// A sort, a join or an aggregation reserves the memory for the rows that it keeps. Beyond `spillBytes`, it moves them to
-// encrypted temporary files.
+// An operator that keeps rows, such as a sort or a join, copies only the columns that are needed later (`ColumnDemand`), and reserves
+// their memory. Beyond `spillBytes`, it moves them to encrypted temporary files (Docs/Decisions/0100).
 //
 // # Writes
 //
@@ -36,10 +36,10 @@
 // - Operators/: Operator.swift has the protocol between operators, and each folder a family of them.
 // - Expressions/: the compiler of expressions, and a node for each family of operations.
 // - Subqueries/: the nodes of subqueries, and the hash tables in which correlated ones find their rows (Docs/Decisions/0101).
-// - Vectors/: columns, batches of rows, and the hash table of keys.
+// - Vectors/: columns, and batches of rows.
 // - Storage/: the layout of rows and index entries (Docs/Formats-sql.md), writes, and the node's transaction.
 // - Pushdown/: scans that run a program on the shards (Docs/Decisions/0057).
-// - Spill/: temporary files.
+// - Spill/: temporary files, partitions by hash, and stores of rows that move to disk.
 //
 // # Invariants
 //

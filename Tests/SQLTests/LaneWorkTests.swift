@@ -31,7 +31,8 @@ import Testing
   func aShortStatementStays(statement: String) { #expect(!leavesLane(statement)) }
 
   @Test(arguments: [
-    "select count(*) from generate_series(1, 20000)", "select name from t order by name", "update t set name = ''",
+    "select count(*) from generate_series(1, 20000)", "select name from t, generate_series(1, 4) order by name",
+    "update t set name = ''",
     "select name ~ 'a' from t where id = 1", "select 1 -- " + String(repeating: "x", count: 2_000),
     "select 1 from long_text", "select id::char(100000) from t where id = 1", "select 2.0 ^ 9",
     "select count(*) from pg_namespace", "create index on t (name)", "declare c cursor with hold for select 1",

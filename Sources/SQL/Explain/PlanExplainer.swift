@@ -166,7 +166,7 @@ struct PlanExplainer {
           + ($0.nullsFirst == $0.isDescending ? "" : $0.nullsFirst ? " NULLS FIRST" : " NULLS LAST")
       }
       return ("Sort", ["Sort Key: " + list.joined(separator: ", ")])
-    case .distinct(let keys): return ("Unique", ["Key: " + names(keys)])
+    case .distinct(let keys, _): return ("Unique", ["Key: " + names(keys)])
     case .limit: return ("Limit", [])
     case .setOperation(.union, isAll: true, _): return ("Append", [])
     case .setOperation(let kind, let isAll, _):

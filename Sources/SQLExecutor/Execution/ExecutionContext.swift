@@ -29,7 +29,7 @@ package final class ExecutionContext {
   private(set) var hasOuterValues = false
 
   /// The rows of the previous round of each recursive query. Never iterated.
-  var workTables: [ColumnID: Batch] = [:]
+  var workTables: [ColumnID: RowStore] = [:]
   /// The rows of small tables that a subquery scans repeatedly, by the scan's key column. Never iterated.
   var smallTables: [ColumnID: Batch] = [:]
   /// The memory of the results of correlated subqueries that are kept for reuse.

@@ -18,6 +18,8 @@ final class PlanCompiler {
   private var subqueryTables: [HashedRowsOperator] = []
   /// True below an operator that overwrites the columns of locked rows. A renamed column must then keep its earlier values.
   private var copiesRenamedColumns = false
+  /// The columns that are needed of the node that is being compiled.
+  private(set) var demand = ColumnDemand(nil)
 
   init(_ context: ExecutionContext, profile: Profile?) {
     self.context = context
@@ -29,6 +31,8 @@ final class PlanCompiler {
 
   /// Returns an operator whose output has exactly these columns of the plan, in this order, optionally under other ids.
   func compile(_ plan: Plan, returning columns: [ColumnID], as renamed: [ColumnID]? = nil) throws -> Operator {
+    let outer = exchange(&demand, with: ColumnDemand(columns))
+    defer { demand = outer }
     let root = try compile(plan)
     root.rename(to: root.output.renaming(columns, to: renamed ?? columns))
     return root
@@ -60,6 +64,9 @@ final class PlanCompiler {
   private func compile(_ plan: Plan) throws -> Operator {
     try StackGuard.check()
     try context.environment.checkInterrupt()
+    let consumer = demand
+    demand = ColumnDemand(plan, below: consumer)
+    defer { demand = consumer }
     let compiled = measured(try makeOperator(plan), as: plan)
     guard context.runsRowByRow, plan.usesSessionState else { return compiled }
     // A modification limits its input itself, so that it can write many rows at once.
@@ -90,8 +97,8 @@ final class PlanCompiler {
     case .hashedRows(let node): return try hashedRows(node, plan)
     case .aggregate(let keys, let calls): return try aggregate(plan, keys: keys, calls)
     case .window(let window, let calls): return try WindowOperator(compile(plan.inputs[0]), window, calls, self)
-    case .sort(let keys): return SortOperator(try compile(plan.inputs[0]), by: keys)
-    case .distinct(let keys): return distinct(try compile(plan.inputs[0]), by: keys)
+    case .sort(let keys): return SortOperator(try compile(plan.inputs[0]), by: keys, demand)
+    case .distinct(let keys, let isSorted): return distinct(try compile(plan.inputs[0]), by: keys, isSorted: isSorted)
     case .limit(let count, let offset, let ties): return try limit(plan.inputs[0], count, offset: offset, ties: ties)
     case .setOperation(let kind, let isAll, let columns): return try combine(plan.inputs, kind, isAll: isAll, columns)
     case .recursion(let workTable, let isAll, let columns):
@@ -159,16 +166,19 @@ final class PlanCompiler {
     return ShardAggregateOperator(rows, combining: combining, plain: plain)
   }
 
-  private func distinct(_ input: Operator, by keys: [ColumnID]) -> Operator {
-    DistinctOperator(input, keys: ExpressionList(columns: keys, expressions(for: input.output)))
+  private func distinct(_ input: Operator, by columns: [ColumnID], isSorted: Bool = false) -> Operator {
+    // A column of an enclosing query is the same in all rows.
+    let keys = columns.compactMap { input.output[$0] }
+    return isSorted ? SortedDistinctOperator(input, keys: keys) : DistinctOperator(input, keys: keys)
   }
 
   private func limit(_ plan: Plan, _ count: Expression?, offset: Expression?, ties: [ColumnID]) throws -> Operator {
-    guard case .sort(let keys) = plan.operation, ties.isEmpty else {
-      return try LimitOperator(compile(plan), sort: nil, count: count, offset: offset, ties: ties, self)
+    let input = try compile(plan)
+    var sorter: RowSorter?
+    if case .sort(let keys) = plan.operation, ties.isEmpty || ties == keys.map({ $0.column }) {
+      sorter = (((input as? MeasuredOperator)?.input ?? input) as? SortOperator)?.sorter
     }
-    let sort = SortOperator(try compile(plan.inputs[0]), by: keys)
-    return try LimitOperator(measured(sort, as: plan), sort: sort, count: count, offset: offset, ties: ties, self)
+    return try LimitOperator(input, sorter: sorter, count: count, offset: offset, ties: ties, self)
   }
 
   private func combine(_ inputs: [Plan], _ kind: SetOperator, isAll: Bool, _ columns: SetColumns) throws -> Operator {

@@ -2,29 +2,43 @@ import FSPrimitives
 import FSSQLTypes
 import FSVectors
 
-/// Encodes the rows of one `SpillFile`. The types within values stay in memory.
+/// Encodes the blocks of one `SpillFile`, a column at a time. The types within values stay in memory.
 ///
-///     block  length (4 bytes), then the values of each row
-///     value  a byte for its representation, then its contents
+///     block           one column for each vector
+///     typed column    its type, its scale, whether it has marks; its words, or each string with its length; its marks
+///     other column    255, then for each value a byte for its representation, and its contents
 struct BatchCodec {
   /// The fields of records, and the element types of arrays as single fields.
   private var shapes: [[Field]] = []
 
   static let damaged = SQLError(.dataCorrupted, "a temporary file is damaged")
 
-  /// Encodes the rows from `index` on until the block has `bytesMin` bytes, and advances `index` past them.
-  mutating func encode(_ rows: Rows, of vectors: [Vector], from index: inout Int, bytesMin: Int) throws -> [UInt8] {
-    var writer = ByteWriter(capacity: 4_096)
-    writer.write(UInt32(0))
-    repeat {
-      // The marker gives a row without columns a size.
-      writer.write(UInt8(0))
-      for vector in vectors { try append(vector[rows[index]], to: &writer) }
-      index += 1
-    } while index < rows.count && writer.count < bytesMin
-    var block = writer.bytes
-    block.patch(UInt32(block.count - 4), at: 0)
-    return block
+  private static let untypedTag: UInt8 = 255
+
+  /// Encodes vectors that have `count` rows.
+  mutating func encode(_ vectors: [Vector], count: Int) throws -> [UInt8] {
+    var writer = ByteWriter(capacity: SpillFile.blockBytes)
+    for vector in vectors {
+      if let column = vector.typed {
+        Self.append(column, to: &writer)
+      } else {
+        writer.write(Self.untypedTag)
+        for row in 0..<count { try append(vector[row], to: &writer) }
+      }
+    }
+    return writer.bytes
+  }
+
+  private static func append(_ column: ColumnView, to writer: inout ByteWriter) {
+    writer.write(column.type.rawValue)
+    writer.write(UInt8(column.scale))
+    writer.write(UInt8(column.marks == nil ? 0 : 1))
+    if column.type.hasBytes {
+      for row in 0..<column.count { writer.writeSized(column.bytes(at: row)) }
+    } else {
+      writer.writeBytes(UnsafeRawBufferPointer(start: column.words, count: column.count * MemoryLayout<Int64>.stride))
+    }
+    if let marks = column.marks { writer.writeBytes(UnsafeRawBufferPointer(start: marks, count: column.count)) }
   }
 
   private mutating func append(_ value: Datum, to writer: inout ByteWriter) throws {
@@ -68,20 +82,39 @@ struct BatchCodec {
     for value in values { try append(value, to: &writer) }
   }
 
-  /// Decodes a block without its length into as many vectors as were encoded, and returns the number of rows.
-  func decode(_ block: [UInt8], appendingTo vectors: [Vector]) throws -> Int {
-    var count = 0
+  /// Decodes a block of `count` rows, and at least one, into as many empty vectors as were encoded. Throws XX001.
+  func decode(_ block: UnsafeRawBufferPointer, count: Int, into vectors: [Vector]) throws {
+    var reader = ByteReader(block)
     do {
-      try block.withUnsafeBytes { bytes in
-        var reader = ByteReader(bytes)
-        while !reader.isAtEnd {
-          guard try reader.read(UInt8.self) == 0 else { throw Self.damaged }
-          for vector in vectors { vector.append(try value(&reader)) }
-          count += 1
+      for vector in vectors {
+        precondition(vector.count == 0, "a block is read into empty vectors")
+        if let type = VectorType(rawValue: try reader.read(UInt8.self)) {
+          try Self.readColumn(type, count: count, &reader, into: vector)
+        } else {
+          for _ in 0..<count { vector.append(try value(&reader)) }
         }
       }
     } catch { throw Self.damaged }
-    return count
+    guard reader.isAtEnd else { throw Self.damaged }
+  }
+
+  private static func readColumn(_ type: VectorType, count: Int, _ reader: inout ByteReader, into vector: Vector) throws
+  {
+    let scale = Int(try reader.read(UInt8.self))
+    let hasMarks = try reader.read(UInt8.self) != 0
+    guard scale <= (type == .decimal ? ScaledDecimal.scaleMax : 0) else { throw damaged }
+    let column = vector.beginTyped(type, scale: scale)
+    if type.hasBytes {
+      column.reserve(count)
+      for _ in 0..<count { column.append(bytes: try reader.readSized(limit: SQLLimits.typedValueBytesMax)) }
+    } else {
+      let words = try reader.readBytes(count * MemoryLayout<Int64>.stride)
+      UnsafeMutableRawBufferPointer(start: column.extend(by: count), count: words.count).copyMemory(from: words)
+    }
+    guard hasMarks else { return }
+    let marks = try reader.readBytes(count)
+    guard marks.allSatisfy({ $0 == ColumnView.nullMark || Int($0) <= scale }) else { throw damaged }
+    UnsafeMutableRawBufferPointer(start: column.mutableMarks(), count: count).copyMemory(from: marks)
   }
 
   private func value(_ reader: inout ByteReader) throws -> Datum {

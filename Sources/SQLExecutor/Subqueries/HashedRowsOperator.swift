@@ -54,7 +54,7 @@ final class HashedRowsOperator: Operator, ExecutionCache {
   private var contents: Contents?
   private var run = Run.starting
   /// Without an index: the keys whose rows are being loaded.
-  private var batchKeys: KeyTable
+  private let batchKeys: KeySet
   private let selection = Selection()
 
   /// `columns` are those of the node.
@@ -76,7 +76,7 @@ final class HashedRowsOperator: Operator, ExecutionCache {
     tableVectors = kept.map(table.rows.vector)
     currentKeys = try ExpressionList(outerKeys, plans.expressions(for: VectorSet([])))
     conditions = try Conjunction(node.conditions, plans.expressions(for: rows))
-    batchKeys = KeyTable(width: outerKeys.count)
+    batchKeys = KeySet(context)
     super.init(filling: rows, context)
   }
 

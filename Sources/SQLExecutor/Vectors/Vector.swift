@@ -347,6 +347,12 @@ extension Datum {
     default: false
     }
   }
+
+  /// Like `compare`, but makes no call for two integers.
+  @inline(__always) func order(_ other: Datum) -> Int {
+    guard case .int(let a) = self, case .int(let b) = other else { return compare(other) }
+    return a < b ? -1 : a == b ? 0 : 1
+  }
 }
 
 extension Array where Element == Vector {

@@ -79,6 +79,21 @@ struct VectorSet {
     return set
   }
 
+  /// Returns a set with those columns that are needed, and only their vectors. Nil stands for all columns.
+  func restricted(to needed: Set<ColumnID>?) -> VectorSet {
+    guard let needed else { return self }
+    var set = VectorSet([])
+    var newPositions = [Int?](repeating: nil, count: vectors.count)
+    for (column, position) in zip(columns, positions) where needed.contains(column) {
+      let newPosition = newPositions[position] ?? set.vectors.count
+      if newPosition == set.vectors.count { set.vectors.append(vectors[position]) }
+      newPositions[position] = newPosition
+      set.columns.append(column)
+      set.positions.append(newPosition)
+    }
+    return set
+  }
+
   // MARK: Running
 
   /// Returns the approximate memory of the set's `count` rows, in bytes. It is about that of the corresponding `Batch`.

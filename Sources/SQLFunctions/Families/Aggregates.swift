@@ -70,12 +70,17 @@ private struct ExactSums: Sendable {
 }
 
 /// The count, the sum and the sum of squared deviations of floating-point numbers (Youngs and Cramer, 1971).
-private struct FloatSums: Sendable {
+package struct FloatSums: Sendable {
   var count = 0.0
   var sum = 0.0
   var deviations = 0.0
 
-  mutating func add(_ value: Double) throws {
+  package init() {}
+
+  package var average: Datum { count == 0 ? .null : .float(sum / count) }
+
+  /// Throws 22003 if a sum overflows.
+  package mutating func add(_ value: Double) throws {
     let wasFinite = sum.isFinite && value.isFinite
     (count, sum) = (count + 1, sum + value)
     let difference = value * count - sum
@@ -158,7 +163,7 @@ extension FunctionTable {
         try .checked($0.float + $1.float, as: type, mayBeInfinite: $0.float.isInfinite || $1.float.isInfinite)
       }
       addAggregate("avg", [type], .float8, initial: FloatSums(), step: { try $0.add($1[0].float) }) { sums, _ in
-        sums.count == 0 ? .null : .float(sums.sum / sums.count)
+        sums.average
       }
     }
     addReduction("sum", .interval) { .interval(try $0.interval.adding($1.interval)) }

@@ -276,11 +276,11 @@ struct SelectBinder {
       }
       guard !isDistinctOn else {
         plan = Plan(
-          .distinct(unique),
+          .distinct(unique, isSorted: true),
           Plan(.sort(keys + unique.filter { !leading.contains($0) }.map { SortColumn(column: $0) }), plan))
         return keys.map(\.column)
       }
-      plan = Plan(.distinct(unique), plan)
+      plan = Plan(.distinct(unique, isSorted: false), plan)
     }
     if !keys.isEmpty { plan = Plan(.sort(keys), plan) }
     return keys.map(\.column)

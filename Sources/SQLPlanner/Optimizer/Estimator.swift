@@ -236,7 +236,7 @@ struct Estimator {
     case .filter(let conditions):
       guard case .scan(let scan) = plan.inputs[0].operation else { return max(1, input * selectivity(of: conditions)) }
       return max(1, min(input, rows(of: scan) * selectivity(of: conditions)))
-    case .aggregate(let keys, _), .distinct(let keys):
+    case .aggregate(let keys, _), .distinct(let keys, _):
       let groups = keys.reduce(1) {
         $0 * (distinctValues(of: Expression(.column($1), type: .unknown)) ?? max(1, input / 10))
       }

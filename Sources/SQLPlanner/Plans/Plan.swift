@@ -27,8 +27,9 @@ package struct Plan {
     /// The input is sorted by the partition and the order.
     case window(WindowDefinition, [AggregateCall])
     case sort([SortColumn])
-    /// Keeps the first row for each combination of values.
-    case distinct([ColumnID])
+    /// Keeps the first row for each combination of values. With `isSorted`, equal rows are adjacent in the input, and their order
+    /// is kept. Otherwise it is kept only until the values spill to disk.
+    case distinct([ColumnID], isSorted: Bool)
     /// Also returns the rows that equal the last one in the columns `ties`.
     case limit(count: Expression?, offset: Expression?, ties: [ColumnID])
     case setOperation(SetOperator, isAll: Bool, SetColumns)
@@ -90,7 +91,7 @@ package struct Plan {
   /// The columns that this node uses outside of expressions.
   package var usedColumns: [ColumnID] {
     switch operation {
-    case .aggregate(let keys, _), .distinct(let keys), .limit(_, _, let keys): keys
+    case .aggregate(let keys, _), .distinct(let keys, _), .limit(_, _, let keys): keys
     case .window(let window, _): window.partition + window.order.map(\.column)
     case .sort(let columns): columns.map(\.column)
     case .setOperation(_, _, let columns), .recursion(_, _, let columns): columns.left + columns.right

@@ -78,6 +78,6 @@ package struct ParameterListing {
     "transaction_deferrable": "Whether the current transaction is deferrable.",
     "transaction_isolation": "The isolation level of the current transaction.",
     "transaction_read_only": "Whether the current transaction is read-only.",
-    "work_mem": "The memory above which a sort, a join or a grouping spills to disk.",
+    "work_mem": "The memory above which an operation such as a sort or a join spills to disk.",
   ]
 }

@@ -9,24 +9,19 @@ import FSVectors
 /// group: the rows of other groups are written to partitions on disk, by the hash of their keys. Each partition is then the input
 /// of a later pass, which may partition it again.
 final class AggregateOperator: Operator {
-  private struct Pass {
-    /// The operator's input, or a partition that is read into the input's vectors.
-    let input: Operator
-    /// How often its rows have been partitioned.
-    let level: Int
-  }
-
   private let input: Operator
   private let keys: ExpressionList
   private let aggregates: [GroupedAggregate]
-  private var groups: KeyTable
-  /// The passes that remain. The last one comes first.
-  private var passes: [Pass] = []
+  /// Nil without keys.
+  private let groups: KeySet?
+  /// The keys as each group's first row has them.
+  private let groupKeys: [Vector]
+  /// Without keys, the group of each row.
+  private let zeros = Selection()
+  /// The inputs of the passes that remain: the operator's own, or partitions that are read into its vectors. The last one comes first.
+  private var passes: [Partition] = []
   /// Pays for the groups of the current pass, until they have been returned.
   private var memory: MemoryReservation?
-
-  /// An estimate of one aggregate's state for one group, in bytes.
-  private static let stateBytes = 160
 
   /// `output` has a vector for each key, and then one for each call. The compiler is that for the input.
   init(
@@ -35,67 +30,85 @@ final class AggregateOperator: Operator {
   ) throws {
     self.input = input
     self.keys = ExpressionList(columns: keys, compiler)
-    aggregates = try calls.map { try GroupedAggregate($0, compiler) }
-    groups = KeyTable(width: keys.count)
+    let share = calls.count { $0.arrangesRows }
+    aggregates = try calls.map { try GroupedAggregate($0, share: share, compiler) }
+    groups = keys.isEmpty ? nil : KeySet(compiler.context)
+    groupKeys = [Vector](width: keys.count)
     super.init(filling: output, compiler.context)
   }
 
   override func start() throws {
-    passes.append(Pass(input: input, level: 0))
+    passes.append(Partition(scan: input, level: 0))
     try input.open()
   }
 
   override func produce(wanted: Int) throws -> Int? {
     guard let pass = passes.popLast() else { return nil }
-    defer { pass.input.close() }
-    if pass.level > 0 { try pass.input.open() }
+    defer { pass.scan.close() }
+    if pass.level > 0 { try pass.scan.open() }
     let memory = context.reservation(&memory)
     memory.releaseAll()
-    try consume(pass, memory)
-    let count = groups.count
+    for aggregate in aggregates { aggregate.begin() }
+    if let groups { try consume(pass, into: groups, memory) } else { try consumeAsOneGroup(memory) }
+    let count = groups?.count ?? 1
     for (position, aggregate) in aggregates.enumerated() {
-      try aggregate.finish(appendingTo: output.vectors[groups.vectors.count + position], memory)
+      try aggregate.finish(groups: count, into: output.vectors[groupKeys.count + position], memory)
     }
-    for (target, source) in zip(output.vectors, groups.vectors) { target.takeAll(from: source) }
+    for (target, source) in zip(output.vectors, groupKeys) { target.takeAll(from: source) }
     resetGroups()
     return count
   }
 
-  private func consume(_ pass: Pass, _ memory: MemoryReservation) throws {
-    let hasKeys = !keys.vectors.isEmpty
-    var partitions: Partitions?
-    if !hasKeys { try addGroups(count: 1, memory) }
-    while let count = try pass.input.next() {
-      try keys.evaluate(count: count)
-      context.environment.charge(work: count * keys.vectors.count)
-      if let partitions {
-        try spillOtherGroups(count: count, to: partitions)
-      } else {
-        try addGroups(count: count, memory)
-        if hasKeys, pass.level < Partitions.levelsMax, memory.bytes > context.environment.spillBytes {
-          partitions = Partitions(level: pass.level, context)
-        }
-      }
-      for aggregate in aggregates { try aggregate.add(groups: groups.numbers, memory) }
+  private func consumeAsOneGroup(_ memory: MemoryReservation) throws {
+    for aggregate in aggregates { aggregate.extend(toGroups: 1) }
+    while let count = try input.next() {
+      if count != zeros.count { zeros.resize(to: count).update(repeating: 0, count: count) }
+      for aggregate in aggregates { try aggregate.add(groups: zeros, memory) }
     }
-    guard let scans = partitions?.scans(filling: input.output) else { return }
-    passes += scans.reversed().map { Pass(input: $0, level: pass.level + 1) }
   }
 
-  /// Finds or creates the group of each row of the input's batch.
-  private func addGroups(count: Int, _ memory: MemoryReservation) throws {
-    try groups.insert(keys.vectors, count: count, memory, extraBytes: Self.stateBytes * aggregates.count)
+  private func consume(_ pass: Partition, into groups: KeySet, _ memory: MemoryReservation) throws {
+    var partitions: Partitions?
+    while let count = try pass.scan.next() {
+      try keys.evaluate(count: count)
+      if partitions == nil {
+        // Each key is kept twice: as a value and in normal form.
+        let freeBytes = (Partitions.bytesMax(at: pass.level, context) - memory.bytes) / 2
+        let admitted = KeySet.rowsThatFit(in: freeBytes, keys: keys.vectors, count: count)
+        try addGroups(to: groups, count: admitted, memory)
+        if admitted < count { partitions = Partitions(level: pass.level, context) }
+      }
+      if let partitions { try spillRows(outside: groups, count: count, to: partitions) }
+      var sortedBytes = 0
+      for aggregate in aggregates {
+        try aggregate.add(groups: groups.numbers, memory)
+        sortedBytes += aggregate.sortedBytes
+      }
+      if partitions == nil, memory.bytes + sortedBytes > Partitions.bytesMax(at: pass.level, context) {
+        partitions = Partitions(level: pass.level, context)
+      }
+    }
+    if let partitions { passes += try partitions.finish(filling: input.output).reversed() }
+  }
+
+  /// Finds or creates the group of each of the first `count` rows of the input's batch.
+  private func addGroups(to groups: KeySet, count: Int, _ memory: MemoryReservation) throws {
+    try groups.insert(keys.vectors, count: count, memory)
+    let newRows = groups.newRows.rows
+    guard newRows.count > 0 else { return }
+    let stateBytes = aggregates.reduce(0) { $0 + $1.bytesPerGroup }
+    try memory.add(keys.vectors.reduce(stateBytes * newRows.count) { $0 + $1.byteCount(at: newRows) })
+    groupKeys.append(newRows, of: keys.vectors)
     for aggregate in aggregates { aggregate.extend(toGroups: groups.count) }
   }
 
   /// Finds the group of each row of the input's batch, and moves the rows that have none to the partitions.
-  private func spillOtherGroups(count: Int, to partitions: Partitions) throws {
+  private func spillRows(outside groups: KeySet, count: Int, to partitions: Partitions) throws {
     groups.find(keys.vectors, count: count)
+    try partitions.addUnknown(of: input.output.vectors, to: groups)
     let numbers = groups.numbers
     let kept = Selection()
-    let spilled = Selection()
-    for row in 0..<count { (numbers[row] < 0 ? spilled : kept).append(row) }
-    try partitions.add(input.output, spilled.rows, keys: keys.vectors, count: count)
+    for row in 0..<count where numbers[row] >= 0 { kept.append(row) }
     input.output.keep(kept.rows)
     for index in 0..<kept.count { numbers[index] = numbers[kept[index]] }
     numbers.truncate(to: kept.count)
@@ -103,7 +116,9 @@ final class AggregateOperator: Operator {
 
   private func resetGroups() {
     keys.reset()
-    groups.reset()
+    groups?.reset()
+    groupKeys.reset()
+    zeros.reset()
     for aggregate in aggregates { aggregate.reset() }
   }
 

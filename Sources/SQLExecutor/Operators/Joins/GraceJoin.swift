@@ -1,54 +1,59 @@
 import FSVectors
 
-/// The two inputs of a hash join.
-struct JoinInputs {
-  let left: Operator
-  let right: Operator
-  /// How often their rows have been partitioned.
-  let level: Int
-}
-
 /// Divides the inputs of a hash join whose table does not fit in memory (Kitsuregawa, Tanaka and Moto-Oka, 1983).
 ///
 /// Both inputs are written to temporary files, chosen by the hash of the join keys. Rows with equal keys then lie in corresponding
-/// partitions, so each pair of partitions can be joined alone. A pair that is still too large is divided again, with other bits
-/// of the hash.
+/// partitions, so each pair of partitions can be joined alone. A pair that is still too large is divided again, with another
+/// hash function.
 ///
 /// A partition is read back into the vectors of the input that it came from, so the join's compiled expressions work unchanged.
 final class GraceJoin {
   private let context: ExecutionContext
   /// The pairs that have yet to be joined. The last one comes first.
-  private var pending: [JoinInputs] = []
+  private var pending: [InputPair] = []
+  private let encoder: KeyEncoder
 
-  init(_ context: ExecutionContext) { self.context = context }
+  init(_ context: ExecutionContext) {
+    self.context = context
+    encoder = KeyEncoder(context)
+  }
 
   /// Writes both inputs to partitions. Each input has a batch of the given size in its output. The earlier rows of the right
   /// input are in the probe's table.
-  func partition(_ inputs: JoinInputs, leftCount: Int, rightCount: Int, _ probe: JoinProbe) throws {
+  func partition(_ inputs: InputPair, leftCount: Int, rightCount: Int, _ probe: JoinProbe) throws {
+    defer { encoder.reset() }
     let table = probe.table
     let rights = Partitions(level: inputs.level, context)
-    table.rows.takeAll(from: inputs.right.output)
-    let earlier = StoredRowsOperator(table.rows, count: table.count + rightCount, filling: inputs.right.output, context)
-    defer { earlier.close() }
-    try earlier.open()
-    try write(earlier, to: rights, by: table.inputKeys)
-    try write(inputs.right, to: rights, by: table.inputKeys)
+    let earlierCount = table.count + rightCount
+    table.rows.takeAll(from: table.input)
+    for start in stride(from: 0, to: earlierCount, by: Batch.sizeMax) {
+      let rows = start..<min(start + Batch.sizeMax, earlierCount)
+      table.input.take(Rows(rows), from: table.rows)
+      try write(count: rows.count, of: table.input, to: rights, by: table.inputKeys)
+      table.input.vectors.removeValues()
+    }
+    table.reset()
+    while let count = try inputs.right.next() {
+      try write(count: count, of: table.input, to: rights, by: table.inputKeys)
+    }
 
     let lefts = Partitions(level: inputs.level, context)
-    try lefts.add(inputs.left.output, Rows(count: leftCount), keys: probe.leftKeys.vectors, count: leftCount)
-    try write(inputs.left, to: lefts, by: probe.leftKeys)
+    try write(count: leftCount, of: probe.left, to: lefts, withKeys: probe.leftKeys.vectors)
+    while let count = try inputs.left.next() { try write(count: count, of: probe.left, to: lefts, by: probe.leftKeys) }
 
-    let pairs = zip(lefts.scans(filling: inputs.left.output), rights.scans(filling: inputs.right.output))
-    pending += pairs.map { JoinInputs(left: $0, right: $1, level: inputs.level + 1) }.reversed()
+    pending += try InputPair.pairing(lefts.finish(filling: probe.left), rights.finish(filling: table.input)).reversed()
   }
 
-  private func write(_ input: Operator, to partitions: Partitions, by keys: ExpressionList) throws {
-    while let count = try input.next() {
-      try keys.evaluate(count: count)
-      try partitions.add(input.output, Rows(count: count), keys: keys.vectors, count: count)
-    }
+  private func write(count: Int, of rows: VectorSet, to partitions: Partitions, by keys: ExpressionList) throws {
+    try keys.evaluate(count: count)
+    try write(count: count, of: rows, to: partitions, withKeys: keys.vectors)
+  }
+
+  private func write(count: Int, of rows: VectorSet, to partitions: Partitions, withKeys keys: [Vector]) throws {
+    encoder.encode(keys, count: count)
+    try partitions.add(Rows(count: count), of: rows.vectors, keys: encoder.keys)
   }
 
   /// Returns the next pair of partitions, or nil after the last.
-  func nextInputs() -> JoinInputs? { pending.popLast() }
+  func nextInputs() -> InputPair? { pending.popLast() }
 }

@@ -24,9 +24,9 @@ final class HashJoinOperator: Operator {
   private let kind: JoinKind
   private let hasKeys: Bool
   private let probe: JoinProbe
-  private let original: JoinInputs
+  private let original: InputPair
   /// The original inputs, or a pair of their partitions.
-  private var inputs: JoinInputs
+  private var inputs: InputPair
   private var grace: GraceJoin?
   private var state = State.starting
 
@@ -34,7 +34,7 @@ final class HashJoinOperator: Operator {
     kind = join.kind
     hasKeys = !join.keys.isEmpty
     probe = try JoinProbe(join, left: left.output, right: right.output, plans)
-    original = JoinInputs(left: left, right: right, level: 0)
+    original = InputPair(left: left, right: right, level: 0)
     inputs = original
     super.init(filling: probe.output, plans.context)
   }
@@ -70,9 +70,7 @@ final class HashJoinOperator: Operator {
     while let count = try inputs.right.next() {
       let bytes = table.byteCount(adding: count)
       // Partitioning cannot divide rows that all have one key.
-      if hasKeys, table.keyCount != 1, inputs.level < Partitions.levelsMax,
-        table.reservedBytes + bytes > context.environment.spillBytes
-      {
+      if hasKeys, table.keyCount != 1, table.reservedBytes + bytes > Partitions.bytesMax(at: inputs.level, context) {
         let grace = grace ?? GraceJoin(context)
         self.grace = grace
         try grace.partition(inputs, leftCount: firstLeftCount, rightCount: count, probe)
@@ -89,7 +87,10 @@ final class HashJoinOperator: Operator {
     let hasTable = state == .probing
     state = .finished
     guard kind == .full else { return 0 }
-    if !hasTable { try probe.table.build(from: inputs.right) }
+    if !hasTable {
+      try inputs.right.open()
+      try probe.table.fill(from: inputs.right)
+    }
     return probe.addUnmatchedRightRows()
   }
 

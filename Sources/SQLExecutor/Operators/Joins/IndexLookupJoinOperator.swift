@@ -24,8 +24,7 @@ final class IndexLookupJoinOperator: UnaryOperator {
       guard let count = try input.next(wanted) else { return nil }
       try probe.leftKeys.evaluate(count: count)
       lists.assign(probe.leftKeys.vectors)
-      try probe.table.build(from: right)
-      probe.begin(count: count)
+      try probe.begin(count: count, reading: right)
     }
     return try probe.step(wanted: wanted)
   }

@@ -7,13 +7,14 @@ import FSVectors
 ///
 /// The rows with one key form a list in the order of the input, so a join returns its pairs in a predictable order.
 final class JoinTable {
-  /// Corresponds to the right input's output.
+  /// Corresponds to `input`.
   let rows: VectorSet
   private(set) var count = 0
   /// The join keys of the right input's current batch.
   let inputKeys: ExpressionList
-  private let input: VectorSet
-  private var keys: KeyTable
+  /// The vectors in which the right input's batches arrive.
+  let input: VectorSet
+  private let keys: KeySet
   private let first = Selection()
   /// For each row, the next one with its key. Until `finish`, the number of its key.
   private let next = Selection()
@@ -25,7 +26,7 @@ final class JoinTable {
     self.inputKeys = inputKeys
     self.context = context
     rows = input.withNewVectors()
-    keys = KeyTable(width: inputKeys.vectors.count)
+    keys = KeySet(context)
   }
 
   /// The number of distinct keys.
@@ -41,7 +42,9 @@ final class JoinTable {
     try memory.add(bytes)
     try inputKeys.evaluate(count: more)
     try keys.insert(inputKeys.vectors, count: more, memory)
-    for row in 0..<more { next.append(keys.numbers[row]) }
+    let numbers = keys.numbers.rows
+    let added = next.resize(to: count + more) + count
+    for row in 0..<more { added[row] = numbers[row] }
     rows.takeAll(from: input)
     count += more
   }
@@ -49,34 +52,51 @@ final class JoinTable {
   /// Links the rows, after the last has been added.
   func finish() {
     inputKeys.reset()
-    for _ in 0..<keys.count { first.append(-1) }
+    let heads = first.resize(to: keys.count)
+    let links = next.resize(to: count)
+    heads.update(repeating: -1, count: keys.count)
     for row in (0..<count).reversed() {
-      let number = next[row]
-      next[row] = first[number]
-      first[number] = row
+      let number = links[row]
+      links[row] = heads[number]
+      heads[number] = row
     }
   }
 
-  /// Replaces the contents with all rows of one run of the right input.
-  func build(from right: Operator) throws {
+  /// Replaces the contents with the next rows of the open right input, until they exceed `bytesMax`. Returns whether the input has
+  /// ended.
+  @discardableResult func fill(from right: Operator, bytesMax: Int = .max) throws -> Bool {
     reset()
-    try right.open()
-    while let count = try right.next() { try add(count: count, bytes: byteCount(adding: count)) }
+    var hasEnded = false
+    while !hasEnded, reservedBytes <= bytesMax {
+      if let count = try right.next() {
+        try add(count: count, bytes: byteCount(adding: count))
+      } else {
+        hasEnded = true
+      }
+    }
     finish()
+    return hasEnded
   }
 
   /// Sets `candidates` to the first row with the same key for each of `count` keys, or to -1. A key with a null matches no row.
   func findCandidates(for probeKeys: [Vector], count: Int, in candidates: Selection) {
     keys.find(probeKeys, count: count)
-    candidates.removeAll()
-    for row in 0..<count { candidates.append(keys.numbers[row] < 0 ? -1 : first[keys.numbers[row]]) }
+    let numbers = keys.numbers.rows
+    let heads = first.rows
+    let found = candidates.resize(to: count)
+    for row in 0..<count { found[row] = numbers[row] < 0 ? -1 : heads[numbers[row]] }
     for vector in probeKeys {
-      for row in 0..<count where vector[row].isNull { candidates[row] = -1 }
+      if let column = vector.typed, column.marks == nil { continue }
+      let values = vector.values(at: Rows(count: count))
+      for row in 0..<count where values.isNull(at: row) { found[row] = -1 }
     }
   }
 
   /// Returns the next row with the same key, or -1.
   func row(after row: Int) -> Int { next[row] }
+
+  /// `row(after:)` for all rows. Valid until the table changes.
+  var successors: Rows { next.rows }
 
   func reset() {
     rows.vectors.reset()

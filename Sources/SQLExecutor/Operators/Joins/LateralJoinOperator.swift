@@ -22,9 +22,7 @@ final class LateralJoinOperator: UnaryOperator {
     if !probe.isPairing {
       guard try input.next(1) != nil else { return nil }
       try probe.leftKeys.evaluate(count: 1)
-      outer.bind(row: 0)
-      try probe.table.build(from: right)
-      probe.begin(count: 1)
+      try probe.begin(count: 1, reading: right, outer: outer)
     }
     return try probe.step(wanted: wanted)
   }

@@ -16,7 +16,7 @@ final class LimitOperator: Operator {
   }
 
   private let input: Operator
-  private let sort: SortOperator?
+  private let sorter: RowSorter?
   private let count: ScalarExpression?
   private let offset: ScalarExpression?
   /// The columns in which a further row must equal the last one. Nil without WITH TIES.
@@ -27,14 +27,14 @@ final class LimitOperator: Operator {
   /// Stands for no limit. Two such numbers can be added.
   private static let numberMax = 1 << 60
 
-  /// `sort` is the operator that produces the input, if it may drop the rows beyond the limit.
+  /// `sorter` is that of the input, if the input is a sort. The ties must then be its keys.
   init(
-    _ input: Operator, sort: SortOperator?, count: Expression?, offset: Expression?, ties: [ColumnID],
+    _ input: Operator, sorter: RowSorter?, count: Expression?, offset: Expression?, ties: [ColumnID],
     _ plans: PlanCompiler
   ) throws {
     let compiler = plans.expressions(for: VectorSet([]))
     self.input = input
-    self.sort = sort
+    self.sorter = sorter
     self.count = try count.map { try ScalarExpression($0, compiler) }
     self.offset = try offset.map { try ScalarExpression($0, compiler) }
     self.ties = ties.isEmpty ? nil : ExpressionList(columns: ties, plans.expressions(for: input.output))
@@ -63,7 +63,7 @@ final class LimitOperator: Operator {
   private func openInput() throws {
     let skipped = try number(offset, "OFFSET", .invalidRowCountInOffset) ?? 0
     let returned = try number(count, "LIMIT", .invalidRowCountInLimit) ?? Self.numberMax
-    sort?.limit = skipped + returned
+    sorter?.limit = RowSorter.Limit(count: skipped + returned, includesTies: ties != nil)
     try input.open()
     state = skipped > 0 && returned > 0 ? .skipping(skipped, thenReturning: returned) : .returning(returned)
   }

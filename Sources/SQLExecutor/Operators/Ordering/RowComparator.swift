@@ -2,103 +2,117 @@ import FSSQLPlanner
 import FSSQLTypes
 import FSVectors
 
-/// Compares and sorts rows by some of their columns.
+/// Compares and sorts rows by some of their vectors. All collations order text by its bytes.
 ///
-/// A sort first abbreviates each row's leading key to a 64-bit number with the same order, as PostgreSQL does. Most comparisons are
-/// then between two numbers that lie in the array being sorted. Only rows with equal abbreviations are compared by their values.
-struct RowComparator {
-  private struct Key {
-    /// The position of the column's vector.
+/// The leading keys that are typed are sorted by a `ColumnSorter`. Only the rows that are equal in those are compared value by value.
+final class RowComparator {
+  struct Key {
+    /// The position of the vector.
     let position: Int
     let order: SortOrder
-  }
 
-  private struct Entry {
-    let abbreviation: UInt64
-    let row: Int
-  }
-
-  private let keys: [Key]
-
-  /// The comparator serves `rows` and all sets that correspond to it.
-  init(_ columns: [SortColumn], in rows: VectorSet) {
-    // A column of an enclosing query is the same in all rows.
-    keys = columns.compactMap { column in
-      rows.position(of: column.column).map {
-        Key(position: $0, order: SortOrder(isDescending: column.isDescending, nullsFirst: column.nullsFirst))
-      }
+    /// Turns the order of two values, in which null is the largest, into that of their rows.
+    @inline(__always) fileprivate func direct(_ valueOrder: Int, hasNull: @autoclosure () -> Bool) -> Int {
+      let movesNull = order.nullsFirst != order.isDescending && hasNull()
+      return order.isDescending != movesNull ? -valueOrder : valueOrder
     }
   }
 
-  /// Returns a negative number, zero or a positive number.
-  func compare(_ a: VectorSet, _ first: Int, _ b: VectorSet, _ second: Int) -> Int {
-    for key in keys {
-      let order = key.order.compare(a.vectors[key.position][first], b.vectors[key.position][second])
-      if order != 0 { return order }
+  private let keys: [Key]
+  private let context: ExecutionContext
+  private lazy var columnSorter = ColumnSorter()
+
+  /// The steps of a `ColumnSorter` in a unit of work.
+  private static let stepsPerWork = 4
+
+  init(_ keys: [Key], _ context: ExecutionContext) {
+    self.keys = keys
+    self.context = context
+  }
+
+  /// Returns a negative number, zero or a positive number. The first `skipped` keys are known to be equal.
+  func compare(_ a: [Vector], _ first: Int, _ b: [Vector], _ second: Int, skipping skipped: Int = 0) -> Int {
+    for index in skipped..<keys.count {
+      let key = keys[index]
+      let left = a[key.position]
+      let right = b[key.position]
+      let order = left.compare(at: first, with: right, at: second)
+      if order != 0 { return key.direct(order, hasNull: left.isNull(at: first) || right.isNull(at: second)) }
     }
     return 0
   }
 
-  /// Sets `order` to the positions of the first `limit` of the `count` rows in sorted order. Equal rows keep their order.
-  func sort(_ rows: VectorSet, count: Int, limit: Int, into order: Selection, _ environment: any ExecutionEnvironment)
-    throws
+  /// Sets `selected` to those of `count` rows that precede a row of other vectors, or that optionally equal it.
+  func select(
+    _ rows: [Vector], count: Int, before bound: (vectors: [Vector], row: Int), orEqual: Bool, into selected: Selection
+  ) {
+    context.environment.charge(work: count)
+    selected.removeAll()
+    let limit = orEqual ? 1 : 0
+    guard let key = keys.first, let leading = rows[key.position].typed, let other = bound.vectors[key.position].typed
+    else {
+      for row in 0..<count where compare(rows, row, bound.vectors, bound.row) < limit { selected.append(row) }
+      return
+    }
+    for row in 0..<count {
+      let valueOrder = leading.compare(at: row, with: other, at: bound.row)
+      let order =
+        valueOrder == 0
+        ? compare(rows, row, bound.vectors, bound.row, skipping: 1)
+        : key.direct(valueOrder, hasNull: leading.isNull(at: row) || other.isNull(at: bound.row))
+      if order < limit { selected.append(row) }
+    }
+  }
+
+  /// Sets `order` to the positions of the `count` rows in sorted order. Equal rows keep their order.
+  func sort(_ rows: [Vector], count: Int, into order: Selection) throws {
+    let typed = context.usesKernels(rows: count) ? typedKeys(of: rows) : []
+    guard !typed.isEmpty else {
+      order.assign(Rows(count: count))
+      return try sortByComparing(rows, order, in: 0..<count, skipping: 0)
+    }
+    let environment = context.environment
+    try columnSorter.sort(by: typed, count: count, into: order, findsTies: typed.count < keys.count) { steps in
+      environment.charge(work: steps / Self.stepsPerWork)
+      try environment.checkInterrupt()
+    }
+    let ties = columnSorter.ties
+    defer { ties.reset() }
+    for index in stride(from: 0, to: ties.count, by: 2) {
+      try sortByComparing(rows, order, in: ties[index]..<ties[index + 1], skipping: typed.count)
+    }
+  }
+
+  /// Returns the leading keys whose vectors are typed, or can be converted.
+  private func typedKeys(of rows: [Vector]) -> [SortKey] {
+    var typed: [SortKey] = []
+    for key in keys {
+      let vector = rows[key.position]
+      if vector.typed == nil, let type = Self.type(ofValuesIn: vector) {
+        context.environment.charge(work: vector.count)
+        vector.makeTyped(type)
+      }
+      guard let column = vector.typed else { break }
+      typed.append(SortKey(column, isDescending: key.order.isDescending, nullsFirst: key.order.nullsFirst))
+    }
+    return typed
+  }
+
+  private static func type(ofValuesIn vector: Vector) -> VectorType? {
+    guard let row = (0..<vector.count).first(where: { !vector.isNull(at: $0) }) else { return nil }
+    return VectorType(of: vector[row])
+  }
+
+  /// Sorts a part of `order`, whose rows are equal in the first `skipped` keys.
+  private func sortByComparing(_ rows: [Vector], _ order: Selection, in part: Range<Int>, skipping skipped: Int) throws
   {
-    guard count > 1, let leading = keys.first else { return order.assign(Rows(count: min(count, limit))) }
-    environment.charge(work: count * (Int.bitWidth - count.leadingZeroBitCount))
-    var entries = Self.entries(for: rows.vectors[leading.position], leading.order)
-    var comparisons = 0
-    try entries.sort { a, b in
-      comparisons &+= 1
-      if comparisons & 0xFFF == 0 { try environment.checkInterrupt() }
-      guard a.abbreviation == b.abbreviation else { return a.abbreviation < b.abbreviation }
+    guard part.count > 1, skipped < keys.count else { return }
+    let environment = context.environment
+    var positions = UnsafeMutableBufferPointer(
+      start: order.resize(to: order.count) + part.lowerBound, count: part.count)
+    try positions.sort { a, b in
       try environment.checkInterruptOccasionally()
-      return compare(rows, a.row, rows, b.row) < 0
+      return compare(rows, a, rows, b, skipping: skipped).or(a - b) < 0
     }
-    order.assign(Rows(count: min(count, limit)))
-    for index in 0..<order.count { order[index] = entries[index].row }
-  }
-
-  /// Abbreviates integers and byte strings. All other values have the same abbreviation, and null has the lowest or the highest.
-  private static func entries(for vector: Vector, _ order: SortOrder) -> [Entry] {
-    let skipped = commonPrefixLength(in: vector)
-    return (0..<vector.count).map { row in
-      let word: UInt64
-      switch vector[row] {
-      case .null: return Entry(abbreviation: order.nullsFirst ? .min : .max, row: row)
-      case .int(let integer): word = UInt64(bitPattern: integer) ^ 1 << 63
-      case .bytes(let bytes): word = bytes.withUnsafeBytes { firstWord(of: $0, after: skipped) }
-      default: word = 1 << 63
-      }
-      return Entry(abbreviation: order.isDescending ? ~word : word, row: row)
-    }
-  }
-
-  /// Returns the number of bytes with which all byte strings start. They would waste the abbreviation.
-  private static func commonPrefixLength(in vector: Vector) -> Int {
-    var first: [UInt8]?
-    var length = 0
-    for row in 0..<vector.count where !vector[row].isNull {
-      guard case .bytes(let bytes) = vector[row] else { return 0 }
-      guard let first else {
-        first = bytes
-        length = bytes.count
-        continue
-      }
-      let limit = min(length, bytes.count)
-      length = 0
-      while length < limit, bytes[length] == first[length] { length += 1 }
-      if length == 0 { break }
-    }
-    return length
-  }
-
-  /// Returns eight bytes as a big-endian number. A shorter string is padded with zeros.
-  private static func firstWord(of bytes: UnsafeRawBufferPointer, after skipped: Int) -> UInt64 {
-    guard bytes.count - skipped < 8 else {
-      return UInt64(bigEndian: bytes.loadUnaligned(fromByteOffset: skipped, as: UInt64.self))
-    }
-    var word: UInt64 = 0
-    for offset in skipped..<bytes.count { word |= UInt64(bytes[offset]) << (56 - 8 * (offset - skipped)) }
-    return word
   }
 }

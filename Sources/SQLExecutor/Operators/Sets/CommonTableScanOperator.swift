@@ -2,11 +2,11 @@ import FSSQLPlanner
 import FSSQLTypes
 
 /// Reads a query of WITH. All readers with the same outer values share one run of the query, which computes its rows only as far as
-/// the foremost reader needs them, and keeps them for the others.
+/// the foremost reader needs them, and keeps them for the others, on disk if necessary.
 final class CommonTableScanOperator: Operator {
   private let table: CompiledCommonTable
   private var run: CommonTableRun?
-  private var nextBatch = 0
+  private var nextRow = 0
 
   init(_ table: CompiledCommonTable, columns: [ColumnID], _ context: ExecutionContext) {
     self.table = table
@@ -16,51 +16,52 @@ final class CommonTableScanOperator: Operator {
   override func start() throws { run = try table.addReader() }
 
   override func produce(wanted: Int) throws -> Int? {
-    guard let batch = try run?.batch(nextBatch, wanted: wanted) else { return nil }
-    nextBatch += 1
-    output.append(batch)
-    return batch.count
+    guard let count = try run?.read(from: nextRow, wanted: wanted, appendingTo: output.vectors) else { return nil }
+    nextRow += count
+    return count
   }
 
   override func release() {
     if let run = run.take() { table.removeReader(of: run) }
-    nextBatch = 0
+    nextRow = 0
   }
 }
 
 /// The operators of a common table, and the rows that they have produced for one combination of outer values.
 final class CommonTableRun {
   private let source: Operator
-  private var batches: [Batch] = []
-  private var memory: MemoryReservation?
+  private let columns: [Vector]
+  private let rows: RowStore
   /// The error with which the query has stopped. A `HashedRowsOperator` ignores errors, so another reader may still arrive there.
   private var failure: (any Error)?
   fileprivate var readerCount = 0
 
-  fileprivate init(_ source: Operator) { self.source = source }
+  fileprivate init(_ source: Operator) {
+    self.source = source
+    columns = source.output.columnVectors
+    rows = RowStore(width: columns.count, source.context)
+  }
 
   fileprivate func open() throws { try source.open() }
 
-  /// Returns the batch with this number, or nil at the end. All earlier batches must have been read.
-  fileprivate func batch(_ number: Int, wanted: Int) throws -> Batch? {
-    if number == batches.count {
+  /// Copies up to `wanted` rows from `first` on, and returns their number, or nil at the end. All earlier rows must have been read.
+  fileprivate func read(from first: Int, wanted: Int, appendingTo target: [Vector]) throws -> Int? {
+    if first == rows.count {
       if let failure { throw failure }
       do {
         guard let count = try source.next(wanted) else { return nil }
-        try source.context.reservation(&memory).add(source.output.byteCount(rows: count) + 128)
-        batches.append(source.output.batch(count: count))
+        try rows.append(count: count, from: columns)
       } catch {
         failure = error
         throw error
       }
     }
-    return batches[number]
+    return try rows.read(from: first, wanted: wanted, appendingTo: target)
   }
 
   fileprivate func close() {
     source.close()
-    batches.recycle()
-    memory = nil
+    rows.reset()
     failure = nil
   }
 }

@@ -1,58 +1,49 @@
-import FSSQLTypes
 import FSVectors
 
-/// Keeps the first row for each combination of values. It returns rows as they arrive, and remembers their values in a hash table.
+/// Keeps the first row for each combination of values, by a `DuplicateFilter`. It returns rows as they arrive, until their values
+/// exceed `spillBytes`. The remaining rows follow at the end, in no particular order.
 final class DistinctOperator: UnaryOperator {
-  private let keys: ExpressionList
-  private let seen: SeenRows
+  private let duplicates: DuplicateFilter
+  private var hasReadInput = false
 
-  /// The list has been compiled for the input.
-  init(_ input: Operator, keys: ExpressionList) {
-    self.keys = keys
-    seen = SeenRows(width: keys.vectors.count, input.context)
+  /// `keys` are vectors of the input.
+  init(_ input: Operator, keys: [Vector]) {
+    duplicates = DuplicateFilter(for: input.output, keys: keys, input.context)
+    super.init(input, passingOn: input.output)
+  }
+
+  override func produce(wanted: Int) throws -> Int? {
+    if !hasReadInput, let count = try input.next(wanted) { return try duplicates.filter(count: count) }
+    hasReadInput = true
+    return try duplicates.nextDeferred(wanted)
+  }
+
+  override func release() {
+    super.release()
+    duplicates.reset()
+    hasReadInput = false
+  }
+}
+
+/// DISTINCT ON: keeps the first row of each run of equal values in a sorted input. It needs no memory, and keeps the order.
+final class SortedDistinctOperator: UnaryOperator {
+  private let changes: KeyChanges
+
+  /// `keys` are vectors of the input.
+  init(_ input: Operator, keys: [Vector]) {
+    changes = KeyChanges(of: keys, input.context)
     super.init(input, passingOn: input.output)
   }
 
   override func produce(wanted: Int) throws -> Int? {
     guard let count = try input.next(wanted) else { return nil }
-    try keys.evaluate(count: count)
-    return try seen.removeSeen(from: output, count: count, keys: keys.vectors)
+    let firstRows = changes.find(count: count)
+    if firstRows.count < count { output.keep(firstRows) }
+    return firstRows.count
   }
 
   override func release() {
     super.release()
-    keys.reset()
-    seen.reset()
-  }
-}
-
-/// The combinations of values that have occurred.
-final class SeenRows {
-  private var seen: KeyTable
-  private let newRows = Selection()
-  private var memory: MemoryReservation?
-  private let context: ExecutionContext
-
-  init(width: Int, _ context: ExecutionContext) {
-    seen = KeyTable(width: width)
-    self.context = context
-  }
-
-  /// Removes those of `count` rows whose keys have occurred before, and returns the number that remain.
-  func removeSeen(from rows: VectorSet, count: Int, keys: [Vector]) throws -> Int {
-    context.environment.charge(work: count * keys.count)
-    let known = seen.count
-    try seen.insert(keys, count: count, context.reservation(&memory))
-    newRows.removeAll()
-    // New keys are numbered consecutively.
-    for row in 0..<count where seen.numbers[row] == known + newRows.count { newRows.append(row) }
-    if newRows.count < count { rows.keep(newRows.rows) }
-    return newRows.count
-  }
-
-  func reset() {
-    seen.reset()
-    newRows.reset()
-    memory = nil
+    changes.reset()
   }
 }

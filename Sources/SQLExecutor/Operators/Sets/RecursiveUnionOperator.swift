@@ -1,9 +1,11 @@
 import FSSQLTypes
+import FSVectors
 
 /// WITH RECURSIVE. It returns the rows of the first term, and then runs the recursive term again and again, each time on the rows
 /// of the previous round, until a round returns none. Without ALL, a round returns only rows that no round has returned before.
 ///
-/// Rows are returned as they are computed, so a LIMIT ends an infinite recursion.
+/// Rows are returned as they are computed, so a LIMIT ends an infinite recursion. The rows of a round spill to disk. The values that
+/// UNION has seen do not, as in PostgreSQL, because every round has to search them all.
 final class RecursiveUnionOperator: UnaryOperator {
   private enum Term { case first, recursive }
 
@@ -14,10 +16,12 @@ final class RecursiveUnionOperator: UnaryOperator {
   /// Changes with each round, so that results which depend on the previous round are not reused.
   private let roundNumber: OuterValue
   /// Nil with ALL.
-  private let seen: SeenRows?
+  private let seen: KeySet?
   private var term = Term.first
-  /// The rows of the current round so far.
-  private var round: Batch
+  /// The rows of the previous round, and those of the current one so far. Nil if there are none.
+  private var previousRound: RowStore?
+  private var round: RowStore?
+  /// Pays for `seen`.
   private var memory: MemoryReservation?
 
   /// Both terms have the same number of columns.
@@ -25,8 +29,7 @@ final class RecursiveUnionOperator: UnaryOperator {
     recursiveTerm = recursive
     self.workTable = workTable
     roundNumber = first.context.outerValue(of: workTable)
-    seen = isAll ? nil : SeenRows(width: columns.count, first.context)
-    round = Batch(nulls: 0, in: columns)
+    seen = isAll ? nil : KeySet(first.context)
     rows = VectorSet(columns)
     super.init(first, filling: rows)
   }
@@ -34,24 +37,31 @@ final class RecursiveUnionOperator: UnaryOperator {
   override func produce(wanted: Int) throws -> Int? {
     let source = term == .first ? input : recursiveTerm
     guard let produced = try source.next(wanted) else {
-      guard round.count > 0 else { return nil }
+      guard round != nil else { return nil }
       try startRound()
       return 0
     }
     rows.appendColumns(of: source.output, count: produced)
-    let count = try seen?.removeSeen(from: rows, count: produced, keys: rows.vectors) ?? produced
-    // The previous round is still in memory too.
-    try context.reservation(&memory).add(2 * rows.byteCount(rows: count))
-    rows.copy(count: count, to: &round)
+    let count = try removeSeenRows(count: produced)
+    guard count > 0 else { return 0 }
+    // The previous round is still there too.
+    if round == nil { round = RowStore(width: rows.vectors.count, share: 2, context) }
+    try round?.append(count: count, from: rows.vectors)
     return count
+  }
+
+  private func removeSeenRows(count: Int) throws -> Int {
+    guard let seen else { return count }
+    try seen.insert(rows.vectors, count: count, context.reservation(&memory))
+    if seen.newRows.count < count { rows.keep(seen.newRows.rows) }
+    return seen.newRows.count
   }
 
   private func startRound() throws {
     let previous = roundNumber.current
     context.assign(.int(previous.isNull ? 1 : previous.int + 1), to: roundNumber)
-    context.workTables[workTable] = round
-    round = Batch(nulls: 0, in: round.columns)
-    memory?.releaseAll()
+    previousRound = round.take()
+    context.workTables[workTable] = previousRound
     term = .recursive
     try recursiveTerm.open()
   }
@@ -61,7 +71,8 @@ final class RecursiveUnionOperator: UnaryOperator {
     recursiveTerm.close()
     seen?.reset()
     term = .first
-    round.removeAll()
+    round = nil
+    if let last = previousRound.take(), context.workTables[workTable] === last { context.workTables[workTable] = nil }
     memory = nil
   }
 }
@@ -69,8 +80,8 @@ final class RecursiveUnionOperator: UnaryOperator {
 /// Returns the rows of the previous round of a recursive query.
 final class WorkTableScanOperator: Operator {
   private let workTable: ColumnID
-  /// Nil once they have been returned.
-  private var rows: Batch?
+  private var rows: RowStore?
+  private var nextRow = 0
 
   init(_ workTable: ColumnID, columns: [ColumnID], _ context: ExecutionContext) {
     self.workTable = workTable
@@ -80,10 +91,14 @@ final class WorkTableScanOperator: Operator {
   override func start() throws { rows = context.workTables[workTable] }
 
   override func produce(wanted: Int) throws -> Int? {
-    guard let batch = rows.take() else { return nil }
-    output.append(batch)
-    return batch.count
+    guard let rows, nextRow < rows.count else { return nil }
+    let count = try rows.read(from: nextRow, wanted: wanted, appendingTo: output.vectors)
+    nextRow += count
+    return count
   }
 
-  override func release() { rows = nil }
+  override func release() {
+    rows = nil
+    nextRow = 0
+  }
 }
