@@ -114,7 +114,9 @@ class Lanes(unittest.TestCase):
         self.start(4)
         with postgres.connect(self.cluster) as session:
             # About 100 MB that cannot spill, of the node's 280 MB for SQL.
-            query = "select count(distinct repeat('x', 1000) || i) from generate_series(1, 100000) i"
+            query = """with recursive seen (text) as (
+                select repeat('x', 1000) || i from generate_series(1, 100000) i union select text from seen where text = '')
+                select count(*) from seen"""
             self.assertEqual(session.execute(query).fetchone(), (100_000,))
 
     def test_a_statement_is_cancelled_through_any_lane(self):
