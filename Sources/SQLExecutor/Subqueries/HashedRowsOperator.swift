@@ -57,13 +57,15 @@ final class HashedRowsOperator: Operator, ExecutionCache {
   private let batchKeys: KeySet
   private let selection = Selection()
 
-  /// `columns` are those of the node.
+  /// `columns` are those of the node, at which the compiler must be.
   init(_ node: HashedRows, columns: [ColumnID], direct: Operator, source: Operator, _ plans: PlanCompiler) throws {
     let context = plans.context
-    let kept = columns.filter { direct.output[$0] != nil && source.output[$0] != nil }
+    let needed = plans.demand.ofOutput?.union(node.conditions.flatMap { $0.freeColumns })
+    let stored = source.output.restricted(to: needed)
+    let kept = columns.filter { direct.output[$0] != nil && stored[$0] != nil }
     let rows = VectorSet(kept)
     let innerKeys = try ExpressionList(node.keys.map { $0.inner }, plans.expressions(for: source.output))
-    let table = JoinTable(for: source.output, keys: innerKeys, context)
+    let table = JoinTable(for: stored, keys: innerKeys, context)
     let outerKeys = node.keys.map { $0.outer }
     self.outerKeys = outerKeys
     self.direct = direct

@@ -5,14 +5,18 @@ import FSSQLTypes
 ///
 /// It reads no more rows than its consumer wants.
 final class CoalescingOperator: UnaryOperator {
-  /// `output` under the input's columns.
+  /// The needed columns of the input, and `output` under the same columns.
+  private let source: VectorSet
   private let rows: VectorSet
 
   /// No further batch is added to rows of this size.
   private static let bytesMax = 256 << 10
 
-  init(_ input: Operator) {
-    let rows = input.output.withNewVectors()
+  /// Returns only the `needed` columns. Nil stands for all.
+  init(_ input: Operator, needed: Set<ColumnID>?) {
+    let source = input.output.restricted(to: needed)
+    let rows = source.withNewVectors()
+    self.source = source
     self.rows = rows
     super.init(input, filling: rows)
   }
@@ -22,8 +26,8 @@ final class CoalescingOperator: UnaryOperator {
     var bytes = 0
     while 2 * total < wanted, bytes < Self.bytesMax, let count = try input.next(wanted - total) {
       total += count
-      if 2 * total < wanted { bytes += input.output.byteCount(rows: count) }
-      rows.takeAll(from: input.output)
+      if 2 * total < wanted { bytes += source.byteCount(rows: count) }
+      rows.takeAll(from: source)
     }
     return total > 0 ? total : nil
   }

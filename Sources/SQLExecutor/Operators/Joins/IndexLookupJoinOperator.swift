@@ -12,7 +12,7 @@ final class IndexLookupJoinOperator: UnaryOperator {
   private let lists: KeyLists
 
   init(_ join: Join, left: Operator, right: Operator, _ plans: PlanCompiler) throws {
-    let batches = CoalescingOperator(left)
+    let batches = CoalescingOperator(left, needed: plans.demand.ofInputs)
     self.right = right
     probe = try JoinProbe(join, left: batches.output, right: right.output, plans)
     lists = KeyLists(join.lookups, types: join.keys.map { $0.left.type }, plans.context)
