@@ -145,6 +145,9 @@ final class Simulation {
   /// The process that started each job.
   var jobsBegunBy: [UInt64: (machine: Int, generation: UInt64)] = [:]
   var armedFaults = ArmedFaults()
+  /// Recovery from a crash reaches further critical points. Without a limit, some runs would consist of nothing but restarts,
+  /// and their clients would check almost nothing.
+  var targetedCrashesLeft = 100
   /// The machine affected by `Traits.hasBadMemory`.
   var badMachine: Machine?
   /// The time of the last acknowledged write.

@@ -154,7 +154,8 @@ extension Simulation {
 
   /// Crashes the machine soon. Random crashes rarely hit the most critical points.
   func crashSoonIfEnabled(_ machine: Machine, within milliseconds: UInt64) {
-    guard !isHealing, traits.hasTargetedCrashes else { return }
+    guard !isHealing, traits.hasTargetedCrashes, targetedCrashesLeft > 0 else { return }
+    targetedCrashesLeft -= 1
     machine.outage = .milliseconds(100 + random.below(900))
     let at = now + .microseconds(1 + random.below(milliseconds * 1000))
     queue.add(.fault(.processEnds(machine.index, generation: machine.generation)), at: at)
