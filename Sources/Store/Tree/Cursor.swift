@@ -192,6 +192,74 @@ extension Cursor {
   }
 }
 
+// MARK: A leaf at a time
+
+extension Cursor {
+  /// Returns the records from the current one to the end of its leaf. With a bound, a forward run has only keys before the bound,
+  /// and a backward run only keys at or after it.
+  package func run(forward: Bool, bound: UnsafeRawBufferPointer?) throws(PageMissing) -> LeafRun {
+    let leaf = try leaf()
+    let slot = steps[0].slot
+    let available = forward ? leaf.count - slot : slot + 1
+    var count = available
+    if let bound {
+      let boundary = leaf.find(bound).index
+      count = max(0, forward ? boundary - slot : slot + 1 - boundary)
+    }
+    return LeafRun(leaf, first: slot, count: count, isForward: forward, reachesBound: count < available)
+  }
+
+  /// Returns a value of the run that starts at the current row. It is valid for as long as the result of `value` is.
+  package func value(at index: Int, in run: LeafRun) throws(PageMissing) -> UnsafeRawBufferPointer {
+    precondition(index >= 0 && index < run.count, "the run has the record")
+    return try store.value(of: try leaf(), steps[0].slot + (run.isForward ? index : -index))
+  }
+
+  /// Moves past the run that starts at the current row. Returns whether the cursor is on a row.
+  package func skip(_ run: LeafRun) throws(PageMissing) -> Bool {
+    guard run.reachesBound else { return try leave(forward: run.isForward) }
+    steps[0].slot += run.isForward ? run.count : -run.count
+    return true
+  }
+
+  /// Returns the value of a key, or nil if the tree does not have it. A key that belongs in the cursor's leaf needs no descent,
+  /// which makes a series of neighbouring keys cheap.
+  ///
+  /// - Parameter descents: Is incremented if the search has started at the root.
+  package func find(_ key: UnsafeRawBufferPointer, descents: inout Int) throws(PageMissing) -> UnsafeRawBufferPointer? {
+    if isOnRow {
+      let leaf = try leaf()
+      let (slot, isFound) = leaf.find(key)
+      if isFound { return try store.value(of: leaf, slot) }
+      if slot > 0, slot < leaf.count { return nil }
+    }
+    descents += 1
+    var isFound = false
+    // Staying within the leaf avoids the miss of its neighbour.
+    let hasRow = try seek { page in
+      guard page.level == 0 else { return page.childIndex(key) }
+      let result = page.find(key)
+      isFound = result.found
+      return max(0, min(result.index, page.count - 1))
+    }
+    return hasRow && isFound ? try value() : nil
+  }
+
+  /// After a seek or a step has missed a leaf, saves the leaves that follow it for `takeReadAhead`, as far as they have the same
+  /// parent and can have keys within the bound.
+  package func noteReadAhead(after missing: PageMissing, forward: Bool, bound: UnsafeRawBufferPointer, leavesMax: Int) {
+    guard tree.pointee.height > 1, let parent = store.resident(trial[1].pointer, .tree, level: 1) else { return }
+    let start = trial[1].slot
+    guard start < parent.count, parent.child(start).page == missing.page else { return }
+    let last = parent.childIndex(bound)
+    for distance in 0..<max(0, min(leavesMax, forward ? last - start : start - last)) {
+      let pointer = parent.child(forward ? start + 1 + distance : start - 1 - distance)
+      guard store.resident(pointer, .tree, level: 0) == nil else { continue }
+      store.noteReadAhead(PageMissing(pointer: pointer, kind: .tree, level: 0))
+    }
+  }
+}
+
 // MARK: The row
 
 extension Cursor {

@@ -118,7 +118,7 @@ extension Store {
     return readAhead.count < Store.readAheadMax
   }
 
-  private func noteReadAhead(_ missing: PageMissing) {
+  func noteReadAhead(_ missing: PageMissing) {
     if readAhead.count < Store.readAheadMax, !readAhead.contains(missing) { readAhead.append(missing) }
   }
 
