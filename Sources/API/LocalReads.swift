@@ -6,7 +6,7 @@ import FSTables
 ///
 /// A nil timestamp reads the latest version. A visitor gets pointers into a page, so it must neither call the node nor let the
 /// session wait or leave the lane. Reads of a serializable transaction, and gets in a table in which the transaction has intents, are declined.
-package protocol LocalReads: AnyObject {
+package protocol LocalReads: BlockReads {
   /// Returns a snapshot that has every acknowledged change to these tables, and is valid for no others. Declines with nil
   /// unless they are all in one shard.
   ///
@@ -25,17 +25,6 @@ package protocol LocalReads: AnyObject {
 
   /// Returns true if a catalog's version is known to have this row, from its shard or from a lease. This does not count as load.
   func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, at timestamp: Timestamp?) -> Bool
-
-  /// Visits up to `limit` rows from the start of a range. It does not see the transaction's own writes. Declines with nil.
-  func scan(
-    _ range: BorrowedRange, limit: Int, at timestamp: Timestamp, in slot: SessionRequest.Slot,
-    visit: (_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) throws -> Void
-  ) rethrows -> DirectPage?
-
-  /// Like `SessionCall.evaluate`, for one range. Declines with nil.
-  func evaluate(
-    _ program: ScanProgram, on range: KeyRange, limit: Int, at timestamp: Timestamp, in slot: SessionRequest.Slot
-  ) -> (result: ScanResult, page: DirectPage)?
 
   /// Like `SessionCall.checkUnchanged`, for whole tables. Declines with nil.
   func isUnchanged(_ tables: [TableID], during period: ClosedRange<Timestamp>) -> Bool?

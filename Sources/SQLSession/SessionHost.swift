@@ -20,6 +20,8 @@ package protocol SessionHost: AnyObject {
   /// The session's handle on its node. Nil unless the session is running on the lane, which it can leave whenever it waits or
   /// checks for an interruption.
   var local: (any LocalSession)? { get }
+  /// How the session reads blocks of rows while it is not on the lane. With nil, it sends requests.
+  var lane: (any SessionLane)? { get }
   var now: Instant { get }
   /// Microseconds since 1970.
   var wallTime: Int64 { get }
@@ -33,6 +35,7 @@ package protocol SessionHost: AnyObject {
 extension SessionHost {
   /// The default is for a session that never runs on the lane.
   package var local: (any LocalSession)? { nil }
+  package var lane: (any SessionLane)? { nil }
 }
 
 package enum Interruption: Sendable {

@@ -55,7 +55,8 @@
 //                    OnePhaseCommit
 //     Runs           RunStager, RunResolver
 //     TableLocks     TableLockCommands                               TableLockLookup
-//     Pushdown                                                       ScanEvaluator
+//     Scans                                                          BlockScanner, CellLocator
+//     Pushdown                                                       ScanEvaluator, ScanRunner
 //     Changes        ChangeCapture, SubscriptionCommands             ChangeIndexReader
 //     Shards         JobCommands, SpanCommands                       MergeChunkReader
 //     Colocation     SharedTableCommands

@@ -106,15 +106,15 @@ import Testing
 
     /// Returns the first byte of each value and the rest of the range, or nil if the scan is declined.
     func scan(_ range: KeyRange, limit: Int, at timestamp: Timestamp) -> (values: [UInt8], rest: KeyRange?)? {
-      var values: [UInt8] = []
-      let page = range.borrowed { range in
-        direct { local in
-          local.scan(range, limit: limit, at: timestamp, in: .main) { _, row in
-            values.append(KeyValueTable.value(in: row)[0])
-          }
-        }
+      let block = RowBlock(keepsKeys: false)
+      block.begin(RowBlock.Limits(rows: limit, bytes: .max, lookups: .max))
+      let outcome = direct { $0.scan(range, at: timestamp, in: .main, into: block) }
+      let values = (0..<block.count).map { KeyValueTable.value(in: block.row(at: $0))[0] }
+      switch outcome {
+      case .declined: return nil
+      case .complete: return (values, nil)
+      case .partial(let rest): return (values, rest)
       }
-      return page.map { (values, $0.rest) }
     }
 
     /// Reads a row at a snapshot with a request. Returns nil if that fails.
@@ -162,7 +162,7 @@ import Testing
     try world.write([(world.key(world.a, 2), [20]), (world.key(world.a, 6), [60])])
     #expect(world.get(world.key(world.a, 2), at: snapshot) == [2])
     #expect(world.get(world.key(world.a, 6), at: snapshot) == [])
-    #expect(world.scan(world.whole(world.a), limit: 9, at: snapshot) == nil)
+    #expect(world.scan(world.whole(world.a), limit: 9, at: snapshot)?.values == [1, 2, 3, 4, 5])
     #expect(world.scan(world.whole(world.b), limit: 9, at: snapshot)?.values == [])
     let latest = try #require(world.snapshot(of: [world.a]))
     #expect(world.direct { $0.isUnchanged([world.b], during: snapshot...latest) } == true)

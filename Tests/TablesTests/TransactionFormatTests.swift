@@ -92,13 +92,21 @@ import Testing
     try expect(
       snapshotRead(.range(descending, limit: 5)), "59", "0164000000", "00", "02", Golden.a, Golden.b, "01", "05")
     try expect(snapshotRead(.changes(since: seven)), "59", "0164000000", "00", "04", Golden.seven)
-    var program = ScanProgram(readsIndex: true, columns: [.init(id: 3, missing: .init(.decimal, cell: nil))])
+    var program = ScanProgram(.indexEntries, columns: [.init(id: 3, missing: .init(.decimal, cell: nil))])
     (program.constants, program.instructions) = ([.init(.integer, cell: [5])], [.init(.less, 0, 1)])
     program.grouping = ScanProgram.Grouping(keys: [0], aggregates: [.init(.max, of: 2)])
     try expect(
       .evaluate(descending, program, limit: 5, at: seven), "0d", Golden.a, Golden.b, "01", "01", "0103000200",
       "0101010105", "01020001",
       "01", "0100", "010302", "05", Golden.seven)
+    #expect(program.clusterVersion == .first)
+    var matching = ScanProgram(.nativeRows, columns: [.init(id: 3, missing: .init(.bytes, cell: nil))])
+    matching.constants = [.init(.bytes, cell: [0x25])]
+    matching.instructions = [.init(.like, 0, 1)]
+    #expect(matching.clusterVersion == .second)
+    try expect(
+      .evaluate(descending, matching, limit: 5, at: seven), "0d", Golden.a, Golden.b, "01", "02", "0103000400",
+      "0104010125", "01100001", "00", "05", Golden.seven)
     try expect(
       snapshotRead(.program(descending, program, limit: 5)), "59", "0164000000", "00", "03", Golden.a, Golden.b, "01",
       "01", "0103000200", "0101010105", "01020001", "01", "0100", "010302", "05")

@@ -17,6 +17,8 @@ final class MemoryNode {
   var user = Role.administratorName
   /// The work that the last statement over the wire protocol has counted. Leaving the lane counts as a million units.
   private(set) var lastStatementWork = 0
+  /// If set, sessions behave as if they were on a worker thread of the lane that leads all shards.
+  var lane: MemoryLane?
   fileprivate var work = 0
   fileprivate var now = Instant.zero
   fileprivate var rows = SortedRows()
@@ -52,6 +54,11 @@ final class MemoryNode {
     rows.rows(in: KeyRange(lower: StateKey.rowPrefix(table.id), upper: prefixEnd(StateKey.rowPrefix(table.id))))
   }
 
+  /// Returns the committed rows of a range, in its order.
+  func rows(in range: KeyRange) -> [KeyedRow] {
+    range.isDescending ? rows.rows(in: range).reversed() : rows.rows(in: range)
+  }
+
   fileprivate func takeTimestamp() -> Timestamp {
     lastID += 1
     return Timestamp(UInt64(lastID))
@@ -59,18 +66,22 @@ final class MemoryNode {
 
   /// Behaves as if each shard had 40 rows.
   fileprivate func evaluate(_ program: ScanProgram, on range: KeyRange, limit: Int) -> EvaluatedRange {
-    let (interpreter, stored) = (ScanInterpreter(program, limit: limit, seed: 0), rows.rows(in: range))
-    var (rest, covered) = ((range.isDescending ? stored.reversed() : stored)[...], range)
-    for row in rest.prefix(40) where !interpreter.isFull {
-      row.row.withUnsafeBytes(interpreter.add)
-      rest.removeFirst()
-      covered = rest.isEmpty ? range : range.through(row.key)
-    }
+    var rest = rows(in: range)[...]
+    guard let table = directory.tables.first(where: { $0.id == StateKey.table(of: range.lower) }),
+      let cells = CellLocator(program.source, columns: program.columns, in: table)
+    else { preconditionFailure("the program fits its table") }
+    precondition(program.clusterVersion <= directory.clusterVersion, "all shards know the program's instructions")
+    let block = RowBlock(keepsKeys: true)
+    for row in rest.prefix(40) { withBytes(row.key, row.row) { block.append(key: $0, row: $1) } }
+    let runner = ScanRunner(program, cells: cells, limit: limit, seed: 0)
+    let end = runner.add(block, from: 0)
+    rest = rest.dropFirst(end)
+    let covered = rest.isEmpty ? range : range.through(Array(block.key(at: end - 1)))
     var parts = range.rest(after: covered).map { [$0] } ?? []
     if let boundary = rest.dropFirst(100).first, case let first = parts[0].through(boundary.key) {
       parts = [first] + (parts[0].rest(after: first).map { [$0] } ?? [])
     }
-    return EvaluatedRange(interpreter.result, covered: covered, rest: parts)
+    return EvaluatedRange(runner.takeResult(), covered: covered, rest: parts)
   }
 
   /// Replies as n1 in a cluster without transactions and events. Signals have no effect.
@@ -126,6 +137,7 @@ final class MemoryHost: SessionHost {
   private let node: MemoryNode
   private var transactions: [SessionRequest.Slot: Transaction] = [:]
   var now: Instant { node.now }
+  var lane: (any SessionLane)? { node.lane }
   /// 2026-01-15 12:00:00 UTC.
   var wallTime: Int64 = 1_768_478_400_000_000
   private var checksLeft: Int

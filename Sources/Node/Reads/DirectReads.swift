@@ -206,28 +206,23 @@ final class DirectReads {
     withBytes(first, second) { $0.equals($1) }
   }
 
-  /// See `DirectReader.scan`.
-  func scan(
-    _ range: BorrowedRange, limit: Int, at timestamp: Timestamp,
-    visit: (_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) throws -> Void
-  ) rethrows -> DirectPage? {
-    guard let replica = leader(of: range.lower, at: timestamp) else { return nil }
-    let page = try reader(replica).scan(range, limit: limit, at: timestamp, with: cursor) { key, row in
-      try visit(key, row)
-      return true
-    }
-    if let page { count(replica, range.lower, isScan: true, bytes: page.bytes) }
-    return page
+  /// See `DirectReader.rows`.
+  func rows(_ keys: RowBlock, from start: Int, at timestamp: Timestamp, into block: RowBlock) -> Int {
+    let first = keys.key(at: start)
+    guard let replica = leader(of: first, at: timestamp) else { return start }
+    let bytesBefore = block.byteCount
+    let end = reader(replica).rows(keys, from: start, at: timestamp, with: cursor, into: block)
+    if end > start { count(replica, first, isScan: false, bytes: block.byteCount - bytesBefore) }
+    return end
   }
 
-  /// See `DirectReader.evaluate`.
-  func evaluate(_ program: ScanProgram, on range: BorrowedRange, limit: Int, at timestamp: Timestamp) -> (
-    result: ScanResult, page: DirectPage
-  )? {
-    guard let replica = leader(of: range.lower, at: timestamp),
-      let evaluated = reader(replica).evaluate(program, on: range, limit: limit, at: timestamp, with: cursor)
-    else { return nil }
-    count(replica, range.lower, isScan: true, bytes: evaluated.page.bytes)
-    return evaluated
+  /// See `DirectReader.scan`.
+  func scan(_ range: BorrowedRange, at timestamp: Timestamp, into block: RowBlock) -> DirectScan {
+    guard let replica = leader(of: range.lower, at: timestamp) else { return .declined }
+    let bytesBefore = block.byteCount
+    let outcome = reader(replica).scan(range, at: timestamp, with: cursor, into: block)
+    if case .declined = outcome { return outcome }
+    count(replica, range.lower, isScan: true, bytes: block.byteCount - bytesBefore)
+    return outcome
   }
 }

@@ -42,19 +42,20 @@ extension NodeSession: LocalReads {
     return true
   }
 
-  func scan(
-    _ range: BorrowedRange, limit: Int, at timestamp: Timestamp, in name: SessionRequest.Slot,
-    visit: (_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) throws -> Void
-  ) rethrows -> DirectPage? {
-    guard slot(name).transaction?.allowsDirectScans ?? true else { return nil }
-    return try components.directReads.scan(range, limit: limit, at: timestamp, visit: visit)
+  func scan(_ range: KeyRange, at timestamp: Timestamp, in name: SessionRequest.Slot, into block: RowBlock)
+    -> DirectScan
+  {
+    guard slot(name).transaction?.allowsDirectScans ?? true else { return .declined }
+    return range.borrowed { components.directReads.scan($0, at: timestamp, into: block) }
   }
 
-  func evaluate(
-    _ program: ScanProgram, on range: KeyRange, limit: Int, at timestamp: Timestamp, in name: SessionRequest.Slot
-  ) -> (result: ScanResult, page: DirectPage)? {
-    guard slot(name).transaction?.allowsDirectScans ?? true else { return nil }
-    return range.borrowed { components.directReads.evaluate(program, on: $0, limit: limit, at: timestamp) }
+  func get(
+    _ keys: RowBlock, from start: Int, at timestamp: Timestamp, in name: SessionRequest.Slot, into block: RowBlock
+  )
+    -> Int
+  {
+    guard slot(name).transaction?.allowsDirectScans ?? true else { return start }
+    return components.directReads.rows(keys, from: start, at: timestamp, into: block)
   }
 
   func isUnchanged(_ tables: [TableID], during period: ClosedRange<Timestamp>) -> Bool? {

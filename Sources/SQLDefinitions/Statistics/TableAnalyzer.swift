@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLSession
 import FSSQLSyntax
@@ -10,6 +11,12 @@ import FSTables
 /// ANALYZE: counts a table's rows, summarizes a random sample of them, and stores the result in the catalog.
 package struct TableAnalyzer {
   private typealias Sample = (start: [UInt8], hash: [UInt8])?
+
+  /// Most rows that enter the sample of a large table are replaced again, so a row is decoded only at the end, unless it is large.
+  private enum SampledRow {
+    case stored(KeyedRow)
+    case decoded([Sample])
+  }
 
   private let session: SessionState
 
@@ -56,27 +63,49 @@ package struct TableAnalyzer {
     try editor.refresh()
   }
 
+  /// As in PostgreSQL, a large value is not read, and is assumed to differ from all others.
+  private func samples(of row: KeyedRow, in table: TableDescriptor, _ layout: TableLayout) throws -> [Sample] {
+    var samples = try layout.decodeInline(key: row.key, row: row.row).map { value -> Sample in
+      value.isNull ? nil : (ColumnStatistics.sample(value), KeyCodec.hash(KeyCodec.encode(value)))
+    }
+    for pointer in try layout.pointers(in: row.row) {
+      guard let position = table.columns.firstIndex(where: { $0.id == pointer.column }) else { continue }
+      samples[position] = ([], KeyCodec.hash(row.key))
+    }
+    return samples
+  }
+
   private func statistics(of table: TableDescriptor) throws -> TableStatistics {
     let layout = try session.transaction.layout(of: table)
     let memory = MemoryReservation(session.memory)
     let width = max(1, table.columns.count)
     let size = min(Self.sampleRowsMax, Self.sampleValuesMax / width, session.engine.memory.limit / (1_024 * width) + 1)
-    var sample = [[Sample]]()
+    let rowBytes = 128 * width
+    var reservoir: [SampledRow] = []
     var count = 0
     var random = SeededRandom(seed: session.host.random())
-    try session.transaction.storage.scan(layout.wholeRange, .never) { rows in
-      for row in rows {
+    try session.transaction.storage.scanBlocks(layout.wholeRange, .never) { block in
+      for index in 0..<block.count {
         // Reservoir sampling (Vitter's algorithm R).
         count += 1
         let place = count <= size ? count - 1 : Int(random.next() % UInt64(count))
         guard place < size else { continue }
-        let values = try layout.decode(key: row.key, row: row.row).map { value -> Sample in
-          value.isNull ? nil : (ColumnStatistics.sample(value), KeyCodec.hash(KeyCodec.encode(value)))
-        }
-        if count <= size { try memory.add(128 * width) }
-        if count <= size { sample.append(values) } else { sample[place] = values }
+        let row = KeyedRow(key: [UInt8](copying: block.key(at: index)), row: [UInt8](copying: block.row(at: index)))
+        let sampled: SampledRow =
+          row.key.count + row.row.count <= rowBytes ? .stored(row) : .decoded(try samples(of: row, in: table, layout))
+        if count <= size { try memory.add(rowBytes) }
+        if count <= size { reservoir.append(sampled) } else { reservoir[place] = sampled }
       }
     }
+    var sample: [[Sample]] = []
+    while let sampled = reservoir.popLast() {
+      try session.checkInterrupt()
+      switch sampled {
+      case .stored(let row): sample.append(try samples(of: row, in: table, layout))
+      case .decoded(let values): sample.append(values)
+      }
+    }
+    sample.reverse()
     let columns = try table.columns.enumerated().map { position, column in
       try session.checkInterrupt()
       return ColumnStatistics(

@@ -3,6 +3,7 @@ import FSSQLCatalog
 import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLTypes
+import FSTables
 
 /// What a running plan needs of its statement: the rows of the transaction, and space for intermediate results.
 ///
@@ -10,6 +11,10 @@ import FSSQLTypes
 package protocol ExecutionEnvironment: FunctionContext {
   /// Whether typed vectors and their kernels may be used. Results are the same either way.
   var usesKernels: Bool { get }
+  /// The most helpers that one parallel scan, and all those of the lane together, may have.
+  var parallelWorkers: (perScan: Int, perLane: Int) { get }
+  /// The cluster's version as of the last request, so it may be too low.
+  var clusterVersion: ClusterVersion { get }
 
   // MARK: Tables
 

@@ -4,19 +4,12 @@ import FSTables
 
 /// The template of a scan's `ScanProgram`, with the expressions of its constants compiled.
 final class CompiledPushdown {
-  /// The type of each column that the scan reads.
-  let types: [SQLType]
-  /// Whether the program does more than leave out columns.
-  let filtersRows: Bool
   private let template: ScanProgram
   private let constants: [(value: ScalarExpression, type: SQLType)]
 
   /// Returns nil if the scan has no pushdown.
   init?(_ scan: Scan, _ compiler: ExpressionCompiler) throws {
     guard let pushdown = scan.pushdown else { return nil }
-    let columns = scan.table.columns
-    types = scan.positions.map { columns[$0].type }
-    filtersRows = !pushdown.conditions.isEmpty
     template = pushdown.template
     constants = try pushdown.constants.map { (try ScalarExpression($0, compiler), $0.type) }
   }

@@ -11,7 +11,9 @@ import FSVectors
 /// its own.
 final class PartialRowsOperator: Operator {
   private let partial: PartialAggregation
-  /// Only computes the range and the program, and lends its vectors for the shards' leftover rows.
+  /// The kind of each aggregate, and the type of its argument.
+  private let kinds: [(kind: ScanProgram.Aggregate.Kind, type: SQLType)]
+  /// It returns results of its program instead of rows. Its vectors hold the rows that are in no group.
   private let scan: TableScanOperator
   private let rowConditions: Conjunction
   private let rowArguments: ExpressionList
@@ -23,13 +25,13 @@ final class PartialRowsOperator: Operator {
   /// The two parts of the output.
   private let keys: [Vector]
   private let states: [Vector]
-  private var shards: ShardScan?
 
   init(_ partial: PartialAggregation, of plan: Scan, _ plans: PlanCompiler) throws {
     let stateColumns = ([partial.rows] + partial.partials.flatMap { [$0.count, $0.value] }).compactMap { $0.column }
     let keyValues = partial.keys.map { $0.value }
     let output = VectorSet(partial.keys.map { $0.column } + stateColumns)
     self.partial = partial
+    kinds = zip(partial.grouping.aggregates, partial.partials).map { (kind: $0.kind, type: $1.argument.type) }
     keys = Array(output.vectors.prefix(keyValues.count))
     states = Array(output.vectors.dropFirst(keyValues.count))
 
@@ -53,17 +55,16 @@ final class PartialRowsOperator: Operator {
   /// Starts the scan of an open operator. Returns false if the shards cannot aggregate in this run.
   func startScan() throws -> Bool {
     try scan.open()
-    shards = try scan.startShardScan(grouping: partial.grouping)
-    return shards != nil
+    return try scan.startAggregating(partial.grouping)
   }
 
   override func produce(wanted: Int) throws -> Int? {
-    guard let shards, let result = try shards.next(limit: Batch.sizeMax) else { return nil }
-    return try addGroups(in: result, of: shards) + addRows(in: result, of: shards)
+    if let count = try scan.nextHeldRows() { return try addRows(count: count) }
+    guard let result = try scan.nextAggregates() else { return nil }
+    return try addGroups(in: result) + addRows(count: scan.decodeRows(of: result))
   }
 
   override func release() {
-    shards = nil
     scan.close()
     groups.vectors.reset()
     for conditions in [rowConditions, groupConditions] { conditions.reset() }
@@ -74,10 +75,11 @@ final class PartialRowsOperator: Operator {
     for (source, target) in zip(sources, targets) { target.append(source.values(at: Rows(count: count)), count: count) }
   }
 
-  private func addGroups(in result: ScanResult, of shards: ShardScan) throws -> Int {
+  private func addGroups(in result: ScanResult) throws -> Int {
+    guard result.groupCount > 0 else { return 0 }
     groups.vectors.removeValues()
     context.environment.charge(work: result.groups.count / 16)
-    try shards.decoding { try decodeGroups(in: result, types: shards.types) }
+    try scan.decodingGroups { try decodeGroups(in: result, with: $0) }
     let count = try groupConditions.filter(groups, count: result.groupCount)
     try groupKeys.evaluate(count: count)
     append(groupKeys.vectors, to: keys, count: count)
@@ -85,19 +87,18 @@ final class PartialRowsOperator: Operator {
     return count
   }
 
-  private func addRows(in result: ScanResult, of shards: ShardScan) throws -> Int {
-    guard result.rowCount > 0 else { return 0 }
-    scan.output.vectors.removeValues()
-    try shards.decodeRows(in: result, appendingTo: scan.output.vectors)
-    let count = try rowConditions.filter(scan.output, count: result.rowCount)
+  /// Adds the rows in the scan's vectors.
+  private func addRows(count scanned: Int) throws -> Int {
+    guard scanned > 0 else { return 0 }
+    let count = try rowConditions.filter(scan.output, count: scanned)
     try rowArguments.evaluate(count: count)
     try rowKeys.evaluate(count: count)
     append(rowKeys.vectors, to: keys, count: count)
     rowCounts.append(.int(1), count: count)
     for (position, arguments) in rowArguments.vectors.enumerated() {
-      let isCount = partial.grouping.aggregates[position].kind == .count
+      let isCount = kinds[position].kind == .count
       for row in 0..<count {
-        let present = Datum.int(arguments[row].isNull ? 0 : 1)
+        let present = Datum.int(arguments.isNull(at: row) ? 0 : 1)
         states[1 + 2 * position].append(present)
         states[2 + 2 * position].append(isCount ? present : arguments[row])
       }
@@ -105,30 +106,35 @@ final class PartialRowsOperator: Operator {
     return count
   }
 
-  private func decodeGroups(in result: ScanResult, types: [SQLType]) throws {
+  private func decodeGroups(in result: ScanResult, with decoder: BlockDecoder) throws {
+    let keyColumns = partial.grouping.keys
+    let vectors = groups.vectors
+    var cellBytesMax = 0
     try result.groups.withUnsafeBytes { bytes in
       var reader = ByteReader(bytes)
       for _ in 0..<result.groupCount {
-        var row = try partial.grouping.keys.map { key in
-          try reader.readCell().map { try RowCodec.value($0, types[key]) } ?? .null
+        for position in keyColumns.indices {
+          let cell = try reader.readCell()
+          cellBytesMax = max(cellBytesMax, cell?.count ?? 0)
+          vectors[position].append(try cell.map { try decoder.value($0, ofColumn: keyColumns[position]) } ?? .null)
         }
-        let scales = try reader.readBytes(partial.partials.count)
-        let count = Datum.int(Int64(clamping: try reader.readVarint()))
-        row.append(count)
-        for position in partial.partials.indices {
+        let scales = try reader.readBytes(kinds.count)
+        let count = Int64(clamping: try reader.readVarint())
+        vectors[keyColumns.count].append(.int(count))
+        for position in kinds.indices {
           let coefficient = try reader.read(Int128.self)
           let isNull = scales[position] == ScanResult.nullScale
-          row.append(isNull ? .int(0) : count)
-          row.append(isNull ? .null : try value(coefficient, scale: scales[position], of: position))
+          let first = keyColumns.count + 1 + 2 * position
+          vectors[first].append(.int(isNull ? 0 : count))
+          vectors[first + 1].append(isNull ? .null : try value(coefficient, scale: scales[position], of: position))
         }
-        groups.append(row: row)
       }
     }
+    if cellBytesMax > SQLLimits.smallValueBytes { context.environment.noteValue(bytes: cellBytesMax) }
   }
 
   private func value(_ coefficient: Int128, scale: UInt8, of position: Int) throws -> Datum {
-    let kind = partial.grouping.aggregates[position].kind
-    let type = partial.partials[position].argument.type
+    let (kind, type) = kinds[position]
     guard kind != .count else { return .int(0) }
     guard type != .numeric, let integer = Int64(exactly: coefficient) else {
       guard type == .numeric || kind == .sum else { throw BinaryReader.invalid }

@@ -12,8 +12,6 @@ final class ShardScan {
     var rest: KeyRange?
   }
 
-  /// The type of each column that the program returns.
-  let types: [SQLType]
   private let program: ScanProgram
   private let layout: TableLayout
   private let environment: any ExecutionEnvironment
@@ -25,29 +23,26 @@ final class ShardScan {
   private static let widthMax = 8
   private static let waitingBytesMax = 12 << 20
 
-  init(
-    _ program: ScanProgram, on range: KeyRange, types: [SQLType], _ layout: TableLayout,
-    _ environment: any ExecutionEnvironment
-  ) {
+  init(_ program: ScanProgram, on range: KeyRange, _ layout: TableLayout, _ environment: any ExecutionEnvironment) {
     self.program = program
-    self.types = types
     self.layout = layout
     self.environment = environment
     parts = [Part(rest: range)]
     memory = MemoryReservation(environment.memory)
   }
 
-  /// Returns a result with up to about `limit` rows, or nil at the end.
-  func next(limit: Int) throws -> ScanResult? {
-    while let first = parts.first {
-      if let result = parts[parts.startIndex].results.popFirst() {
-        guard !result.hasInvalidRow else { throw layout.corruption }
-        return result
-      }
-      if first.rest == nil { parts.removeFirst() } else { try fetch(limit: limit) }
-    }
-    memory.releaseAll()
-    return nil
+  /// Whether anything is left but `rest`. If not, the caller can continue without this scan.
+  var hasSeveralParts: Bool { parts.count > 1 || parts.first?.results.isEmpty == false }
+  /// What is left of the first part.
+  var rest: KeyRange? { parts.first?.rest }
+
+  /// Returns the next result, which has up to about `limit` rows and may be empty. It sends at most one request.
+  func next(limit: Int) throws -> ScanResult {
+    if parts.first?.results.isEmpty == true { try fetch(limit: limit) }
+    let result = parts.isEmpty ? nil : parts[parts.startIndex].results.popFirst()
+    while let first = parts.first, first.results.isEmpty, first.rest == nil { parts.removeFirst() }
+    guard result?.hasInvalidRow != true else { throw layout.corruption }
+    return result ?? ScanResult()
   }
 
   /// Continues the first part, and later ones as long as their waiting results need little memory.
@@ -67,33 +62,5 @@ final class ShardScan {
       parts[part.index].rest = range.rest.first
       parts.insert(contentsOf: range.rest.dropFirst().map { Part(rest: $0) }, at: part.index + 1)
     }
-  }
-
-  /// Appends the rows of a result to one vector for each of `types`.
-  func decodeRows(in result: ScanResult, appendingTo vectors: [Vector]) throws {
-    environment.charge(work: result.byteCount / 16)
-    for vector in vectors { vector.reserve(result.rowCount) }
-    var cellBytesMax = 0
-    try decoding {
-      try result.rows.withUnsafeBytes { bytes in
-        var reader = ByteReader(bytes)
-        for _ in 0..<result.rowCount {
-          for column in types.indices {
-            guard let cell = try reader.readCell() else {
-              vectors[column].append(.null)
-              continue
-            }
-            cellBytesMax = max(cellBytesMax, cell.count)
-            vectors[column].append(try RowCodec.value(cell, types[column]))
-          }
-        }
-      }
-    }
-    if cellBytesMax > SQLLimits.smallValueBytes { environment.noteValue(bytes: cellBytesMax) }
-  }
-
-  /// Reports any error as corruption of the table.
-  func decoding<Value>(_ body: () throws -> Value) throws -> Value {
-    do { return try body() } catch { throw layout.corruption }
   }
 }

@@ -15,13 +15,9 @@ import FSTables
 struct LocalSnapshot {
   let timestamp: Timestamp
   let tables: [TableID]
-  /// Whether this lane led the shard when the snapshot was taken.
-  let isOnLane: Bool
 }
 
 extension StorageTransaction {
-  package typealias RowVisitor = (_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) throws -> Void
-
   /// The work that is counted for each row of a direct read.
   private static var rowWork: Int { 8 }
 
@@ -33,9 +29,6 @@ extension StorageTransaction {
     if let timestamp = localSnapshot?.timestamp { return timestamp }
     return needsSnapshot || beginTimestamp == nil ? nil : snapshot
   }
-
-  /// Whether reads at the snapshot are probably direct, so that nothing is gained by combining them.
-  package var readsDirectly: Bool { localSnapshot?.isOnLane == true && directReads != nil }
 
   // MARK: - Local snapshots
 
@@ -52,7 +45,7 @@ extension StorageTransaction {
     guard let local = session.local else { return }
     let tables = scope.tables
     if let timestamp = local.takeLocalSnapshot(of: tables, in: slot) {
-      adopt(LocalSnapshot(timestamp: timestamp, tables: tables, isOnLane: true))
+      adopt(LocalSnapshot(timestamp: timestamp, tables: tables))
     } else if tables.count <= SnapshotRead.tablesMax, mayAskLeader() {
       leaderScope = scope
     }
@@ -178,36 +171,27 @@ extension StorageTransaction {
 
   // MARK: - Ranges
 
-  /// Visits up to `limit` rows from the start of a range. There may be fewer although the range has more.
-  ///
-  /// - Returns: The rest of the range, or nil if it is exhausted.
-  package func scan(
-    from lower: UnsafeRawBufferPointer, to upper: UnsafeRawBufferPointer, isDescending: Bool, limit: Int,
-    _ validation: ReadValidation, visit: RowVisitor
-  ) throws -> KeyRange? {
-    let range = BorrowedRange(lower: lower, upper: upper, isDescending: isDescending)
-    if let page = try scanDirectly(range, limit: limit, validation, visit: visit) { return page.rest }
-    let page = try execute([.scan(range.copy, limit: limit, validation)])[0].page
-    // The visitor cannot count its work, and a reply can be much larger than a direct page.
-    session.charge(work: page.rows.reduce(0) { $0 + $1.row.count } / 16)
-    for row in page.rows {
-      try row.key.withUnsafeBytes { key in try row.row.withUnsafeBytes { try visit(key, $0) } }
-    }
-    return page.rest
-  }
-
-  private func scanDirectly(_ range: BorrowedRange, limit: Int, _ validation: ReadValidation, visit: RowVisitor) throws
-    -> DirectPage?
-  {
-    let table = StateKey.table(of: range.lower)
-    guard validation != .always, let timestamp = statementSnapshot, !hasWritten(to: table) else { return nil }
-    try checkSnapshotCovers(table)
-    guard let page = try directReads?.scan(range, limit: limit, at: timestamp, in: slot, visit: visit) else {
+  /// Returns the timestamp at which blocks of a table can be read directly, or nil if a request is needed. The caller must know that
+  /// the transaction's writes to the table do not matter.
+  func snapshotForBlocks(of table: TableID) throws -> Timestamp? {
+    guard isolation != .serializable, !hasPendingCallsBesidesWrites, let timestamp = statementSnapshot else {
       return nil
     }
-    noteRead(range.copy, at: timestamp)
-    charge(rows: page.rows, bytes: page.bytes)
-    return page
+    try checkSnapshotCovers(table)
+    return timestamp
+  }
+
+  /// Calls `visit` with each block of a range. The blocks have keys, and are valid only during the call.
+  package func scanBlocks(_ range: KeyRange, _ validation: ReadValidation, visit: (RowBlock) throws -> Void) throws {
+    let reader = RangeReader()
+    let block = RowBlock(keepsKeys: true)
+    var ranges = [range]
+    reader.begin(&ranges, validation, self)
+    while !reader.isFinished {
+      try session.checkInterrupt()
+      try reader.read(rowsMax: Batch.sizeMax, into: block, self)
+      try visit(block)
+    }
   }
 
   /// Calls `visit` with each page of a range. This visitor has no restrictions.
@@ -223,25 +207,10 @@ extension StorageTransaction {
 
   /// Runs a program on the start of each range, as `SessionCall.evaluate` does.
   package func evaluate(_ ranges: [KeyRange], _ program: ScanProgram, limit: Int) throws -> [EvaluatedRange] {
-    if ranges.count == 1, let evaluated = try evaluateDirectly(ranges[0], program, limit: limit) { return [evaluated] }
     guard case .evaluated(let evaluated) = try execute([.evaluate(ranges, program, limit: limit)])[0] else {
       preconditionFailure("the call returns its ranges")
     }
     return evaluated
-  }
-
-  private func evaluateDirectly(_ range: KeyRange, _ program: ScanProgram, limit: Int) throws -> EvaluatedRange? {
-    guard let timestamp = statementSnapshot else { return nil }
-    try checkSnapshotCovers(StateKey.table(of: range.lower))
-    guard let (result, page) = directReads?.evaluate(program, on: range, limit: limit, at: timestamp, in: slot) else {
-      return nil
-    }
-    noteRead(range, at: timestamp)
-    charge(rows: page.rows, bytes: page.bytes)
-    guard let rest = page.rest else { return EvaluatedRange(result, covered: range, rest: []) }
-    var covered = range
-    if range.isDescending { covered.lower = rest.upper } else { covered.upper = rest.lower }
-    return EvaluatedRange(result, covered: covered, rest: [rest])
   }
 
   /// Returns true if it is certain that the statement's snapshot has the same rows in an extent.
@@ -273,7 +242,7 @@ extension StorageTransaction {
 
   // MARK: - Accounting
 
-  @inline(__always) private func noteRead(_ range: @autoclosure () -> KeyRange, at timestamp: Timestamp) {
+  @inline(__always) func noteRead(_ range: @autoclosure () -> KeyRange, at timestamp: Timestamp) {
     guard let footprint else { return }
     if let localSnapshot { footprint.add(localSnapshot) } else { footprint.add(range(), at: timestamp) }
   }

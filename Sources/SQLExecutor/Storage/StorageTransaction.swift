@@ -18,6 +18,8 @@ package protocol StorageSession: WorkCounter {
   /// The handle for direct calls. Nil unless the session is running on the lane, so it must be read again after each wait. It
   /// is also nil while the statement needs what only a request provides, such as the spans of a trace.
   var local: (any LocalSession)? { get }
+  /// The way to the lane for a session that is not on it. It is nil under the same further conditions as `local`.
+  var lane: (any SessionLane)? { get }
 
   /// Sends a request with the current statement's time limits, and waits for the reply.
   func send(_ request: SessionRequest) -> SessionReply
@@ -142,6 +144,13 @@ package final class StorageTransaction {
   /// Whether a request has to precede the next read, or the transaction has failed.
   var hasPendingCalls: Bool {
     !preconditions.isEmpty || !deferred.isEmpty || !isUsable || outer != nil && beginTimestamp == nil
+  }
+
+  /// Like `hasPendingCalls`, for a read that does not depend on the transaction's writes.
+  var hasPendingCallsBesidesWrites: Bool {
+    guard hasPendingCalls else { return false }
+    return !preconditions.isEmpty || !isUsable || outer != nil
+      || deferred.contains { if case .write = $0 { false } else { true } }
   }
 
   /// Whether the transaction may have writes, to any table or to this one.

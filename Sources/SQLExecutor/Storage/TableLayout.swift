@@ -58,6 +58,9 @@ package final class TableLayout: Sendable {
     KeyRange(lower: prefix, upper: allowsPointers ? prefix + [Self.chunkMark] : prefixEnd(prefix))
   }
 
+  /// The format of the rows.
+  var source: ScanProgram.Source { isNative ? .nativeRows : isSecondary ? .indexEntries : .rows }
+
   var corruption: SQLError {
     SQLError(
       .dataCorrupted, "table \"\(table.name)\" contains an invalid row or index entry",

@@ -47,7 +47,9 @@ struct ProgramCompiler {
     let stored = scan.positions.map { scan.table.columns[$0] }.map {
       ScanProgram.Column(id: $0.id, missing: ScanProgram.Value($0.type.scanEncoding, cell: $0.missingValue))
     }
-    var program = ScanProgram(readsIndex: scan.access.index?.storage != nil, columns: stored)
+    let source: ScanProgram.Source =
+      scan.table.native != nil ? .nativeRows : scan.access.index?.storage != nil ? .indexEntries : .rows
+    var program = ScanProgram(source, columns: stored)
     program.constants = constants.map { ScanProgram.Value($0.type.scanEncoding, cell: nil) }
     program.instructions = instructions.map {
       ScanProgram.Instruction($0.opcode, number(of: $0.left), number(of: $0.right))
@@ -87,6 +89,9 @@ struct ProgramCompiler {
       return isNegated ? emit(.not, test) : test
     case .cast where expression.type == .numeric && expression.modifier < 0 && arguments[0].type.isWholeNumber:
       return compile(arguments[0])
+    case .call(let function) where arguments.count == 2 && (function.name == "~~" || function.name == "!~~"):
+      guard let test = like(arguments[0], pattern: arguments[1]) else { return nil }
+      return function.name == "~~" ? test : emit(.not, test)
     case .call(let function) where arguments.count == 2: return call(function, arguments[0], arguments[1])
     case .arrayComparison(let function, let isAll):
       guard let elements = arguments[1].listElements, (1...ScanProgram.listMax).contains(elements.count) else {
@@ -112,6 +117,13 @@ struct ProgramCompiler {
       result = result.map { emit(opcode, $0, next) } ?? next
     }
     return result
+  }
+
+  private mutating func like(_ text: Expression, pattern: Expression) -> Operand? {
+    guard [.text, .varchar, .bpchar].contains(text.type), pattern.type == .text || pattern.type == .varchar,
+      let left = compile(text), case .column = left, let right = compile(pattern), case .constant = right
+    else { return nil }
+    return emit(.like, left, right)
   }
 
   private mutating func call(_ function: Function, _ first: Expression, _ second: Expression) -> Operand? {

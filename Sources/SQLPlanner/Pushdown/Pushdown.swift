@@ -109,9 +109,9 @@ struct PushdownPlanner {
 }
 
 extension Scan {
-  /// Whether the scan reads one range of a key-value table, and needs only the values of some columns.
+  /// Whether the scan reads one range, and needs only the values of some columns.
   fileprivate var allowsPushdown: Bool {
-    table.native == nil && !returnsStoredRow && !access.isPoint && access.search == nil
+    !returnsStoredRow && !access.isPoint && access.search == nil
       && !access.prefix.contains(where: \.isList) && (access.index?.storage == nil || isIndexOnly)
       && positions.count <= ScanProgram.listMax
       && positions.allSatisfy { table.columns[$0].missingValue?.count ?? 0 <= ScanProgram.cellBytesMax }

@@ -227,11 +227,10 @@ package final class SessionState: CatalogContext, StorageSession {
 
   // MARK: - Requests
 
-  package var local: (any LocalSession)? {
-    if statement.needsRequests { return nil }
-    if let tracer, tracer.isRecording { return nil }
-    return host.local
-  }
+  package var local: (any LocalSession)? { needsRequests ? nil : host.local }
+  package var lane: (any SessionLane)? { needsRequests ? nil : host.lane }
+
+  @inline(__always) private var needsRequests: Bool { statement.needsRequests || tracer?.isRecording == true }
 
   /// Passes the node's tables to the engine if they have changed. A request does that too, but a direct call does not.
   package func updateDirectory() {

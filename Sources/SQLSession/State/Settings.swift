@@ -50,6 +50,7 @@ package final class Settings {
   private(set) var isReadOnly = false
   private(set) var usesResultCache = true
   private(set) var usesKernels = true
+  private(set) var parallelWorkers = (perScan: 2, perLane: 8)
   /// The role of SET ROLE. `SessionAccess` checks that the user may act as it.
   package private(set) var role: String?
   private(set) var traceParent: TraceParent?
@@ -73,6 +74,7 @@ package final class Settings {
     isReadOnly = other.isReadOnly
     usesResultCache = other.usesResultCache
     usesKernels = other.usesKernels
+    parallelWorkers = other.parallelWorkers
     role = other.role
     traceParent = other.traceParent
     workMemory = other.workMemory
@@ -113,6 +115,8 @@ package final class Settings {
     Definition("idle_in_transaction_session_timeout", "0", duration),
     Definition("idle_session_timeout", "0", duration),
     Definition("lock_timeout", "0", duration),
+    Definition("max_parallel_workers", "8", workerCount),
+    Definition("max_parallel_workers_per_gather", "2", workerCount),
     Definition("role", "none") { $0 },
     Definition("log_min_duration_statement", "-1") { $0 == "-1" ? $0 : duration($0) },
     Definition("statement_timeout", "0", duration),
@@ -164,8 +168,6 @@ package final class Settings {
     Definition("lc_time", only: "C.UTF-8", accepts: isPlainLocale),
     Definition("local_preload_libraries", only: ""),
     Definition("max_parallel_maintenance_workers", only: "0"),
-    Definition("max_parallel_workers", only: "0"),
-    Definition("max_parallel_workers_per_gather", only: "0"),
     Definition("quote_all_identifiers", always: false),
     Definition("session_preload_libraries", only: ""),
     Definition("session_replication_role", only: "origin"),
@@ -190,6 +192,10 @@ package final class Settings {
 
   @Sendable private static func boolean(_ value: String) -> String? {
     TextFormat.boolean(value).map { $0 ? "on" : "off" }
+  }
+
+  @Sendable private static func workerCount(_ value: String) -> String? {
+    Int(value).flatMap { (0...1_024).contains($0) ? String($0) : nil }
   }
 
   private static let units: [(name: String, milliseconds: Double)] = [
@@ -311,6 +317,8 @@ package final class Settings {
     case "intervalstyle": dateTimeStyle.intervals = IntervalStyle(rawValue: canonical) ?? .postgres
     case "extra_float_digits": extraFloatDigits = Int(canonical) ?? 1
     case "enable_kernels": usesKernels = canonical == "on"
+    case "max_parallel_workers": parallelWorkers.perLane = Int(canonical) ?? 0
+    case "max_parallel_workers_per_gather": parallelWorkers.perScan = Int(canonical) ?? 0
     case "enable_result_cache": usesResultCache = canonical == "on"
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
     case "role": role = canonical == "none" ? nil : canonical

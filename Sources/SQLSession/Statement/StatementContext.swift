@@ -110,6 +110,8 @@ extension StatementContext: ExecutionEnvironment {
   package var spillDirectory: String? { session.engine.spillDirectory }
   package var spillSpace: MemoryPool { session.engine.spillSpace }
   package var usesKernels: Bool { session.settings.current.usesKernels }
+  package var parallelWorkers: (perScan: Int, perLane: Int) { session.settings.current.parallelWorkers }
+  package var clusterVersion: ClusterVersion { session.directory.clusterVersion }
   package var now: Instant { session.host.now }
 
   package var spillBytes: Int {

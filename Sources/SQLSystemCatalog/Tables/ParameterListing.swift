@@ -67,6 +67,8 @@ package struct ParameterListing {
     "lc_ctype": "The locale that decides which characters are letters in the database.",
     "lock_timeout": "How long a statement may wait for a lock. 0 means no limit.",
     "log_min_duration_statement": "The duration from which a statement is logged as slow.",
+    "max_parallel_workers": "The number of helpers from which a scan starts no further one on its lane.",
+    "max_parallel_workers_per_gather": "The most helpers that one scan may have. 0 turns parallel scans off.",
     "row_security": withoutEffect,
     "search_path": "The schemas in which names without a schema are looked up.",
     "server_version": "The version of PostgreSQL's dialect, followed by that of FileStore.",

@@ -78,8 +78,8 @@ package struct CivilDate {
 
 /// Range checks and arithmetic of dates and timestamps.
 package enum DateTimeValue {
-  private static let dates = -CivilDate.julianEpoch..<2_145_031_949
-  private static let timestamps: Range<Int64> = -211_813_488_000_000_000..<9_223_371_331_200_000_000
+  package static let dates: Range<Int64> = -CivilDate.julianEpoch..<2_145_031_949
+  package static let timestamps: Range<Int64> = -211_813_488_000_000_000..<9_223_371_331_200_000_000
 
   /// Throws 22008 unless the date lies between 4714 BC and 5874897 AD.
   package static func date(_ days: Int64) throws -> Int64 {

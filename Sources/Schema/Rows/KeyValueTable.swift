@@ -2,7 +2,7 @@ import FSEncoding
 
 /// A table of two `bytes` columns, `key` and `value`. SQL stores its tables, indexes and catalog in such tables
 /// (Docs/Decisions/0054).
-package enum KeyValueTable {
+@usableFromInline package enum KeyValueTable {
   package static let valueBytesMax = TableLimits.rowBytesMax - 6
   /// The start of the names of SQL's stored tables, and the catalog that exists once SQL has created anything.
   package static let namePrefix = "sql."
@@ -54,5 +54,6 @@ package enum KeyValueTable {
     row.rest(valueOffset(flags: row[0]))
   }
 
-  private static func valueOffset(flags: UInt8) -> Int { flags & RowFormat.wideOffsets == 0 ? 4 : 6 }
+  /// Returns the offset of the value in a row that starts with this byte.
+  @inlinable package static func valueOffset(flags: UInt8) -> Int { flags & RowFormat.wideOffsets == 0 ? 4 : 6 }
 }

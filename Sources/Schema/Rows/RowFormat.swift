@@ -14,8 +14,8 @@
 import FSEncoding
 import FSPrimitives
 
-enum RowFormat {
-  static let wideOffsets: UInt8 = 1
+@usableFromInline enum RowFormat {
+  @inlinable static var wideOffsets: UInt8 { 1 }
   static let wideSchema: UInt8 = 2
   static let narrowDataMax = 0xFFFF
 

@@ -33,6 +33,7 @@ final class SQLSessions {
   var auditQueue: AuditQueue { shared.auditQueue }
   private let tracing: Tracing?
   let scheduler: FiberScheduler
+  private let helpers: ScanHelpers
   private let node: Node
   private let inbox: Inbox
   /// Iterated only where the order does not matter.
@@ -57,6 +58,7 @@ final class SQLSessions {
   init(ring: Ring, inbox: Inbox, node: Node, shared: SharedSessionState, limits: EdgeLimits, tracing: Tracing?) {
     let me = node.settings.me.node
     scheduler = FiberScheduler(ring: ring, stacks: StackPool(stackBytes: SQLLimits.stackBytes))
+    helpers = ScanHelpers(scheduler)
     self.node = node
     self.inbox = inbox
     self.shared = shared
@@ -92,7 +94,8 @@ final class SQLSessions {
     let id = SessionID(lastID)
     let scheduled = ScheduledFiber(queue: scheduler.queue)
     let fiber = SessionFiber(
-      id, fiber: scheduled, node: node.localSession(id), spans: tracing.map(SessionTracer.init), notifyClient: deliver,
+      id, fiber: scheduled, node: node.localSession(id), helpers: helpers, spans: tracing.map(SessionTracer.init),
+      notifyClient: deliver,
       notifySweeper: { [unowned self] in sweep() })
     let key = CancelKey(processID: nextProcessID(), secret: .random(in: .min ... .max))
     do throws(SystemError) {

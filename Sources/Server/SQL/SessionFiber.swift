@@ -30,6 +30,7 @@ final class SessionFiber: @unchecked Sendable {
   let spans: SessionTracer?
   private let fiber: ScheduledFiber
   private let node: any LocalSession
+  private let helpers: ScanHelpers
   private var notifyClient: (Message) -> Void
   private let notifySweeper: () -> Void
   /// 0, or 1 after a cancel request, or 2 after termination.
@@ -45,6 +46,8 @@ final class SessionFiber: @unchecked Sendable {
   private var isSignalled = false
   private var unsentBytes = 0
   private var isDisconnected = false
+  /// What the session is waiting for while its helpers work.
+  private var areHelpersReady: (() -> Bool)?
 
   /// The bytes that may wait in each direction.
   private static let bufferBytesMax = 128 << 10
@@ -59,12 +62,13 @@ final class SessionFiber: @unchecked Sendable {
   private static let workOfSystemCall = 16
 
   init(
-    _ id: SessionID, fiber: ScheduledFiber, node: any LocalSession, spans: SessionTracer?,
+    _ id: SessionID, fiber: ScheduledFiber, node: any LocalSession, helpers: ScanHelpers, spans: SessionTracer?,
     notifyClient: @escaping (Message) -> Void, notifySweeper: @escaping () -> Void
   ) {
     self.id = id
     self.fiber = fiber
     self.node = node
+    self.helpers = helpers
     self.spans = spans
     self.notifyClient = notifyClient
     self.notifySweeper = notifySweeper
@@ -165,6 +169,7 @@ final class SessionFiber: @unchecked Sendable {
 
 extension SessionFiber: SessionHost {
   var local: (any LocalSession)? { fiber.place == .lane ? node : nil }
+  var lane: (any SessionLane)? { self }
 
   func execute(_ request: SessionRequest) -> SessionReply {
     var request = request
@@ -219,6 +224,25 @@ extension SessionFiber: SessionHost {
   func clearCancellation() {
     guard interruption == .cancelled else { return }
     _ = interruptionLevel.compareExchange(expected: 1, desired: 0, ordering: .relaxed)
+  }
+}
+
+extension SessionFiber: SessionLane {
+  /// Copying them takes the lane about half a slice.
+  var blockRows: Int { 4_000 }
+
+  func visit(_ body: (any BlockReads) -> Void) { fiber.onLane { body(node) } }
+
+  func start(_ helper: any ScanHelper, helpersMax: Int) -> Bool {
+    helpers.start(helper, reading: node, countMax: helpersMax) { [self] in
+      if areHelpersReady?() == true { fiber.wake() }
+    }
+  }
+
+  func wait(until isReady: @escaping () -> Bool) {
+    areHelpersReady = isReady
+    while !isReady(), interruption == nil { fiber.wait() }
+    areHelpersReady = nil
   }
 }
 

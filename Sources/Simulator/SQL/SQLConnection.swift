@@ -27,6 +27,10 @@ final class SQLConnection {
   private(set) var local: (any LocalSession)?
   /// The session leaves the lane at one in this many charges of work.
   private let movePeriod: UInt64
+  /// The rows of a block are few, so that small tables are scanned in parallel.
+  let blockRows: Int
+  /// What the session is waiting for while its helpers work.
+  private var areHelpersReady: (() -> Bool)?
   private var reply: SessionReply?
   private var isWaiting = false
   private var isTerminated = false
@@ -41,6 +45,7 @@ final class SQLConnection {
     self.coroutine = coroutine
     generation = machine.generation
     movePeriod = 1 << (2 * clients.random.below(4))
+    blockRows = 1 << Int(clients.random.below(5))
   }
 
   var isLost: Bool { clients.isStopped || machine.generation != generation || machine.node?.isOpen != true }
@@ -149,6 +154,8 @@ final class SQLConnection {
 }
 
 extension SQLConnection: SessionHost {
+  var lane: (any SessionLane)? { self }
+
   func execute(_ request: SessionRequest) -> SessionReply {
     onLane {
       guard !isLost else { return }
@@ -181,6 +188,51 @@ extension SQLConnection: SessionHost {
   var wallTime: Int64 { 1_768_478_400_000_000 + Int64(now.nanoseconds / 1_000) }
   var interruption: Interruption? { isUsable ? nil : .terminated }
   func clearCancellation() {}
+}
+
+/// The seed decides how long each helper takes. Some reads are declined without a reason, so that scans often change their way.
+extension SQLConnection: SessionLane {
+  func visit(_ body: (any BlockReads) -> Void) {
+    onLane { if let local, !clients.random.chance(1, outOf: 8) { body(local) } }
+  }
+
+  func start(_ helper: any ScanHelper, helpersMax: Int) -> Bool {
+    guard let local, !clients.random.chance(1, outOf: 16) else { return false }
+    step(helper, reading: local)
+    return true
+  }
+
+  func wait(until isReady: @escaping () -> Bool) {
+    areHelpersReady = isReady
+    while !isReady(), isUsable {
+      isWaiting = true
+      coroutine.suspend()
+    }
+    isWaiting = false
+    areHelpersReady = nil
+  }
+
+  /// Lets a helper read in a slice of its own, and later process its block.
+  private func step(_ helper: any ScanHelper, reading session: any BlockReads) {
+    whenRunning { [self] in
+      var hasBlock = false
+      if !isLost, let node = machine.node, !clients.random.chance(1, outOf: 8) {
+        node.runLocalSessions(at: machine.clock(clients.world.now), into: &machine.effects) {
+          hasBlock = helper.read(from: session)
+        }
+        clients.world.observe(machine)
+        clients.world.scheduleTurn(machine)
+      } else {
+        hasBlock = helper.read(from: nil)
+      }
+      if areHelpersReady?() == true { wake() }
+      guard hasBlock else { return }
+      clients.after(.microseconds(5 + clients.random.below(400))) { [self] in
+        helper.process()
+        step(helper, reading: session)
+      }
+    }
+  }
 }
 
 extension SQLConnection: SessionClient {

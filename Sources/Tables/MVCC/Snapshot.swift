@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 import FSStore
 
@@ -61,34 +62,36 @@ struct Snapshot {
   /// Calls `visit` with the state key and the stored value of the first rows of the snapshot. Returns the part of the range
   /// that it has covered.
   func visitRows(
-    in range: KeyRange, limit: Int, bytesMax: Int,
-    until isFull: () -> Bool = { false }, _ visit: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
+    in range: KeyRange, limit: Int, bytesMax: Int, _ visit: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
   ) throws(PageMissing) -> KeyRange {
-    let cursor = try SnapshotCursor(
-      self, from: range.lower, to: range.upper, keysMax: TransactionLimits.examinedMax)
-    var last = [UInt8]()
-    var count = 0
-    var bytes = 0
-    var examined: [UInt8]? { cursor.lastSkipped.isEmpty ? count > 0 ? last : nil : cursor.lastSkipped }
-    do throws(PageMissing) {
-      var isOn = try (range.isDescending ? range.upper : range.lower).withBytes { (key) throws(PageMissing) in
-        range.isDescending ? try cursor.seek(before: key) : try cursor.seek(atOrAfter: key)
+    let block = RowBlock(keepsKeys: true)
+    block.begin(RowBlock.Limits(rows: max(1, limit), bytes: max(1, bytesMax), lookups: BlockScanner.requestLookupsMax))
+    let covered = try read(range, into: block, keepsHeaders: true)
+    for index in 0..<block.count { visit(block.key(at: index), block.row(at: index)) }
+    return covered
+  }
+
+  /// Appends the first rows of a range to a block that is not full, on behalf of a request. Returns the part of the range that it
+  /// has covered. With `keepsHeaders`, the block gets stored values instead of rows. With `readsAhead`, a miss also asks for the
+  /// following leaves, so the caller must pass it on.
+  func read(_ range: KeyRange, into block: RowBlock, keepsHeaders: Bool = false, readsAhead: Bool = true)
+    throws(PageMissing) -> KeyRange
+  {
+    let cursor = try store.cursor(shard)
+    return try withBytes(range.lower, range.upper) { (lower, upper) throws(PageMissing) -> KeyRange in
+      let borrowed = BorrowedRange(lower: lower, upper: upper, isDescending: range.isDescending)
+      var scanner = BlockScanner(self, borrowed, into: block, with: cursor)
+      scanner.keepsHeaders = keepsHeaders
+      do throws(PageMissing) {
+        guard try !scanner.scan() else { return range }
+      } catch {
+        guard scanner.hasProgress else {
+          if readsAhead { scanner.noteReadAhead(after: error) }
+          throw error
+        }
       }
-      while isOn {
-        // Stop only when another row exists, so that a complete scan has no cursor.
-        if count > 0, count == limit || bytes >= bytesMax || isFull() { return range.through(last) }
-        visit(cursor.key(), cursor.value())
-        last.removeAll(keepingCapacity: true)
-        last.append(contentsOf: cursor.key())
-        count += 1
-        bytes += last.count + cursor.value().count
-        isOn = range.isDescending ? try cursor.previous() : try cursor.next()
-      }
-    } catch {
-      guard let examined else { throw error }
-      return range.through(examined)
+      return range.through(scanner.lastKey)
     }
-    return cursor.isExhausted ? examined.map(range.through) ?? range : range
   }
 }
 

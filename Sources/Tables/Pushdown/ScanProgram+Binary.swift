@@ -5,7 +5,7 @@ import FSSchema
 
 extension ScanProgram {
   func encode(into writer: inout ByteWriter) {
-    writer.writeBool(readsIndex)
+    writer.write(source.rawValue)
     writer.writeList(columns) { writer, column in
       writer.write(column.id)
       column.missing.encode(into: &writer)
@@ -27,7 +27,7 @@ extension ScanProgram {
 
   init(from reader: inout ByteReader) throws(DecodeError) {
     let counts = 0...Self.listMax
-    readsIndex = try reader.readBool()
+    source = try reader.readCase()
     columns = try reader.readList(counts) { (reader) throws(DecodeError) in
       Column(id: try reader.read(), missing: try Value(from: &reader))
     }

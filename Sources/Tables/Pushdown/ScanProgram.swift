@@ -1,6 +1,6 @@
 import FSPrimitives
 
-/// What a shard computes from the rows of an SQL table or index: a filter, a choice of columns, and optionally partial
+/// What a shard computes from the rows of a table or an index: a filter, a choice of columns, and optionally partial
 /// aggregates (Docs/Decisions/0057).
 ///
 /// A program has no loops and raises no errors. If it cannot compute the exact answer for a row, for example because a number
@@ -8,6 +8,15 @@ import FSPrimitives
 ///
 /// Each column, each constant and each instruction defines a *register*. Registers are numbered from 0 in that order.
 package struct ScanProgram: Equatable, Sendable {
+  /// The format of the rows.
+  package enum Source: UInt8, Sendable {
+    case rows
+    /// Entries of a secondary index, which begin with their row's key.
+    case indexEntries
+    /// The rows of a table that was created through the row API.
+    case nativeRows
+  }
+
   /// How a stored value, or *cell*, is interpreted (Docs/Formats-sql.md).
   package enum Encoding: UInt8, Sendable {
     /// Only whether the value is null is known.
@@ -49,6 +58,8 @@ package struct ScanProgram: Equatable, Sendable {
     case checkInt16, checkInt32
     /// Skips the row unless the operand is true.
     case require
+    /// The right operand is a constant: a pattern of SQL's LIKE.
+    case like
   }
 
   package struct Instruction: Equatable, Sendable {
@@ -79,8 +90,7 @@ package struct ScanProgram: Equatable, Sendable {
     package init(keys: [Int], aggregates: [Aggregate]) { (self.keys, self.aggregates) = (keys, aggregates) }
   }
 
-  /// Whether the rows are entries of a secondary index, which begin with their row's key.
-  package var readsIndex: Bool
+  package var source: Source
   /// Sorted by id.
   package var columns: [Column]
   package var constants: [Value] = []
@@ -91,18 +101,35 @@ package struct ScanProgram: Equatable, Sendable {
   package static let listMax = 128
   package static let cellBytesMax = 256
 
-  package init(readsIndex: Bool, columns: [Column]) { (self.readsIndex, self.columns) = (readsIndex, columns) }
+  package init(_ source: Source, columns: [Column]) {
+    self.source = source
+    self.columns = columns
+  }
 
   package var registerCount: Int { columns.count + constants.count + instructions.count }
 
+  /// The program may be sent to a shard only at this version or later.
+  package var clusterVersion: ClusterVersion {
+    source == .nativeRows || instructions.contains { $0.opcode == .like } ? .second : .first
+  }
+
+  /// Returns the pattern of a `like`. Returns nil for any other instruction, and if the pattern is null or not a constant.
+  func pattern(of instruction: Instruction) -> [UInt8]? {
+    let position = instruction.right - columns.count
+    return instruction.opcode == .like && constants.indices.contains(position) ? constants[position].cell : nil
+  }
+
+  /// How often the program looks at a stored byte, at worst. A pattern can be tried at every offset.
+  package var passesPerByte: Int { instructions.reduce(8) { $0 + 1 + (pattern(of: $1)?.count ?? 0) } }
+
   /// The rows and the stored bytes that one request may examine. Longer programs get fewer.
   var rowsPerRequest: Int { 100_000 / (8 + registerCount + 2 * (grouping?.aggregates.count ?? 0)) }
-  var bytesPerRequest: Int { (16 << 20) / (8 + instructions.count) }
+  package var bytesPerRequest: Int { (16 << 20) / passesPerByte }
 }
 
 /// What a `ScanProgram` has computed from a part of a range.
 ///
-///     cell    0 for null, or its length + 1 (varint) | bytes
+///     cell    0 for null, or its length + 1 (varint) | bytes, or `pointerCode` (varint) | a `ValuePointer`
 ///     row     a cell for each column
 ///     group   a cell for each key | a scale (1) for each aggregate | rows (varint) | a coefficient (16) for each aggregate
 ///
@@ -118,6 +145,8 @@ package struct ScanResult: Hashable, Sendable {
 
   /// The scale that stands for null arguments.
   package static let nullScale = UInt8.max
+  /// Stands in place of the length of a cell whose value is stored outside its row. No cell is that long.
+  static let pointerCode: UInt64 = 1 << 22
   /// The maximum number of rows, and of groups, in one result.
   package static let countMax = 1_000
 
@@ -128,16 +157,9 @@ package struct ScanResult: Hashable, Sendable {
 }
 
 extension ByteReader {
-  /// Reads a cell of a `ScanResult`. Returns nil for null.
+  /// Reads a key of a group in a `ScanResult`. Returns nil for null.
   @inlinable package mutating func readCell() throws(DecodeError) -> UnsafeRawBufferPointer? {
     let length = try readVarint()
     return length == 0 ? nil : try readBytes(Int(clamping: length - 1))
-  }
-}
-
-extension ByteWriter {
-  @inline(__always) mutating func writeCell(_ cell: UnsafeRawBufferPointer?) {
-    writeVarint(cell.map { UInt64($0.count) + 1 } ?? 0)
-    if let cell { writeBytes(cell) }
   }
 }

@@ -8,6 +8,8 @@ package enum StoredCell {
   @inlinable package static var pointerRowFormat: UInt8 { 2 }
   /// Begins a `numeric` whose digits fit in 64 bits. PostgreSQL's binary form never begins with it.
   package static let smallDecimalTag: UInt8 = 0xFF
+  /// Begins a decimal of the row API that has more digits. The scale and 16 bytes follow. Such a cell is never stored.
+  package static let wideDecimalTag: UInt8 = 0xFE
 
   /// Decodes one to eight little-endian bytes with a sign. Returns nil for any other length.
   @inlinable @inline(__always) package static func integer(_ cell: UnsafeRawBufferPointer) -> Int64? {

@@ -42,13 +42,12 @@ package struct LockableRow {
   package let bytes: UnsafeRawBufferPointer?
 }
 
-/// What a direct scan has done.
-package struct DirectPage {
-  /// The rows that were visited, and their total size.
-  package var rows = 0
-  package var bytes = 0
-  /// Nil if the range is exhausted.
-  package var rest: KeyRange?
+/// The outcome of a direct scan.
+package enum DirectScan: Equatable {
+  /// Nothing was added to the block.
+  case declined
+  case complete
+  case partial(rest: KeyRange)
 }
 
 /// Keeps the cursor of one direct scan for the next one, in the same store.
@@ -71,8 +70,8 @@ package final class SpareCursor {
 /// Reads committed rows in their pages, for a session that runs on the lane of the shard's leader (Docs/Decisions/0089).
 ///
 /// It handles only what needs no waiting and a bounded amount of work. It *declines* everything else: a missing page, an
-/// intent of a prepared transaction, a locked table, a large row, or a scan of old versions. `TransactionReader` then does the
-/// read. It ignores the intents of the reading transaction, and the state must be complete through the timestamp of the read.
+/// intent of a prepared transaction, a locked table or a large row. `TransactionReader` then does the read. The reading
+/// transaction's own intents are not seen, and the state must be complete through the timestamp of the read.
 package struct DirectReader {
   let applied: ShardView
   /// Nil unless the shard tracks when its tables last changed.
@@ -80,10 +79,8 @@ package struct DirectReader {
   /// The timestamp of the last applied command. No row is newer.
   let latestVersion: Timestamp
 
-  /// The limits of one call.
+  /// The largest row that a direct read returns.
   package static var rowBytesMax: Int { 64 << 10 }
-  private static var pageRowsMax: Int { 1_000 }
-  private static var pageBytesMax: Int { 256 << 10 }
 
   private var transactions: TransactionLookup { TransactionLookup(applied: applied) }
   private var hasParticipants: Bool { applied.totals.transactions.participants > 0 }
@@ -163,46 +160,65 @@ package struct DirectReader {
     }
   }
 
-  /// Visits the first rows of a range that starts with a key of this shard. `visit` returns whether it takes further rows.
+  /// Appends the rows of some keys of one table to a block, until the block is full or a key has to be declined. A key without a
+  /// row adds nothing.
   ///
-  /// - Returns: Nil if the scan is declined. No row has been visited then.
-  package func scan(
-    _ range: BorrowedRange, limit: Int, at timestamp: Timestamp, with spare: SpareCursor,
-    visit: (_ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer) throws -> Bool
-  ) rethrows -> DirectPage? {
-    guard canScan(range, at: timestamp), let cursor = try? spare.reset(to: applied.shard, in: applied.store) else {
-      return nil
+  /// - Returns: The position after the last key that was read.
+  package func rows(
+    _ keys: RowBlock, from start: Int, at timestamp: Timestamp, with spare: SpareCursor, into block: RowBlock
+  ) -> Int {
+    let table = StateKey.table(of: keys.key(at: start))
+    guard canRead(at: timestamp), let cursor = try? spare.reset(to: applied.shard, in: applied.store) else {
+      return start
     }
-    let rowsMax = min(limit, Self.pageRowsMax)
-    var page = DirectPage()
-    var last: UnsafeRawBufferPointer?
-    var isFull = false
-    // Nil stands for a missing page.
-    var isOnRow = try? range.isDescending ? cursor.seek(before: range.upper) : cursor.seek(atOrAfter: range.lower)
-    while let hasRow = isOnRow {
-      guard hasRow else { return page }
-      guard let key = try? cursor.key() else { break }
-      if range.isDescending ? key.order(range.lower) < 0 : key.order(range.upper) >= 0 { return page }
-      // Stop only when another row exists, so that a complete scan has no rest.
-      guard !isFull, let value = try? cursor.value(), value.count <= Self.rowBytesMax else { break }
-      let takesMore = try visit(key, StoredValue.row(value))
-      last = key
-      page.rows += 1
-      page.bytes += key.count + value.count
-      isFull = !takesMore || page.rows >= rowsMax || page.bytes >= Self.pageBytesMax
-      isOnRow = try? range.isDescending ? cursor.previous() : cursor.next()
+    let ownsAll = applied.state.ownsWhole(table)
+    let snapshot = isCurrent(table, at: timestamp) ? nil : applied.snapshot(at: timestamp)
+    var next = start
+    do throws(PageMissing) {
+      // Only a transaction that is prepared can make a read wait.
+      let checksIntents = !hasNoPreparedTransaction(through: timestamp)
+      while next < keys.count, !block.isFull {
+        let key = keys.key(at: next)
+        guard ownsAll || applied.state.owns(key) else { break }
+        if checksIntents {
+          block.lookups += 2
+          if try transactions.writer(of: key)?.blocksRead(at: timestamp) == true { break }
+        }
+        var stored = try cursor.find(key, descents: &block.lookups)
+        if let snapshot, stored.map({ StoredValue.version($0) > timestamp }) ?? true {
+          block.lookups += 1
+          stored = try snapshot.value(key, newest: stored)
+        }
+        if let stored {
+          guard stored.count <= Self.rowBytesMax else { break }
+          block.append(key: key, row: StoredValue.row(stored))
+        }
+        next += 1
+      }
+    } catch {
+      return next
     }
-    guard let last else { return nil }
-    let rest = range.copy.rest(after: last)
-    if !rest.isEmpty { page.rest = rest }
-    return page
+    return next
   }
 
-  private func canScan(_ range: BorrowedRange, at timestamp: Timestamp) -> Bool {
+  /// Appends the first rows of a range to a block that is not full. The range must start with a key of this shard.
+  package func scan(_ range: BorrowedRange, at timestamp: Timestamp, with spare: SpareCursor, into block: RowBlock)
+    -> DirectScan
+  {
     let table = StateKey.table(of: range.lower)
-    guard canRead(at: timestamp), isCurrent(table, at: timestamp), spanReaches(range.upper, of: table) else {
-      return false
-    }
+    guard canScan(range, of: table, at: timestamp), let cursor = try? spare.reset(to: applied.shard, in: applied.store)
+    else { return .declined }
+    var scanner = BlockScanner(applied.snapshot(at: timestamp), range, into: block, with: cursor)
+    scanner.mayHaveChanges = !isCurrent(table, at: timestamp)
+    scanner.rowBytesMax = Self.rowBytesMax
+    if (try? scanner.scan()) == true { return .complete }
+    guard scanner.hasProgress else { return .declined }
+    let rest = scanner.lastKey.withBytes { range.copy.rest(after: $0) }
+    return rest.isEmpty ? .complete : .partial(rest: rest)
+  }
+
+  private func canScan(_ range: BorrowedRange, of table: TableID, at timestamp: Timestamp) -> Bool {
+    guard canRead(at: timestamp), spanReaches(range.upper, of: table) else { return false }
     guard hasParticipants else { return true }
     do throws(PageMissing) { return try transactions.blocker(in: range.copy, at: timestamp) == nil } catch {
       return false
@@ -214,24 +230,6 @@ package struct DirectReader {
     guard !applied.state.span.end.isEmpty else { return true }
     return StateKey.hasRowPrefix(upper, table)
       && applied.state.span.end.withBytes { upper.rest(StateKey.rowPrefixBytes).order($0) <= 0 }
-  }
-
-  /// Runs a program on the first rows of a range, as `scan` finds them. Returns nil if that is declined.
-  package func evaluate(
-    _ program: ScanProgram, on range: BorrowedRange, limit: Int, at timestamp: Timestamp, with spare: SpareCursor
-  ) -> (
-    result: ScanResult, page: DirectPage
-  )? {
-    guard let table = applied.state.table(StateKey.table(of: range.lower)), KeyValueTable.matches(table.description)
-    else { return nil }
-    let interpreter = ScanInterpreter(program, limit: limit, seed: timestamp.rawValue)
-    var bytes = 0
-    let page = scan(range, limit: program.rowsPerRequest, at: timestamp, with: spare) { _, row in
-      interpreter.add(row)
-      bytes += row.count
-      return !interpreter.isFull && bytes < program.bytesPerRequest
-    }
-    return page.map { (interpreter.result, $0) }
   }
 
   /// Returns whether a table that is wholly in this shard has the same rows throughout a period. False also means that this

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPGWire
 import FSPrimitives
 import FSSQLTypes
@@ -66,7 +67,7 @@ extension FuzzTarget {
     let columns = [ScanProgram.Encoding.integer, .decimal, .padded].enumerated().map {
       ScanProgram.Column(id: UInt16($0 + 1), missing: ScanProgram.Value($1, cell: nil))
     }
-    var (program, writer) = (ScanProgram(readsIndex: false, columns: columns), ByteWriter())
+    var (program, writer) = (ScanProgram(.rows, columns: columns), ByteWriter())
     program.instructions = [.init(.multiply, 0, 1), .init(.less, 0, 3), .init(.require, 4, 4)]
     program.grouping = ScanProgram.Grouping(keys: [2], aggregates: [.init(.sum, of: 3), .init(.min, of: 0)])
     program.encode(into: &writer)
@@ -76,14 +77,21 @@ extension FuzzTarget {
     input.bytes.withBytes { bytes in
       var reader = ByteReader(bytes)
       guard let program = try? ScanProgram(from: &reader) else { return }
-      let interpreter = ScanInterpreter(program, limit: 10, seed: 0)
-      while !interpreter.isFull, let value = try? reader.readSized(limit: bytes.count) {
-        KeyValueTable.row(Array(value)).withBytes { interpreter.add($0) }
+      let table = Table(KeyValueTable.description(name: "t", group: "g"))
+      guard let cells = CellLocator(program.source, columns: program.columns, in: table) else { return }
+      let block = RowBlock(keepsKeys: true)
+      let key = StateKey.rowPrefix(table.id) + table.key([.bytes([7])])
+      while let value = try? reader.readSized(limit: bytes.count) {
+        withBytes(key, KeyValueTable.row(Array(value))) { block.append(key: $0, row: $1) }
       }
+      let runner = ScanRunner(program, cells: cells, limit: 10, seed: 0)
+      _ = runner.add(block, from: 0)
+      let result = runner.takeResult()
       var writer = ByteWriter()
-      interpreter.result.encode(into: &writer)
+      result.encode(into: &writer)
       let decoded = try? decode(writer.bytes) { (reader) throws(DecodeError) in try ScanResult(from: &reader) }
-      require(decoded == interpreter.result, "a result survives a round trip")
+      require(decoded == result, "a result survives a round trip")
+      require(cells.locate(result, in: block), "the rows of a result can be located")
     }
   }
 }

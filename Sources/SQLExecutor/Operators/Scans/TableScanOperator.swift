@@ -5,36 +5,37 @@ import FSSQLPlanner
 import FSSQLTypes
 import FSTables
 
-/// Reads the rows of a table through its primary key or a secondary index, a page at a time.
+/// Reads the rows of a table through its primary key or a secondary index, a block at a time.
 ///
 ///     starting ─┬─► points       the keys of the conditions, or those that an inverted index has found
-///               ├─► ranges ───► shards     the rest of a single range, if the shards can filter it (`ShardScan`)
+///               ├─► ranges       of rows, or of index entries that have all the columns (`RangeScan`)
+///               ├─► entries      ranges of other index entries
 ///               └─► finished     a small table that an earlier run of this execution has read
 ///
 /// An entry of a secondary index has the key of its row and the values of some columns. Unless those are all that the plan
-/// needs, the rows of each page of entries are then read by their keys. Values are decoded straight from the stored bytes into the
-/// output's vectors.
+/// needs, the rows of each block of entries are then read by their keys.
+///
+/// A single row is decoded where it lies, without a block. The parts that handle blocks are created when they are first needed.
 final class TableScanOperator: Operator {
   private enum State {
     case starting
     /// `keys.points` remain from this position on.
     case points(next: Int)
-    /// `keys.ranges` remain from this position on.
-    case ranges(next: Int)
-    case shards(ShardScan)
+    case ranges(RangeScan)
+    case entries(RangeReader)
+    /// No further keys remain, but those that have been started on may.
     case finished
   }
 
   private let keys: ScanKeys
   private var search: InvertedSearch?
   private let pushdown: CompiledPushdown?
-  private let decoder: TupleDecoder
-  /// The output, under the scan's own columns.
+  private let rowDecoder: TupleDecoder
+  /// The output, under the scan's own columns. The stored key and the stored row are last, if the plan needs them.
   private let rows: VectorSet
-  /// The vectors of the table's columns, and those of the stored key and the stored row if the plan needs them.
-  private let columnVectors: [Vector]
-  private let storedVectors: (key: Vector, row: Vector)?
+  private let batches: ScanOutput
   private let keyColumn: ColumnID
+  private let returnsStoredRow: Bool
   private let isWhole: Bool
   private let isSmall: Bool
   private let locksRow: Bool
@@ -44,23 +45,23 @@ final class TableScanOperator: Operator {
   private var index: ResolvedLayout?
 
   private var state = State.starting
-  /// Pages start small, in case the consumer stops early, and then grow.
-  private var pageRows = 0
-  /// The number of ranges that one request reads. It grows while ranges turn out to be short.
-  private var rangesPerRequest = TableScanOperator.firstRangesPerRequest
+  /// Blocks start small, in case the consumer stops early, and then grow.
+  private var blockRows = 0
   /// Pays for the keys that an inverted index has found.
   private var searchMemory: MemoryReservation?
 
-  /// The rows in the output, and the size of the largest one.
-  private var rowCount = 0
-  private var rowBytesMax = 0
-  /// The keys to which the current page of index entries points, and the buffer in which each is built.
-  private var rowKeys: [[UInt8]] = []
+  private var decoder: BlockDecoder?
+  private var rangeScan: RangeScan?
+  private var entryReader: RangeReader?
+  private var entries: RowBlock?
+  /// The points that have been started on, and the keys to which the last index entries point.
+  private var pointKeys: KeyReader?
+  private var rowKeys: KeyReader?
   private var rowKey: [UInt8] = []
 
-  private static let firstPageRows = 16
-  private static let firstRangesPerRequest = 4
-  private static let rangesPerRequestMax = 32
+  private static let firstBlockRows = 16
+  /// An estimate of the memory that the parts for blocks retain, in bytes.
+  private static let blockPartsBytes = 2_048
 
   /// The compiler has no input.
   init(_ scan: Scan, _ compiler: ExpressionCompiler) throws {
@@ -69,10 +70,11 @@ final class TableScanOperator: Operator {
     keys = try ScanKeys(scan, compiler)
     search = try InvertedSearch(scan, compiler)
     pushdown = try CompiledPushdown(scan, compiler)
-    decoder = TupleDecoder(scan.table, positions: scan.positions)
-    columnVectors = Array(output.vectors.prefix(scan.positions.count))
-    storedVectors = scan.returnsStoredRow ? (output.vector(of: scan.keyColumn), output.vector(of: scan.rowColumn)) : nil
+    rowDecoder = TupleDecoder(scan.table, positions: scan.positions)
+    let stored = scan.returnsStoredRow ? [output.vector(of: scan.keyColumn), output.vector(of: scan.rowColumn)] : []
+    batches = ScanOutput(Array(output.vectors.prefix(scan.positions.count)) + stored)
     keyColumn = scan.keyColumn
+    returnsStoredRow = scan.returnsStoredRow
     isWhole = scan.access.isWhole
     isSmall = scan.statistics?.rows ?? 0 < Double(Batch.sizeMax)
     locksRow = scan.locksRow
@@ -80,6 +82,7 @@ final class TableScanOperator: Operator {
     table = ResolvedLayout(scan.table, index: nil)
     if scan.access.search == nil, let used = scan.access.index { index = ResolvedLayout(scan.table, index: used) }
     super.init(filling: output, compiler.context)
+    if !scan.access.isPoint { context.compiledBytes += Self.blockPartsBytes }
   }
 
   override func start() throws {
@@ -91,34 +94,49 @@ final class TableScanOperator: Operator {
 
   override func release() {
     state = .starting
-    pageRows = 0
-    rangesPerRequest = Self.firstRangesPerRequest
+    blockRows = 0
     searchMemory = nil
     keys.reset()
-    rowKeys.recycle()
+    batches.reset()
+    decoder?.reset()
+    rangeScan?.reset()
+    entryReader?.reset()
+    entries?.reset()
+    pointKeys?.reset()
+    rowKeys?.reset()
   }
 
-  /// The layout of the table or the index whose keys are scanned.
+  /// The layout of the table or the index whose keys are scanned, and of the one whose rows are decoded.
   private var scanned: TableLayout { index?.layout ?? table.layout }
+  private var decoded: TableLayout { isIndexOnly ? scanned : table.layout }
+  private var followsEntries: Bool { index != nil && !isIndexOnly }
 
   /// A scan of a whole table that has outer values is likely to be repeated.
   private var mayRepeat: Bool { isWhole && context.hasOuterValues }
 
   override func produce(wanted: Int) throws -> Int? {
-    guard case .starting = state else { return try readPage(wanted: wanted) }
+    guard case .starting = state else { return isExhausted ? nil : try readBatch(wanted: wanted) }
     if isWhole, let kept = context.smallTables[keyColumn] {
       state = .finished
       rows.append(kept)
       return kept.count
     }
     try computeKeys()
-    let count = try readPage(wanted: wanted)
-    if mayRepeat, let count, case .finished = state {
+    try startReading(program: try makeProgram())
+    guard !isExhausted else { return nil }
+    let count = try readBatch(wanted: wanted)
+    if mayRepeat, isExhausted, rangeScan?.runsProgram != true {
       let kept = rows.batch(count: count)
       try context.chargeCache(bytes: kept.byteCount)
       context.smallTables[keyColumn] = kept
     }
     return count
+  }
+
+  private var isExhausted: Bool {
+    guard case .finished = state else { return false }
+    return !batches.isHolding && decoder?.hasRows != true && pointKeys?.remaining ?? 0 == 0
+      && rowKeys?.remaining ?? 0 == 0
   }
 
   private func computeKeys() throws {
@@ -130,169 +148,281 @@ final class TableScanOperator: Operator {
     } else {
       keys.ranges = [table.layout.wholeRange]
     }
-    state = !keys.points.isEmpty ? .points(next: 0) : !keys.ranges.isEmpty ? .ranges(next: 0) : .finished
   }
 
-  private func readPage(wanted: Int) throws -> Int? {
-    if case .finished = state { return nil }
-    let environment = context.environment
-    pageRows = min(max(4 * pageRows, wanted, mayRepeat ? Batch.sizeMax : Self.firstPageRows), Batch.sizeMax)
-    rowCount = 0
-    rowBytesMax = 0
-    if case .ranges = state, prefersShards(environment), let shards = try makeShardScan(grouping: nil) {
-      state = .shards(shards)
-    }
-    switch state {
-    case .points(let next):
-      try readPoints(from: next, environment)
-      if !rowKeys.isEmpty { try lookUpRows(environment.storage, environment) }
-    case .ranges(let next):
-      let storage = environment.storage
-      try readRanges(from: next, storage, environment)
-      if !rowKeys.isEmpty { try lookUpRows(storage, environment) }
-    case .shards(let shards):
-      guard let result = try shards.next(limit: pageRows) else { return nil }
-      try shards.decodeRows(in: result, appendingTo: columnVectors)
-      return result.rowCount
-    case .starting, .finished: preconditionFailure("the scan has keys to read")
-    }
-    if rowBytesMax > SQLLimits.smallValueBytes { environment.noteValue(bytes: rowBytesMax) }
-    return rowCount
-  }
-
-  // MARK: - Pushdown
-
-  /// Whether the shards can be asked for the rest of the range, and are likely to do better than reading it here.
-  private func prefersShards(_ environment: any ExecutionEnvironment) -> Bool {
-    guard let pushdown else { return false }
-    return pushdown.filtersRows || !environment.storage.readsDirectly
-  }
-
-  /// Computes the keys of an open scan, and returns the scan with which the shards aggregate its rows. Returns nil if they cannot
-  /// do so in this run.
-  func startShardScan(grouping: ScanProgram.Grouping) throws -> ShardScan? {
-    guard !mayRepeat || !isSmall else { return nil }
-    try computeKeys()
-    return try makeShardScan(grouping: grouping)
-  }
-
-  private func makeShardScan(grouping: ScanProgram.Grouping?) throws -> ShardScan? {
-    let environment = context.environment
+  /// Returns nil if the scan has no program, or cannot use it in this run.
+  private func makeProgram() throws -> ScanProgram? {
     // A small table that is kept for later runs must have all its rows.
-    guard !mayRepeat || !isSmall, keys.ranges.count == 1, !environment.storage.hasWritten(to: scanned.stored.id),
-      let pushdown, var program = try pushdown.program()
+    guard let pushdown, keys.ranges.count == 1, !mayRepeat || !isSmall, context.usesKernels,
+      !context.environment.storage.hasWritten(to: scanned.stored.id)
     else { return nil }
-    program.grouping = grouping
-    return ShardScan(program, on: keys.ranges[0], types: pushdown.types, scanned, environment)
+    return try pushdown.program()
+  }
+
+  private func startReading(program: ScanProgram?) throws {
+    let environment = context.environment
+    if followsEntries {
+      let reader = rowKeys ?? KeyReader()
+      rowKeys = reader
+      reader.allowsDirectReads = !environment.storage.hasWritten(to: table.layout.stored.id)
+    }
+    if !keys.points.isEmpty {
+      state = .points(next: 0)
+    } else if keys.ranges.isEmpty {
+      state = .finished
+    } else if followsEntries {
+      let reader = entryReader ?? RangeReader()
+      entryReader = reader
+      reader.begin(&keys.ranges, .ifSerializable, environment.storage)
+      state = .entries(reader)
+    } else {
+      let decoder = try blockDecoder()
+      let scan = rangeScan ?? RangeScan(decoder)
+      rangeScan = scan
+      scan.begin(&keys.ranges, program: program, .ifSerializable, environment)
+      state = .ranges(scan)
+    }
+  }
+
+  /// Returns the decoder for the current layout.
+  private func blockDecoder() throws -> BlockDecoder {
+    let layout = decoded
+    if let decoder, decoder.columns.layout === layout { return decoder }
+    let new = try BlockDecoder(
+      ScanColumns(
+        layout: layout, positions: rowDecoder.positions, returnsKey: returnsStoredRow, returnsRow: returnsStoredRow))
+    decoder = new
+    rangeScan = nil
+    return new
+  }
+
+  /// Returns the decoder with an empty block, for rows that are read by their keys.
+  private func emptyDecoder() throws -> BlockDecoder {
+    let decoder = try blockDecoder()
+    decoder.begin(usesKernels: context.usesKernels)
+    decoder.beginBlock()
+    return decoder
+  }
+
+  private func entryBlock() -> RowBlock {
+    let block = entries ?? RowBlock(keepsKeys: false)
+    entries = block
+    return block
   }
 
   // MARK: - Reading
 
-  private func readPoints(from next: Int, _ environment: any ExecutionEnvironment) throws {
-    let end = min(next + pageRows, keys.points.count)
+  /// Continues the work that is nearest to the output.
+  private func readBatch(wanted: Int) throws -> Int {
+    let environment = context.environment
+    if batches.isHolding { return try batches.nextHeld(wanted: wanted, environment) }
+    if let decoder, decoder.hasRows { return try decodeBlock(decoder, environment) }
+    if let rowKeys, rowKeys.remaining > 0 { return try lookUpRows(rowKeys, environment) }
+    if let pointKeys, pointKeys.remaining > 0 { return try readPoints(pointKeys, environment) }
+    blockRows = min(max(4 * blockRows, wanted, mayRepeat ? Batch.sizeMax : Self.firstBlockRows), Batch.sizeMax)
+    switch state {
+    case .points(let next): return try readPoints(from: next, environment)
+    case .ranges(let scan) where scan.isFinished:
+      state = .finished
+      return 0
+    case .ranges(let scan):
+      let step = try scan.next(rowsMax: blockRows, into: batches.vectors, environment)
+      guard case .rows(let rows) = step else { preconditionFailure("the program has no grouping") }
+      if scan.isFinished { state = .finished }
+      return batches.accept(rows, of: decoded, environment)
+    case .entries(let reader):
+      let block = entryBlock()
+      try reader.read(rowsMax: blockRows, into: block, environment.storage)
+      if reader.isFinished { state = .finished }
+      return try follow(block, environment)
+    case .starting, .finished: preconditionFailure("the scan has keys to read")
+    }
+  }
+
+  private func decodeBlock(_ decoder: BlockDecoder, _ environment: any ExecutionEnvironment) throws -> Int {
+    let rows = try decoder.decodeRows(into: batches.vectors)
+    guard !rows.pointers.isEmpty, environment.readsLatest else { return batches.accept(rows, of: decoded, environment) }
+    guard !locksRow else { return batches.accept(rows, of: decoded, from: .lockedRow, environment) }
+    // The row could change before its large values have been read, so the statement starts again with a snapshot.
+    try environment.switchToSnapshot()
+    decoder.beginBlock()
+    state = .points(next: 0)
+    return 0
+  }
+
+  private func decodeNewBlock(_ decoder: BlockDecoder, _ environment: any ExecutionEnvironment) throws -> Int {
+    guard decoder.hasRows else { return 0 }
+    environment.charge(work: decoder.work)
+    return try decodeBlock(decoder, environment)
+  }
+
+  // MARK: - Points
+
+  private func readPoints(from next: Int, _ environment: any ExecutionEnvironment) throws -> Int {
+    let locks = locksRow && environment.readsLatest
+    let end = min(next + (locks ? 1 : blockRows), keys.points.count)
     state = end < keys.points.count ? .points(next: end) : .finished
-    if locksRow, environment.readsLatest {
-      for position in next..<end {
-        // The lock keeps its key, which therefore gets a buffer of its own.
-        let key = keys.points[position].withBytes { [UInt8](copying: $0) }
-        if let row = try context.writes.lock(key) { try add(KeyedRow(key: key, row: row), environment) }
-      }
-    } else if end == next + 1 {
+    guard !locks else { return try lockRow(keys.points[next], environment) }
+    guard end > next + 1 else {
       let point = keys.points[next]
-      _ = try point.withUnsafeBytes { key in try environment.get(key) { row in try add(key: key, row: row) } }
-    } else {
-      let page = Array(keys.points[next..<end])
-      for case (let key, let row?) in zip(page, try environment.get(page)) {
-        try add(KeyedRow(key: key, row: row), environment)
-      }
+      var visited = VisitedRow.none
+      _ = try point.withUnsafeBytes { key in try environment.get(key) { visited = try visitPoint(key: key, row: $0) } }
+      return try finish(visited, environment)
     }
+    let reader = pointKeys ?? KeyReader()
+    pointKeys = reader
+    reader.allowsDirectReads = !environment.readsLatest && !environment.storage.hasWritten(to: scanned.stored.id)
+    for position in next..<end { keys.points[position].withUnsafeBytes { reader.add($0) } }
+    return try readPoints(reader, environment)
   }
 
-  /// Reads a page of each of the next ranges, up to the first page that is incomplete.
-  private func readRanges(from first: Int, _ storage: StorageTransaction, _ environment: any ExecutionEnvironment)
-    throws
+  private func readPoints(_ reader: KeyReader, _ environment: any ExecutionEnvironment) throws -> Int {
+    guard !followsEntries else {
+      let block = entryBlock()
+      _ = try reader.read(into: block, environment.storage) { try environment.get($0) }
+      return try follow(block, environment)
+    }
+    let decoder = try emptyDecoder()
+    _ = try reader.read(into: decoder.block, environment.storage) { try environment.get($0) }
+    return try decodeNewBlock(decoder, environment)
+  }
+
+  private func lockRow(_ point: [UInt8], _ environment: any ExecutionEnvironment) throws -> Int {
+    // The lock keeps its key, which therefore gets a buffer of its own.
+    let key = point.withBytes { [UInt8](copying: $0) }
+    guard let row = try context.writes.lock(key) else { return 0 }
+    if row.count > SQLLimits.smallValueBytes { environment.noteValue(bytes: row.count) }
+    let visited = try withBytes(key, row) { try visitPoint(key: $0, row: $1, copiesStored: false) }
+    if case .decoded = visited, returnsStoredRow { appendStored(key: key, row: row) }
+    return try finish(visited, environment)
+  }
+
+  // MARK: - Index entries
+
+  /// Starts to read the rows to which a block of entries points.
+  private func follow(_ block: RowBlock, _ environment: any ExecutionEnvironment) throws -> Int {
+    guard block.count > 0 else { return 0 }
+    environment.charge(work: 4 * block.count)
+    for position in 0..<block.count { try addRowKey(of: block.row(at: position)) }
+    return try finish(.entry, environment)
+  }
+
+  private func addRowKey(of entry: UnsafeRawBufferPointer) throws {
+    try table.layout.encodeRowKey(of: entry, in: &rowKey)
+    rowKey.withUnsafeBytes { rowKeys?.add($0) }
+  }
+
+  private func lookUpRows(_ reader: KeyReader, _ environment: any ExecutionEnvironment) throws -> Int {
+    let storage = environment.storage
+    guard reader.remaining > 1 else {
+      let key = reader.takeKey()
+      var visited = VisitedRow.none
+      let exists = try storage.get(key) { visited = try visitRow(key: key, row: $0, copiesStored: true) }
+      if !exists { try checkMissingRow(storage) }
+      return try finish(visited, environment)
+    }
+    let decoder = try emptyDecoder()
+    let keyCount = try reader.read(into: decoder.block, storage) { try storage.get($0) }
+    if decoder.block.count < keyCount { try checkMissingRow(storage) }
+    return try decodeNewBlock(decoder, environment)
+  }
+
+  /// Throws XX001 unless the statement itself can have deleted an entry's row since the entry was read.
+  private func checkMissingRow(_ storage: StorageTransaction) throws {
+    guard storage.hasWritten(to: table.layout.stored.id) else { throw table.layout.corruption }
+  }
+
+  // MARK: - Single rows
+
+  /// What a visitor has done with a row. It must not call the environment, so `finish` does the rest.
+  private enum VisitedRow {
+    case none
+    case decoded(bytes: Int)
+    /// It was an index entry, whose row remains to be read.
+    case entry
+    /// It has large values, and was copied to the decoder's block.
+    case copied
+  }
+
+  private func visitPoint(key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer, copiesStored: Bool = true) throws
+    -> VisitedRow
   {
-    let end = min(keys.ranges.count, first + min(rangesPerRequest, 1 + pageRows / Self.firstPageRows))
-    rangesPerRequest = min(2 * rangesPerRequest, Self.rangesPerRequestMax)
-    // Unless the shard is local, several ranges share one request. The pages after an incomplete one are then dropped.
-    let pages =
-      end == first + 1 || storage.readsDirectly
-      ? nil : try storage.execute(keys.ranges[first..<end].map { .scan($0, limit: pageRows, .ifSerializable) })
-    var next = first
-    while next < end {
-      let rest: KeyRange?
-      if let page = pages?[next - first].page {
-        for row in page.rows { try add(row, environment) }
-        rest = page.rest
-      } else {
-        rest = try visitPage(of: keys.ranges[next], storage)
-      }
-      if let rest {
-        keys.ranges[next] = rest
-        rangesPerRequest = 1
-        break
-      }
-      next += 1
-    }
-    state = next < keys.ranges.count ? .ranges(next: next) : .finished
+    guard followsEntries else { return try visitRow(key: key, row: row, copiesStored: copiesStored) }
+    try addRowKey(of: row)
+    return .entry
   }
 
-  /// Returns the rest of the range, or nil at its end.
-  private func visitPage(of range: KeyRange, _ storage: StorageTransaction) throws -> KeyRange? {
-    try withBytes(range.lower, range.upper) { lower, upper in
-      try storage.scan(from: lower, to: upper, isDescending: range.isDescending, limit: pageRows, .ifSerializable) {
-        try add(key: $0, row: $1)
-      }
+  private func visitRow(key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer, copiesStored: Bool) throws
+    -> VisitedRow
+  {
+    let layout = decoded
+    guard !layout.hasPointers(row) else {
+      let decoder = try blockDecoder()
+      decoder.beginBlock()
+      decoder.block.append(key: key, row: row)
+      return .copied
     }
+    try layout.decode(key: key, row: row, with: rowDecoder, appendingTo: batches.vectors)
+    if returnsStoredRow, copiesStored { appendStored(key: [UInt8](copying: key), row: [UInt8](copying: row)) }
+    return .decoded(bytes: row.count)
   }
 
-  /// Reads the rows to which the current page of index entries points.
-  private func lookUpRows(_ storage: StorageTransaction, _ environment: any ExecutionEnvironment) throws {
-    defer { rowKeys.recycle() }
-    guard rowKeys.count > 1 else {
-      let only = rowKeys[0]
-      let exists = try only.withUnsafeBytes { key in try storage.get(key) { row in try decode(key: key, row: row) } }
-      guard exists else { throw table.layout.corruption }
-      return
-    }
-    for (key, row) in zip(rowKeys, try storage.get(rowKeys)) {
-      guard let row else { throw table.layout.corruption }
-      try decode(KeyedRow(key: key, row: row), environment)
+  private func appendStored(key: [UInt8], row: [UInt8]) {
+    let vectors = batches.vectors
+    vectors[vectors.count - 2].append(.bytes(key))
+    vectors[vectors.count - 1].append(.bytes(row))
+  }
+
+  private func finish(_ visited: VisitedRow, _ environment: any ExecutionEnvironment) throws -> Int {
+    switch visited {
+    case .none: return 0
+    case .decoded(let bytes):
+      if bytes > SQLLimits.smallValueBytes { environment.noteValue(bytes: bytes) }
+      return 1
+    case .entry: return try rowKeys.map { try lookUpRows($0, environment) } ?? 0
+    case .copied: return try decodeNewBlock(blockDecoder(), environment)
     }
   }
 
-  // MARK: - Decoding
+  // MARK: - Partial aggregates
 
-  /// Takes a row or an index entry that lies in a page. It must not call the environment.
-  private func add(key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer) throws {
-    guard index != nil, !isIndexOnly else { return try decode(key: key, row: row) }
-    try table.layout.encodeRowKey(of: row, in: &rowKey)
-    rowKeys.append(rowKey)
+  /// Starts an open scan whose program aggregates its rows. Returns false if it cannot do so in this run. Otherwise the next methods
+  /// replace `next`.
+  func startAggregating(_ grouping: ScanProgram.Grouping) throws -> Bool {
+    guard context.usesKernels, !mayRepeat || !isSmall else { return false }
+    try computeKeys()
+    guard var program = try makeProgram() else { return false }
+    program.grouping = grouping
+    try startReading(program: program)
+    return true
   }
 
-  private func add(_ stored: KeyedRow, _ environment: any ExecutionEnvironment) throws {
-    guard index != nil, !isIndexOnly else { return try decode(stored, environment) }
-    rowKeys.append(try table.layout.rowKey(in: stored.row))
+  /// Returns the next result, which may be empty, or nil at the end.
+  func nextAggregates() throws -> ScanResult? {
+    guard case .ranges(let scan) = state, !scan.isFinished else { return nil }
+    let step = try scan.next(rowsMax: Batch.sizeMax, into: batches.vectors, context.environment)
+    if case .aggregates(let result) = step { return result }
+    return ScanResult()
   }
 
-  private func decode(key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer) throws {
-    try decodeColumns(key: key, row: row)
-    rowBytesMax = max(rowBytesMax, row.count)
-    guard let storedVectors else { return }
-    storedVectors.key.append(.bytes([UInt8](copying: key)))
-    storedVectors.row.append(.bytes([UInt8](copying: row)))
+  /// Puts the rows of a result that are in no group into `output`, and returns their number. It is 0 if they are held back for
+  /// their large values.
+  func decodeRows(of result: ScanResult) throws -> Int {
+    batches.vectors.removeValues()
+    return batches.accept(
+      try blockDecoder().decodeRows(of: result, into: batches.vectors), of: decoded, context.environment)
   }
 
-  private func decode(_ stored: KeyedRow, _ environment: any ExecutionEnvironment) throws {
-    if stored.row.count > SQLLimits.smallValueBytes { environment.noteValue(bytes: stored.row.count) }
-    try withBytes(stored.key, stored.row) { try decodeColumns(key: $0, row: $1) }
-    guard let storedVectors else { return }
-    storedVectors.key.append(.bytes(stored.key))
-    storedVectors.row.append(.bytes(stored.row))
+  /// Puts the next rows that were held back into `output`. Returns nil if none were.
+  func nextHeldRows() throws -> Int? {
+    guard batches.isHolding else { return nil }
+    batches.vectors.removeValues()
+    return try batches.nextHeld(wanted: Batch.sizeMax, context.environment)
   }
 
-  private func decodeColumns(key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer) throws {
-    try (isIndexOnly ? scanned : table.layout).decode(key: key, row: row, with: decoder, appendingTo: columnVectors)
-    rowCount += 1
+  /// Calls `body` with the decoder for the cells of groups, and reports any error as corruption of the table.
+  func decodingGroups(_ body: (BlockDecoder) throws -> Void) throws {
+    let decoder = try blockDecoder()
+    do { try body(decoder) } catch { throw decoded.corruption }
   }
 }

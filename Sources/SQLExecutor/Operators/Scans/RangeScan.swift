@@ -1,0 +1,149 @@
+import FSAPI
+import FSPrimitives
+import FSTables
+
+/// Returns the rows of some ranges in batches, or their partial aggregates. It chooses anew for each step how to get them:
+///
+/// | Way | When |
+/// |---|---|
+/// | A direct read of one block | The lane leads the shard, and has the pages |
+/// | `ParallelScan` | Also, the range has filled a block, and the statement has moved to a worker |
+/// | `ShardScan` | The direct read was declined, and the shards can run the program |
+/// | A request for rows | Otherwise |
+///
+/// All ways return the same rows in the same order, and each can continue where another has stopped.
+final class RangeScan {
+  enum Step {
+    case rows(DecodedRows)
+    /// For a program with a grouping.
+    case aggregates(ScanResult)
+  }
+
+  private enum State {
+    case reading
+    case parallel(ParallelScan)
+    case shards(ShardScan)
+  }
+
+  private let decoder: BlockDecoder
+  private let reader = RangeReader()
+  private var state = State.reading
+  /// What the shards may run instead of returning whole rows.
+  private var program: ScanProgram?
+  /// Whether the program drops or groups rows, so that it is also run on the blocks that the session reads.
+  private(set) var runsProgram = false
+  private var blockBytesMax = Int.max
+  private var seed: UInt64 = 0
+
+  init(_ decoder: BlockDecoder) { self.decoder = decoder }
+
+  /// Takes the ranges, of which there is at least one. There must be only one if there is a program.
+  func begin(
+    _ ranges: inout [KeyRange], program: ScanProgram?, _ validation: ReadValidation,
+    _ environment: any ExecutionEnvironment
+  ) {
+    let storage = environment.storage
+    reader.begin(&ranges, validation, storage)
+    self.program = program
+    guard let program, program.grouping != nil || program.instructions.contains(where: { $0.opcode == .require }) else {
+      return decoder.begin(usesKernels: environment.usesKernels)
+    }
+    runsProgram = true
+    blockBytesMax = program.bytesPerRequest
+    seed = storage.statementSnapshot?.rawValue ?? 0
+    decoder.begin(usesKernels: true, program: program, seed: seed)
+  }
+
+  /// Ends a run. The owner resets the decoder.
+  func reset() {
+    state = .reading
+    reader.reset()
+    program = nil
+    runsProgram = false
+    blockBytesMax = .max
+  }
+
+  var isFinished: Bool { reader.isFinished && !decoder.hasRows }
+
+  /// Makes one step, which may yield nothing. Rows go into the empty vectors. The scan must not be finished.
+  ///
+  /// - Parameter rowsMax: The number of rows that are worth reading. The step may yield more, but at most a batch.
+  func next(rowsMax: Int, into vectors: [Vector], _ environment: any ExecutionEnvironment) throws -> Step {
+    if decoder.hasRows { return try decodeBlock(into: vectors) }
+    switch state {
+    case .parallel(let helpers): return try next(from: helpers, into: vectors, environment)
+    case .shards(let shards): return try next(from: shards, rowsMax: rowsMax, into: vectors, environment)
+    case .reading: break
+    }
+    let storage = environment.storage
+    if reader.isInLongRange, rowsMax >= Batch.sizeMax, let helpers = try makeParallelScan(storage, environment) {
+      state = .parallel(helpers)
+      return try next(from: helpers, into: vectors, environment)
+    }
+    decoder.beginBlock()
+    if try !reader.readDirectly(rowsMax: rowsMax, bytesMax: blockBytesMax, into: decoder.block, storage) {
+      if let program, program.clusterVersion <= environment.clusterVersion {
+        let shards = ShardScan(program, on: reader.current, decoder.columns.layout, environment)
+        state = .shards(shards)
+        return try next(from: shards, rowsMax: rowsMax, into: vectors, environment)
+      }
+      try reader.request(rowsMax: rowsMax, into: decoder.block, storage)
+    }
+    guard decoder.hasRows else { return .rows(DecodedRows()) }
+    environment.charge(work: decoder.work)
+    return try decodeBlock(into: vectors)
+  }
+
+  private var isGrouping: Bool { program?.grouping != nil }
+
+  private func decodeBlock(into vectors: [Vector]) throws -> Step {
+    isGrouping ? .aggregates(try decoder.aggregateRows()) : .rows(try decoder.decodeRows(into: vectors))
+  }
+
+  // MARK: Helpers
+
+  private func makeParallelScan(_ storage: StorageTransaction, _ environment: any ExecutionEnvironment) throws
+    -> ParallelScan?
+  {
+    guard storage.session.local == nil, environment.usesKernels, let lane = storage.session.lane,
+      let timestamp = try reader.directSnapshot(storage)
+    else { return nil }
+    let job = ParallelScan.Job(
+      columns: decoder.columns, program: runsProgram ? program : nil, timestamp: timestamp, slot: storage.slot,
+      seed: seed)
+    return try ParallelScan(job, on: reader.current, lane, environment)
+  }
+
+  private func next(from helpers: ParallelScan, into vectors: [Vector], _ environment: any ExecutionEnvironment) throws
+    -> Step
+  {
+    switch try helpers.next(environment) {
+    case .batch(.rows(let decoded, let source)):
+      for position in vectors.indices { vectors[position].swapContents(with: source[position]) }
+      return .rows(decoded)
+    case .batch(.aggregates(let result)): return .aggregates(result)
+    case .batch(.failure(let error)): throw error
+    case .ended(let rest):
+      reader.advance(to: rest)
+      state = .reading
+      return .rows(DecodedRows())
+    }
+  }
+
+  // MARK: Shards
+
+  private func next(
+    from shards: ShardScan, rowsMax: Int, into vectors: [Vector], _ environment: any ExecutionEnvironment
+  )
+    throws -> Step
+  {
+    let result = try shards.next(limit: rowsMax)
+    // The rest may be read directly again, for example because the request has loaded the missing pages.
+    if !shards.hasSeveralParts {
+      reader.advance(to: shards.rest)
+      state = .reading
+    }
+    environment.charge(work: result.byteCount / 16)
+    return isGrouping ? .aggregates(result) : .rows(try decoder.decodeRows(of: result, into: vectors))
+  }
+}

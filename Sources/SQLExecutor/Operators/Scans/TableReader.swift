@@ -1,0 +1,52 @@
+import FSAPI
+import FSSQLTypes
+import FSTables
+
+/// Reads some columns of all rows of a table in key order, for work that has no plan, such as building an index.
+///
+/// It sees the transaction's earlier writes, and reads large values like any scan.
+final class TableReader {
+  /// One vector for each column. `next` replaces their contents.
+  let vectors: [Vector]
+  /// The state key of each row, if that was asked for.
+  let keys: Vector?
+
+  private let layout: TableLayout
+  private let environment: any ExecutionEnvironment
+  private let scan: RangeScan
+  private let output: ScanOutput
+
+  /// The positions of the columns in the table are in ascending order.
+  init(
+    _ layout: TableLayout, positions: [Int], wantsKeys: Bool, validation: ReadValidation,
+    _ environment: any ExecutionEnvironment
+  ) throws {
+    self.layout = layout
+    self.environment = environment
+    vectors = positions.map { _ in Vector() }
+    keys = wantsKeys ? Vector() : nil
+    output = ScanOutput(vectors + (keys.map { [$0] } ?? []))
+    scan = RangeScan(try BlockDecoder(ScanColumns(layout: layout, positions: positions, returnsKey: wantsKeys)))
+    var ranges = [layout.wholeRange]
+    scan.begin(&ranges, program: nil, validation, environment)
+  }
+
+  /// Returns the number of rows in the next batch, or nil at the end.
+  func next() throws -> Int? {
+    while output.isHolding || !scan.isFinished {
+      try environment.checkInterrupt()
+      output.vectors.removeValues()
+      let count = try output.isHolding ? output.nextHeld(wanted: Batch.sizeMax, environment) : read()
+      environment.charge(work: count * output.vectors.count)
+      if count > 0 { return count }
+    }
+    return nil
+  }
+
+  private func read() throws -> Int {
+    guard case .rows(let rows) = try scan.next(rowsMax: Batch.sizeMax, into: output.vectors, environment) else {
+      preconditionFailure("a scan without a program returns rows")
+    }
+    return output.accept(rows, of: layout, environment)
+  }
+}

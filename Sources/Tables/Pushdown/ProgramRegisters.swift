@@ -1,0 +1,250 @@
+import FSEncoding
+import FSVectors
+
+/// Computes the registers of a `ScanProgram` for some located rows, with the kernels that SQL's expressions use.
+///
+/// A register has one value for each row that is still selected. A column is converted from its cells when an instruction first
+/// needs it, so a row that an earlier condition has rejected costs nothing more. A `require` that rejects rows also removes them
+/// from the registers that are needed later.
+final class ProgramRegisters {
+  private enum Content {
+    /// The register has not been loaded or computed in this run.
+    case unknown
+    /// `values` has the register's values, or for a constant its only one.
+    case values
+    /// `values` has the words of strings that lie in the cells' arena.
+    case strings(VectorType)
+  }
+
+  private struct Register {
+    var content = Content.unknown
+    /// Created when it is first needed.
+    var values: ColumnVector?
+    /// The register whose values this one has. A check passes its operand on.
+    var source: Int
+    /// The last instruction that reads the values.
+    var lastUse = -1
+  }
+
+  /// The rows that have passed all conditions so far.
+  private(set) var rows = Rows(count: 0)
+
+  private let program: ScanProgram
+  private let instructions: ArraySlice<ScanProgram.Instruction>
+  private let cells: CellLocator
+  private let firstConstant: Int
+  private let firstInstruction: Int
+  private var registers: [Register]
+  /// For each instruction, its pattern if it is `like` and has one that the kernel supports.
+  private let patterns: [LikeKernel?]
+  private let constantCells = RowBlock(keepsKeys: false)
+  private let selection = Selection()
+  private lazy var survivors = Selection()
+  private lazy var presence = ColumnVector()
+
+  /// Matching a longer string can take too long for the lane.
+  private static var likeBytesMax: Int { 16 << 10 }
+
+  init(_ program: ScanProgram, cells: CellLocator) {
+    self.program = program
+    self.cells = cells
+    firstConstant = program.columns.count
+    firstInstruction = program.columns.count + program.constants.count
+    // Only aggregates use the instructions after the last condition.
+    let lastCondition = program.instructions.lastIndex { $0.opcode == .require } ?? -1
+    instructions = program.grouping == nil ? program.instructions[..<(lastCondition + 1)] : program.instructions[...]
+    patterns = instructions.map { program.pattern(of: $0)?.withBytes { LikeKernel(pattern: $0) } }
+    registers = (0..<program.registerCount).map { Register(source: $0) }
+    findUses()
+    for constant in program.constants {
+      (constant.cell ?? []).withBytes { constantCells.append(key: $0, row: $0) }
+    }
+  }
+
+  private func findUses() {
+    for (number, instruction) in instructions.enumerated() {
+      let left = registers[instruction.left].source
+      registers[left].lastUse = number
+      registers[registers[instruction.right].source].lastUse = number
+      switch instruction.opcode {
+      case .checkInt16, .checkInt32, .require: registers[firstInstruction + number].source = left
+      default: break
+      }
+    }
+    guard let grouping = program.grouping else { return }
+    for register in grouping.keys + grouping.aggregates.map({ $0.register }) {
+      registers[registers[register].source].lastUse = .max
+    }
+  }
+
+  /// Runs the instructions on some of the located rows. Returns false if any row has no exact result. It stops early if no row
+  /// is left.
+  func run(_ range: Range<Int>) -> Bool {
+    rows = Rows(range)
+    for column in 0..<firstConstant { registers[column].content = .unknown }
+    for number in instructions.indices {
+      guard rows.count > 0 else { return true }
+      guard execute(number) else { return false }
+    }
+    return true
+  }
+
+  // MARK: Reading registers
+
+  /// Returns a register's values for `rows`, or nil if a cell is not a value that the kernels support.
+  func values(of register: Int) -> ColumnView? {
+    let source = registers[register].source
+    guard source < firstInstruction else { return vector(source).view }
+    guard source >= firstConstant else {
+      return values(source, from: cells[source], rows, as: program.columns[source].missing.encoding)
+    }
+    let position = source - firstConstant
+    let constant = program.constants[position]
+    return values(
+      source, from: constantCells.rows, Rows(only: position), as: constant.encoding, isNull: constant.cell == nil)?
+      .repeating(0, count: rows.count)
+  }
+
+  /// Returns a view that has the nulls of a register, whatever its other values are. `buffer` may hold it.
+  func nulls(of register: Int, buffer: ColumnVector) -> ColumnView? {
+    let source = registers[register].source
+    guard source < firstConstant, case .unknown = registers[source].content else { return values(of: register) }
+    buffer.begin(.integer)
+    cells[source].appendPresence(rows, to: buffer)
+    return buffer.view
+  }
+
+  /// Returns a view of a column in which values are equal if their cells are. `buffer` may hold it.
+  func cellValues(of column: Int, buffer: ColumnVector) -> ColumnView? {
+    guard program.columns[column].missing.encoding != .integer else { return values(of: column) }
+    buffer.begin(.integer)
+    return cells[column].appendWords(rows, to: buffer) ? cells[column].strings(in: buffer, as: .bytes) : nil
+  }
+
+  private func vector(_ register: Int) -> ColumnVector {
+    if let values = registers[register].values { return values }
+    let values = ColumnVector()
+    registers[register].values = values
+    return values
+  }
+
+  private func values(
+    _ register: Int, from cells: CellColumn, _ rows: Rows, as encoding: ScanProgram.Encoding, isNull: Bool = false
+  ) -> ColumnView? {
+    let values = vector(register)
+    if case .unknown = registers[register].content {
+      guard let type = encoding.vectorType else { return nil }
+      values.begin(type.hasBytes ? .integer : type)
+      if isNull {
+        values.appendNull()
+      } else if !Self.convert(cells, rows, to: type, values) {
+        return nil
+      }
+      registers[register].content = type.hasBytes ? .strings(type) : .values
+    }
+    guard case .strings(let type) = registers[register].content else { return values.view }
+    return cells.strings(in: values, as: type)
+  }
+
+  private static func convert(_ cells: CellColumn, _ rows: Rows, to type: VectorType, _ result: ColumnVector) -> Bool {
+    switch type {
+    case .boolean, .integer: cells.appendIntegers(rows, to: result)
+    case .decimal: cells.appendDecimals(rows, to: result)
+    case .float: cells.appendFloats(rows, lengths: 4...8, to: result)
+    case .bytes, .padded: cells.appendWords(rows, to: result)
+    }
+  }
+
+  // MARK: Instructions
+
+  private func execute(_ number: Int) -> Bool {
+    let instruction = instructions[number]
+    let target = firstInstruction + number
+    guard instruction.opcode != .isNull else {
+      guard let operand = nulls(of: instruction.left, buffer: presence) else { return false }
+      LogicKernels.isNull(operand, isNegated: false, into: result(target))
+      return true
+    }
+    guard let left = values(of: instruction.left) else { return false }
+    switch instruction.opcode {
+    case .require:
+      guard left.type.isExact else { return false }
+      keepRows(where: left, after: number)
+      return true
+    case .checkInt16: return left.type.isExact && NumberKernels.fit(left, in: Int64(Int16.min)...Int64(Int16.max))
+    case .checkInt32: return left.type.isExact && NumberKernels.fit(left, in: Int64(Int32.min)...Int64(Int32.max))
+    case .not:
+      guard left.type.isExact else { return false }
+      LogicKernels.not(left, into: result(target))
+      return true
+    case .like:
+      guard let pattern = patterns[number], left.type.hasBytes, Self.areShort(left) else { return false }
+      pattern.apply(left, isNegated: false, into: result(target))
+      return true
+    default:
+      guard let right = values(of: instruction.right) else { return false }
+      return Self.apply(instruction.opcode, left, right, into: result(target))
+    }
+  }
+
+  private func result(_ register: Int) -> ColumnVector {
+    registers[register].content = .values
+    return vector(register)
+  }
+
+  private static func apply(_ opcode: ScanProgram.Opcode, _ a: ColumnView, _ b: ColumnView, into result: ColumnVector)
+    -> Bool
+  {
+    switch opcode {
+    case .equal: return ComparisonKernel.equal.apply(a, b, into: result)
+    case .notEqual: return ComparisonKernel.notEqual.apply(a, b, into: result)
+    case .less: return ComparisonKernel.less.apply(a, b, into: result)
+    case .lessOrEqual: return ComparisonKernel.lessOrEqual.apply(a, b, into: result)
+    case _ where !a.type.isExact || !b.type.isExact: return false
+    case .add: return ArithmeticKernel.add.apply(a, b, into: result)
+    case .subtract: return ArithmeticKernel.subtract.apply(a, b, into: result)
+    case .multiply: return ArithmeticKernel.multiply.apply(a, b, into: result)
+    case .divide: return ArithmeticKernel.divide.apply(a, b, into: result)
+    case .remainder: return ArithmeticKernel.remainder.apply(a, b, into: result)
+    case .and: LogicKernels.and(a, b, into: result)
+    case .or: LogicKernels.or(a, b, into: result)
+    case .isNull, .not, .checkInt16, .checkInt32, .require, .like: preconditionFailure("the operation has two operands")
+    }
+    return true
+  }
+
+  private static func areShort(_ strings: ColumnView) -> Bool {
+    for row in 0..<strings.count where ByteSpan.length(strings.word(at: row)) > likeBytesMax { return false }
+    return true
+  }
+
+  /// Narrows `rows`, and the registers that instructions after this one read.
+  private func keepRows(where truths: ColumnView, after number: Int) {
+    let previousCount = rows.count
+    LogicKernels.select(rows, where: truths, into: selection)
+    guard selection.count < previousCount else { return }
+    rows = selection.rows
+    var hasSurvivors = false
+    for register in 0..<firstInstruction + number where registers[register].lastUse > number {
+      if case .unknown = registers[register].content { continue }
+      guard register < firstConstant || register >= firstInstruction else { continue }
+      // This comes first, because the truths may be one of the registers.
+      if !hasSurvivors { LogicKernels.select(Rows(count: previousCount), where: truths, into: survivors) }
+      hasSurvivors = true
+      vector(register).keep(survivors.rows)
+    }
+  }
+}
+
+extension ScanProgram.Encoding {
+  fileprivate var vectorType: VectorType? {
+    switch self {
+    case .opaque: nil
+    case .integer: .integer
+    case .decimal: .decimal
+    case .float: .float
+    case .bytes: .bytes
+    case .padded: .padded
+    }
+  }
+}

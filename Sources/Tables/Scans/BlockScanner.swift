@@ -1,0 +1,202 @@
+import FSEncoding
+import FSPrimitives
+import FSStore
+
+/// Copies a snapshot's rows from the start of a range into a block, a leaf at a time.
+///
+/// Most rows have not changed since the snapshot, and only need a comparison of their version. There are two exceptions:
+///
+/// - A row that is newer than the snapshot is looked up in the history.
+/// - A row that was deleted after the snapshot is missing from the leaves. A second cursor runs ahead over the tombstones, and
+///   stops at the next *candidate* for such a row. The leaves are read up to the candidate, and it is looked up unless it is in them.
+///
+/// The scanner knows nothing of intents. Its caller has checked that none can affect the range.
+struct BlockScanner {
+  /// Whether the block gets stored values instead of rows.
+  var keepsHeaders = false
+  /// False if it is certain that no row of the range has changed since the snapshot.
+  var mayHaveChanges = true
+  /// The scan stops before a larger row.
+  var rowBytesMax = Int.max
+
+  private let snapshot: Snapshot
+  private let range: BorrowedRange
+  private let block: RowBlock
+  private let rows: Cursor
+  private var tombstones: Cursor?
+  /// The last key that has been dealt with is in a leaf, or else it is a candidate.
+  private var lastInLeaf: UnsafeRawBufferPointer?
+  private var lastCandidate: [UInt8]?
+
+  /// The limit on the lookups of one request.
+  static var requestLookupsMax: Int { 2_000 }
+  /// A row becomes a candidate after this many tombstones that the snapshot does not need, which bounds the work of one search.
+  private static var skippedTombstonesMax: Int { 128 }
+  private static var readAheadLeavesMax: Int { 32 }
+
+  /// The block must not be full.
+  init(_ snapshot: Snapshot, _ range: BorrowedRange, into block: RowBlock, with cursor: Cursor) {
+    self.snapshot = snapshot
+    self.range = range
+    self.block = block
+    rows = cursor
+  }
+
+  private var isForward: Bool { !range.isDescending }
+  private var end: UnsafeRawBufferPointer { isForward ? range.upper : range.lower }
+
+  /// Whether any key has been dealt with. This also holds after `scan` has thrown.
+  var hasProgress: Bool { lastInLeaf != nil || lastCandidate != nil }
+
+  /// The last key that has been dealt with. Requires `hasProgress`, and that no page has been loaded since.
+  var lastKey: [UInt8] {
+    if let lastInLeaf { return Array(lastInLeaf) }
+    guard let lastCandidate else { preconditionFailure("the scan has made progress") }
+    return lastCandidate
+  }
+
+  /// Returns true if the whole range has been read. A full block stops the scan only when another row exists.
+  mutating func scan() throws(PageMissing) -> Bool {
+    block.lookups += 1
+    var isOnRow = try isForward ? rows.seek(atOrAfter: range.lower) : rows.seek(before: range.upper)
+    var candidate = mayHaveChanges ? try nextCandidate(after: nil) : nil
+    while let key = candidate {
+      let isReached = try key.withBytes { (key) throws(PageMissing) -> Bool in
+        guard try copyRows(to: key, &isOnRow) else { return false }
+        return try visitCandidate(key, isOnRow: isOnRow)
+      }
+      guard isReached else { return false }
+      candidate = try nextCandidate(after: key)
+    }
+    return try copyRows(to: end, &isOnRow)
+  }
+
+  /// Saves the leaves that the scan will need after the one that it has missed.
+  func noteReadAhead(after missing: PageMissing) {
+    let leaves = min(Self.readAheadLeavesMax, block.limits.rows / 32)
+    rows.noteReadAhead(after: missing, forward: isForward, bound: end, leavesMax: leaves)
+  }
+
+  // MARK: Rows in leaves
+
+  /// Copies the rows up to a bound, which is exclusive for a forward scan. Returns false if it has stopped before.
+  private mutating func copyRows(to bound: UnsafeRawBufferPointer, _ isOnRow: inout Bool) throws(PageMissing) -> Bool {
+    while isOnRow {
+      let run = try rows.run(forward: isForward, bound: bound)
+      guard try copy(run) else { return false }
+      isOnRow = try rows.skip(run)
+      if run.reachesBound { break }
+    }
+    return true
+  }
+
+  private mutating func copy(_ run: LeafRun) throws(PageMissing) -> Bool {
+    var next = 0
+    while true {
+      let unchanged = Self.copyUnchanged(run, from: next, at: visibleVersion, keepsHeaders: keepsHeaders, to: block)
+      if unchanged > next { lastInLeaf = run[unchanged - 1].key }
+      guard unchanged < run.count else { return true }
+      guard try copyOther(at: unchanged, in: run) else { return false }
+      lastInLeaf = run[unchanged].key
+      next = unchanged + 1
+    }
+  }
+
+  private var visibleVersion: Timestamp {
+    #if PLANTED_BUGS
+      if PlantedBug.leafScanIgnoresVersions.isPlanted { return Timestamp(.max) }
+    #endif
+    return snapshot.version
+  }
+
+  /// Copies rows for as long as they lie in the leaf, are visible and fit. Returns the index of the first other one.
+  @inline(never) private static func copyUnchanged(
+    _ run: LeafRun, from first: Int, at version: Timestamp, keepsHeaders: Bool, to block: RowBlock
+  ) -> Int {
+    let run = run
+    let newest = version.rawValue
+    var index = first
+    while index < run.count, block.hasSpace {
+      let (key, value) = run[index]
+      guard let value, StoredValue.version(value).rawValue <= newest else { break }
+      run.prefetchRecord(after: index)
+      block.append(keyInLeaf: key, row: keepsHeaders ? value : StoredValue.row(value))
+      index &+= 1
+    }
+    return index
+  }
+
+  /// Handles a record that `copyUnchanged` has left. Returns false if the scan has to stop before it.
+  private func copyOther(at index: Int, in run: LeafRun) throws(PageMissing) -> Bool {
+    let (key, inline) = run[index]
+    // A full block stops the scan without reading overflow pages.
+    guard inline != nil || block.hasSpace else { return false }
+    let newest = try rows.value(at: index, in: run)
+    guard StoredValue.version(newest) > snapshot.version else { return append(key: key, value: newest) }
+    guard spendLookup() else { return false }
+    guard let value = try snapshot.value(key, newest: newest) else { return true }
+    return append(key: key, value: value)
+  }
+
+  /// Returns false if the row does not fit.
+  private func append(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) -> Bool {
+    guard block.hasSpace, value.count <= rowBytesMax else { return false }
+    block.append(key: key, row: keepsHeaders ? value : StoredValue.row(value))
+    return true
+  }
+
+  /// Returns false if the scan has to stop instead.
+  private func spendLookup() -> Bool {
+    guard block.lookups < block.limits.lookups || !hasProgress else { return false }
+    block.lookups += 1
+    return true
+  }
+
+  // MARK: Deleted rows
+
+  /// The rows have been copied up to the candidate. Returns false if the scan has to stop before it.
+  private mutating func visitCandidate(_ key: UnsafeRawBufferPointer, isOnRow: Bool) throws(PageMissing) -> Bool {
+    guard spendLookup() else { return false }
+    let neighbour = !isForward ? lastInLeaf : isOnRow ? try rows.key() : nil
+    if let neighbour, neighbour.equals(key) { return true }
+    if let value = try snapshot.value(key, newest: nil), !append(key: key, value: value) { return false }
+    lastInLeaf = nil
+    lastCandidate = Array(key)
+    return true
+  }
+
+  /// Returns the next key of the range that may belong to a row that was deleted after the snapshot.
+  private mutating func nextCandidate(after previous: [UInt8]?) throws(PageMissing) -> [UInt8]? {
+    let cursor: Cursor
+    if let tombstones { cursor = tombstones } else { cursor = try snapshot.store.cursor(snapshot.shard) }
+    tombstones = cursor
+    // The key of a tombstone is that of its row with another kind, followed by a version.
+    var start = previous ?? Array(isForward ? range.lower : range.upper)
+    start[0] = HistoryKey.deletedKind
+    if previous != nil, isForward { start += repeatElement(0xFF, count: 9) }
+    var isOn = try start.withBytes { (start) throws(PageMissing) in
+      try isForward ? cursor.seek(atOrAfter: start) : cursor.seek(before: start)
+    }
+    var skipped = 0
+    while isOn {
+      let run = try cursor.run(forward: isForward, bound: nil)
+      for index in 0..<run.count {
+        let tombstone = run[index].key
+        guard tombstone[0] == HistoryKey.deletedKind else { return nil }
+        let isNeeded = Timestamp(tombstone.bigEndian(tombstone.count - 8)) > snapshot.version
+        skipped += 1
+        // The first one is examined too, so that a short range does not walk over the tombstones of other rows.
+        guard isNeeded || skipped == 1 || skipped > Self.skippedTombstonesMax else { continue }
+        let row = tombstone.part(1, tombstone.count - 9)
+        let isBelow = row.order(range.lower.rest(1)) < 0
+        let isAbove = row.order(range.upper.rest(1)) >= 0
+        if isForward ? isAbove : isBelow { return nil }
+        // A seek can land on the tombstones of a row whose key is a prefix of the bound.
+        if isBelow || isAbove || !isNeeded && skipped == 1 { continue }
+        return [StateKey.rowKind] + row
+      }
+      isOn = try cursor.skip(run)
+    }
+    return nil
+  }
+}

@@ -1,0 +1,248 @@
+import FSEncoding
+import FSPrimitives
+import FSSchema
+import FSVectors
+
+/// Finds the cells of some columns in the rows of a block, without interpreting them.
+///
+/// Decoding has two steps. This one goes row by row, because a field of SQL's rows can only be found by skipping those before it.
+/// The second one, in `CellColumn`, goes column by column, and only for the rows that are still wanted by then.
+///
+/// The cells are always those of SQL (Docs/Formats-sql.md). `NativeColumn` translates those of the row API's tables.
+package final class CellLocator {
+  /// The rows that were located last.
+  package private(set) var count = 0
+
+  private let source: ScanProgram.Source
+  private let columns: [ScanProgram.Column]
+  private let nativeColumns: [NativeColumn]
+  private let hasMissingValues: Bool
+  /// The id of each column, and then one that no field has.
+  private let ids: UnsafeMutablePointer<Int>
+  /// For each column, its cell in rows that are older than the column.
+  private let missing: UnsafeMutablePointer<Int64>
+  /// `count` cells for each column.
+  private var words: UnsafeMutablePointer<Int64>
+  private var capacity: Int
+  private var arena: UnsafeRawPointer?
+
+  /// The number of rows that are worth locating at a time. Their cells stay in the processor's cache.
+  package static var windowRows: Int { 1_000 }
+  private var retainedCapacity: Int { 4 * columns.count }
+
+  /// The columns are sorted by id. Returns nil if the table does not have the source's format, or lacks a column.
+  package init?(_ source: ScanProgram.Source, columns: [ScanProgram.Column], in table: Table) {
+    let nativeColumns = source == .nativeRows ? columns.compactMap { NativeColumn(id: $0.id, in: table) } : []
+    guard source == .nativeRows ? nativeColumns.count == columns.count : KeyValueTable.matches(table.description) else {
+      return nil
+    }
+    self.source = source
+    self.columns = columns
+    self.nativeColumns = nativeColumns
+    hasMissingValues = columns.contains { $0.missing.cell != nil }
+    ids = .allocate(capacity: columns.count + 1)
+    for position in columns.indices { ids[position] = Int(columns[position].id) }
+    ids[columns.count] = .max
+    missing = .allocate(capacity: columns.count)
+    missing.initialize(repeating: CellColumn.null, count: columns.count)
+    capacity = 4 * columns.count
+    words = .allocate(capacity: capacity)
+  }
+
+  deinit {
+    ids.deallocate()
+    missing.deallocate()
+    words.deallocate()
+  }
+
+  package var columnCount: Int { columns.count }
+  /// Whether the block must keep its keys.
+  package var needsKeys: Bool { nativeColumns.contains { $0.isKey } }
+
+  /// Returns the cells of the column at a position. They are valid until the block changes.
+  package subscript(position: Int) -> CellColumn {
+    guard let arena, position >= 0, position < columns.count else { preconditionFailure("the column has been located") }
+    return CellColumn(words: words + position * count, count: count, arena: arena)
+  }
+
+  /// Frees a large buffer.
+  package func reset() {
+    count = 0
+    arena = nil
+    if capacity > retainedCapacity { reallocate(capacity: retainedCapacity) }
+  }
+
+  private func prepare(rows: Int) {
+    count = rows
+    if capacity < rows * columns.count { reallocate(capacity: rows * columns.count) }
+  }
+
+  private func reallocate(capacity newCapacity: Int) {
+    words.deallocate()
+    words = .allocate(capacity: newCapacity)
+    capacity = newCapacity
+  }
+
+  // MARK: Stored rows
+
+  /// Locates the cells of some rows, which are then numbered from 0. Returns false if one of them is invalid.
+  package func locate(_ rows: Range<Int>, in block: RowBlock) -> Bool {
+    precondition(rows.lowerBound >= 0 && rows.upperBound <= block.count, "the block has the rows")
+    prepare(rows: rows.count)
+    defer { arena = block.arena }
+    guard source != .nativeRows else {
+      for (position, column) in nativeColumns.enumerated() {
+        column.locate(rows, in: block, at: words + position * count)
+      }
+      return true
+    }
+    guard !columns.isEmpty else { return true }
+    if hasMissingValues {
+      for position in columns.indices {
+        missing[position] = columns[position].missing.cell?.withBytes { block.store($0) } ?? CellColumn.null
+      }
+    }
+    let parser = RowParser(
+      arena: block.arena, ids: ids, idsEnd: ids + columns.count, missing: missing, stride: count,
+      readsIndex: source == .indexEntries)
+    return parser.parse(block.rows.words + rows.lowerBound, count: rows.count, into: words)
+  }
+
+  // MARK: Results of programs
+
+  /// Replaces the contents of a block with the rows of a result, and locates their cells. Returns false if they are invalid.
+  package func locate(_ result: ScanResult, in block: RowBlock) -> Bool {
+    block.begin()
+    prepare(rows: result.rowCount)
+    let start = ByteSpan.offset(result.rows.withBytes { block.store($0) })
+    arena = block.arena
+    var reader = ByteReader(UnsafeRawBufferPointer(start: block.arena + start, count: result.rows.count))
+    do throws(DecodeError) {
+      for row in 0..<count {
+        for position in 0..<columns.count {
+          let code = try reader.readVarint()
+          let isPointer = code == ScanResult.pointerCode
+          let length = isPointer ? ValuePointer.cellBytes : max(0, Int(clamping: code) - 1)
+          let word = ByteSpan.word(offset: start + reader.offset, length: try reader.readBytes(length).count)
+          words[position * count + row] = code == 0 ? CellColumn.null : isPointer ? CellColumn.pointer(word) : word
+        }
+      }
+    } catch { return false }
+    return true
+  }
+
+  /// Appends the cell of a located row in the format of `ScanResult`.
+  func write(column position: Int, row: Int, to writer: inout ByteWriter) {
+    switch self[position][row] {
+    case .null: writer.writeVarint(0)
+    case .value(let cell):
+      writer.writeFields(bytesMax: FieldWriter.varintBytesMax + cell.count) {
+        $0.writeVarint(UInt64(cell.count) + 1)
+        $0.writeBytes(cell)
+      }
+    case .pointer(let cell):
+      writer.writeVarint(ScanResult.pointerCode)
+      writer.writeBytes(cell)
+    }
+  }
+}
+
+/// The loop over SQL's rows. All positions are offsets in the arena, whose slack allows reading a field's header before it is
+/// known to lie within the row.
+private struct RowParser {
+  let arena: UnsafeRawPointer
+  let ids: UnsafePointer<Int>
+  let idsEnd: UnsafePointer<Int>
+  let missing: UnsafePointer<Int64>
+  /// The distance between the cells of a row.
+  let stride: Int
+  let readsIndex: Bool
+
+  @inline(__always) private func byte(_ offset: Int) -> Int { Int(arena.load(fromByteOffset: offset, as: UInt8.self)) }
+
+  /// Returns a number, limited to what an id or a length can exceed, and the offset after it. That is beyond `end` if the varint is.
+  @inline(__always) private func varint(at offset: Int, end: Int) -> (value: Int, next: Int) {
+    offset < end && byte(offset) < 0x80 ? (byte(offset), offset &+ 1) : Self.longVarint(in: arena, at: offset, end: end)
+  }
+
+  @inline(never) private static func longVarint(in arena: UnsafeRawPointer, at offset: Int, end: Int) -> (
+    value: Int, next: Int
+  ) {
+    guard offset < end else { return (0, end + 1) }
+    var reader = ByteReader(UnsafeRawBufferPointer(start: arena, count: end), offset: offset)
+    guard let value = try? reader.readVarint() else { return (0, end + 1) }
+    return (Int(min(value, 1 << 32)), reader.offset)
+  }
+
+  @inline(never) func parse(_ rows: UnsafePointer<Int64>, count: Int, into cells: UnsafeMutablePointer<Int64>) -> Bool {
+    let parser = self
+    for row in 0..<count {
+      let end = ByteSpan.offset(rows[row]) &+ ByteSpan.length(rows[row])
+      var offset = ByteSpan.offset(rows[row])
+      offset &+= KeyValueTable.valueOffset(flags: UInt8(truncatingIfNeeded: parser.byte(offset)))
+      if parser.readsIndex {
+        let (keyBytes, key) = parser.varint(at: offset, end: end)
+        offset = key &+ keyBytes
+      }
+      guard offset < end else { return false }
+      if parser.byte(offset) == Int(StoredCell.rowFormat) {
+        guard parser.parseFields(from: offset &+ 1, to: end, into: cells + row) else { return false }
+      } else {
+        guard parsePointerRow(from: offset, to: end, into: cells + row) else { return false }
+      }
+    }
+    return true
+  }
+
+  /// The fields and the wanted columns are both sorted by id, so one pass over both finds the cells.
+  @inline(__always) private func parseFields(from start: Int, to end: Int, into cells: UnsafeMutablePointer<Int64>)
+    -> Bool
+  {
+    let (lastColumn, first) = varint(at: start, end: end)
+    var offset = first
+    var wanted = ids
+    var target = cells
+    while offset < end {
+      var id = byte(offset)
+      var length = byte(offset &+ 1)
+      var cell = offset &+ 2
+      if id | length >= 0x80 {
+        (id, cell) = Self.longVarint(in: arena, at: offset, end: end)
+        (length, cell) = Self.longVarint(in: arena, at: cell, end: end)
+      }
+      offset = cell &+ length
+      guard id >= wanted.pointee else { continue }
+      while wanted.pointee < id {
+        target.pointee = CellColumn.null
+        target += stride
+        wanted += 1
+      }
+      if wanted.pointee == id {
+        target.pointee = ByteSpan.word(offset: cell, length: length)
+        target += stride
+        wanted += 1
+      }
+      if wanted == idsEnd { break }
+    }
+    while wanted != idsEnd {
+      target.pointee = wanted.pointee > lastColumn ? missing[wanted - ids] : CellColumn.null
+      target += stride
+      wanted += 1
+    }
+    // Only the last field that was read can have exceeded the row.
+    return offset <= end
+  }
+
+  @inline(never) private func parsePointerRow(from start: Int, to end: Int, into cells: UnsafeMutablePointer<Int64>)
+    -> Bool
+  {
+    guard !readsIndex, let row = PointerRow(UnsafeRawBufferPointer(start: arena + start, count: end - start)),
+      parseFields(from: end - row.inline.count + 1, to: end, into: cells)
+    else { return false }
+    for position in 0..<idsEnd - ids {
+      guard let cell = row.cell(ofColumn: UInt16(ids[position]))?.baseAddress else { continue }
+      cells[position * stride] = CellColumn.pointer(ByteSpan.word(offset: cell - arena, length: ValuePointer.cellBytes))
+    }
+    return true
+  }
+}

@@ -1,0 +1,170 @@
+import FSStore
+import FSVectors
+
+/// Copies of some stored rows, in one buffer (Docs/Decisions/0099).
+///
+/// Filling a block is all that a scan has to do on the lane. The block refers to no page, so any thread can decode it afterwards.
+/// Keys, rows and the cells within rows are all `ByteSpan` words in the same arena, so locating a string copies nothing.
+package final class RowBlock {
+  /// A reader stops once the block has reached one of these.
+  package struct Limits: Sendable {
+    package var rows: Int
+    package var bytes: Int
+    /// Searches from the root of the tree: for the start of a range, for a key, or for an old version.
+    package var lookups: Int
+
+    package init(rows: Int, bytes: Int, lookups: Int) {
+      self.rows = rows
+      self.bytes = bytes
+      self.lookups = lookups
+    }
+  }
+
+  package let keepsKeys: Bool
+  package private(set) var limits = Limits(rows: .max, bytes: .max, lookups: .max)
+  package private(set) var count = 0
+  /// The used part of the arena.
+  package private(set) var byteCount = 0
+  package internal(set) var lookups = 0
+
+  /// The words of the rows, followed by those of the keys. Each part has `capacity` words.
+  private var words: UnsafeMutablePointer<Int64>
+  private var capacity = RowBlock.retainedRows
+  private var base: UnsafeMutableRawPointer
+  private var arenaCapacity = RowBlock.retainedBytes
+
+  /// The sizes of the buffers of an idle block, which suffice for a short statement.
+  private static var retainedRows: Int { 8 }
+  private static var retainedBytes: Int { 480 }
+
+  package init(keepsKeys: Bool) {
+    self.keepsKeys = keepsKeys
+    words = .allocate(capacity: 2 * Self.retainedRows)
+    base = Self.allocateArena(Self.retainedBytes)
+  }
+
+  deinit {
+    words.deallocate()
+    base.deallocate()
+  }
+
+  private static func allocateArena(_ bytes: Int) -> UnsafeMutableRawPointer {
+    .allocate(byteCount: bytes + max(LeafRun.slackBytes, ByteSpan.slackBytes), alignment: 16)
+  }
+
+  // MARK: Reading
+
+  /// Whether a reader may add another row.
+  var hasSpace: Bool { count < limits.rows && byteCount < limits.bytes }
+  /// Whether a reader may not start on another range or key.
+  package var isFull: Bool { !hasSpace || lookups >= limits.lookups }
+
+  // The results of these members are valid until something is added.
+
+  var arena: UnsafeRawPointer { UnsafeRawPointer(base) }
+  package var rows: CellColumn { CellColumn(words: words, count: count, arena: base) }
+
+  package var keys: CellColumn {
+    precondition(keepsKeys, "the block has keys")
+    return CellColumn(words: words + capacity, count: count, arena: base)
+  }
+
+  package func row(at index: Int) -> UnsafeRawBufferPointer { rows.bytes(at: index) }
+  package func key(at index: Int) -> UnsafeRawBufferPointer { keys.bytes(at: index) }
+
+  // MARK: Filling
+
+  /// Removes all rows. The buffers are kept.
+  package func begin(_ limits: Limits = Limits(rows: .max, bytes: .max, lookups: .max)) {
+    self.limits = limits
+    count = 0
+    byteCount = 0
+    lookups = 0
+  }
+
+  /// Removes all rows, and frees large buffers.
+  package func reset() {
+    begin()
+    if capacity > Self.retainedRows { reallocateWords(capacity: Self.retainedRows) }
+    if arenaCapacity > Self.retainedBytes { reallocateArena(capacity: Self.retainedBytes) }
+  }
+
+  /// Prepares the buffers for as many rows as the limits allow.
+  package func reserveForLimits() {
+    if capacity < limits.rows { reallocateWords(capacity: limits.rows) }
+    // The row that reaches the limit usually lies in a leaf.
+    let bytes = limits.bytes + StoreLimits.keyCountMax + StoreLimits.inlineValueCountMax
+    if arenaCapacity < bytes { reallocateArena(capacity: bytes) }
+  }
+
+  /// Adds a row, whatever the limits. Its bytes must not lie in this block.
+  package func append(key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer) {
+    if count == capacity { growWords() }
+    if keepsKeys { words[capacity + count] = store(key) }
+    words[count] = store(row)
+    count += 1
+  }
+
+  /// Like `append`, for a record of a `LeafRun`.
+  @inline(__always) func append(keyInLeaf key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer) {
+    if count == capacity { growWords() }
+    if keepsKeys { words[capacity &+ count] = store(fromLeaf: key) }
+    words[count] = store(fromLeaf: row)
+    count &+= 1
+  }
+
+  /// Copies bytes that do not lie in this block into the arena, and returns their word.
+  func store(_ bytes: UnsafeRawBufferPointer) -> Int64 {
+    let (target, word) = extendArena(by: bytes.count)
+    if let source = bytes.baseAddress { ByteSpan.copy(from: source, to: target, count: bytes.count) }
+    return word
+  }
+
+  /// Both the page and the arena have slack, so the last step of the copy needs no special case.
+  @inline(__always) private func store(fromLeaf bytes: UnsafeRawBufferPointer) -> Int64 {
+    let (target, word) = extendArena(by: bytes.count)
+    guard let source = bytes.baseAddress else { return word }
+    var offset = 0
+    while offset < bytes.count {
+      let first = source.loadUnaligned(fromByteOffset: offset, as: SIMD2<UInt64>.self)
+      let second = source.loadUnaligned(fromByteOffset: offset &+ 16, as: SIMD2<UInt64>.self)
+      target.storeBytes(of: first, toByteOffset: offset, as: SIMD2<UInt64>.self)
+      target.storeBytes(of: second, toByteOffset: offset &+ 16, as: SIMD2<UInt64>.self)
+      offset &+= 32
+    }
+    return word
+  }
+
+  /// Adds bytes to the arena, which the caller must set.
+  @inline(__always) func extendArena(by bytes: Int) -> (start: UnsafeMutableRawPointer, word: Int64) {
+    if bytes > arenaCapacity &- byteCount { growArena(by: bytes) }
+    let offset = byteCount
+    byteCount = offset &+ bytes
+    return (base + offset, ByteSpan.word(offset: offset, length: bytes))
+  }
+
+  @inline(never) private func growWords() { reallocateWords(capacity: capacity * (capacity < 1_000 ? 16 : 2)) }
+
+  @inline(never) private func growArena(by bytes: Int) {
+    precondition(bytes <= ByteSpan.lengthMax, "the length fits in a word")
+    reallocateArena(capacity: max(byteCount + bytes, arenaCapacity * (arenaCapacity < 64 << 10 ? 16 : 2)))
+  }
+
+  private func reallocateWords(capacity newCapacity: Int) {
+    let new = UnsafeMutablePointer<Int64>.allocate(capacity: 2 * newCapacity)
+    let bytes = count * MemoryLayout<Int64>.stride
+    ByteSpan.copy(from: words, to: new, count: bytes)
+    if keepsKeys { ByteSpan.copy(from: words + capacity, to: new + newCapacity, count: bytes) }
+    words.deallocate()
+    words = new
+    capacity = newCapacity
+  }
+
+  private func reallocateArena(capacity newCapacity: Int) {
+    let new = Self.allocateArena(newCapacity)
+    ByteSpan.copy(from: base, to: new, count: byteCount)
+    base.deallocate()
+    base = new
+    arenaCapacity = newCapacity
+  }
+}
