@@ -21,11 +21,11 @@ import Testing
       """)
   }
 
-  /// A transaction that has written to the table evaluates everything itself.
+  /// Without kernels, the session evaluates everything itself.
   private func expectSameResult(_ query: String, planHas line: String) {
     let plan = node.run("explain " + query)
     #expect(plan.contains { $0.contains(line) }, "\(plan)")
-    let expected = node.run(["begin", "update t set id = id where id = 1", query])[2]
+    let expected = node.run(["set enable_kernels = off", query])[1]
     #expect(!expected.isEmpty)
     #expect(node.run(query) == expected)
   }
@@ -36,7 +36,8 @@ import Testing
     "code in ('b', 'x') and name > '' and day between '2020-01-05' and '2020-01-09'",
     "id not in (1, 2, null) or id % 100 = 0", "doc is null or flag",
     "added = 5", "added is null", "small + small > 0", "big + 1 > 0", "100 / (id - 200) = 1", "id / 7 > price - 30",
-    "flag is not null",
+    "flag is not null", "name like '%1'", "name not like 'n_' or code like 'a %'", "name like '%\\'",
+    "id <> 200 and 100 / (id - 200) = 1", "big > 0 and big - 1 < 60 and big <> 3",
   ])
   func aFilterSelectsTheSameRows(condition: String) {
     expectSameResult("select * from t where \(condition)", planHas: "Shard Filter")
@@ -46,10 +47,11 @@ import Testing
     "select count(*), count(doc), count(small), sum(small), avg(big), sum(big), min(day), max(price) from t",
     "select sum(free), avg(free), sum(free * price), sum(added), min(added) from t",
     "select name, flag, count(*), sum(price * (1 - price)), avg(id) from t where id > 20 group by 1, 2 order by 1, 2",
-    "select rtrim(code), doc, count(*), max(small) from t where name like '%1' group by 1, 2 order by 1, 2",
+    "select rtrim(code), doc, count(*), max(small) from t where name ilike '%1' group by 1, 2 order by 1, 2",
     "select extract(month from day), sum(big * 2.0) from t group by 1 order by 1",
     "select name from t group by 1 order by 1",
     "select count(*), sum(price), min(id) from t where name = 'none'", "select sum(price) from t where name = 'n2'",
+    "select free, count(*), sum(2), count(null::int), count(free), sum(free) from t group by 1 order by 1",
     "select sum(small * small) from t", "select count(*) from t where id < 100 and small < 1e300 * 1e300",
   ])
   func partialAggregatesGiveTheSameResult(query: String) { expectSameResult(query, planHas: "Shard Aggregate") }
