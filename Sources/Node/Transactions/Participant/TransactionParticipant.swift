@@ -247,10 +247,12 @@ final class TransactionParticipant {
     grantSoon(replica)
   }
 
-  /// Wakes the requests that have waited for some time for a transaction whose runs are being resolved. Their rows may be free
-  /// long before the last intent is gone.
-  func retryWaiters(behind id: TransactionID, in replica: Replica) {
+  /// Like `finished`, for a decided transaction whose runs may take long to resolve. Its remaining intents protect their rows
+  /// without locks. Waiters try again from time to time, because their rows may be free long before the last one.
+  func resolvingRuns(of id: TransactionID, in replica: Replica) {
     guard let locks = replica.locks else { return }
+    locks.releaseAll(of: id)
+    grantSoon(replica)
     let due = locks.handles(behind: id.begin).filter { handle in
       locks.waiters[handle].map { lane.now - $0.since >= Self.resolutionRetryTime } ?? false
     }
