@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 import Testing
 
@@ -62,6 +63,12 @@ import Testing
     try expect(
       .write(WriteRequest(key: a, rows: [write], anchor: b, prepares: true)), "07", Golden.a, "01", writeBytes,
       Golden.b, "01")
+    var run = SortedRun()
+    withBytes(a, [0xAA]) { run.append(.insert, key: $0, row: $1) }
+    withBytes(b, []) { run.append(.delete, key: $0, row: $1) }
+    try expect(
+      .stage(RunRequest(run, generation: 4, attempt: 1, anchor: b)), "66", "04000000", "01000000", Golden.b, "1b",
+      "02060001000000200000006461aa", "00060000000000200000006462")
     try expect(.commit([write], [row]), "08", "01", writeBytes, "01", rowBytes)
     try expect(
       .decide(.init(anchor: a, timestamp: seven, participants: [b], result: nil)), "09", Golden.a, Golden.seven, "01",
@@ -134,6 +141,9 @@ import Testing
     try expect(.status(.forgotten, spanEnd: []), "05", "00", "04")
     try expect(.notExecuted(.row(.rowNotFound)), "06", "010106")
     try expect(.done, "07")
+    try expect(
+      .staged(RunResponse(ShardID(100), count: 3, isBlocked: true, duplicates: [0, 2])), "66", Golden.shard, "03", "01",
+      "020002")
     try expect(.declined, "5a")
     let taken = SnapshotResponse(snapshot: seven, response: .done, indexedRows: [KeyedRow(key: a, row: [0xAA])])
     try expect(.snapshot(taken), "59", Golden.seven, "01", Golden.a, "01aa", "07")
@@ -185,6 +195,22 @@ import Testing
     #expect(entries() == expected)
     _ = try shard.decide(id, anchor: key, at: Timestamp(0x201))
     #expect(entries() == ["2c\(Golden.id) \(prepared)\(Golden.zero)"])
+  }
+
+  @Test func theEntriesOfARunHaveTheirGoldenBytes() throws {
+    let shard = try TransactionShard(version: 0x1FF)
+    let (row, begin) = ("00000064610001", "0000000000000102")
+    let (key, sized) = (shard.key("a"), "0820\(row)")
+    var run = SortedRun()
+    withBytes(key, []) { run.append(.delete, key: $0, row: $1) }
+    try shard.send(id, .stage(RunRequest(run, generation: 4, attempt: 3, anchor: key)))
+    let participant = [
+      Golden.id, sized, sized, sized, "0200000000000000", Golden.zero, "00", Golden.zero, "00", "00", "00", "03000000",
+    ]
+    let expected: [String] = [
+      "34\(row)\(begin)00000004 00", "36\(begin) \(participant.joined())", "38\(begin)00000064 \(sized)\(sized)",
+    ]
+    #expect(shard.entries.map { "\(hex($0.key)) \(hex($0.value))" } == expected)
   }
 
   @Test func anUnknownFormatOrKindIsNotTakenForAMalformedCommand() {

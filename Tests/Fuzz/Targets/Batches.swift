@@ -96,7 +96,7 @@ extension FuzzTarget {
     return inputs.map { [0] + $0 } + inputs.map { [1] + $0 }
   }
 
-  /// A commit in one shard, a two-phase commit and an abort, each followed by garbage collection.
+  /// A commit in one shard, a two-phase commit, a run and an abort, each followed by garbage collection.
   private static func transactionSeeds(_ catalog: Catalog) -> [[UInt8]] {
     var writer = CommandWriter()
     do throws(Rejection) {
@@ -108,7 +108,11 @@ extension FuzzTarget {
     let prepare = ShardRequest.Action.write(WriteRequest(key: key, rows: [write], anchor: key, prepares: true))
     let decide = ShardRequest.Action.decide(
       .init(anchor: key, timestamp: Timestamp(2), participants: [StateKey.systemShardKey], result: nil))
+    var run = SortedRun()
+    key.withBytes { key in row.withBytes { run.append(.put, key: key, row: $0) } }
+    let stage = ShardRequest.Action.stage(RunRequest(run, generation: 1, attempt: 0, anchor: key))
     let flows: [[ShardRequest.Action]] = [
+      [stage, prepare, .resolve(key, committedAt: Timestamp(3)), .resolve(key, committedAt: Timestamp(3))],
       [.commit([write], [])], [prepare, decide, .resolve(key, committedAt: Timestamp(2)), .forget(key)],
       [prepare, .abort(key), .abort(StateKey.systemShardKey)],
     ]
