@@ -2,6 +2,7 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSQLTypes
+import FSSchema
 import FSTables
 
 /// Updates one row through SQL while the row API writes it without a lock.
@@ -9,12 +10,6 @@ import FSTables
 /// A commit checks the versions of its rows, so a lock that is granted too early loses no update. It shows as a serialization
 /// failure instead, which read committed never has while one leader holds the lock.
 final class LockWorkload {
-  private struct Leadership: Equatable {
-    let shard: ShardID
-    let term: Term
-    let span: ShardSpan
-  }
-
   private unowned let clients: SQLClients
   private var isCreated = false
 
@@ -45,13 +40,9 @@ final class LockWorkload {
     }
   }
 
-  /// Returns nil unless the connection's node leads the table's only shard. A linked cluster also has writes that ignore locks.
   private func leadership(of connection: SQLConnection) -> Leadership? {
-    guard clients.world.site == nil, !connection.isLost, let node = connection.machine.node,
-      let table = node.table(named: Self.table), !node.catalog.isSplit(table.id),
-      case let shard = node.catalog.firstShard(of: table.id), let view = node.view(of: shard), view.isLeader
-    else { return nil }
-    return Leadership(shard: shard, term: view.raft.term, span: view.span)
+    guard let table = connection.machine.node?.table(named: Self.table) else { return nil }
+    return Leadership(of: StateKey.rowPrefix(table.id) + table.key([.int64(0)]), at: connection, in: clients.world)
   }
 
   private func create() {

@@ -12,6 +12,7 @@ final class TransferLog {
   let conversions = ConversionLog()
   let sequences = SequenceLog()
   let snapshots = SnapshotLog()
+  let runs = RunLog()
   /// Whether a promotion may have lost committed transfers.
   var mayHaveLosses = false
   let access = AccessLog()
@@ -31,6 +32,7 @@ final class SQLWorkload {
   let conversions: ConversionWorkload
   private lazy var locks = LockWorkload(clients)
   private lazy var epochs = EpochWorkload(clients)
+  private lazy var runs = RunWorkload(clients, log: log.runs)
   private let sequences: SequenceWorkload
   private let snapshots: SnapshotWorkload
 
@@ -69,6 +71,7 @@ final class SQLWorkload {
     }
     if below(5) == 0 { return try snapshots.act(connection) }
     if below(7) == 0 { return try sequences.act(connection) }
+    if below(8) == 0 { return try runs.act(connection) }
     switch below(26) {
     case 0..<5: try transfer(connection)
     case 5..<9: try connection.query(change())
@@ -218,6 +221,7 @@ final class SQLWorkload {
     for table in ["accounts", "ledger", "items", "notes"] {
       rows.append(try connection.query("select * from \(table) order by 1"))
     }
+    rows.append(try runs.allRows(connection))
     return rows
   }
 
@@ -247,6 +251,7 @@ final class SQLWorkload {
     log.finalRows = try allRows(connection)
     snapshots.checkAtTheEnd(mayHaveLosses: log.mayHaveLosses)
     sequences.checkAtTheEnd(mayHaveLosses: log.mayHaveLosses)
+    try runs.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     try conversions.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     log.finalConversions = try conversions.convertedTables(connection)
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
