@@ -47,7 +47,7 @@ extension Binder {
     case .null: return Expression(.null, type: .unknown)
     case .bool(let value): return Expression(.bool(value), type: .bool)
     case .string(let text):
-      return literal(Expression(.bytes(try Array(text.utf8).validatedText()), type: .unknown), at: location)
+      return literal(Expression(.bytes(try text.validatedText()), type: .unknown), at: location)
     case .number(let text):
       guard let integer = Int64(text) else {
         return literal(Expression(.numeric(try Numeric(text: Array(text.utf8))), type: .numeric), at: location)

@@ -48,7 +48,7 @@ package final class StatementNormalizer: Sendable {
   /// Replaces each number, string and boolean with a parameter symbol, and comments and runs of white space with one space.
   /// The symbols are numbered after the statement's own parameters. Text that cannot be scanned yields only a placeholder.
   static func normalize(_ slice: ArraySlice<UInt8>) -> [UInt8] {
-    let text = Array(slice)
+    let text = LongStrings(in: Array(slice)).abbreviatedText
     let tokens = Tokens(text).list
     guard !tokens.isEmpty || text.isEmpty else { return Array("<unknown>".utf8) }
     let parameters = tokens.filter { $0.kind == PG_QUERY__TOKEN__PARAM }

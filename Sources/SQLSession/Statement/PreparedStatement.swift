@@ -93,11 +93,13 @@ package final class PreparedStatement {
 
   /// Returns one element for each statement in the text, or an empty statement if there is none.
   package static func parse(_ text: [UInt8], _ session: SessionState) throws -> [PreparedStatement] {
-    let size = min(text.count, SQLLimits.queryBytesMax)
-    let memory = try MemoryReservation(session.memory, bytes: 1_024 + size * retainedBytesPerByte)
+    let size = measure(text, session)
+    // A long string is both in the text and in the tree.
+    let memory = try MemoryReservation(
+      session.memory, bytes: 1_024 + size.other * retainedBytesPerByte + 2 * size.longStrings)
     let shape = StatementShape(text)
     if let shape, let known = known(text, shape, memory, session.engine) { return [known] }
-    let parsed = try parseText(text, session)
+    let parsed = try parseText(text, size, session)
     guard !parsed.isEmpty else {
       return [PreparedStatement(.empty, syntax: nil, text: text, range: 0..<0, shape: nil, memory, session.engine)]
     }
@@ -131,11 +133,21 @@ package final class PreparedStatement {
     return statement
   }
 
-  private static func parseText(_ text: [UInt8], _ session: SessionState) throws -> [(
+  /// The bytes of a text in `LongStrings`, and as many of the others as can be parsed.
+  private typealias TextSize = (longStrings: Int, other: Int)
+
+  private static func measure(_ text: [UInt8], _ session: SessionState) -> TextSize {
+    guard text.count >= LongStrings.bytesMin else { return (0, text.count) }
+    session.leaveLane()
+    let longStrings = LongStrings(in: text).byteCount
+    return (longStrings, min(text.count - longStrings, SQLLimits.queryBytesMax))
+  }
+
+  private static func parseText(_ text: [UInt8], _ size: TextSize, _ session: SessionState) throws -> [(
     statement: Syntax.Statement, source: ArraySlice<UInt8>
   )] {
     session.charge(work: Parser.work(bytes: text.count))
-    let bytes = min(text.count, SQLLimits.queryBytesMax) * parsingBytesPerByte
+    let bytes = size.other * parsingBytesPerByte + size.longStrings
     let parsing = try MemoryReservation(session.memory, bytes: bytes)
     defer { parsing.releaseAll() }
     do { return try Parser.parseWithSources(text.validatedText()) } catch let error as SQLError {
@@ -316,7 +328,7 @@ package final class PreparedStatement {
   private func binding<Result>(
     _ session: SessionState, literals: LiteralTracker? = nil, _ body: (Binder, Syntax.Statement) throws -> Result
   ) throws -> Result {
-    let parsed = try syntax ?? Self.parseText(text, session)[0].statement
+    let parsed = try syntax ?? Self.parseText(text, Self.measure(text, session), session)[0].statement
     syntax = parsed
     let names = session.cachedNames
     let binder = Binder(session.statement, names: names, parameterTypes: parameterTypes, literals: literals)

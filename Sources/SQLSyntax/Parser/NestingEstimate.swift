@@ -4,6 +4,8 @@ import FSSQLTypes
 ///
 /// The parser's output is processed recursively, and chains such as `a + b + c` nest without parentheses. The estimate counts
 /// one level for each bracket, each operator or keyword since the last separator, and each join or set operation.
+///
+/// The same pass finds the `LongStrings`. It stops early in a text that is too deep or too long in any case.
 struct NestingEstimate {
   private struct Level {
     /// Joins and set operations, which nest across separators.
@@ -23,7 +25,11 @@ struct NestingEstimate {
 
   private var scanner: TextScanner
   private var levels = [Level()]
-  private var result = 0
+  private(set) var depth = 0
+  private(set) var longStrings: [LongStrings.Constant] = []
+  private var longStringBytes = 0
+  /// Set after `B'`, `X'` or `U&'`, since any later string could continue that constant.
+  private var hasOtherQuoting = false
   /// After a dot, a keyword is an ordinary name.
   private var followsDot = false
 
@@ -32,11 +38,14 @@ struct NestingEstimate {
     "not", "is", "isnull", "notnull", "in", "like", "ilike", "similar", "collate", "at", "operator", "overlaps",
   ]
 
-  static func of(_ text: [UInt8]) -> Int {
-    var estimate = NestingEstimate(scanner: TextScanner(text))
-    while !estimate.scanner.isAtEnd, estimate.levels.count <= SQLLimits.depthMax { estimate.takeToken() }
-    estimate.endStatement()
-    return estimate.result
+  init(_ text: [UInt8]) {
+    scanner = TextScanner(text)
+    while !scanner.isAtEnd, levels.count <= SQLLimits.depthMax,
+      scanner.offset - longStringBytes <= SQLLimits.queryBytesMax
+    {
+      takeToken()
+    }
+    endStatement()
   }
 
   private var current: Level {
@@ -46,13 +55,14 @@ struct NestingEstimate {
 
   private mutating func close() {
     guard levels.count > 1 else { return }
-    let depth = levels.removeLast().depth
-    current.innermost = max(current.innermost, depth)
+    let closed = levels.removeLast().depth
+    current.innermost = max(current.innermost, closed)
   }
 
   private mutating func endStatement() {
     while levels.count > 1 { close() }
-    (result, levels) = (max(result, current.depth), [Level()])
+    depth = max(depth, current.depth)
+    levels = [Level()]
   }
 
   private mutating func takeToken() {
@@ -66,7 +76,8 @@ struct NestingEstimate {
     case ")", "]": close()
     case ",": current.separate()
     case ";": if levels.count == 1 { endStatement() }
-    case "'", "\"": skipQuoted(byte, hasEscapes: false)
+    case "'": skipString()
+    case "\"": skipQuoted(byte)
     case "$": skipDollarQuoted()
     case "-" where scanner.next.is("-"): _ = scanner.take { $0 != 10 && $0 != 13 }
     case "/" where scanner.next.is("*"): skipComment()
@@ -78,7 +89,9 @@ struct NestingEstimate {
     let word = String(utf8: scanner.take { $0.isLetter || $0.isDigit || $0.is("_") || $0.is("$") || $0 >= 0x80 })
       .asciiLowercased
     switch word {
-    case "e" where scanner.take("'"): skipQuoted(0x27, hasEscapes: true)
+    case "e" where scanner.take("'"): skipEscapedString()
+    case "b" where scanner.next.is("'"), "x" where scanner.next.is("'"), "u" where scanner.next.is("&"):
+      hasOtherQuoting = true
     case "union", "intersect", "except", "join": current.chain += 1
     case "between" where !followsDot:
       (current.operators, current.openBetweens) = (current.operators + 1, current.openBetweens + 1)
@@ -91,17 +104,49 @@ struct NestingEstimate {
     }
   }
 
-  /// A doubled quote is handled as two adjacent strings, unless backslashes escape.
-  private mutating func skipQuoted(_ quote: UInt8, hasEscapes: Bool) {
+  /// Skips the next quote. Returns false if there is none.
+  @discardableResult private mutating func skipQuoted(_ quote: UInt8) -> Bool {
+    _ = scanner.take { $0 != quote }
+    guard !scanner.isAtEnd else { return false }
+    scanner.offset += 1
+    return true
+  }
+
+  private mutating func skipString() {
+    let start = scanner.offset
+    repeat { guard skipQuoted(UInt8(ascii: "'")) else { return } } while scanner.take("'")
+    noteString(contents: start..<scanner.offset - 1, opening: 1, closing: 1, .standard)
+  }
+
+  private mutating func skipEscapedString() {
+    let start = scanner.offset
+    var isSimple = true
     while !scanner.isAtEnd {
       let byte = scanner.next
-      scanner.offset += hasEscapes && byte.is("\\") ? 2 : 1
-      guard byte == quote else { continue }
-      guard hasEscapes else { return }
-      // The string continues after a doubled quote, and in a literal on a later line.
+      if byte.is("\\"), LongStrings.unescaped(scanner.peek(1)) == nil { isSimple = false }
+      scanner.offset += byte.is("\\") ? 2 : 1
+      guard byte.is("'"), !scanner.take("'") else { continue }
+      let end = scanner.offset - 1
+      // The string continues in a literal on a later line.
       skipSpacesAndLineComments()
-      guard scanner.take("'") else { return }
+      guard scanner.take("'") else {
+        if isSimple { noteString(contents: start..<end, opening: 2, closing: 1, .escaped) }
+        return
+      }
+      isSimple = false
     }
+  }
+
+  /// `opening` and `closing` are the lengths of the quotes.
+  private mutating func noteString(
+    contents: Range<Int>, opening: Int, closing: Int, _ quoting: LongStrings.Constant.Quoting
+  ) {
+    guard contents.count >= LongStrings.bytesMin, !hasOtherQuoting else { return }
+    let token = contents.lowerBound - opening..<contents.upperBound + closing
+    // The quote of a marker would continue a string that has just ended.
+    if token.lowerBound > 0, scanner.text[token.lowerBound - 1].is("'") { return }
+    longStrings.append(LongStrings.Constant(token: token, contents: contents, quoting: quoting))
+    longStringBytes += token.count
   }
 
   private mutating func skipSpacesAndLineComments() {
@@ -118,16 +163,20 @@ struct NestingEstimate {
     _ = scanner.take { $0.isLetter || $0.isDigit || $0.is("_") || $0 >= 0x80 }
     guard scanner.take("$") else { return }
     let tag = Array(scanner.text[start..<scanner.offset])
-    scanner.offset = scanner.text.find(tag, from: scanner.offset).map { $0 + tag.count } ?? scanner.text.count
+    let first = scanner.offset
+    guard let end = scanner.text.find(tag, from: first) else { return scanner.offset = scanner.text.count }
+    scanner.offset = end + tag.count
+    noteString(contents: first..<end, opening: tag.count, closing: tag.count, .dollar)
   }
 
   private mutating func skipComment() {
-    var depth = 1
+    var open = 1
     scanner.offset += 1
-    while depth > 0, !scanner.isAtEnd {
+    while open > 0, !scanner.isAtEnd {
       let change =
         scanner.next.is("/") && scanner.peek(1).is("*") ? 1 : scanner.next.is("*") && scanner.peek(1).is("/") ? -1 : 0
-      (depth, scanner.offset) = (depth + change, scanner.offset + 1 + abs(change))
+      open += change
+      scanner.offset += 1 + abs(change)
     }
   }
 }

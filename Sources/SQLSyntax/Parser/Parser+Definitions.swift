@@ -225,7 +225,7 @@ package struct Tokens {
 
   package init(_ text: [UInt8]) {
     ParserThread.initializeIfNeeded()
-    let result = pg_query_scan(String(utf8: text))
+    let result = LongStrings(in: text).withMarkedText { pg_query_scan($0) }
     defer { pg_query_free_scan_result(result) }
     let bytes = UnsafeRawPointer(result.pbuf.data)?.assumingMemoryBound(to: UInt8.self)
     guard result.error == nil, let scan = pg_query__scan_result__unpack(nil, result.pbuf.len, bytes) else { return }

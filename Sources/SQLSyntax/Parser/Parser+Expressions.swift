@@ -91,7 +91,7 @@ extension Parser {
     case PG_QUERY__A__CONST__VAL_IVAL: .number(String(constant.ival.pointee.ival))
     case PG_QUERY__A__CONST__VAL_FVAL: .number(string(constant.fval.pointee.fval) ?? "")
     case PG_QUERY__A__CONST__VAL_BOOLVAL: .bool(constant.boolval.pointee.boolval != 0)
-    case PG_QUERY__A__CONST__VAL_SVAL: .string(string(constant.sval.pointee.sval) ?? "")
+    case PG_QUERY__A__CONST__VAL_SVAL: .string(bytes(constant.sval.pointee.sval))
     case PG_QUERY__A__CONST__VAL_BSVAL: throw unsupported("a bit string", constant.location)
     default: .null
     }

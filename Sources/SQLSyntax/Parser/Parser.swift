@@ -1,5 +1,6 @@
 import FSCPgQuery
 import FSSQLTypes
+import Glibc
 
 /// Parses SQL with libpg_query, which is PostgreSQL's own grammar, and converts its tree to `Syntax`.
 ///
@@ -23,22 +24,23 @@ package enum Parser {
   package static func parseWithSources(_ text: [UInt8]) throws -> [(
     statement: Syntax.Statement, source: ArraySlice<UInt8>
   )] {
-    guard text.count <= SQLLimits.queryBytesMax else {
+    let estimate = text.count < SQLLimits.depthMax ? nil : NestingEstimate(text)
+    let longStrings = LongStrings(text, constants: estimate?.longStrings ?? [])
+    guard text.count - longStrings.byteCount <= SQLLimits.queryBytesMax else {
       throw SQLError(
         .programLimitExceeded, "the query is longer than \(SQLLimits.queryBytesMax) bytes",
+        detail: "String constants of at least \(LongStrings.bytesMin) bytes do not count.",
         hint: "Use COPY or parameters for large amounts of data.")
     }
-    guard text.count < SQLLimits.depthMax || NestingEstimate.of(text) <= SQLLimits.depthMax else {
-      throw SQLError.tooComplex
-    }
+    guard estimate?.depth ?? 0 <= SQLLimits.depthMax else { throw SQLError.tooComplex }
     try StackGuard.check()
     ParserThread.initializeIfNeeded()
-    let result = pg_query_parse_protobuf(String(utf8: text))
+    let result = longStrings.withMarkedText { pg_query_parse_protobuf($0) }
     defer { pg_query_free_protobuf_parse_result(result) }
     if let failure = result.error?.pointee {
       let message = String(cString: failure.message)
       var error = SQLError(state(ofGrammarError: message), message)
-      if failure.cursorpos > 0 { error.location = text.offset(ofCharacter: Int(failure.cursorpos) - 1) }
+      if failure.cursorpos > 0 { error.location = longStrings.offset(ofCharacter: Int(failure.cursorpos) - 1) }
       throw error
     }
     let bytes = UnsafeRawPointer(result.parse_tree.data)?.assumingMemoryBound(to: UInt8.self)
@@ -51,6 +53,7 @@ package enum Parser {
         .internalError,
         "FileStore was built with libpg_query \(tree.pointee.version), but needs version \(grammarVersion)")
     }
+    try longStrings.restore(in: tree)
     return try (0..<tree.pointee.n_stmts).compactMap { tree.pointee.stmts[$0]?.pointee }.map { raw in
       let source = text.dropFirst(Int(raw.stmt_location)).prefix(raw.stmt_len == 0 ? text.count : Int(raw.stmt_len))
       do {
@@ -115,6 +118,10 @@ package enum Parser {
     text.flatMap { $0.pointee == 0 ? nil : String(cString: $0) }
   }
 
+  static func bytes(_ text: UnsafeMutablePointer<CChar>?) -> [UInt8] {
+    text.map { Array(UnsafeRawBufferPointer(start: $0, count: strlen($0))) } ?? []
+  }
+
   /// Returns the text of a node that holds a word, a number or a type's name.
   static func word(_ node: Node) throws -> String {
     switch node.pointee.node_case {
@@ -132,7 +139,8 @@ package enum Parser {
     case PG_QUERY__NODE__NODE_TYPE_CAST: return try word(node.pointee.type_cast.pointee.arg)
     default:
       switch try expression(node).kind {
-      case .string(let text), .number(let text): return text
+      case .string(let text): return String(utf8: text)
+      case .number(let text): return text
       default: throw SQLError(.syntaxError, "a constant or an identifier is required here")
       }
     }

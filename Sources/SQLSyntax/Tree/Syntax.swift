@@ -52,7 +52,7 @@ package enum Syntax {
       case null
       case bool(Bool)
       case number(String)
-      case string(String)
+      case string([UInt8])
       case parameter(Int)
       /// A column with any qualifiers.
       case column([String])
