@@ -20,13 +20,17 @@ package final class Backend {
   private var session: Session?
   /// Counts a large message against the node's memory while it is processed.
   private var messageMemory: AnyObject?
+  /// Why the body of the current message was discarded.
+  private var messageError: (any Error)?
   /// After an error in an extended query, messages are discarded until Sync.
   private var skipsToSync = false
   /// When the session ends unless a whole message has arrived. Set only while it is ready for a query.
   private var idleDeadline: Instant?
 
-  /// Enough for the largest value, with its encoding.
-  private static let messageBytesMax = 2 * SQLLimits.valueBytesMax + 65_536
+  /// As in PostgreSQL, a longer message is taken for a violation of the protocol.
+  private static let lengthMax = 1 << 30
+  /// A larger row is charged to the session while it is sent.
+  private static let unchargedRowBytesMax = 1 << 20
   private static let flushBytes = 32 << 10
   /// An idle session keeps an output buffer of at most this size.
   private static let idleOutputBytesMax = 16 << 10
@@ -58,7 +62,7 @@ package final class Backend {
         out.appendBigEndian(key.secret)
       }
       try reportReady(session)
-      while try serveMessage(session) {}
+      try session.payingForTransients { while try serveMessage(session) {} }
     } catch {
       output.report(host.interruption == .terminated ? .terminated : SQLError(error).with(severity: .fatal))
       _ = stream.write(output.bytes)
@@ -88,13 +92,12 @@ package final class Backend {
 
   /// The message's body is valid until the next call.
   private func nextMessage() throws -> Message {
-    if messageMemory != nil {
-      input.shrink(isIdle: false)
-      messageMemory = nil
-    }
+    releaseMessage()
     if input.count < 5 { try fill(to: 5) }
     let length = Int(UInt32(bigEndian: input.bytes.loadUnaligned(fromByteOffset: 1, as: UInt32.self)))
-    if length < 4 || length > Self.flushBytes { try admitMessage(ofUnusualLength: length) }
+    if length < 4 || length > Self.flushBytes, try !admitMessage(ofUnusualLength: length) {
+      return (try discardMessage(ofLength: length), UnsafeRawBufferPointer(start: nil, count: 0))
+    }
     if input.count <= length { try fill(to: 1 + length) }
     idleDeadline = nil
     host.charge(work: Self.workOfMessage + length / 4)
@@ -103,13 +106,41 @@ package final class Backend {
     return (Unicode.Scalar(bytes[0]), UnsafeRawBufferPointer(rebasing: bytes[5..<(1 + length)]))
   }
 
-  @inline(never) private func admitMessage(ofUnusualLength length: Int) throws {
-    guard (4...Self.messageBytesMax).contains(length) else {
-      throw SQLError(
-        .protocolViolation, "invalid message length", detail: "A message has at most \(Self.messageBytesMax) bytes."
-      ).with(severity: .fatal)
+  /// Frees the buffer of a large message. Its body is no longer valid afterwards.
+  @inline(__always) private func releaseMessage() {
+    guard messageMemory != nil else { return }
+    input.shrink(isIdle: false)
+    messageMemory = nil
+  }
+
+  /// Reserves memory for a message and one copy of its contents. Returns false, and sets `messageError`, if that fails.
+  @inline(never) private func admitMessage(ofUnusualLength length: Int) throws -> Bool {
+    guard (4...Self.lengthMax).contains(length) else {
+      throw SQLError(.protocolViolation, "invalid message length").with(severity: .fatal)
     }
-    do { messageMemory = try session?.reserveMemory(2 * length) } catch { throw SQLError(error).with(severity: .fatal) }
+    guard length <= SQLLimits.messageBytesMax else {
+      messageError = SQLError(
+        .programLimitExceeded, "the message is too large",
+        detail: "It has \(length) bytes, but the limit is \(SQLLimits.messageBytesMax).",
+        hint: "Send fewer or smaller values at a time, or use the binary format.")
+      return false
+    }
+    do { messageMemory = try session?.reserveMemory(2 * length) } catch { messageError = error }
+    return messageError == nil
+  }
+
+  /// Skips a message without storing it, so that the session can continue. Returns its type.
+  @inline(never) private func discardMessage(ofLength length: Int) throws -> Unicode.Scalar {
+    let type = Unicode.Scalar(input.bytes[0])
+    var remaining = 1 + length
+    while remaining > 0 {
+      try fill(to: 1)
+      let count = min(remaining, input.count)
+      input.consume(count)
+      remaining -= count
+    }
+    idleDeadline = nil
+    return type
   }
 
   private func reportReady(_ session: Session) throws {
@@ -134,10 +165,13 @@ package final class Backend {
   private func serveMessage(_ session: Session) throws -> Bool {
     let (type, body) = try nextMessage()
     guard type != "X" else { return false }
+    let failure = messageError.take()
     guard !skipsToSync || type == "S" else { return true }
     session.leaveLaneIfLarge()
     let endsCycle = type == "Q" || type == "S" || type == "F"
     do {
+      // The data of a COPY that has failed is ignored in any case.
+      if let failure, type != "d" { throw failure }
       var reader = MessageReader(body)
       try serve(type, &reader, session)
       try flushIfFull()
@@ -148,6 +182,8 @@ package final class Backend {
       skipsToSync = !endsCycle
       if !endsCycle { try flush() }
     }
+    // A large message has moved the session to a worker thread, where freeing it delays nothing.
+    releaseMessage()
     if endsCycle || type == "E" { stream.endStatement() }
     if endsCycle { try reportReady(session) }
     return true
@@ -158,6 +194,7 @@ package final class Backend {
     case "Q":
       let text = try reader.terminated()
       try reader.finish()
+      releaseMessage()
       try session.query(text)
       try session.sync()
     case "P":
@@ -165,6 +202,7 @@ package final class Backend {
       let text = try reader.terminated()
       let types = try (0..<reader.count()).map { _ in try reader.number(OID.self) }
       try reader.finish()
+      releaseMessage()
       try session.parse(name: name, text: text, parameterTypes: types)
       output.message("1")
     case "B": try bind(&reader, session)
@@ -234,9 +272,21 @@ extension Backend: SessionClient {
 
   package func send(_ rows: ResultRows) throws {
     for row in 0..<rows.count {
-      try output.row(row, of: rows, bytesMax: Self.messageBytesMax)
-      try flushIfFull()
+      let start = output.bytes.count
+      try output.row(row, of: rows, bytesMax: SQLLimits.messageBytesMax)
+      if output.bytes.count >= Self.flushBytes { try flushRows(lastAt: start) }
     }
+  }
+
+  /// Pays for a large last row until the client has read it. Throws 53200 without sending that row.
+  @inline(never) private func flushRows(lastAt start: Int) throws {
+    guard output.bytes.count > Self.unchargedRowBytesMax else { return try flush() }
+    let memory: AnyObject?
+    do { memory = try session?.reserveMemory(output.bytes.count) } catch {
+      output.bytes = Array(output.bytes[..<start])
+      throw error
+    }
+    try withExtendedLifetime(memory) { try flush() }
   }
 
   package func complete(tag: CommandTag?) {
@@ -257,6 +307,7 @@ extension Backend: SessionClient {
   package func receiveCopyData() throws -> [UInt8]? {
     while true {
       let (type, body) = try nextMessage()
+      if let failure = messageError.take() { throw failure }
       switch type {
       case "d": return Array(body)
       case "c": return nil
@@ -271,8 +322,9 @@ extension Backend: SessionClient {
   }
 
   package func sendCopyData(_ data: [UInt8]) throws {
+    let start = output.bytes.count
     output.message("d") { $0 += data }
-    try flushIfFull()
+    if output.bytes.count >= Self.flushBytes { try flushRows(lastAt: start) }
   }
 
   package func endCopyOutput() { output.message("c") }

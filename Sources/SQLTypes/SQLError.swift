@@ -243,11 +243,15 @@ package struct SQLState: Hashable, Sendable {
   /// Checks the size of a string that is being built, and reserves its memory. Throws 54000 or 53200.
   package static func checkLength(_ bytes: Int) throws {
     guard bytes > unreservedBytesMax else { return }
-    guard bytes <= textBytesMax else {
-      throw SQLError(
-        .programLimitExceeded, "requested length too large", detail: "A string has at most \(textBytesMax) bytes.")
-    }
+    try checkLimit(ofLength: bytes)
     try MemoryAccount.current?.reserveTransient(bytes)
+  }
+
+  /// Like `checkLength`, for a string whose memory is already reserved.
+  package static func checkLimit(ofLength bytes: Int) throws {
+    guard bytes > textBytesMax else { return }
+    throw SQLError(
+      .programLimitExceeded, "requested length too large", detail: "A string has at most \(textBytesMax) bytes.")
   }
 
   /// Like `checkLength`, for the memory of a value of any type.

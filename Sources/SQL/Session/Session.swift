@@ -92,6 +92,11 @@ package final class Session {
     return reservation
   }
 
+  /// Runs `body`, which calls the other methods, such that the large values that they build count against the node's budget.
+  package func payingForTransients<Result>(_ body: () throws -> Result) rethrows -> Result {
+    try state.memory.payingForTransients(body)
+  }
+
   /// Any message can free the session's portals and cursors, and that work is not counted. Deleting their temporary files can even
   /// block. Call this before each message.
   package func leaveLaneIfLarge() {
@@ -218,7 +223,7 @@ package final class Session {
     try portal.bind(statement, name: name, formats: resultFormats, parameterCount: values.count, state) { position in
       guard let range = values[position] else { return .null }
       if range.count > SQLLimits.smallValueBytes {
-        try SQLLimits.checkLength(range.count)
+        try SQLLimits.checkLimit(ofLength: range.count)
         state.noteValue(bytes: range.count)
       }
       let value = bytes.part(range.lowerBound, range.count)

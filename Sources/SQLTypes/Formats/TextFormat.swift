@@ -79,6 +79,7 @@ package enum TextFormat {
     case .int(let integer) where type.isInteger: appendInt64(integer, to: &out)
     case .bytes(let text) where type == .text || type == .varchar, .padded(let text):
       text.withBytes { out.appendBytes($0) }
+    case .bytes(let bytes) where type == .bytea: appendHexadecimal(bytes, to: &out)
     case .numeric(let number): number.appendText(to: &out)
     case .bool(let isTrue): out.append(UInt8(ascii: isTrue ? "t" : "f"))
     default: try format(value, as: type, context).withBytes { out.appendBytes($0) }
@@ -92,7 +93,11 @@ package enum TextFormat {
     case .bool(let value): return [UInt8(ascii: value ? "t" : "f")]
     case .int(let value): return try format(value, as: type, context)
     case .float(let value): return FloatText.format(value, as: type, extraDigits: context.extraFloatDigits)
-    case .bytes(let bytes) where type == .bytea: return Array("\\x".utf8) + Hex.encode(bytes).utf8
+    case .bytes(let bytes) where type == .bytea:
+      try SQLLimits.checkLength(2 + 2 * bytes.count)
+      var out: [UInt8] = []
+      appendHexadecimal(bytes, to: &out)
+      return out
     case .bytes(let bytes) where type == .byte: return SingleByte.text(bytes.first ?? 0)
     case .bytes(let bytes) where type == .uuid:
       return Array([0..<4, 4..<6, 6..<8, 8..<10, 10..<16].map { Hex.encode(bytes[$0]) }.joined(separator: "-").utf8)
@@ -194,15 +199,31 @@ package enum TextFormat {
     text.starts(with: "\\x".utf8) ? try hexadecimal(text.dropFirst(2)) : try unescaped(text)
   }
 
+  private static func appendHexadecimal(_ bytes: [UInt8], to out: inout [UInt8]) {
+    out.appendFields(bytesMax: 2 + 2 * bytes.count) { fields in
+      fields.write(UInt8(ascii: "\\"))
+      fields.write(UInt8(ascii: "x"))
+      for byte in bytes {
+        fields.write(Hex.digit(byte >> 4))
+        fields.write(Hex.digit(byte))
+      }
+    }
+  }
+
   package static func hexadecimal(_ text: ArraySlice<UInt8>) throws -> [UInt8] {
-    let digits = text.filter { !$0.isSpace }
-    if let bad = digits.firstIndex(where: { Hex.value($0) == nil }) {
-      let character = String(utf8: digits[bad..<digits.offset(ofCharacter: 1, from: bad)])
-      throw SQLError(.invalidParameterValue, "invalid hexadecimal digit: \"\(character)\"")
+    var bytes: [UInt8] = []
+    bytes.reserveCapacity(text.count / 2)
+    var high: UInt8?
+    for offset in text.indices where !text[offset].isSpace {
+      guard let digit = Hex.value(text[offset]) else {
+        let rest = Array(text[offset...].prefix(4))
+        let character = String(utf8: rest[..<rest.offset(ofCharacter: 1, from: 0)])
+        throw SQLError(.invalidParameterValue, "invalid hexadecimal digit: \"\(character)\"")
+      }
+      if let high { bytes.append(high << 4 | digit) }
+      high = high == nil ? digit : nil
     }
-    guard let bytes = Hex.decode(digits) else {
-      throw SQLError(.invalidParameterValue, "invalid hexadecimal data: odd number of digits")
-    }
+    guard high == nil else { throw SQLError(.invalidParameterValue, "invalid hexadecimal data: odd number of digits") }
     return bytes
   }
 

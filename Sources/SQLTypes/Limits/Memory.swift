@@ -22,6 +22,9 @@ package final class MemoryPool: Sendable {
     return false
   }
 
+  /// Counts memory that is already in use, also beyond the limit.
+  package func overdraw(_ bytes: Int) { reserved.add(bytes, ordering: .relaxed) }
+
   package func give(_ bytes: Int) { reserved.subtract(bytes, ordering: .relaxed) }
 }
 

@@ -44,7 +44,9 @@ final class SQLResultWriter {
       session = try Session(
         engine: engine, host: fiber, client: writer, user: user, database: request.database,
         parameters: [("statement_timeout", "\(timeoutMilliseconds)")], processID: processID, credential: credential)
-      try session?.runAlone(request.statement, parameters: request.parameters, begin: writer.begin)
+      try session?.payingForTransients {
+        try session?.runAlone(request.statement, parameters: request.parameters, begin: writer.begin)
+      }
       fiber.complete(.success(writer.output))
     } catch {
       let failure = session?.abort(because: error) ?? SQLError(error)
@@ -75,9 +77,11 @@ final class SQLResultWriter {
         // White space in a `json` value must not end a line.
         output += try rows.json(row: row, column: column).map { $0 == 10 || $0 == 13 ? 32 : $0 }
       }
-      guard output.count - start + values.bytes.count <= 2 * SQLLimits.valueBytesMax else {
-        throw SQLError(.programLimitExceeded, "a row of the result is larger than \(2 * SQLLimits.valueBytesMax) bytes")
+      let bytes = output.count - start + values.bytes.count
+      guard bytes <= SQLLimits.messageBytesMax else {
+        throw SQLError(.programLimitExceeded, "a row of the result is larger than \(SQLLimits.messageBytesMax) bytes")
       }
+      try SQLLimits.checkMemory(bytes)
     }
     if format == .messages { message.add(2, values) } else { output += (format == .lines ? "]\n" : "]").utf8 }
     hasRows = true
