@@ -41,6 +41,8 @@ package final class ChangeStream {
   private let client: Client
   private var options: Options
   private var lines: [Line] = []
+  /// The length of the incomplete line at the start of the body. A line with large values arrives in thousands of pieces.
+  private var searchedBytes = 0
   /// The events that were returned after the last checkpoint, and the latest of their timestamps.
   private var returned: Set<Fingerprint> = []
   private var latest: UInt64 = 0
@@ -83,6 +85,7 @@ package final class ChangeStream {
     request.attemptMilliseconds =
       options.startsWithSnapshot ? Self.snapshotSilenceMilliseconds : Self.silenceMilliseconds
     var hasBegun = false
+    searchedBytes = 0
     let exchange = Exchange(request, now: client.ring.now()) { [unowned self] in
       ended($0.mapError(FileStoreError.init), request, hasBegun: hasBegun)
     }
@@ -108,10 +111,11 @@ package final class ChangeStream {
   /// Takes the complete lines and returns their length.
   private func take(_ body: UnsafeRawBufferPointer) -> Int {
     var start = 0
-    while let newline = body[start...].firstIndex(of: UInt8(ascii: "\n")) {
+    while let newline = body[max(start, searchedBytes)...].firstIndex(of: UInt8(ascii: "\n")) {
       take(line: UnsafeRawBufferPointer(rebasing: body[start..<newline]))
       start = newline + 1
     }
+    searchedBytes = body.count - start
     return start
   }
 

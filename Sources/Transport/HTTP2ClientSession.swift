@@ -6,8 +6,9 @@ package struct HTTP2ClientLimits: Sendable, Equatable {
   /// The maximum number of requests that are open or queued behind the server's SETTINGS_MAX_CONCURRENT_STREAMS.
   package var requestsMax = 4096
   package var headerBytesMax = 64 << 10
-  /// The maximum body size of a response that is not streamed. A larger body fails the request.
-  package var bodyBytesMax = 64 << 20
+  /// The maximum size of a body, or of what its reader has not taken yet. A larger one fails the request. The default has space
+  /// for a change of the largest row of SQL.
+  package var bodyBytesMax = 1 << 30
   package var streamWindowBytes = 1 << 20
   package var connectionWindowBytes = 16 << 20
   package var turnOutputBytes = 256 << 10

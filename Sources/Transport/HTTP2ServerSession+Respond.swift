@@ -17,6 +17,9 @@ func readResponseBody(
     slot.pointee.outSent += count
     Unmanaged<HTTP2ServerSession>.fromOpaque(user)._withUnsafeGuaranteedRef { $0.noteSent(count) }
   }
+  if slot.pointee.flags.contains(.largeResponse) {
+    Unmanaged<HTTP2ServerSession>.fromOpaque(user)._withUnsafeGuaranteedRef { $0.refill(slot) }
+  }
   if slot.pointee.flags.contains(.filled) {
     Unmanaged<HTTP2ServerSession>.fromOpaque(user)._withUnsafeGuaranteedRef { $0.noteDrained(slot) }
   }

@@ -9,6 +9,8 @@ package struct HTTPLimits: Sendable, Equatable {
   package var headerBytesMax = 16 << 10
   /// The maximum size of a request body. Exceeding it gives `.bodyTooLarge`.
   package var bodyBytesMax = 16 << 20
+  /// A larger body up to this size gives `.announcesLargeBody` instead, if the request states its length.
+  package var largeBodyBytesMax = 0
   /// The number of bytes of a rejected body that are discarded, while the client reads the response, before the stream
   /// is reset.
   package var discardBytesMax = 32 << 20
@@ -42,6 +44,10 @@ package struct HTTPLimits: Sendable, Equatable {
 package final class BodyBudget {
   package let limitBytes: Int
   @exclusivity(unchecked) package private(set) var usedBytes = 0
+
+  /// Called with the size of each `LargeBody` when it begins, and with the negated size when it ends. These bodies do not
+  /// count against `limitBytes`.
+  package var chargeLargeBody: (Int) -> Void = { _ in }
 
   private let reserveBytes: Int
   private static let smallBodyBytes = 64 << 10

@@ -40,7 +40,11 @@ extension ServerSession {
       waits = false
     }
     let length = slot.pointee.contentLength ?? 0
-    if length > UInt64(limits.bodyBytesMax) { return reject(slot, .bodyTooLarge) }
+    if length > UInt64(limits.bodyBytesMax) {
+      guard length <= UInt64(limits.largeBodyBytesMax) else { return reject(slot, .bodyTooLarge) }
+      if waits { slot.pointee.flags.insert(.awaitsLargeBody) }
+      return events.append(.announcesLargeBody(slot.pointee.handle))
+    }
     guard waits else { return }
     if !budget.fits(Int(length), bodyBytes: Int(length)) { return reject(slot, .overBudget) }
     events.append(.expectsContinue(slot.pointee.handle))
@@ -48,6 +52,7 @@ extension ServerSession {
 
   /// Appends to the request body, or rejects the request if the bytes exceed a limit.
   @inline(__always) func storeBody(_ slot: UnsafeMutablePointer<StreamSlot>, _ bytes: UnsafeRawPointer, _ count: Int) {
+    if slot.pointee.flags.contains(.largeRequest) { return storeLargeBody(slot, bytes, count) }
     if slot.pointee.body.count + count > limits.bodyBytesMax { return reject(slot, .bodyTooLarge) }
     let bodyBytes = max(slot.pointee.body.count + count, Int(clamping: slot.pointee.contentLength ?? 0))
     guard budget.take(count, bodyBytes: bodyBytes) else { return reject(slot, .overBudget) }
@@ -56,6 +61,17 @@ extension ServerSession {
       _ = slot.pointee.body.reserve(max(count, min(Int(length), 64 << 10)))
     }
     slot.pointee.body.append(bytes, count)
+  }
+
+  @inline(never) private func storeLargeBody(
+    _ slot: UnsafeMutablePointer<StreamSlot>, _ bytes: UnsafeRawPointer, _ count: Int
+  ) {
+    let isStored = largeRequests[slot.pointee.index]?.append(UnsafeRawBufferPointer(start: bytes, count: count))
+    if isStored != true { reject(slot, .bodyTooLarge) }
+  }
+
+  @inline(__always) func dropLargeRequest(_ slot: UnsafeMutablePointer<StreamSlot>) {
+    if slot.pointee.flags.remove(.largeRequest) != nil { largeRequests[slot.pointee.index] = nil }
   }
 
   func completed(_ slot: UnsafeMutablePointer<StreamSlot>) {
@@ -71,6 +87,7 @@ extension ServerSession {
     counters.rejected += 1
     budget.give(slot.pointee.body.count)
     slot.pointee.body.clear(keeping: 0)
+    dropLargeRequest(slot)
     events.append(.rejected(slot.pointee.handle, reason))
   }
 
@@ -81,6 +98,8 @@ extension ServerSession {
     }
     budget.give(slot.pointee.body.count)
     waitingBytes -= slot.pointee.out.count - slot.pointee.outSent
+    dropLargeRequest(slot)
+    dropLargeResponse(slot)
     slab.give(slot)
   }
 }

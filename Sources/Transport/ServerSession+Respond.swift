@@ -17,6 +17,17 @@ extension ServerSession {
     return submit(slot, head, isComplete: trailers == nil)
   }
 
+  /// Like the other `respond`, but a large body is not copied at once.
+  @discardableResult package func respond(_ handle: StreamHandle, _ head: HeaderBlock, sharing body: [UInt8]) -> Bool {
+    guard body.count > LargeBody.copiedBytesMax, let slot = slab.find(handle), slot.pointee.method != .head,
+      !slot.pointee.flags.contains(.responded)
+    else { return body.withUnsafeBytes { respond(handle, head, body: $0) } }
+    head.add("content-length", UInt64(body.count))
+    slot.pointee.flags.insert([.responded, .finished])
+    share(body, with: slot)
+    return submit(slot, head, isComplete: true)
+  }
+
   /// Begins a streamed response, to be continued with `write` and `finish`. The request must allow it
   /// (`RequestView.allowsStreaming`).
   @discardableResult package func respondStreaming(_ handle: StreamHandle, _ head: HeaderBlock) -> Bool {
@@ -40,6 +51,15 @@ extension ServerSession {
     let waiting = slot.pointee.out.count - slot.pointee.outSent
     if waiting >= limits.streamLowBytes { slot.pointee.flags.insert(.filled) }
     return waiting
+  }
+
+  /// Like the other `write`, but large parts are not copied at once. The result then counts only their first piece.
+  @discardableResult package func write(_ handle: StreamHandle, sharing bytes: [UInt8]) -> Int? {
+    guard bytes.count > LargeBody.copiedBytesMax, let slot = slab.find(handle), slot.pointee.method != .head,
+      slot.pointee.flags.intersection([.responded, .finished]) == .responded
+    else { return bytes.withUnsafeBytes { write(handle, $0) } }
+    share(bytes, with: slot)
+    return write(handle, UnsafeRawBufferPointer(start: nil, count: 0))
   }
 
   /// Ends a streamed response.
@@ -67,14 +87,42 @@ extension ServerSession {
   }
 
   private func append(_ bytes: UnsafeRawPointer, _ count: Int, to slot: UnsafeMutablePointer<StreamSlot>) {
+    if slot.pointee.flags.contains(.largeResponse) {
+      return share(Array(UnsafeRawBufferPointer(start: bytes, count: count)), with: slot)
+    }
     slot.pointee.out.append(bytes, count)
     waitingBytes += count
+  }
+
+  @inline(never) private func share(_ bytes: [UInt8], with slot: UnsafeMutablePointer<StreamSlot>) {
+    let body = largeResponses[slot.pointee.index] ?? LargeBody(capacity: 0, budget)
+    body.enqueue(bytes)
+    largeResponses[slot.pointee.index] = body
+    slot.pointee.flags.insert(.largeResponse)
+    refill(slot)
+  }
+
+  /// Moves the next pieces of a large response to the slot's buffer, so that the buffer is not low while there are more.
+  @inline(never) func refill(_ slot: UnsafeMutablePointer<StreamSlot>) {
+    while slot.pointee.out.count - slot.pointee.outSent < limits.streamLowBytes,
+      let body = largeResponses[slot.pointee.index]
+    {
+      slot.pointee.out.dropFirst(slot.pointee.outSent)
+      slot.pointee.outSent = 0
+      waitingBytes += body.move(bytesMax: limits.turnOutputBytes, to: &slot.pointee.out)
+      if body.isDrained { dropLargeResponse(slot) }
+    }
+  }
+
+  @inline(__always) func dropLargeResponse(_ slot: UnsafeMutablePointer<StreamSlot>) {
+    if slot.pointee.flags.remove(.largeResponse) != nil { largeResponses[slot.pointee.index] = nil }
   }
 
   private func submit(_ slot: UnsafeMutablePointer<StreamSlot>, _ head: HeaderBlock, isComplete: Bool) -> Bool {
     // The request's body has been read by now.
     budget.give(slot.pointee.body.count)
     slot.pointee.body.clear(keeping: 4096)
+    dropLargeRequest(slot)
     return submitHead(slot, head, isComplete: isComplete)
   }
 

@@ -25,6 +25,8 @@ package class ServerSession {
     case rejected(StreamHandle, RejectionReason)
     /// The headers have arrived with `expect: 100-continue`. Call `sendContinue`, or `declineBody` and then respond.
     case expectsContinue(StreamHandle)
+    /// The headers have arrived, and the body is over `bodyBytesMax`. Call `acceptLargeBody` or `rejectLargeBody`.
+    case announcesLargeBody(StreamHandle)
     /// An announced stream has ended before its response was finished, by the client (with an error code of RFC 9113, section 7) or
     /// with the connection. The handle is stale.
     case closed(StreamHandle, error: UInt32)
@@ -64,6 +66,9 @@ package class ServerSession {
   package final var duplexPrefix: [UInt8] = []
 
   final let budget: BodyBudget
+  /// By the index of their slots, whose flags say whether there is one. Never iterated.
+  final var largeRequests: [UInt32: LargeBody] = [:]
+  final var largeResponses: [UInt32: LargeBody] = [:]
   final let slab: Slab<StreamSlot>
   @exclusivity(unchecked) final var events: [Event] = []
   @exclusivity(unchecked) final var eventsTaken = 0
@@ -148,7 +153,7 @@ extension ServerSession {
       guard let slot = slab.find(handle), !slot.pointee.flags.contains(.delivered) else { return false }
       slot.pointee.flags.insert(.delivered)
       return true
-    case .expectsContinue(let handle):
+    case .expectsContinue(let handle), .announcesLargeBody(let handle):
       return slab.find(handle)?.pointee.flags.isDisjoint(with: [.complete, .rejected]) == true
     case .drained(let handle): return slab.find(handle) != nil
     case .part(let handle): return slab.find(handle)?.pointee.flags.contains(.rejected) == false
@@ -174,6 +179,28 @@ extension ServerSession {
   package func declineBody(_ handle: StreamHandle) {
     slab.find(handle)?.pointee.flags.insert([.rejected, .delivered])
     dropBody(handle)
+  }
+
+  /// Accepts `.announcesLargeBody`. The request's `body` will be empty, and `largeBody` returns it instead.
+  package func acceptLargeBody(_ handle: StreamHandle) {
+    guard let slot = slab.find(handle), let length = slot.pointee.contentLength else { return }
+    let body = LargeBody(capacity: Int(length), budget)
+    guard body.append(slot.pointee.body.bytes) else { return reject(slot, .bodyTooLarge) }
+    dropBody(handle)
+    largeRequests[slot.pointee.index] = body
+    slot.pointee.flags.insert(.largeRequest)
+    if slot.pointee.flags.contains(.awaitsLargeBody) { submitContinue(slot) }
+  }
+
+  /// Declines `.announcesLargeBody`, which gives `.rejected`.
+  package func rejectLargeBody(_ handle: StreamHandle, _ reason: RejectionReason) {
+    if let slot = slab.find(handle) { reject(slot, reason) }
+  }
+
+  /// Returns an accepted large body without copying it. It is available until the response begins.
+  @inline(__always) package func largeBody(of handle: StreamHandle) -> [UInt8]? {
+    guard !largeRequests.isEmpty, let slot = slab.find(handle) else { return nil }
+    return largeRequests[slot.pointee.index]?.bytes
   }
 
   /// Returns the memory of the request body to the budget before the response is ready.

@@ -35,6 +35,11 @@ struct StreamSlot: SlabSlot {
     static let aborted = Flags(rawValue: 1024)
     /// The request arrived over HTTP/1.0.
     static let http10 = Flags(rawValue: 2048)
+    /// The client waits for `100 Continue` before it sends a large body.
+    static let awaitsLargeBody = Flags(rawValue: 4096)
+    /// The request, or the rest of the response, is in a `LargeBody`.
+    static let largeRequest = Flags(rawValue: 8192)
+    static let largeResponse = Flags(rawValue: 16384)
   }
 
   let index: UInt32
@@ -122,6 +127,7 @@ package struct RequestView {
   package var path: UnsafeRawBufferPointer { slot.pointee.path.bytes(in: slot.pointee.head) }
   package var authority: UnsafeRawBufferPointer { slot.pointee.authority.bytes(in: slot.pointee.head) }
   package var body: UnsafeRawBufferPointer { slot.pointee.body.bytes }
+  package var contentLength: UInt64? { slot.pointee.contentLength }
   package var startedAt: Instant { slot.pointee.startedAt }
   /// False for HTTP/1.0, which has no chunks and so cannot tell a complete stream from a truncated one.
   package var allowsStreaming: Bool { !slot.pointee.flags.contains(.http10) }

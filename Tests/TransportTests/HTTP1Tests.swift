@@ -57,6 +57,9 @@ private final class Server {
     case .expectsContinue(let stream):
       handle = stream
       log.append("expects")
+    case .announcesLargeBody(let stream):
+      handle = stream
+      log.append("large")
     case .closed: log.append("closed")
     case .drained: log.append("drained")
     case .part: Issue.record("HTTP/1.1 has no duplex streams")

@@ -171,6 +171,7 @@ package final class HTTP1ServerSession: ServerSession {
       if delimiter == .lastChunk { HTTP1Writer.appendChunk(body, to: output) } else { output.append(body) }
       slot.pointee.outSent += body.count
       noteSent(body.count)
+      if slot.pointee.flags.contains(.largeResponse) { refill(slot) }
       noteDrained(slot)
     }
     if slot.pointee.outSent < slot.pointee.out.count { return true }
@@ -227,6 +228,7 @@ package final class HTTP1ServerSession: ServerSession {
     guard let current = exchange, current.delimiter == .lastChunk else { return }
     waitingBytes -= current.slot.pointee.out.count - current.slot.pointee.outSent
     current.slot.pointee.out.count = current.slot.pointee.outSent
+    dropLargeResponse(current.slot)
     current.slot.pointee.flags.insert([.finished, .aborted])
   }
 
