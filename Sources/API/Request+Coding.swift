@@ -331,6 +331,7 @@ extension Condition {
       writer.write(UInt8(1))
       writer.write(version.rawValue)
     case .ifNoneMatch: writer.write(UInt8(2))
+    case .ifInline: writer.write(UInt8(3))
     }
   }
   package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -339,6 +340,7 @@ extension Condition {
     case 0: self = .none
     case 1: self = .ifMatch(Timestamp(try reader.read()))
     case 2: self = .ifNoneMatch
+    case 3: self = .ifInline
     default: throw .invalid("unknown condition")
     }
   }

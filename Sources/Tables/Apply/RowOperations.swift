@@ -57,6 +57,7 @@ struct RowOperations {
     case .none: break
     case .ifMatch(let wanted): if found?.etag != wanted { return .conditionFailed(current: found?.etag) }
     case .ifNoneMatch: if let found { return .conditionFailed(current: found.etag) }
+    case .ifInline: if let found, hasPointers(found) { return .conditionFailed(current: found.etag) }
     }
     switch view.kind {
     case .put: return try put(view, table, found, version)
@@ -68,6 +69,14 @@ struct RowOperations {
     case .check:
       if found == nil, view.condition == .none { return .rowNotFound }
       return .checked(found?.etag)
+    }
+  }
+
+  private func hasPointers(_ found: FoundRow) -> Bool {
+    switch found.stored {
+    case .tree(let stored): PointerRow.isFormat(ofRow: StoredValue.row(stored))
+    case .staged(let range):
+      area.buffers.staging.bytes[range].withUnsafeBytes { PointerRow.isFormat(ofRow: StoredValue.row($0)) }
     }
   }
 

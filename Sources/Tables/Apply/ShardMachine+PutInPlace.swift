@@ -74,6 +74,7 @@ extension ShardMachine {
     case .none: true
     case .ifMatch(let wanted): value.map { StoredValue.etag($0) == wanted } ?? false
     case .ifNoneMatch: value == nil
+    case .ifInline: value.map { !PointerRow.isFormat(ofRow: StoredValue.row($0)) } ?? true
     }
   }
 }

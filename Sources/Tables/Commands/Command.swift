@@ -47,7 +47,7 @@ import FSSchema
 // An operation:
 //
 //     op         1        1 put, 2 patch, 3 delete, 4 check
-//     condition  1        0 none, 1 if-match, 2 if-none-match
+//     condition  1        0 none, 1 if-match, 2 if-none-match, 3 if-inline
 //     schema     4        the schema version that it was encoded for
 //     version    8        only with if-match
 //     key        2, n     length, state key (kind 20, table id, key)
@@ -104,6 +104,9 @@ package enum Condition: Hashable, Sendable {
   case ifMatch(Timestamp)
   /// The row does not exist.
   case ifNoneMatch
+  /// The row does not exist, or is a row of SQL without values outside of it, which would have to be deleted with it. It needs
+  /// cluster version 2.
+  case ifInline
 
   /// Parses an etag, which is a decimal version with or without quotes. Returns nil for any other input.
   package static func version(etag: UnsafeRawBufferPointer) -> Timestamp? {
@@ -144,6 +147,7 @@ struct OperationView {
     case 0: condition = .none
     case 1: condition = .ifMatch(Timestamp(try reader.read()))
     case 2: condition = .ifNoneMatch
+    case 3: condition = .ifInline
     default: throw .invalid("an unknown condition")
     }
     let keyCount: UInt16 = try reader.read()
@@ -186,6 +190,7 @@ func appendOperation(
   case .none: out.append(0)
   case .ifMatch: out.append(1)
   case .ifNoneMatch: out.append(2)
+  case .ifInline: out.append(3)
   }
   out.appendLittleEndian(schema)
   if case .ifMatch(let version) = condition { out.appendLittleEndian(version.rawValue) }

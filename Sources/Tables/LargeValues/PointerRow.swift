@@ -1,5 +1,6 @@
 import FSEncoding
 import FSPrimitives
+import FSSchema
 
 /// Refers to a value of SQL that is stored outside its row, in chunks (Docs/Decisions/0104).
 ///
@@ -76,6 +77,11 @@ package struct PointerRow {
     }
     cells = value.part(Self.headerBytes, end - Self.headerBytes)
     inline = value.rest(end)
+  }
+
+  /// Returns whether the value of a key-value row has this format. It also accepts the rows of other tables.
+  package static func isFormat(ofRow row: UnsafeRawBufferPointer) -> Bool {
+    row.count > prefixBytes(pointers: 1) && KeyValueTable.value(in: row).first == StoredCell.pointerRowFormat
   }
 
   /// The size of what precedes the ordinary row.

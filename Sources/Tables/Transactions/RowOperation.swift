@@ -18,7 +18,8 @@ package struct RowOperation: Sendable {
     switch condition {
     case .none: break
     case .ifMatch(let wanted): if version != wanted || state.isOwn { return failed }
-    case .ifNoneMatch: if version != nil { return failed }
+    // The contents of the row are not known here, so it may have pointers.
+    case .ifNoneMatch, .ifInline: if version != nil { return failed }
     }
     switch (kind, state.row) {
     case (.put, let old):
