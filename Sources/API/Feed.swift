@@ -85,6 +85,9 @@ package struct FeedCursor: Equatable, Sendable {
   /// When the temporary subscription and the pinned snapshot have to be renewed.
   package var renewAt = Instant.zero
   package var pinAt = Instant.zero
+  /// The rest of a page whose large values did not fit in one reply. The next call returns it again. The changes after
+  /// its own cursor's checkpoint must be retained until then, because they may have chunks of those values.
+  package var backlog: FeedPage?
 
   package init() {}
 }

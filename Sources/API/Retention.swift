@@ -6,7 +6,13 @@ import FSTables
 package struct Retention: Sendable {
   private let catalog: Catalog
 
-  package init(_ catalog: Catalog = Catalog()) { self.catalog = catalog }
+  /// Whether this node rejects writes for lack of disk space.
+  package let isDiskFull: Bool
+
+  package init(_ catalog: Catalog = Catalog(), isDiskFull: Bool = false) {
+    self.catalog = catalog
+    self.isDiskFull = isDiskFull
+  }
 
   /// Sorted by name. It includes the temporary ones.
   package var subscriptions: [Subscription] { catalog.subscriptions }

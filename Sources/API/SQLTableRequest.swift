@@ -37,6 +37,9 @@ package struct SQLTableRequest: Sendable {
   package var timeout: Nanoseconds
   /// See `Request.responseBytesMax`.
   package var responseBytesMax = Int.max
+  /// Encodes the events of a feed for its client, in a buffer of about this size. A page with large values is encoded by
+  /// the session, and returned as the reply's body, because that takes too long for the lane.
+  package var encodeEvents: (@Sendable (_ events: [FeedEvent], _ bytes: Int) throws -> [UInt8])?
   /// The span of the call, if it is traced.
   package var trace: SpanContext?
 

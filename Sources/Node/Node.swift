@@ -176,7 +176,7 @@ package final class Node {
       statements: transactions.statements, runs: transactions.runs, writePath: writePath, monitor: transactions.monitor,
       sequences: transactions.sequences, directReads: directReads, heldSnapshots: transactions.heldSnapshots,
       leases: transactions.leaseHolder,
-      participant: transactions.participant)
+      participant: transactions.participant, spaceBudget: spaceBudget)
     feeds = ChangeFeeds(lane: lane, router: router, client: transactions.client, renderer: renderer.subscriptions)
     changeRetention = ChangeRetention(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, timestamps: timestamps, proposer: proposer,

@@ -76,7 +76,11 @@ final class ChangeFeeds {
     case .open(let options): run.refreshCatalog { self.open(options, run) }
     case .next(let cursor):
       run.cursor = cursor
-      renewIfDue(run) { self.proceed(run) }
+      renewIfDue(run) {
+        guard let backlog = run.cursor.backlog.take() else { return self.proceed(run) }
+        run.events = backlog.events
+        run.finish(isLast: backlog.isLast)
+      }
     case .subscribe(let name, let table, let owner): run.refreshCatalog { self.subscribe(name, to: table, owner, run) }
     case .resubscribe(let name, let table): run.refreshCatalog { self.resubscribe(name, to: table, run) }
     case .listSubscriptions(let owner):
@@ -206,7 +210,7 @@ final class ChangeFeeds {
 
   private func renewIfDue(_ run: FeedRun, then done: @escaping () -> Void) {
     if run.cursor.subscription == nil, lane.now >= run.cursor.renewAt {
-      return renew(run, at: run.cursor.after) { _ in self.renewIfDue(run, then: done) }
+      return renew(run, at: (run.cursor.backlog?.cursor ?? run.cursor).after) { _ in self.renewIfDue(run, then: done) }
     }
     guard let round = run.cursor.round, round.isSnapshot, lane.now >= run.cursor.pinAt else { return done() }
     run.cursor.pinAt = lane.now + Self.pinRenewalInterval

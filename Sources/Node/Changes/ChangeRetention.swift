@@ -160,7 +160,7 @@ final class ChangeRetention {
 
   /// Returns whether this node rejects writes for lack of disk space, and stores rows of the table.
   private func isFillingDisk(_ table: TableID) -> Bool {
-    spaceBudget.shortage.map { $0 != .cap } == true
+    spaceBudget.lacksDiskSpace
       && lane.catalog.shards(of: table).contains { replicaSet.replica($0.id)?.isPlaceholder == false }
   }
 

@@ -167,6 +167,9 @@ final class SpaceBudget {
   /// Returns whether this node, or a majority of the replica's voters, rejects writes for lack of pages.
   func isShortOfPages(_ replica: Replica) -> Bool { state.pages != nil || replica.voterSpace.isMajorityShort }
 
+  /// Whether this node rejects writes for lack of disk space.
+  var lacksDiskSpace: Bool { shortage.map { $0 != .cap } == true }
+
   /// Returns the number of intents that one command can resolve in the space that is left for deletes; at least one.
   func resolvableIntents(at replica: Replica) -> Int {
     let pages = store.freeSpace

@@ -20,6 +20,7 @@ final class NodeSession: LocalSession {
     let directWrites: DirectWrites
     let heldSnapshots: HeldSnapshots
     let leases: CatalogLeaseHolder
+    let spaceBudget: SpaceBudget
   }
 
   /// A request in progress.
@@ -193,7 +194,7 @@ final class NodeSession: LocalSession {
       results: run.results, failure: failure, directory: components.directories.directory, oldestTransaction: nil)
     if case .refreshDirectory = run.request.calls.first {
       reply.oldestTransaction = components.monitor.oldestBegin
-      reply.retention = Retention(lane.catalog)
+      reply.retention = Retention(lane.catalog, isDiskFull: components.spaceBudget.lacksDiskSpace)
     }
     if run.request.reportsShards {
       reply.shards = Set(zip(run.request.calls, run.results).flatMap(keysRead).map(components.client.shard))

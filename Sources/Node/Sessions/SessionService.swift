@@ -11,7 +11,8 @@ final class SessionService {
   init(
     lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner, runs: RunSender,
     writePath: WritePath, monitor: TransactionMonitor, sequences: SequenceService, directReads: DirectReads,
-    heldSnapshots: HeldSnapshots, leases: CatalogLeaseHolder, participant: TransactionParticipant
+    heldSnapshots: HeldSnapshots, leases: CatalogLeaseHolder, participant: TransactionParticipant,
+    spaceBudget: SpaceBudget
   ) {
     let leaderSnapshots = LeaderSnapshots(lane: lane, client: client, heldSnapshots: heldSnapshots)
     let calls = SessionCalls(
@@ -21,7 +22,7 @@ final class SessionService {
     components = NodeSession.Components(
       lane: lane, client: client, coordinator: coordinator, monitor: monitor, calls: calls, sequences: sequences,
       directories: DirectoryCache(lane: lane), directReads: directReads, directWrites: directWrites,
-      heldSnapshots: heldSnapshots, leases: leases)
+      heldSnapshots: heldSnapshots, leases: leases, spaceBudget: spaceBudget)
   }
 
   /// Returns a session, and creates it at its first use.

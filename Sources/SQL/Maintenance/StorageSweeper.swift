@@ -2,6 +2,7 @@ import FSAPI
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLDefinitions
+import FSSQLExecutor
 import FSSQLSession
 import FSSQLTypes
 import FSSchema
@@ -13,7 +14,8 @@ import FSTables
 /// A transaction locks and writes a claim in the catalog before it creates storage. If the sweeper can lock the claim and
 /// finds none, that transaction can no longer commit.
 ///
-/// Unused storage is kept while an older transaction or a pinned snapshot can read it (Docs/Decisions/0078).
+/// Unused storage is kept while an older transaction or a pinned snapshot can read it (Docs/Decisions/0078), and while a
+/// change feed may need its large values (Docs/Decisions/0104).
 package final class StorageSweeper {
   /// A stored table that no catalog refers to.
   private struct Garbage {
@@ -73,10 +75,13 @@ package final class StorageSweeper {
       if keys.contains(.droppedDatabase(owner)) {
         guard try id != nil || !hasUnreadChanges(droppedDatabase: owner, in: table) else { continue }
         stillGarbage[stored.name] = garbage[stored.name] ?? Garbage(since: now)
-        if !isPinned(stored) { try drop(stored) }
+        if !isPinned(stored), try !hasValuesForFeeds(stored) { try drop(stored) }
       } else if owner == token, let id, !keys.contains(.claim(id)) {
         stillGarbage[stored.name] = garbage[stored.name] ?? Garbage(since: now)
-        if isUnread(stored.name, now: now), !isPinned(stored), try remove(id, in: table) { try drop(stored) }
+        if isUnread(stored.name, now: now), !isPinned(stored), try !hasValuesForFeeds(stored), try remove(id, in: table)
+        {
+          try drop(stored)
+        }
       }
     }
     for case .counter(let id) in rows.map(\.key) where !keys.contains(.claim(id)) { _ = try remove(id, in: table) }
@@ -145,6 +150,17 @@ package final class StorageSweeper {
     let lastPin = state.lastPin ?? newest
     stillGarbage[table.name]?.lastPin = lastPin
     return oldest <= lastPin
+  }
+
+  /// Whether garbage has large values, and a subscription has yet to read its last changes. The change of a row does not include
+  /// the values that it leaves as they are. A full disk takes precedence, as it does over the changes themselves.
+  private func hasValuesForFeeds(_ table: Table) throws -> Bool {
+    guard !retention.isDiskFull, let since = stillGarbage[table.name]?.since,
+      retention.subscriptions.contains(where: { $0.table ?? table.id == table.id && $0.cursor < since })
+    else { return false }
+    let chunks = TableLayout.chunkRange(of: table.id)
+    let page = try session.autonomously { try $0.execute([.scan(chunks, limit: 1, .never)])[0].page }
+    return page.rest != nil || !page.rows.isEmpty
   }
 
   /// Drops garbage, unless a snapshot has just been pinned.

@@ -111,6 +111,7 @@ package final class DirectTableService {
     case .found(let bytes, let etag):
       guard bytes.count <= bytesMax else { return .declined }
       let row = KeyedRow(key: key, row: [UInt8](copying: bytes))
+      guard try table.largeValues(of: row.row, in: layout, columns: columns).isEmpty else { return .declined }
       var reply = Reply(outcome: .result, etag: etag)
       try table.append(row, in: layout, columns: columns, as: format, to: &reply.body)
       return .replied(reply)
@@ -130,9 +131,28 @@ package final class DirectTableService {
     var assignments = try table.assignments(json: body[...])
     try table.merge(key: values, into: &assignments, isPut: true)
     guard let row = put.row(with: assignments) else { return .declined }
-    let batch = try put.batch(key: layout.key(values), row: layout.encode(row), condition)
+    let key = try layout.key(values)
+    let stored = try layout.encode(row)
+    guard stored.count <= Self.bytesMax || stored.count <= session.statement.largeValueSettings.inlineRowBytes,
+      let guarded = self.condition(condition, forReplacing: key, in: layout)
+    else { return .declined }
+    let batch = put.batch(key: key, row: stored, guarded)
     put.countRow(session)
     return .rewritten(batch)
+  }
+
+  /// Returns a condition that implies the client's, and also that the put leaves no chunks of large values behind.
+  private func condition(_ wanted: Condition, forReplacing key: [UInt8], in layout: TableLayout) -> Condition? {
+    guard session.directory.clusterVersion >= .second else { return wanted }
+    switch wanted {
+    case .none: return .ifInline
+    case .ifNoneMatch, .ifInline: return wanted
+    case .ifMatch(let etag):
+      guard let local = session.local, case .found(let row, etag) = key.withBytes(local.committedRow) else {
+        return nil
+      }
+      return layout.hasPointers(row) ? nil : wanted
+    }
   }
 
   /// Returns the reply to a put whose batch has been answered, or nil if nothing was executed and `TableService` must serve it.

@@ -1,8 +1,10 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLExecutor
 import FSSQLSession
 import FSSQLSystemCatalog
+import FSSQLTypes
 import FSSchema
 import FSTables
 
@@ -16,11 +18,15 @@ final class FeedTranslator {
   private var session: SessionState { call.session }
   /// Not used before the page has been read.
   private let sources: FeedSources
+  private let values: FeedValues
+  /// Never iterated.
+  private var layouts: [TableID: TableLayout] = [:]
   private var isUnscoped: Bool { call.request.scope.database == nil && call.request.scope.schema == nil }
 
   init(_ call: RowCall) {
     self.call = call
     sources = FeedSources(call)
+    values = FeedValues(call)
   }
 
   func run(_ feed: FeedCall) throws -> Reply {
@@ -34,7 +40,13 @@ final class FeedTranslator {
     if case .open = feed, let table = reply.page?.cursor.table {
       try checkNotReplaced(FeedOpener.storedTable(table, session))
     }
-    if let page = reply.page { reply.page = try translate(page) }
+    guard let stored = reply.page else { return reply }
+    let page = try translate(Self.skippingChunks(after: stored))
+    reply.page = page
+    guard values.jsonBytes > 0, let encode = call.request.encodeEvents else { return reply }
+    try SQLLimits.checkMemory(values.jsonBytes)
+    reply.body = try encode(page.events, values.jsonBytes)
+    reply.page = FeedPage([], cursor: page.cursor, isLast: page.isLast)
     return reply
   }
 
@@ -53,8 +65,11 @@ final class FeedTranslator {
     let access = FeedAccess(call, sources)
     if !session.access.isAdministrator { try access.authorize(followed) }
     for table in tables { try access.authorize(table, isAudited: true) }
-    let events = try page.events.flatMap { try translate($0, snapshot: page.cursor.after) }
+    var events: [FeedEvent] = []
+    var rest = page.events[...]
+    while !values.isFull, let event = rest.popFirst() { events += try translate(event, snapshot: page.cursor.after) }
     try checkSkipped(tables)
+    guard rest.isEmpty else { return FeedPage(events, cursor: Self.cursor(postponing: rest, of: page), isLast: false) }
     guard case .checkpoint(let checkpoint)? = events.last, let followed,
       let drop = try drop(of: followed.name, by: checkpoint)
     else { return FeedPage(events, cursor: page.cursor, isLast: page.isLast) }
@@ -62,6 +77,37 @@ final class FeedTranslator {
     let end = page.cursor.subscription == nil ? drop.mark : checkpoint
     if page.cursor.subscription != nil { session.host.requestSweep() }
     return FeedPage(events.dropLast() + [.sql(drop), .checkpoint(end)], cursor: page.cursor, isLast: true)
+  }
+
+  /// Moves a page's cursor past the chunks of large values that it has reached. They follow the rows of their table, and can
+  /// take so long to read that a client would take the silence for a failure.
+  private static func skippingChunks(after page: FeedPage) -> FeedPage {
+    guard var round = page.cursor.round else { return page }
+    func isChunk(_ key: [UInt8], of id: TableID) -> Bool {
+      TableLayout.isChunk(key: key)
+        && page.events.last { $0.tableWithRow?.id == id }?.tableWithRow.flatMap { StorageName.parse($0.name)?.id }
+          != nil
+    }
+    if round.isSnapshot { round.parts.removeAll { isChunk($0.span.start, of: $0.span.tables[0]) } }
+    for index in round.parts.indices {
+      guard let row = ChangeRequest.row(at: round.parts[index].from), isChunk(row.key, of: row.table) else { continue }
+      round.parts[index].from = row.endOfTable
+    }
+    var cursor = page.cursor
+    cursor.round = round
+    return FeedPage(page.events, cursor: cursor, isLast: page.isLast)
+  }
+
+  /// Returns the cursor with which the next call gets the remaining events of a page.
+  private static func cursor(postponing events: ArraySlice<FeedEvent>, of page: FeedPage) -> FeedCursor {
+    var retained = FeedCursor()
+    retained.after = page.cursor.after
+    for case .change(let change, _, _) in events {
+      retained.after = min(retained.after, Timestamp(change.timestamp.rawValue - 1))
+    }
+    var cursor = page.cursor
+    cursor.backlog = FeedPage(Array(events), cursor: retained, isLast: page.isLast)
+    return cursor
   }
 
   /// Confirms that the stored tables without a source are indexes, and not tables whose definitions have just been removed. The
@@ -103,7 +149,8 @@ final class FeedTranslator {
       else { return [] }
       let changes =
         try StorageName.parse(table.name)?.id == nil
-        ? schemaChanges(change, in: database, at: mark) : rowChanges(change, in: table.name, isSnapshot, at: mark)
+        ? schemaChanges(change, in: database, at: mark)
+        : rowChanges(change, in: table, snapshot: isSnapshot ? snapshot : nil, at: mark)
       let scope = TableScope(call.database, schema: call.schemaName)
       return changes.filter { isUnscoped || $0.scope == scope }.map(FeedEvent.sql)
     case .checkpoint, .sql: return [event]
@@ -126,13 +173,16 @@ final class FeedTranslator {
     return database.descriptor
   }
 
-  private func rowChanges(_ change: RowChange, in storage: String, _ isSnapshot: Bool, at mark: TimeMark) throws
+  /// `snapshot` is set for a row of a snapshot.
+  private func rowChanges(_ change: RowChange, in stored: Table, snapshot: Timestamp?, at mark: TimeMark) throws
     -> [SQLChange]
   {
-    guard let source = try sources.source(storage) else { return [] }
+    guard !TableLayout.isChunk(key: change.key), let source = try sources.source(stored.name) else { return [] }
     let table = source.table
-    let rows = try [change.before, change.after].map { row -> SQLChange.Row? in
-      try row.map { try table.descriptor.values(in: Array($0)) }.map { values in
+    let layout = layouts[stored.id] ?? TableLayout(table.descriptor, index: table.descriptor.primaryKey, in: stored)
+    layouts[stored.id] = layout
+    let rows = try values.rows(of: change, in: table, layout, snapshot: snapshot).map { row -> SQLChange.Row? in
+      try row.map { values in
         try values.enumerated().map { (table.descriptor.columns[$0].name, try table.value($1, at: $0)) }
       }
     }
@@ -140,7 +190,7 @@ final class FeedTranslator {
     return [
       SQLChange(
         table: table.descriptor.name, scope: source.scope,
-        .row(key: key, before: rows[0], after: rows[1], isSnapshot: isSnapshot), at: mark)
+        .row(key: key, before: rows[0], after: rows[1], isSnapshot: snapshot != nil), at: mark)
     ]
   }
 

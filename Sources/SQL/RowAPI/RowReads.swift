@@ -29,6 +29,10 @@ struct RowReads {
   private let call: RowCall
   private var transaction: SQLTransaction { call.session.transaction }
   private var bytesMax: Int { call.request.responseBytesMax }
+  private var source: LargeValueReader.Source { call.request.transaction?.lock == nil ? .snapshot : .lockedRow }
+
+  /// A page ends at this size. Admission control reserves no more for one row, since a larger one is charged to SQL's memory.
+  private static let pageBytes = TableLimits.pageBytesMax / 4
 
   init(_ call: RowCall) { self.call = call }
 
@@ -73,7 +77,7 @@ struct RowReads {
   /// Serves a read of one row from its latest version, which needs neither a snapshot nor a transaction of the node. The
   /// catalog is confirmed together with the row.
   ///
-  /// - Returns: Nil if the call is another read, or if anything fails that the cached catalog or a failover could explain.
+  /// - Returns: Nil if the call is another read, if it needs large values, or if anything fails that the cached catalog or a failover could explain.
   private func latestRow(_ read: Operation) throws -> Reply? {
     guard call.request.transaction == nil, read.readsOneRow else { return nil }
     return try call.withCachedCatalog { transaction in
@@ -82,6 +86,7 @@ struct RowReads {
       else { return nil }
       do {
         guard let (row, etag) = try transaction.committedRow(key) else { throw Self.rowNotFound }
+        guard try query.table.largeValues(of: row, in: layout, columns: query.columns).isEmpty else { return nil }
         return try reply(with: KeyedRow(key: key, row: row), etag: etag, to: query, layout)
       } catch let error where error.allowsRetry {
         return nil
@@ -92,10 +97,28 @@ struct RowReads {
   static let rowNotFound = Rejection(.rowNotFound, "There is no row with this key.")
 
   private func reply(with row: KeyedRow, etag: Timestamp?, to query: Query, _ layout: TableLayout) throws -> Reply {
-    guard row.row.count <= bytesMax else { return Reply(responseBytesNeeded: row.row.count) }
+    let needed = min(try size(of: row.row, in: query, layout), Self.pageBytes)
+    guard needed <= bytesMax else { return Reply(responseBytesNeeded: needed) }
     var reply = Reply(outcome: .result, etag: etag)
-    try query.table.append(row, in: layout, columns: query.columns, as: query.format, to: &reply.body)
+    try append(row, in: query, layout, to: &reply.body)
     return reply
+  }
+
+  /// Returns the stored size of a row together with the large values that a query selects.
+  private func size(of row: [UInt8], in query: Query, _ layout: TableLayout) throws -> Int {
+    try query.table.largeValues(of: row, in: layout, columns: query.columns).reduce(row.count) {
+      $0 + $1.pointer.byteCount
+    }
+  }
+
+  private func append(_ row: KeyedRow, in query: Query, _ layout: TableLayout, to body: inout [UInt8]) throws {
+    try query.table.append(row, in: layout, columns: query.columns, as: query.format, from: source, to: &body)
+    // A message to another node has a limit, and so has one that the lane converts for gRPC.
+    guard body.count > TableLimits.pageBytesMax, query.format == .typed || call.request.client == nil else { return }
+    throw Rejection(
+      .tooLarge,
+      "The row has more than \(TableLimits.pageBytesMax) bytes. Select fewer columns, or read it with SQL or with "
+        + "an HTTP request outside a transaction.", table: query.table.descriptor.name)
   }
 
   private func combined(_ queries: [Query], of lookups: [Operation]) throws -> Reply {
@@ -177,7 +200,7 @@ struct RowReads {
     let layout = try query.table.layout()
     var reply = Reply(outcome: .result)
     func append(_ row: KeyedRow, to body: inout [UInt8]) throws {
-      try query.table.append(row, in: layout, columns: query.columns, as: query.format, to: &body)
+      try self.append(row, in: query, layout, to: &body)
     }
     switch query.target {
     case .page(let scan): return try page(scan, of: query, layout, append)
@@ -235,12 +258,16 @@ struct RowReads {
     if index == nil, call.request.transaction?.lock == nil { rows = entries.map(\.row)[...] }
     query.printer.openList(&reply.body)
     for position in keys.indices {
-      guard count == 0 || reply.body.count < min(bytesMax, TableLimits.pageBytesMax / 4) else {
+      guard count == 0 || reply.body.count < min(bytesMax, Self.pageBytes) else {
         rest = range.rest(after: range.through(entries[position - 1].key))
         break
       }
       if rows.isEmpty { rows = try states(Array(keys[position...].prefix(256))).map(\.row)[...] }
       guard let row = rows.removeFirst() else { continue }
+      if count > 0, primary.hasPointers(row), try size(of: row, in: query, primary) > Self.pageBytes {
+        rest = range.rest(after: range.through(entries[position - 1].key))
+        break
+      }
       if count > 0 { query.printer.separate(&reply.body) }
       try append(KeyedRow(key: keys[position], row: row), &reply.body)
       count += 1

@@ -12,6 +12,7 @@ import FSTables
 final class RowTable {
   /// The values that a request gives, by the position of their column.
   typealias Assignments = [(position: Int, value: Datum)]
+  typealias LargeValues = [(position: Int, pointer: ValuePointer)]
 
   /// What the conversions need of a column.
   private struct Column {
@@ -267,15 +268,42 @@ final class RowTable {
     return .text(try TextFormat.format(datum, as: type, session))
   }
 
-  /// Decodes a stored row, and appends the columns at `positions`.
+  /// Returns the values of the columns at `positions` that are outside a stored row.
+  func largeValues(of row: [UInt8], in layout: TableLayout, columns positions: [Int]) throws -> LargeValues {
+    guard layout.hasPointers(row) else { return [] }
+    let pointers = try layout.pointers(in: row)
+    return positions.compactMap { position in
+      let id = descriptor.columns[position].id
+      let index = pointers.partition { $0.column >= id }
+      return index < pointers.count && pointers[index].column == id ? (position, pointers[index]) : nil
+    }
+  }
+
+  /// Returns the space to reserve for the JSON of large values. Base64 adds a third.
+  static func jsonBytes(for values: LargeValues) -> Int { values.reduce(0) { $0 + $1.pointer.byteCount } / 8 * 11 }
+
+  /// Decodes a stored row, and appends the columns at `positions`. Their large values are read in the session's transaction.
   func append(
     _ row: KeyedRow, in layout: TableLayout, columns positions: [Int], as format: ResponsePrinter.Format,
-    to out: inout [UInt8]
+    from source: LargeValueReader.Source = .snapshot, to out: inout [UInt8]
   ) throws {
     if row.row.count > SQLLimits.smallValueBytes { session.noteValue(bytes: row.row.count) }
     session.charge(work: 4 * columns.count)
     if out.isEmpty { out.reserveCapacity(row.row.count + Self.memberBytes * positions.count) }
-    try append(layout.decode(key: row.key, row: row.row), columns: positions, as: format, to: &out)
+    guard layout.hasPointers(row.row) else {
+      return try append(layout.decode(key: row.key, row: row.row), columns: positions, as: format, to: &out)
+    }
+    let large = try largeValues(of: row.row, in: layout, columns: positions)
+    let reader = LargeValueReader()
+    defer { reader.release() }
+    var values = try layout.decodeInline(key: row.key, row: row.row)
+    let loaded = try reader.values(large.map { $0.pointer }, of: layout, from: source, session.statement)
+    for (place, value) in zip(large, loaded) { values[place.position] = value }
+    let bytes = out.count + row.row.count + Self.jsonBytes(for: large)
+    try SQLLimits.checkMemory(bytes)
+    // Many rows of a page must not each copy the page.
+    if bytes > 2 * out.capacity { out.reserveCapacity(bytes) }
+    try append(values, columns: positions, as: format, to: &out)
   }
 
   func append(_ row: [Datum], columns positions: [Int], as format: ResponsePrinter.Format, to out: inout [UInt8]) throws

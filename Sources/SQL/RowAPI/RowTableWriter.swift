@@ -9,6 +9,7 @@ final class RowTableWriter {
   let context: ExecutionContext
   let writer: TableWriter
   let checker: ConstraintChecker
+  let largeValues = LargeValueReader()
   private let columns: [ColumnDescriptor]
   /// The positions of the columns that have a default.
   private let defaulted: [Int]
@@ -31,7 +32,10 @@ final class RowTableWriter {
   /// Runs `body` as one statement. Writes that it has not flushed are discarded.
   func run<Result>(_ session: SessionState, _ body: () throws -> Result) throws -> Result {
     context.begin(session.statement, parameters: [])
-    defer { context.end() }
+    defer {
+      largeValues.release()
+      context.end()
+    }
     try writer.open()
     return try body()
   }

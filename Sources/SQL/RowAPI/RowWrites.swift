@@ -35,6 +35,11 @@ struct RowWrites {
     let key: [UInt8]
     /// Includes the key columns for a put.
     let assignments: RowTable.Assignments
+
+    /// The columns whose values the new row inherits.
+    var unassignedPositions: [Int] {
+      kind == .patch ? Set(table.allPositions).subtracting(assignments.map { $0.position }).sorted() : []
+    }
   }
 
   private let call: RowCall
@@ -217,9 +222,10 @@ struct RowWrites {
     for (position, step) in zip(steps.indices, steps) {
       progress(position)
       session.charge(work: Self.columnWork * step.table.allPositions.count)
-      let old = try writes[step.key].map { row in
+      let stored = writes[step.key]
+      let old = try stored.map { row in
         if row.count > SQLLimits.smallValueBytes { session.noteValue(bytes: row.count) }
-        return try table.writer.primary.decode(key: step.key, row: row)
+        return try table.writer.primary.decodeInline(key: step.key, row: row)
       }
       let etag = needsVersions ? states[position - steps.startIndex].etag : nil
       let outcome = Self.outcome(of: step, exists: old != nil, etag: etag)
@@ -234,8 +240,11 @@ struct RowWrites {
         new = old
         for (column, value) in step.assignments { new?[column] = value }
       }
-      if let new { try table.checker.check([new]) }
-      changes.append(TableWriter.Change(old: old.map { (step.key, $0) }, new: new))
+      var change = TableWriter.Change(old: old.map { (step.key, $0) }, new: new)
+      change.largeValues = try stored.flatMap {
+        try ReplacedValues.of($0, in: table.writer.primary, unchanged: step.unassignedPositions)
+      }
+      changes.append(try table.writer.prepare(change, checking: table.checker, table.largeValues))
     }
     // A check has no change.
     let positions = changes.count == steps.count ? nil : steps.indices.filter { steps[$0].kind != .check }

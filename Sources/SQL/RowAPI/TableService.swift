@@ -3,6 +3,7 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLSession
+import FSSQLTypes
 import FSSchema
 import FSTables
 
@@ -26,7 +27,9 @@ package final class TableService {
   }
 
   /// Returns the final reply. Errors are replies too.
-  package func serve(_ request: SQLTableRequest) -> Reply {
+  package func serve(_ request: SQLTableRequest) -> Reply { session.memory.payingForTransients { reply(to: request) } }
+
+  private func reply(to request: SQLTableRequest) -> Reply {
     session.loginUser = request.scope.user ?? Role.administratorName
     resetSettings()
     session.sequences.forgetLatest()
@@ -36,13 +39,19 @@ package final class TableService {
       if !session.notices.isEmpty { session.notices = [] }
     }
     do {
-      session.charge(work: request.operation.byteCount / Self.bytesPerWork)
+      let bytes = request.operation.byteCount
+      session.charge(work: bytes / Self.bytesPerWork)
+      // The values are at most about as large as their JSON.
+      try SQLLimits.checkMemory(bytes)
       session.updateDirectory()
       if session.directory.generation == 0 { try session.perform(.refreshDirectory) }
       let call = try RowCall(request, session, tables)
       session.database = call.database
       try authorizeConnection(call)
       do { return try reply(to: call) } catch is NoSQLTable {}
+      guard bytes <= PeerLimits.bodyBytesMax else {
+        throw Problem(.tooLarge, "A row of this table has at most \(TableLimits.rowBytesMax) bytes.")
+      }
       let passed = try call.passToNode(request.operation)
       guard passed.problem?.code == .tableNotFound else { return passed }
       // The table may have been converted while the call was waiting for it.

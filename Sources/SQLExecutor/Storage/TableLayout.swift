@@ -313,12 +313,17 @@ package final class TableLayout: Sendable {
   /// Whether rows can have values outside of them. Index entries and the rows of the row API's own tables cannot.
   var allowsPointers: Bool { !isNative && !isSecondary }
 
-  /// The keys of all chunks.
-  package var chunkRange: KeyRange { KeyRange(lower: wholeRange.upper, upper: prefixEnd(prefix)) }
+  /// Returns the keys of all chunks in a stored table. In a hash or an inverted index, entries can have these keys.
+  package static func chunkRange(of table: TableID) -> KeyRange {
+    KeyRange(lower: StateKey.rowPrefix(table) + [chunkMark], upper: StateKey.rowsEnd(of: table))
+  }
+
+  /// Returns whether a key of a table of SQL, without its prefix, is that of a chunk.
+  package static func isChunk(key: [UInt8]) -> Bool { key.first == chunkMark }
 
   /// Returns whether a stored row is a `PointerRow`.
   package func hasPointers(_ row: UnsafeRawBufferPointer) -> Bool {
-    allowsPointers && KeyValueTable.value(in: row).first == StoredCell.pointerRowFormat
+    allowsPointers && PointerRow.isFormat(ofRow: row)
   }
 
   package func hasPointers(_ row: [UInt8]) -> Bool { row.withUnsafeBytes { hasPointers($0) } }
@@ -351,13 +356,5 @@ package final class TableLayout: Sendable {
     var key = prefix
     KeyValueTable.appendKeyPart(components, to: &key)
     return key + KeyValueTable.keyTerminator
-  }
-}
-
-extension TableDescriptor {
-  /// Decodes a row of a table that was created through SQL.
-  package func values(in row: [UInt8]) throws -> [Datum] {
-    let decoder = TupleDecoder(self, positions: Array(columns.indices))
-    return try row.withUnsafeBytes { try decoder.values(in: KeyValueTable.value(in: $0)) }
   }
 }

@@ -178,7 +178,7 @@ package final class SessionState: CatalogContext, StorageSession {
   }
 
   /// Repeats `body` after a transient failure or an unknown outcome. Throws 40001 if that takes too long.
-  func retrying<Result>(_ body: () throws -> Result) throws -> Result {
+  package func retrying<Result>(_ body: () throws -> Result) throws -> Result {
     let start = host.now
     while true {
       do {

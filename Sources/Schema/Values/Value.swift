@@ -84,7 +84,10 @@ package enum Value: Hashable, Sendable {
   package func appendJSON(to out: inout [UInt8]) {
     guard let type else { return append("null", to: &out) }
     var cell: [UInt8] = []
-    appendCell(to: &cell)
+    switch self {
+    case .text(let bytes), .bytes(let bytes), .json(let bytes): cell = bytes
+    default: appendCell(to: &cell)
+    }
     cell.withBytes { FSSchema.appendJSON(type, cell: $0, to: &out) }
   }
 }

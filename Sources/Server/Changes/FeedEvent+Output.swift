@@ -14,6 +14,16 @@ extension RowChange {
 }
 
 extension FeedEvent {
+  /// Returns events as lines, or as framed gRPC messages. `bytes` is an estimate of their size.
+  static func encode(_ events: [FeedEvent], asMessages: Bool, bytes: Int = 0) throws(Problem) -> [UInt8] {
+    var body: [UInt8] = []
+    body.reserveCapacity(bytes)
+    for event in events {
+      if asMessages { body += CallFraming.framed(try event.message()) } else { event.appendLine(to: &body) }
+    }
+    return body
+  }
+
   /// Appends one line of NDJSON.
   func appendLine(to out: inout [UInt8]) {
     switch self {

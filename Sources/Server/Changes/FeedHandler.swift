@@ -83,7 +83,7 @@ final class FeedHandler {
       {
         throw problem
       }
-      body = try self.body(of: reply.page?.events ?? [], feed.call)
+      body = try self.body(of: reply, feed.call)
     } catch {
       if authorizer.postponeStream(
         after: error, connection, { [unowned self] in handlePage(reply, handle, connection, session) })
@@ -103,7 +103,7 @@ final class FeedHandler {
         replies.grpc.begin(reply, handle, of: session)
       }
     }
-    guard let waiting = body.withUnsafeBytes({ session.write(handle, $0) }) else { return }
+    guard let waiting = session.write(handle, sharing: body) else { return }
     guard let cursor = reply.page?.next else {
       return feed.call == nil
         ? replies.http.endLines(cursor: nil, of: handle, in: session) : replies.grpc.end(handle, of: session)
@@ -114,13 +114,11 @@ final class FeedHandler {
     if waiting < limits.http.streamLowBytes { fetch(handle, connection) }
   }
 
-  private func body(of events: [FeedEvent], _ call: Call?) throws(Problem) -> [UInt8] {
+  private func body(of reply: Reply, _ call: Call?) throws(Problem) -> [UInt8] {
     if let deadline = call?.deadline, deadline <= now { throw .callExpired }
-    var body: [UInt8] = []
-    for event in events {
-      if call == nil { event.appendLine(to: &body) } else { body += CallFraming.framed(try event.message()) }
-    }
-    return body
+    // See `SQLTableRequest.encodeEvents`.
+    guard reply.body.isEmpty else { return reply.body }
+    return try FeedEvent.encode(reply.page?.events ?? [], asMessages: call != nil)
   }
 
   /// Resets the feeds whose clients have stopped reading.

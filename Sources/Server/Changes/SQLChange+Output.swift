@@ -17,11 +17,18 @@ extension SQLChange {
     return json
   }
 
-  private static func json(_ row: Row?) -> [UInt8] {
-    guard let row else { return json(Value.null) }
-    var object = JSONObjectWriter()
-    for (name, value) in row { object.add(name, json: json(value)) }
-    return object.finish()
+  /// Appends a member with a row. Its values can be large, so they are not copied on the way.
+  private static func append(_ member: StaticString, _ row: Row?, to out: inout [UInt8]) {
+    FSEncoding.append(member, to: &out)
+    guard let row else { return Value.null.appendJSON(to: &out) }
+    out.append(UInt8(ascii: "{"))
+    for (number, (name, value)) in row.enumerated() {
+      if number > 0 { out.append(UInt8(ascii: ",")) }
+      appendJSONString(name, to: &out)
+      out.append(UInt8(ascii: ":"))
+      value.appendJSON(to: &out)
+    }
+    out.append(UInt8(ascii: "}"))
   }
 
   /// Appends a line up to its timestamp.
@@ -45,10 +52,11 @@ extension SQLChange {
       } else {
         line.add("key", json: Self.json(key.first ?? .null))
       }
-      line.add("before", json: Self.json(before))
-      line.add("after", json: Self.json(after))
     }
     out += line.finish().dropLast()
+    guard case .row(_, let before, let after, _) = content else { return }
+    Self.append(#","before":"#, before, to: &out)
+    Self.append(#","after":"#, after, to: &out)
   }
 
   /// Returns the message `ChangeEvent`, without its timestamp and time.

@@ -113,7 +113,8 @@ package final class Clients {
     http = HTTPHandler(
       node: parts.node, clock: clock, limits: limits, counters: counters, connections: connections,
       admission: admission, replies: replies, scans: scans, watches: watches, feeds: feeds, dispatcher: dispatcher,
-      calls: calls)
+      calls: calls, uploads: LargeUploads(access: access, identities: identities, memory: sql.engine.memory))
+    connections.bodies.chargeLargeBody = { [memory = sql.engine.memory] in memory.overdraw($0) }
     postgreSQL = PostgreSQLHandler(
       lanes: lanes, clock: clock, limits: limits, availability: availability, connections: connections, sql: sql,
       access: access, identities: identities, requiresTLS: parts.context != nil)

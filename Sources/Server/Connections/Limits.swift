@@ -49,5 +49,8 @@ package struct EdgeLimits: Sendable {
   package var spillDirectory: String?
   package var http = HTTPLimits()
 
-  package init() { http.streamsMax = 128 }
+  package init() {
+    http.streamsMax = 128
+    http.largeBodyBytesMax = 128 << 20
+  }
 }

@@ -55,7 +55,7 @@ package final class Responder {
     let type: StaticString = reply.outcome == .text ? "text/plain; charset=utf-8" : "application/json"
     head.add("content-type", type)
     let body = reply.outcome == .batch ? batchResultsJSON(reply.batchOutcomes) : reply.body
-    body.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
+    session.respond(handle, head, sharing: body)
   }
 
   /// Sends 304 for a row that the client already has.

@@ -25,11 +25,12 @@ final class HTTPHandler {
   private let feeds: FeedHandler
   private let dispatcher: RouteDispatcher
   private let calls: CallHandler
+  private let uploads: LargeUploads
 
   init(
     node: Node, clock: TurnClock, limits: EdgeLimits, counters: EdgeCounters, connections: ConnectionTable,
     admission: AdmissionController, replies: ReplyWriter, scans: ScanHandler, watches: ShardWatchHandler,
-    feeds: FeedHandler, dispatcher: RouteDispatcher, calls: CallHandler
+    feeds: FeedHandler, dispatcher: RouteDispatcher, calls: CallHandler, uploads: LargeUploads
   ) {
     self.node = node
     self.clock = clock
@@ -43,6 +44,7 @@ final class HTTPHandler {
     self.feeds = feeds
     self.dispatcher = dispatcher
     self.calls = calls
+    self.uploads = uploads
   }
 
   private var now: Instant { clock.now }
@@ -58,6 +60,7 @@ final class HTTPHandler {
       if reason == .overBudget { connections.limitsReached.insert(.requestMemory) }
       replies.respond(rejection(reason), to: handle, session)
     case .expectsContinue(let handle): dispatcher.handleExpectContinue(handle, connection, session)
+    case .announcesLargeBody(let handle): uploads.decide(handle, connection, session)
     case .closed(let handle, _):
       connection.streams[handle.rawValue] = nil
       connection.feeds[handle.rawValue] = nil

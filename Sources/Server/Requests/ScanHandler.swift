@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSNode
 import FSPrimitives
 import FSSchema
@@ -108,7 +109,7 @@ final class ScanHandler {
       return replies.http.endLines(cursor: nil, of: handle, in: session)
     }
     if let left = stream.rowsLeft { stream.rowsLeft = left - min(left, rows(in: reply.body, of: stream)) }
-    let waiting = body.withUnsafeBytes { session.write(handle, $0) }
+    let waiting = session.write(handle, sharing: body)
     stream.query.cursor = reply.cursor
     guard let cursor = reply.cursor, stream.rowsLeft != 0 else {
       connection.streams[handle.rawValue] = nil
@@ -133,9 +134,15 @@ final class ScanHandler {
 
   private func rows(in body: [UInt8], of stream: RowStream) -> UInt64 {
     guard stream.typed == nil else { return body.withUnsafeBytes { UInt64(ResultFormat.rows(in: $0)?.count ?? 0) } }
-    var count: UInt64 = 0
-    for byte in body where byte == 10 { count += 1 }
-    return count
+    return body.withUnsafeBytes { body in
+      var count: UInt64 = 0
+      var start = 0
+      while case let end = body.offset(of: UInt8(ascii: "\n"), from: start), end < body.count {
+        count += 1
+        start = end + 1
+      }
+      return count
+    }
   }
 
   /// Resets the scans whose clients have stopped reading.

@@ -21,7 +21,8 @@ final class SQLTableDispatcher {
 
   /// Passes a call of the row API to SQL, with its user. The user is missing if the call was authorized for a table of
   /// the row API, which has been converted or replaced since.
-  func run(_ call: SQLTableRequest, id: RequestID) {
+  func run(_ original: SQLTableRequest, id: RequestID) {
+    let call = completed(original)
     guard call.scope.user == nil, let request = call.client.flatMap({ connections.pending[$0] }),
       !request.isUnrestricted
     else { return workers.run(call, id: id) }
@@ -34,6 +35,21 @@ final class SQLTableDispatcher {
     var checked = call
     checked.scope.user = identities.caller(view, connection).user
     workers.run(checked, id: id)
+  }
+
+  /// Adds what does not pass through the node: a large body, and the encoding of a feed's events.
+  private func completed(_ call: SQLTableRequest) -> SQLTableRequest {
+    guard let request = call.client.flatMap({ connections.pending[$0] }),
+      let connection = connections.slots[Int(request.slot)], connection.number == request.connection
+    else { return call }
+    var call = call
+    if case .feed = call.operation, let feed = connection.feeds[request.stream.rawValue] {
+      let asMessages = feed.call != nil
+      call.encodeEvents = { try FeedEvent.encode($0, asMessages: asMessages, bytes: $1) }
+    } else if let body = connection.transport.session?.largeBody(of: request.stream) {
+      call.operation = LargeUploads.operation(call.operation, with: body)
+    }
+    return call
   }
 
   /// Call once a second.

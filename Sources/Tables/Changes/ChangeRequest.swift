@@ -13,6 +13,13 @@ package struct ChangeSpan: Equatable, Sendable {
     (self.tables, self.start, self.end) = (tables, start, end)
   }
 
+  /// Creates the span from the first through the last of some ascending state keys of one table.
+  package init(rows keys: [[UInt8]]) {
+    self.init(
+      [StateKey.table(of: keys[0])], start: Array(keys[0].dropFirst(StateKey.rowPrefixBytes)),
+      end: Array(keys[keys.count - 1].dropFirst(StateKey.rowPrefixBytes)) + [0])
+  }
+
   /// Returns what is left of this span after the first part of it, `covered`.
   package func subtracting(_ covered: ChangeSpan) -> [ChangeSpan] {
     let served = Set(covered.tables)
@@ -55,6 +62,23 @@ package struct ChangeRequest: Equatable, Sendable {
 
   package init(_ span: ChangeSpan, _ action: Action, entriesMax: Int = entriesLimit, bytesMax: Int = bytesLimit) {
     (self.span, self.action, self.entriesMax, self.bytesMax) = (span, action, entriesMax, bytesMax)
+  }
+
+  /// Creates a request for the changes of ascending rows of one table at one timestamp. The keys are state keys.
+  package init(reading keys: [[UInt8]], at timestamp: Timestamp) {
+    let start = keys[0].withBytes { ChangeKey.key(timestamp, $0, .before) }
+    self.init(
+      ChangeSpan(rows: keys), .read(after: Timestamp(timestamp.rawValue - 1), through: timestamp, from: start),
+      entriesMax: keys.count)
+  }
+
+  /// Returns the row at which a `read` continues, and the position after all changes of that table at the same timestamp.
+  /// Returns nil for the position of a first page.
+  package static func row(at position: [UInt8]) -> (table: TableID, key: [UInt8], endOfTable: [UInt8])? {
+    let keyStart = ChangeKey.prefixBytes + MemoryLayout<UInt32>.size
+    guard position.count > keyStart else { return nil }
+    let table = TableID(position.withBytes { $0.bigEndian(ChangeKey.prefixBytes) })
+    return (table, Array(position[keyStart...]), prefixEnd(Array(position[..<keyStart])))
   }
 
   package var isWrite: Bool { if case .start = action { true } else { false } }

@@ -1,0 +1,136 @@
+import FSAPI
+import FSPrimitives
+import FSSQLExecutor
+import FSSQLSession
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Decodes the rows of one page of a change feed, and finds their large values (Docs/Decisions/0104).
+///
+/// A change has only the pointers, and may be far older than any snapshot. But chunks never change, and the shards' change index
+/// has the changes of chunks like those of any other row. So a value is in one of three places:
+///
+/// 1. If the change has written or removed the value, its chunks are in the index at the same timestamp.
+/// 2. Otherwise it may still be in the table.
+/// 3. If not, a later transaction has deleted it. That change is after the feed's cursor, so the index still has it. It is found by
+///    reading the index onwards, which takes time in proportion to the changes during the value's remaining life.
+final class FeedValues {
+  private let call: RowCall
+  private var session: SessionState { call.session }
+  private let reader = LargeValueReader()
+  /// An estimate of the JSON of the large values that have been returned, in bytes.
+  private(set) var jsonBytes = 0
+
+  private static let retryPause = Nanoseconds.milliseconds(50)
+
+  init(_ call: RowCall) { self.call = call }
+
+  /// Whether the page should end, because it has enough large values.
+  var isFull: Bool { jsonBytes >= LargeValueReader.batchBytes }
+
+  /// Returns the rows before and after a change. `snapshot` is set for a row of a snapshot. Throws `cursor-too-old` or 53200.
+  func rows(of change: RowChange, in table: RowTable, _ layout: TableLayout, snapshot: Timestamp?) throws -> [[Datum]?]
+  {
+    let versions = [change.before, change.after]
+    var rows = try versions.map { try $0.map { try layout.decodeInline(key: change.key, row: $0) } }
+    let large = try versions.map {
+      try $0.map { try table.largeValues(of: $0, in: layout, columns: table.allPositions) } ?? []
+    }
+    for side in large.indices {
+      jsonBytes += RowTable.jsonBytes(for: large[side])
+      for (position, pointer) in large[side] {
+        let isKept = large[1 - side].contains { $0.pointer == pointer }
+        if side == 1, isKept, let value = rows[0]?[position] {
+          rows[1]?[position] = value
+          continue
+        }
+        var changedAt = isKept || snapshot != nil ? nil : change.timestamp
+        rows[side]?[position] = try reader.values([pointer], of: layout, session.statement) { keys in
+          try chunks(keys, changedAt: &changedAt, orAfter: snapshot ?? change.timestamp)
+        }[0]
+      }
+    }
+    return rows
+  }
+
+  /// Returns consecutive chunks of one value. `changedAt` is a timestamp at which they have probably changed, if one is known.
+  private func chunks(_ keys: [[UInt8]], changedAt: inout Timestamp?, orAfter start: Timestamp) throws -> [[UInt8]?] {
+    var found: [[UInt8]] = []
+    while found.count < keys.count {
+      let rest = Array(keys[found.count...])
+      var more = try changedAt.map { try indexed(rest, at: $0) } ?? []
+      if more.isEmpty { more = try stored(rest) }
+      if more.isEmpty {
+        let change = try nextChange(of: rest[0], after: start)
+        changedAt = change.timestamp
+        more = [change.chunk]
+      }
+      found += more
+    }
+    return found
+  }
+
+  /// Returns the chunks for as many of the first keys as the table has.
+  private func stored(_ keys: [[UInt8]]) throws -> [[UInt8]] {
+    try session.retrying {
+      do {
+        return try session.perform(.getLatest(keys)).rows.prefix { $0 != nil }.compactMap { $0 }
+      } catch let error as SQLError where error.cause?.code == .tableNotFound { return [] }
+    }
+  }
+
+  /// Returns the chunks for some of the first keys, if they have changed at this timestamp.
+  private func indexed(_ keys: [[UInt8]], at timestamp: Timestamp) throws -> [[UInt8]] {
+    let changes = try send(ChangeRequest(reading: keys, at: timestamp)).changes
+    return zip(keys, changes).prefix { key, change in
+      key.dropFirst(StateKey.rowPrefixBytes).elementsEqual(change.key) && change.chunk != nil
+    }.compactMap { $1.chunk }
+  }
+
+  /// Searches the change index for the deletion of a chunk that is no longer in its table.
+  private func nextChange(of key: [UInt8], after start: Timestamp) throws -> (chunk: [UInt8], timestamp: Timestamp) {
+    let span = ChangeSpan(rows: [key])
+    let end = try session.autonomously { storage in
+      try storage.execute([])
+      return storage.beginTimestamp ?? .zero
+    }
+    var after = start
+    while after < end {
+      let resolved = try send(ChangeRequest(span, .resolve(after: after, through: end))).resolved
+      guard resolved > after else {
+        // A prepared transaction holds the shard back.
+        try session.timer.sleep(Self.retryPause)
+        continue
+      }
+      var next: [UInt8]? = []
+      while let from = next {
+        let page = try send(ChangeRequest(span, .read(after: after, through: resolved, from: from)))
+        for change in page.changes { if let chunk = change.chunk { return (chunk, change.timestamp) } }
+        next = page.next
+      }
+      after = resolved
+    }
+    throw Problem.cursorTooOld(because: "a table was dropped or rewritten, and its large values were removed")
+  }
+
+  /// Repeats a request through elections, until the call's deadline.
+  private func send(_ request: ChangeRequest) throws -> ChangeResponse {
+    while true {
+      try session.checkInterrupt()
+      let reply = try call.passToNode(.changes(request))
+      guard let problem = reply.problem else {
+        let response = try? decode(reply.body) { (reader) throws(DecodeError) in try ChangeResponse(from: &reader) }
+        guard let response else { throw Problem(.internalError, "A shard's changes could not be decoded.") }
+        return response
+      }
+      guard problem.retry != .never, problem.code != .draining else { throw problem }
+      try session.timer.sleep(Self.retryPause)
+    }
+  }
+}
+
+extension RowChange {
+  /// The row of a chunk that was written or deleted.
+  fileprivate var chunk: [UInt8]? { after ?? before }
+}
