@@ -135,7 +135,14 @@ package final class Optimizer {
     default: break
     }
     used.formUnion(plan.usedColumns)
-    for expression in plan.expressions { try expression.forEach(noteUses) }
+    if case .modify(var change) = plan.operation {
+      for expression in change.computedExpressions { try expression.forEach(noteUses) }
+      let columns = change.columns
+      change.onConflict?.usedPositions = columns.indices.filter { used.contains(columns[$0]) }
+      plan.operation = .modify(change)
+    } else {
+      for expression in plan.expressions { try expression.forEach(noteUses) }
+    }
     // A lateral input on the right uses columns of the left one.
     for position in plan.inputs.indices.reversed() { plan.inputs[position] = try prune(plan.inputs[position]) }
     return plan

@@ -410,6 +410,8 @@ package struct Modification {
     /// The new values of the existing row. Nil for DO NOTHING.
     package var values: [Expression]?
     package var condition: Expression?
+    /// Set by the optimizer: the positions of the existing row's columns that the statement does more with than keep.
+    package var usedPositions: [Int]?
   }
 
   package var rules: TableRules
@@ -428,6 +430,23 @@ package struct Modification {
   package var table: TableDescriptor { rules.table }
   /// One column for each of the table's.
   package var columns: [ColumnID] { rules.columns }
+  /// The positions of the columns whose values an UPDATE or a DO UPDATE keeps.
+  package var unchangedPositions: [Int] {
+    guard let new = source == nil ? onConflict?.values : values else { return [] }
+    return columns.indices.filter { new[$0].column == columns[$0] }
+  }
+
+  /// The expressions, except those that only keep the value of a column. Such a column is taken from the locked row, so a
+  /// large value in it is not read.
+  var computedExpressions: [Expression] {
+    let unchanged = Set(unchangedPositions)
+    func assigned(_ list: [Expression]?) -> [Expression] {
+      (list ?? []).enumerated().filter { !unchanged.contains($0.offset) }.map { $0.element }
+    }
+    guard let onConflict else { return assigned(values) + recheck }
+    return (values ?? []) + assigned(onConflict.values) + (onConflict.condition.map { [$0] } ?? [])
+  }
+
   package var verb: String { source == nil ? "INSERT" : values == nil ? "DELETE" : "UPDATE" }
 
   func updating(_ update: (Expression) throws -> Expression) rethrows -> Modification {

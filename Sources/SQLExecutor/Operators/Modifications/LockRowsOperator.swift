@@ -65,8 +65,14 @@ final class LockRowsOperator: UnaryOperator {
     for case (let row, let stored?) in latest.enumerated() {
       let seen = target.refresher.storedRows[row].bytes
       guard stored != seen else { continue }
-      let old = try layout.decode(key: keys[row], row: seen, with: target.joinColumns)
-      let new = try layout.decode(key: keys[row], row: stored, with: target.joinColumns)
+      let reader = LargeValueReader()
+      defer { reader.release() }
+      func decode(_ version: [UInt8], from source: LargeValueReader.Source) throws -> [Datum] {
+        try reader.decode(
+          key: keys[row], row: version, with: target.joinColumns, in: layout, from: source, context.environment)
+      }
+      let old = try decode(seen, from: .snapshot)
+      let new = try decode(stored, from: .lockedRow)
       guard !old.elementsEqual(new, by: { $0.isIdentical(to: $1) }) else { continue }
       throw SQLError(
         .serializationFailure, "could not serialize access due to concurrent update",

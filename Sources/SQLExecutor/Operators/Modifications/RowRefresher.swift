@@ -20,6 +20,7 @@ final class RowRefresher {
   private let recheck: Conjunction
   private let changed = Selection()
   private let kept = Selection()
+  private let largeValues = LargeValueReader()
   private let context: ExecutionContext
 
   /// No other column of `batch` may share a vector with one of the table's.
@@ -36,6 +37,7 @@ final class RowRefresher {
 
   /// `latest` has the locked version of each row of the batch, or nil to drop the row. Returns the number of rows that remain.
   func refresh(with latest: [[UInt8]?], _ layout: TableLayout) throws -> Int {
+    largeValues.release()
     changed.removeAll()
     kept.removeAll()
     for row in latest.indices {
@@ -52,7 +54,8 @@ final class RowRefresher {
 
   private func replace(_ row: Int, with stored: [UInt8], _ layout: TableLayout) throws {
     context.environment.noteValue(bytes: stored.count)
-    let values = try layout.decode(key: keys[row].bytes, row: stored, with: decoder)
+    let values = try largeValues.decode(
+      key: keys[row].bytes, row: stored, with: decoder, in: layout, from: .lockedRow, context.environment)
     for (vector, value) in zip(columnVectors, values) { vector[row] = value }
     storedRows[row] = .bytes(stored)
   }
@@ -76,6 +79,7 @@ final class RowRefresher {
   }
 
   func reset() {
+    largeValues.release()
     recheck.reset()
     changed.reset()
     kept.reset()

@@ -13,8 +13,11 @@ import FSVectors
 /// The output is the input, in which the table's columns have their new values. For DELETE, they keep the old ones.
 final class UpdateOperator: ModifyOperator {
   private let refresher: RowRefresher
-  /// One expression for each of the table's columns. Nil for DELETE.
+  /// One expression for each column at `assigned`. Nil for DELETE.
   private let values: ExpressionList?
+  /// The positions of the columns that get new values, and of those that keep theirs. Both are empty for DELETE.
+  private let assigned: [Int]
+  private let unchanged: [Int]
   /// The old values of each of the table's columns. Those that the input lacks are in `unreadVectors`.
   private let oldVectors: [Vector]
   private let unreadVectors: [Vector]
@@ -25,18 +28,23 @@ final class UpdateOperator: ModifyOperator {
 
   init(_ input: Operator, _ modification: Modification, _ scan: Scan, _ plans: PlanCompiler) throws {
     let rows = input.output
-    let values = try modification.values.map { try ExpressionList($0, plans.expressions(for: rows)) }
+    let unchanged = modification.unchangedPositions
+    let assigned = Set((modification.values ?? []).indices).subtracting(unchanged).sorted()
+    let values = try modification.values.map { all in
+      try ExpressionList(assigned.map { all[$0] }, plans.expressions(for: rows))
+    }
     let unread = scan.columns.indices.filter { rows[scan.columns[$0]] == nil }
     let oldVectors = scan.columns.map { rows[$0] ?? Vector() }
     refresher = try RowRefresher(scan, in: rows, recheck: modification.recheck, plans)
     self.values = values
+    self.assigned = assigned
+    self.unchanged = unchanged
     self.oldVectors = oldVectors
     unreadVectors = unread.map { oldVectors[$0] }
     unreadDecoder = TupleDecoder(scan.table, positions: unread)
     try super.init(
-      input, modification,
-      unchanged: scan.columns.indices.filter { modification.values?[$0].column == scan.columns[$0] },
-      output: values.map { rows.adding(modification.columns, from: $0, replaces: true) } ?? rows)
+      input, modification, unchanged: unchanged,
+      output: values.map { rows.adding(assigned.map { modification.columns[$0] }, from: $0, replaces: true) } ?? rows)
   }
 
   override func apply(count inputCount: Int) throws -> Int {
@@ -45,11 +53,9 @@ final class UpdateOperator: ModifyOperator {
     // The new values can run a query of WITH that changes the same rows, and its changes then prevail.
     try values?.evaluate(count: count)
     if claimsRows { count = try keepUnclaimedRows(count: count) }
-    try decodeUnreadColumns(count: count)
-    for row in 0..<count {
-      changes.append(
-        TableWriter.Change(old: (refresher.keys[row].bytes, oldVectors.row(row)), new: values?.vectors.row(row)))
-    }
+    unreadVectors.removeValues()
+    let layout = writer.primary
+    for row in 0..<count { changes.append(try change(of: row, layout)) }
     try applyChanges()
     return count
   }
@@ -75,16 +81,28 @@ final class UpdateOperator: ModifyOperator {
     return claimed.count
   }
 
-  /// The indexes and the foreign keys need the old values of columns that the statement itself does not use.
-  private func decodeUnreadColumns(count: Int) throws {
-    guard !unreadVectors.isEmpty else { return }
-    unreadVectors.removeValues()
-    let layout = writer.primary
-    for row in 0..<count {
-      try withBytes(refresher.keys[row].bytes, refresher.storedRows[row].bytes) {
+  /// Must be called for the rows of a batch in order. It decodes the columns that the statement itself does not use, which the new
+  /// row, the indexes and the foreign keys need. Their large values are left to the writer.
+  private func change(of row: Int, _ layout: TableLayout) throws -> TableWriter.Change {
+    let key = refresher.keys[row].bytes
+    let stored = refresher.storedRows[row].bytes
+    let largeValues = try ReplacedValues.of(stored, in: layout, unchanged: unchanged)
+    if largeValues == nil {
+      try withBytes(key, stored) {
         try layout.decode(key: $0, row: $1, with: unreadDecoder, appendingTo: unreadVectors)
       }
+    } else {
+      let inline = try layout.decodeInline(key: key, row: stored, with: unreadDecoder)
+      for (vector, value) in zip(unreadVectors, inline) { vector.append(value) }
     }
+    let old = oldVectors.row(row)
+    var change = TableWriter.Change(old: (key, old))
+    change.largeValues = largeValues
+    guard let values else { return change }
+    var new = old
+    for index in assigned.indices { new[assigned[index]] = values.vectors[index][row] }
+    change.new = new
+    return change
   }
 
   override func release() {

@@ -22,6 +22,10 @@ final class UpsertOperator: ModifyOperator {
     let rows: VectorSet
     let condition: Conjunction
     let values: ExpressionList
+    /// The positions of the columns that keep their values.
+    let unchanged: [Int]
+    /// Decodes the columns whose large values the statement needs.
+    let used: TupleDecoder
   }
 
   /// One expression for each of the table's columns.
@@ -29,6 +33,7 @@ final class UpsertOperator: ModifyOperator {
   private let arbiters: [OID]
   /// Nil for DO NOTHING.
   private let update: Update?
+  private let largeValues = LargeValueReader()
   /// Whether the current batch's changes may be pending.
   private var defersChanges = false
   /// The keys of the rows that the pending `changes` replace, and those of their new rows in the arbiters. Never iterated.
@@ -44,13 +49,15 @@ final class UpsertOperator: ModifyOperator {
       let compiler = plans.expressions(for: rows)
       return Update(
         rows: rows, condition: try Conjunction(conflict.condition.map { [$0] } ?? [], compiler),
-        values: try ExpressionList(values, compiler))
+        values: try ExpressionList(values, compiler), unchanged: modification.unchangedPositions,
+        used: TupleDecoder(modification.table, positions: conflict.usedPositions ?? Array(values.indices)))
     }
     try super.init(input, modification, output: VectorSet(modification.columns))
   }
 
   override func apply(count: Int) throws -> Int {
     output.vectors.removeValues()
+    largeValues.release()
     try values.evaluate(count: count)
     let rows = (0..<count).map(values.vectors.row)
     try constraints.check(rows)
@@ -127,16 +134,25 @@ final class UpsertOperator: ModifyOperator {
     }
     guard let stored = try context.writes.lock(key) else { throw writer.primary.corruption }
     context.environment.noteValue(bytes: stored.count)
-    let old = try writer.primary.decode(key: key, row: stored)
+    let layout = writer.primary
+    var old = try layout.decodeInline(key: key, row: stored)
+    let replaced = try ReplacedValues.of(stored, in: layout, unchanged: update.unchanged)
+    if replaced != nil {
+      let used = try largeValues.decode(
+        key: key, row: stored, with: update.used, in: layout, from: .lockedRow, context.environment)
+      for (position, value) in zip(update.used.positions, used) { old[position] = value }
+    }
     update.rows.vectors.removeValues()
     update.rows.append(row: old + excluded)
     guard try update.condition.select(Rows(count: 1)).count == 1 else { return nil }
     try update.values.evaluate(count: 1)
     let new = update.values.vectors.row(0)
-    try constraints.check([new])
+    var change = TableWriter.Change(old: (key, old), new: new)
+    change.largeValues = replaced
+    change = try writer.prepare(change, checking: constraints, largeValues)
     // The condition or the new values have run a query of WITH that changed this row.
     guard !context.changedKeys.contains(key) else { return nil }
-    try write(TableWriter.Change(old: (key, old), new: new), becoming: try candidate(new))
+    try write(change, becoming: try candidate(change.new ?? new))
     return new
   }
 
@@ -159,6 +175,7 @@ final class UpsertOperator: ModifyOperator {
   override func release() {
     super.release()
     if !pendingKeys.isEmpty { pendingKeys = [] }
+    largeValues.release()
     values.reset()
     output.vectors.reset()
     update?.rows.vectors.reset()

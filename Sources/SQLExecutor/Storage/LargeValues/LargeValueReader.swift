@@ -27,7 +27,7 @@ package final class LargeValueReader {
   package init() {}
 
   /// Stops paying for the values that have been returned.
-  package func release() { memory = nil }
+  package func release() { if memory != nil { memory = nil } }
 
   /// Returns the value of each pointer, which must belong to a column of the table. Throws 53200, or XX001 if a chunk is
   /// missing or invalid.
