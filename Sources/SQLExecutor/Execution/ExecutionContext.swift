@@ -133,7 +133,7 @@ package final class ExecutionContext {
 
   package func flushWrites() throws {
     if isWriting { try writeSet?.flush() }
-    try largeValueWriter?.deleteReplaced()
+    try largeValueWriter?.flush()
   }
 
   // MARK: - Outer values

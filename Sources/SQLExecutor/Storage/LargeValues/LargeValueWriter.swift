@@ -23,6 +23,8 @@ package final class LargeValueWriter {
   /// The chunks that have yet to be written. Empty between calls.
   private var group = ChunkGroup()
   private var chunks: [[UInt8]] = []
+  /// The size of the chunks that the statement has written.
+  private var writtenBytes = 0
   private var replaced: [(pointer: ValuePointer, layout: TableLayout)] = []
 
   /// A chunk is protected by the lock on its row, so a newer version than the snapshot is no conflict of its own.
@@ -117,7 +119,7 @@ package final class LargeValueWriter {
         column: cell.column, byteCount: cell.value.count, chunkBytes: settings.chunkBytes, id: environment.nextRowID())
       precondition(pointer.isWithinLimits, "the chunks are large enough for the value")
       for number in 0..<pointer.chunkCount {
-        if group.isFull { try writeGroup() }
+        if group.isFull { try writeGroup(settings) }
         try environment.checkInterrupt()
         let part = pointer.range(ofChunk: number)
         let chunk = ChunkCodec.row(row.part(cell.value.lowerBound + part.lowerBound, part.count))
@@ -126,17 +128,24 @@ package final class LargeValueWriter {
       }
       pointers.append(pointer)
     }
-    try writeGroup()
+    try writeGroup(settings)
     return pointers
   }
 
-  private func writeGroup() throws {
+  /// A statement's first chunks are ordinary writes, so that it can commit in one phase. The others are runs, whose size is not
+  /// limited. The keys ascend, because ids do.
+  private func writeGroup(_ settings: LargeValueSettings) throws {
     let storage = environment.storage
-    // Ids come from a clock, but their uniqueness does not depend on it.
-    guard try storage.lock(group.keys, Self.chunkLock).allSatisfy({ $0 == nil }) else {
-      throw SQLError(.serializationFailure, "could not store a large value, because its identifier is in use")
+    let bytes = chunks.reduce(0) { $0 + $1.count }
+    writtenBytes += bytes
+    if writtenBytes > settings.bufferedBytes {
+      var run = SortedRun(capacity: bytes + chunks.count * (SortedRun.entryHeaderBytes + group.keys[0].count + 2))
+      for (key, chunk) in zip(group.keys, chunks) { withBytes(key, chunk) { run.append(.put, key: $0, row: $1) } }
+      try storage.stage([run])
+    } else {
+      _ = try storage.lock(group.keys, Self.chunkLock)
+      try storage.write(zip(group.keys, chunks).map { (key: $0, row: $1) })
     }
-    try storage.write(zip(group.keys, chunks).map { (key: $0, row: $1) })
     group = ChunkGroup()
     chunks = []
   }
@@ -149,8 +158,9 @@ package final class LargeValueWriter {
     replaced += pointers.map { ($0, layout) }
   }
 
-  /// Deletes the chunks of the replaced values. The writes of their rows must have been flushed.
-  func deleteReplaced() throws {
+  /// Waits for the new chunks, and deletes those of the replaced values. The writes of their rows must have been flushed.
+  func flush() throws {
+    try environment.storage.awaitRuns()
     var deletions = ChunkGroup()
     for (pointer, layout) in exchange(&replaced, with: []) {
       guard pointer.isWithinLimits else { throw layout.corruption }

@@ -11,8 +11,9 @@
 //
 // # Invariants
 //
-// 1. A chunk is never changed, and an id is never used again. A read that finds all chunks of a value therefore has that
-//    value, whatever its timestamp.
+// 1. A chunk is never changed, and an id is never used again: it consists of a time in microseconds that only grows within a
+//    process, and of that process's random number. A read that finds all chunks of a value therefore has that value, whatever
+//    its timestamp.
 // 2. Exactly one row points to a value. Its chunks are written and deleted by the transaction that writes and removes the
 //    pointer, which holds the row's lock. So every snapshot has the chunks of its rows, and no others.
 // 3. A chunk is written before its pointer, and deleted after it. A transaction thus also finds the values of the rows that it
@@ -39,6 +40,9 @@ package struct LargeValueSettings: Sendable {
     self.inlineRowBytes = inlineRowBytes
     self.chunkBytes = chunkBytes
   }
+
+  /// The chunks of a statement beyond this size bypass the transaction's write buffer.
+  var bufferedBytes: Int { 2 * chunkBytes }
 
   /// Returns whether a value should leave a row that still has `rowBytes`. Medium values leave only a row that could not be
   /// stored otherwise, because each of them costs a chunk.
