@@ -153,10 +153,12 @@ package final class StorageSweeper {
   }
 
   /// Whether garbage has large values, and a subscription has yet to read its last changes. The change of a row does not include
-  /// the values that it leaves as they are. A full disk takes precedence, as it does over the changes themselves.
+  /// the values that it leaves as they are. A standby copies chunks as they are. A full disk takes precedence, as it does over the changes themselves.
   private func hasValuesForFeeds(_ table: Table) throws -> Bool {
     guard !retention.isDiskFull, let since = stillGarbage[table.name]?.since,
-      retention.subscriptions.contains(where: { $0.table ?? table.id == table.id && $0.cursor < since })
+      retention.subscriptions.contains(where: {
+        $0.covers(table.id) && $0.cursor < since && $0.name != LinkRecord.subscription
+      })
     else { return false }
     let chunks = TableLayout.chunkRange(of: table.id)
     let page = try session.autonomously { try $0.execute([.scan(chunks, limit: 1, .never)])[0].page }
