@@ -40,7 +40,7 @@ enum InterestingState: Int, CaseIterable {
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
   case feedResumed, cursorTooOld, dropInFeed
   case sqlCommitted, indexChecked, cacheChecked, revocationChecked, sqlTableSplit, sqlStandbyChecked, tableConverted
-  case runCommitted
+  case runCommitted, chunksChecked, largeValueInFeed
   case linkedBatch, standbyRead, standbyCopiedAgain, switchedOver, promotionChecked, failedBack
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
   case statusFound, statusForgotten, readSkew, writeSkew
@@ -54,7 +54,7 @@ enum InterestingState: Int, CaseIterable {
   /// States that only runs with SQL reach.
   static let ofSQL: [InterestingState] = [
     .sqlCommitted, .indexChecked, .cacheChecked, .revocationChecked, .sqlTableSplit, .tableConverted,
-    .runCommitted,
+    .runCommitted, .chunksChecked, .largeValueInFeed,
   ]
 
   /// States that runs with a standby must reach, and that no others do.
@@ -79,6 +79,8 @@ enum InterestingState: Int, CaseIterable {
     case .revocationChecked: "revocation checked in an open session"
     case .cacheChecked: "cached result compared with a new one"
     case .tableConverted: "native table converted"
+    case .chunksChecked: "chunks of large values counted"
+    case .largeValueInFeed: "row of SQL checked in a feed"
     case .sqlTableSplit: "split SQL table checked"
     case .sqlStandbyChecked: "SQL tables checked on a standby"
     case .runCommitted: "load of runs committed"

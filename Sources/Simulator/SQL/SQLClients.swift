@@ -194,7 +194,8 @@ final class SQLClients: ScriptedClient {
     if engines[machine.index]?.generation != machine.generation {
       let engine = SQLEngine(
         version: "0", builtIns: SystemCatalog(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 1 << 20,
-        nonce: UInt32(truncatingIfNeeded: random.next())
+        nonce: UInt32(truncatingIfNeeded: random.next()),
+        largeValues: LargeValueWorkload.settings(seed: world.options.seed)
       )
       engines[machine.index] = (machine.generation, engine)
     }

@@ -33,6 +33,7 @@ final class SQLWorkload {
   private lazy var locks = LockWorkload(clients)
   private lazy var epochs = EpochWorkload(clients)
   private lazy var runs = RunWorkload(clients, log: log.runs)
+  private lazy var largeValues = LargeValueWorkload(clients)
   private let sequences: SequenceWorkload
   private let snapshots: SnapshotWorkload
 
@@ -61,6 +62,7 @@ final class SQLWorkload {
       \(SequenceWorkload.schema);
       \(EpochWorkload.schema);
       \(SnapshotWorkload.schema);
+      \(LargeValueWorkload.schema);
       insert into accounts select id, 0 from generate_series(0, \(Self.accounts - 1)) id on conflict do nothing
       """)
   }
@@ -72,6 +74,7 @@ final class SQLWorkload {
     if below(5) == 0 { return try snapshots.act(connection) }
     if below(7) == 0 { return try sequences.act(connection) }
     if below(8) == 0 { return try runs.act(connection) }
+    if below(7) == 0 { return try largeValues.act(connection) }
     switch below(26) {
     case 0..<5: try transfer(connection)
     case 5..<9: try connection.query(change())
@@ -222,7 +225,8 @@ final class SQLWorkload {
       rows.append(try connection.query("select * from \(table) order by 1"))
     }
     rows.append(try runs.allRows(connection))
-    return rows
+    try largeValues.check(connection)
+    return rows + [try connection.query(LargeValueWorkload.contents)]
   }
 
   func matchesPrimary(_ connection: SQLConnection) throws(SQLError) -> Bool {
@@ -257,6 +261,7 @@ final class SQLWorkload {
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
     let expected =
       try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + EpochWorkload.storedTables
+      + LargeValueWorkload.storedTables
       + log.finalConversions.count
       + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
