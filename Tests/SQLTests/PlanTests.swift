@@ -99,7 +99,7 @@ import Testing
       #expect(MemoryNode().run(statement) == ["ERROR 54001"])
     }
     #expect(node.run("select repeat('[', 5000)::jsonb") == ["ERROR 54001"])
-    #expect(node.run("select repeat('x', 100000000)") == ["ERROR 54000"])
+    #expect(node.run("select repeat('x', 200000000)") == ["ERROR 54000"])
     #expect(node.run("insert into t values (1, repeat('x', 5000))") == ["ERROR 54000"])
     #expect(node.run("select repeat('x', 10000) || g from generate_series(1, 100000) g order by 1") == ["ERROR 53200"])
     #expect(node.engine.reservedBytes == 0)

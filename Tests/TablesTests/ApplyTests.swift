@@ -28,6 +28,21 @@ import Testing
     shard.checkInvariants()
   }
 
+  @Test func aPutOfSQLDoesNotReplaceARowWithLargeValues() throws {
+    var shard = Shard()
+    let table = try shard.create(
+      #"{"name":"stored","columns":[{"name":"key","type":"bytes"},{"name":"value","type":"bytes"}],"primary_key":["key"]}"#
+    )
+    // 36 bytes that start with the format 1, and with the format 2.
+    let (inline, pointers) = ("AQ", "Ag")
+    func put(_ start: String) throws -> CommandResult {
+      try shard.put(table, "YQ", #"{"value":"\#(start)\#(String(repeating: "A", count: 46))"}"#, .ifInline)
+    }
+    #expect(try put(inline) == .row(.created(version(2))))
+    #expect(try put(pointers) == .row(.replaced(version(3))))
+    #expect(try put(inline) == .row(.conditionFailed(current: version(3))))
+  }
+
   @Test func conditionsAreEvaluatedAgainstTheCurrentRow() throws {
     var shard = Shard()
     let table = try shard.create(simple)

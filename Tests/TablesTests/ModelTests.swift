@@ -34,6 +34,7 @@ private struct Model {
     case .ifMatch(let wanted):
       if row?.version != wanted.rawValue { return .conditionFailed(current: row.map { Timestamp($0.version) }) }
     case .ifNoneMatch: if let row { return .conditionFailed(current: Timestamp(row.version)) }
+    case .ifInline: preconditionFailure("only SQL uses this condition")
     }
     switch operation.action {
     case .put(let v, let n):
@@ -111,7 +112,7 @@ private struct Model {
       var text = "{\"op\":\"\(op)\",\"table\":\"t\(operation.table)\",\"key\":\"\(operation.key)\""
       if let row { text += ",\"row\":\(row)" }
       switch operation.condition {
-      case .none: break
+      case .none, .ifInline: break
       case .ifMatch(let version): text += ",\"if_match\":\"\(version.rawValue)\""
       case .ifNoneMatch: text += ",\"if_none_match\":true"
       }

@@ -2,6 +2,7 @@ import FSAPI
 import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLExecutor
 import FSSQLSession
 import FSSQLSystemCatalog
 import FSSQLTypes
@@ -28,13 +29,16 @@ final class MemoryNode {
   fileprivate var changedAt: [TableID: Timestamp] = [:]
   fileprivate var random = SeededRandom(seed: 1)
 
-  init(memoryBytes: Int = 256 << 20, spillDirectory: String? = nil, isFinalized: Bool = true) {
+  init(
+    memoryBytes: Int = 256 << 20, spillDirectory: String? = nil, isFinalized: Bool = true,
+    largeValues: LargeValueSettings = LargeValueSettings()
+  ) {
     directory = TableDirectory(
       generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? .second : .first)
     engine = SQLEngine(
       version: "test", builtIns: SystemCatalog(), budget: StatementBudget(bytes: memoryBytes),
       resultCacheBytes: 1 << 20, nonce: 1,
-      spillDirectory: spillDirectory)
+      spillDirectory: spillDirectory, largeValues: largeValues)
   }
 
   func endStatement() {
@@ -58,6 +62,9 @@ final class MemoryNode {
   func rows(in range: KeyRange) -> [KeyedRow] {
     range.isDescending ? rows.rows(in: range).reversed() : rows.rows(in: range)
   }
+
+  /// Deletes a stored row without a transaction.
+  func removeRow(_ key: [UInt8]) { rows[key] = nil }
 
   fileprivate func takeTimestamp() -> Timestamp {
     lastID += 1

@@ -16,9 +16,11 @@ private final class Server {
   /// If false, the test responds itself.
   var respondsAutomatically = true
 
-  init(respondsAutomatically: Bool = true) {
+  init(respondsAutomatically: Bool = true, largeBodyBytesMax: Int = 0) {
     var limits = HTTPLimits()
     (limits.headerBytesMax, limits.bodyBytesMax, limits.streamLowBytes, limits.turnOutputBytes) = (1024, 2000, 8, 16)
+    limits.largeBodyBytesMax = largeBodyBytesMax
+    if largeBodyBytesMax > 0 { limits.turnOutputBytes = 1 << 20 }
     connection = ServerConnection(nil, scratch: TransportScratch(), limits: limits, budget: budget)
     self.respondsAutomatically = respondsAutomatically
   }
@@ -278,5 +280,43 @@ private let malformed: [(String, HTTP1SyntaxError)] = [
     server.connection.inputEnded()
     server.run()
     #expect(server.log == ["PUT /a - ab", "closed"] && server.budget.usedBytes == 0)
+  }
+}
+
+@Suite struct LargeBodyTests {
+  private let server = Server(respondsAutomatically: false, largeBodyBytesMax: 5000)
+
+  @Test func anAcceptedBodyBypassesTheBudgetAndIsCharged() {
+    var charged = 0
+    server.budget.chargeLargeBody = { charged += $0 }
+    server.feed((put + "content-length: 4000\r\n\r\nab").utf8)
+    #expect(server.log == ["large"])
+    server.session.acceptLargeBody(server.handle)
+    server.feed(String(repeating: "c", count: 3998).utf8)
+    #expect(server.log == ["large", "PUT /a - "] && charged == 4000 && server.budget.usedBytes == 0)
+    #expect(server.session.largeBody(of: server.handle) == Array("ab".utf8) + repeatElement(99, count: 3998))
+    server.session.respond(server.handle, "ok", server.head)
+    #expect(charged == 0)
+  }
+
+  @Test(arguments: [(4000, ["large", "bodyTooLarge"]), (5001, ["bodyTooLarge"])])
+  func otherBodiesAreRejected(length: Int, log: [String]) {
+    server.feed((put + "content-length: \(length)\r\n\r\n").utf8)
+    if server.log == ["large"] { server.session.rejectLargeBody(server.handle, .bodyTooLarge) }
+    server.run()
+    #expect(server.log == log)
+  }
+
+  @Test func aLargeResponseIsCopiedInPieces() {
+    var charged = 0
+    server.budget.chargeLargeBody = { charged += $0 }
+    server.feed(get.utf8)
+    let body = String(repeating: "0123456", count: 700_000)
+    server.head.beginResponse(200)
+    server.session.respond(server.handle, server.head, sharing: Array(body.utf8))
+    #expect(server.session.waitingBytes == 1 << 20 && charged == 4_900_000)
+    server.run()
+    #expect(server.output.utf8.elementsEqual(("HTTP/1.1 200 OK\r\ncontent-length: 4900000\r\n\r\n" + body).utf8))
+    #expect(server.session.waitingBytes == 0 && charged == 0)
   }
 }

@@ -424,6 +424,29 @@ class WithSQL(BackupCase):
         self.assertEqual(sql(self.target, "select id from t where name = 'b'"), [[2]])
         self.assertGreater(sql(self.target, "insert into t (name) values ('c') returning id")[0][0], 2)
 
+    def test_large_values(self):
+        self.check_large_values(copies=20_000)
+
+    @marks.full
+    def test_the_largest_value(self):
+        self.check_large_values(copies=2 << 20)
+
+    def check_large_values(self, copies):
+        """The value in the full backup is kept by an update, and another one is replaced."""
+
+        def sql(cluster, statement):
+            return json.loads(self.fscluster("sql", "--json", "--directory", cluster, "-c", statement).stdout)["rows"]
+
+        sql(self.source, "create table t (id integer primary key, n integer, body text)")
+        sql(self.source, f"insert into t values (1, 0, repeat(md5('a'), {copies})), (2, 0, repeat(md5('b'), 9000))")
+        self.create()
+        sql(self.source, "update t set n = 1")
+        sql(self.source, f"update t set body = repeat(md5('c'), {copies}) where id = 2")
+        self.create()
+        self.fscluster(*self.restoring())
+        query = "select id, n, length(body), md5(body) from t order by id"
+        self.assertEqual(sql(self.target, query), sql(self.source, query))
+
 
 @marks.full
 class WithReplacedStorage(BackupCase):

@@ -155,10 +155,10 @@ class Clients(SQLCase):
 
     def test_limits_are_errors(self):
         self.fails("54001", self.a.execute, "select " + "1 + " * 5000 + "1")
-        self.fails("54000", self.a.execute, "select repeat('x', 100000000)")
-        self.fails("54000", self.a.execute, "select array_fill('x'::text, array[1000])::char(1000000)[]")
-        self.fails("54000", self.a.execute, "select array_fill('1e130000'::text, array[100000])::numeric[]")
-        self.fails("54000", self.a.execute, "select ('{' || repeat('1e130000,', 100000) || '0}')::numeric[]")
+        self.fails("54000", self.a.execute, "select repeat('x', 200000000)")
+        self.fails("53200", self.a.execute, "select array_fill('x'::text, array[10000])::char(1000000)[]")
+        self.fails("53200", self.a.execute, "select array_fill('1e130000'::text, array[100000])::numeric[]")
+        self.fails("53200", self.a.execute, "select ('{' || repeat('1e130000,', 100000) || '0}')::numeric[]")
         self.fails("53200", self.a.execute, "select repeat('x', 1000000) || g from generate_series(1, 100000) g order by 1")
         self.a.execute("set statement_timeout = 50")
         self.fails("57014", self.a.execute, "select count(*) from generate_series(1, 10000000000)")
