@@ -18,7 +18,7 @@ final class ConnectionTable {
   private let admission: AdmissionController
   private let scheduler: InputScheduler
   private let scratch: TransportScratch
-  private let bodies: BodyBudget
+  let bodies: BodyBudget
   /// Indexed by `Connection.slot`.
   private(set) var slots: [Connection?] = []
   private var freeSlots: [Int] = []
