@@ -37,7 +37,8 @@
 // - Expressions/: the compiler of expressions, and a node for each family of operations.
 // - Subqueries/: the nodes of subqueries, and the hash tables in which correlated ones find their rows (Docs/Decisions/0101).
 // - Vectors/: columns, and batches of rows.
-// - Storage/: the layout of rows and index entries (Docs/Formats-sql.md), writes, and the node's transaction.
+// - Storage/: the layout of rows and index entries (Docs/Formats-sql.md), writes, and the node's transaction. Its folder
+//   LargeValues/ stores values outside their rows (Docs/Decisions/0104).
 // - Pushdown/: scans that run a program on the shards (Docs/Decisions/0057).
 // - Spill/: temporary files, partitions by hash, and stores of rows that move to disk.
 //

@@ -8,7 +8,7 @@
 // 0A000, which names it.
 //
 // - Parser/: the calls of libpg_query, and the conversion of each family of nodes. `StatementShape` recognizes, without parsing,
-//   texts that differ only in their literals.
+//   texts that differ only in their literals. `LongStrings` keeps long string constants away from libpg_query.
 // - Tree/: the syntax tree, and the options that statements share with the catalog, such as `ForeignKeyOptions`.
 //
 // # Invariants
