@@ -141,7 +141,9 @@ final class BlockDecoder {
     guard rows.count > 0 else { return decoded }
     for column in types.indices {
       if prefersTyped(rows), decodeTyped(column, rows, into: vectors[column]) { continue }
-      do { try decodeDatums(column, rows, into: vectors[column], &decoded) } catch { throw columns.layout.corruption }
+      do { try decodeDatums(column, rows, into: vectors[column], &decoded) } catch {
+        throw columns.layout.failure(error)
+      }
     }
     return decoded
   }

@@ -67,6 +67,14 @@ package final class TableLayout: Sendable {
       hint: "Restore the table from a backup.")
   }
 
+  /// Returns the error to report after decoding has failed. A large array or document can also fail for lack of memory or stack.
+  package func failure(_ error: any Error) -> SQLError {
+    guard let error = error as? SQLError, error.state == .outOfMemory || error.state == SQLError.tooComplex.state else {
+      return corruption
+    }
+    return error
+  }
+
   // MARK: - Keys
 
   /// Returns the bytes with which all keys start that have these leading values. Returns nil if no key can have them.
@@ -272,7 +280,7 @@ package final class TableLayout: Sendable {
       for (vector, position) in zip(vectors, decoder.positions) { vector.append(Datum(values[position])) }
       return
     }
-    do { try decoder.decode(columnBytes(in: row)) { vectors[$0].append($1) } } catch { throw corruption }
+    do { try decoder.decode(columnBytes(in: row)) { vectors[$0].append($1) } } catch { throw failure(error) }
   }
 
   /// Returns the values of the decoder's columns in one row.
@@ -281,7 +289,7 @@ package final class TableLayout: Sendable {
       let values = withBytes(key, row) { decodeNative(key: $0, row: $1) }
       return decoder.positions.map { Datum(values[$0]) }
     }
-    do { return try row.withUnsafeBytes { try decoder.values(in: columnBytes(in: $0)) } } catch { throw corruption }
+    do { return try row.withUnsafeBytes { try decoder.values(in: columnBytes(in: $0)) } } catch { throw failure(error) }
   }
 
   /// Returns all values of one row of a table.
@@ -342,7 +350,9 @@ package final class TableLayout: Sendable {
   /// Like `decode`, but a value that is outside the row is null.
   func decodeInline(key: [UInt8], row: [UInt8], with decoder: TupleDecoder) throws -> [Datum] {
     guard hasPointers(row) else { return try decode(key: key, row: row, with: decoder) }
-    do { return try row.withUnsafeBytes { try decoder.values(in: pointerRow($0).inline) } } catch { throw corruption }
+    do { return try row.withUnsafeBytes { try decoder.values(in: pointerRow($0).inline) } } catch {
+      throw failure(error)
+    }
   }
 
   package func decodeInline(key: [UInt8], row: [UInt8]) throws -> [Datum] {

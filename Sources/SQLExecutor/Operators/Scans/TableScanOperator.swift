@@ -420,9 +420,9 @@ final class TableScanOperator: Operator {
     return try batches.nextHeld(wanted: Batch.sizeMax, context.environment)
   }
 
-  /// Calls `body` with the decoder for the cells of groups, and reports any error as corruption of the table.
+  /// Calls `body` with the decoder for the cells of groups, and reports invalid bytes as corruption of the table.
   func decodingGroups(_ body: (BlockDecoder) throws -> Void) throws {
     let decoder = try blockDecoder()
-    do { try body(decoder) } catch { throw decoded.corruption }
+    do { try body(decoder) } catch { throw decoded.failure(error) }
   }
 }
