@@ -304,12 +304,12 @@ extension Backend: SessionClient {
     if isInput { try flush() }
   }
 
-  package func receiveCopyData() throws -> [UInt8]? {
+  package func receiveCopyData() throws -> UnsafeRawBufferPointer? {
     while true {
       let (type, body) = try nextMessage()
       if let failure = messageError.take() { throw failure }
       switch type {
-      case "d": return Array(body)
+      case "d": return body
       case "c": return nil
       case "f": throw SQLError(.queryCanceled, "COPY from stdin failed: \(String(utf8: Array(body.dropLast())))")
       // Clients send these before they know that the statement is a COPY.
@@ -321,9 +321,14 @@ extension Backend: SessionClient {
     }
   }
 
+  package var hasCopyData: Bool {
+    let bytes = input.bytes
+    return bytes.count >= 5 && bytes[0] == UInt8(ascii: "d") && bytes.count > bytes.bigEndian(1, as: UInt32.self)
+  }
+
   package func sendCopyData(_ data: [UInt8]) throws {
     let start = output.bytes.count
-    output.message("d") { $0 += data }
+    output.message("d") { out in data.withBytes { out.appendBytes($0) } }
     if output.bytes.count >= Self.flushBytes { try flushRows(lastAt: start) }
   }
 

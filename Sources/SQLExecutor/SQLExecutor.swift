@@ -26,6 +26,9 @@
 // checks uniqueness, and collects the writes in a `WriteSet`. `StorageTransaction` then passes them to the node's write buffer:
 // by a direct call on the lane, and otherwise with the next request that needs a reply.
 //
+// COPY, a large INSERT, an index build and a rewrite take no row locks. `BulkWriter` encodes their vectors into flat buffers, which
+// `BulkLoad` sorts and sends to the shards as runs (Docs/Decisions/0103).
+//
 // # The environment
 //
 // The executor reaches its statement only through `ExecutionEnvironment`, and the node only through `StorageSession`. It knows

@@ -31,14 +31,14 @@ final class MemoryNode {
 
   init(
     memoryBytes: Int = 256 << 20, spillDirectory: String? = nil, isFinalized: Bool = true,
-    largeValues: LargeValueSettings = LargeValueSettings()
+    largeValues: LargeValueSettings = LargeValueSettings(), loads: LoadSettings = LoadSettings()
   ) {
     directory = TableDirectory(
       generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? .second : .first)
     engine = SQLEngine(
       version: "test", builtIns: SystemCatalog(), budget: StatementBudget(bytes: memoryBytes),
       resultCacheBytes: 1 << 20, nonce: 1,
-      spillDirectory: spillDirectory, largeValues: largeValues)
+      spillDirectory: spillDirectory, largeValues: largeValues, loads: loads)
   }
 
   func endStatement() {

@@ -1,91 +1,148 @@
+import FSSQLCatalog
 import FSSQLSyntax
 import FSSQLTypes
 
-/// The options of COPY.
+/// The options of COPY. They are checked in PostgreSQL's order, and with its errors.
 struct CopyOptions {
   enum Format: String { case text, csv, binary }
+
+  /// Whether the first line has the names of the columns, and whether they are checked.
+  enum Header { case absent, present, matched }
 
   private(set) var format = Format.text
   private(set) var delimiter = UInt8(ascii: "\t")
   private(set) var null = Array("\\N".utf8)
-  private(set) var hasHeader = false
+  private(set) var header = Header.absent
   private(set) var quote = UInt8(ascii: "\"")
   private(set) var escape = UInt8(ascii: "\"")
-  /// The column names of `force_quote`, `force_not_null` and `force_null`. `*` stands for all. Never iterated.
-  private var forced: [String: [String]] = [:]
+  private let given: [Syntax.Option]
 
-  /// The start of binary data: a signature, flags, and the length of a header extension.
-  static let binaryHeader = Array("PGCOPY\n".utf8) + [0xFF, 0x0D, 0x0A, 0] + repeatElement(0, count: 8)
+  /// The start of binary data. Flags and the length of a header extension follow, each in four bytes.
+  static let binarySignature: [UInt8] = Array("PGCOPY\n".utf8) + [0xFF, 0x0D, 0x0A, 0]
+  private static let names = [
+    "format", "freeze", "encoding", "delimiter", "null", "header", "quote", "escape", "force_quote", "force_not_null",
+    "force_null",
+  ]
 
   init(_ options: [Syntax.Option], direction: Syntax.Copy.Direction) throws {
-    guard Set(options.map(\.name)).count == options.count else {
-      throw SQLError(.syntaxError, "conflicting or redundant options")
+    given = options
+    let isInput = if case .from = direction { true } else { false }
+    try checkNames()
+    try readFormat()
+    try readHeader(isInput: isInput)
+    try readSeparators()
+    try readQuoting(isInput: isInput)
+    guard !null.contains(delimiter) else {
+      throw Self.unavailable("COPY delimiter must not appear in the NULL specification")
     }
-    if let name = options.first(where: { $0.name == "format" })?.values.first {
+    guard format != .csv || !null.contains(quote) else {
+      throw Self.unavailable("CSV quote character must not appear in the NULL specification")
+    }
+  }
+
+  private func option(_ name: String) -> Syntax.Option? { given.first { $0.name == name } }
+  private func value(of name: String) -> String? { option(name).map { $0.values.first ?? "" } }
+  private static func unavailable(_ message: String) -> SQLError { SQLError(.featureNotSupported, message) }
+
+  private func character(_ name: String) throws -> UInt8? {
+    guard let text = value(of: name) else { return nil }
+    guard text.utf8.count == 1 else { throw Self.unavailable("COPY \(name) must be a single one-byte character") }
+    return text.utf8.first
+  }
+
+  /// FREEZE is accepted and has no effect, because it only tunes PostgreSQL's storage.
+  private func checkNames() throws {
+    for (position, option) in given.enumerated() {
+      guard Self.names.contains(option.name) else {
+        throw SQLError(.syntaxError, "option \"\(option.name)\" not recognized", at: option.location)
+      }
+      guard !given[..<position].contains(where: { $0.name == option.name }) else {
+        throw SQLError(.syntaxError, "conflicting or redundant options", at: option.location)
+      }
+    }
+  }
+
+  private mutating func readFormat() throws {
+    if let name = value(of: "format") {
       guard let known = Format(rawValue: name) else {
         throw SQLError.invalidParameter("COPY format \"\(name)\" not recognized")
       }
       format = known
     }
-    if format == .csv { (delimiter, null) = (UInt8(ascii: ","), []) }
-    let isInput = if case .from = direction { true } else { false }
-    for option in options.sorted(by: { $0.name == "quote" && $1.name != "quote" }) {
-      try apply(option, isInput: isInput)
-    }
-    let isReserved =
-      format == .text
-      && (delimiter.is("\\") || delimiter.is(".") || delimiter.isDigit
-        || delimiter.isLetter && delimiter.lowercased == delimiter)
-    guard !isReserved, !(null + [delimiter]).contains(where: { $0 == 10 || $0 == 13 }),
-      format != .csv || delimiter != quote, !null.contains(delimiter)
-    else {
-      throw SQLError.invalidParameter("the COPY delimiter or null string conflicts with the format")
+    if let name = value(of: "encoding"), !EncodingName.isUTF8(name) {
+      throw SQLError.unsupported("an encoding other than UTF8", at: option("encoding")?.location)
     }
   }
 
-  private mutating func apply(_ option: Syntax.Option, isInput: Bool) throws {
-    let value = Array((option.values.first ?? "").utf8)
-    func character() throws -> UInt8 {
-      guard value.count == 1 else {
-        throw SQLError(.featureNotSupported, "COPY \(option.name) must be a single one-byte character")
-      }
-      return value[0]
-    }
-    switch (option.name, format) {
-    // FREEZE only tunes PostgreSQL's storage.
-    case ("format", _), ("freeze", _): break
-    case ("encoding", _):
-      guard EncodingName.isUTF8(String(utf8: value)) else {
-        throw SQLError.unsupported("an encoding other than UTF8", at: option.location)
-      }
-    case ("delimiter", .text), ("delimiter", .csv): delimiter = try character()
-    case ("null", .text), ("null", .csv): null = value
-    case ("header", .text), ("header", .csv):
-      guard let isOn = value.isEmpty ? true : TextFormat.boolean(String(utf8: value)) else {
-        throw SQLError.unsupported("this value of HEADER", at: option.location)
-      }
-      hasHeader = isOn
-    case ("quote", .csv): (quote, escape) = (try character(), try character())
-    case ("escape", .csv): escape = try character()
-    case ("force_quote", .csv) where !isInput, ("force_not_null", .csv) where isInput,
-      ("force_null", .csv) where isInput:
-      forced[option.name] = option.values
-    default:
-      let isKnown = ["delimiter", "null", "header", "quote", "escape", "force_quote", "force_not_null", "force_null"]
-        .contains(option.name)
-      throw SQLError(
-        isKnown ? .featureNotSupported : .syntaxError,
-        isKnown
-          ? "COPY option \(option.name) is not available in this format or direction"
-          : "option \"\(option.name)\" not recognized", at: option.location)
+  private mutating func readHeader(isInput: Bool) throws {
+    guard let text = value(of: "header") else { return }
+    switch text.asciiLowercased {
+    case "", "true", "on", "1": header = .present
+    case "false", "off", "0": header = .absent
+    case "match":
+      guard isInput else { throw Self.unavailable("cannot use \"\(text)\" with HEADER in COPY TO") }
+      header = .matched
+    default: throw SQLError(.syntaxError, "header requires a Boolean value or \"match\"")
     }
   }
 
-  /// Returns for each column whether an option names it.
-  func columns(_ names: [String], forcedBy option: String) throws -> [Bool] {
-    let listed = forced[option] ?? []
+  private mutating func readSeparators() throws {
+    for name in ["delimiter", "null"] where format == .binary && option(name) != nil {
+      throw SQLError(.syntaxError, "cannot specify \(name.uppercased()) in BINARY mode")
+    }
+    if format == .csv {
+      delimiter = UInt8(ascii: ",")
+      null = []
+    }
+    delimiter = try character("delimiter") ?? delimiter
+    if let text = value(of: "null") { null = Array(text.utf8) }
+    guard !delimiter.is("\n"), !delimiter.is("\r") else {
+      throw SQLError.invalidParameter("COPY delimiter cannot be newline or carriage return")
+    }
+    guard !null.contains(where: { $0.is("\n") || $0.is("\r") }) else {
+      throw SQLError.invalidParameter("COPY null representation cannot use newline or carriage return")
+    }
+    // These have a meaning after a backslash.
+    guard format == .csv || !"\\.abcdefghijklmnopqrstuvwxyz0123456789".utf8.contains(delimiter) else {
+      throw SQLError.invalidParameter("COPY delimiter cannot be \"\(Unicode.Scalar(delimiter))\"")
+    }
+    guard format != .binary || header == .absent else { throw Self.unavailable("cannot specify HEADER in BINARY mode") }
+  }
+
+  private mutating func readQuoting(isInput: Bool) throws {
+    try requireCSV(for: "quote")
+    quote = try character("quote") ?? quote
+    guard format != .csv || delimiter != quote else {
+      throw SQLError.invalidParameter("COPY delimiter and quote must be different")
+    }
+    try requireCSV(for: "escape")
+    escape = try character("escape") ?? quote
+    for (name, isForInput) in [("force_quote", false), ("force_not_null", true), ("force_null", true)] {
+      try requireCSV(for: name)
+      guard option(name) == nil || isInput == isForInput else {
+        throw Self.unavailable("COPY \(Self.words(of: name)) only available using COPY \(isForInput ? "FROM" : "TO")")
+      }
+    }
+  }
+
+  private func requireCSV(for name: String) throws {
+    guard format != .csv, option(name) != nil else { return }
+    throw Self.unavailable("COPY \(Self.words(of: name)) available only in CSV mode")
+  }
+
+  private static func words(of name: String) -> String { name.split(separator: "_").joined(separator: " ") }
+
+  /// Returns for each of the copied columns whether an option, such as `force_null`, names it. `table` is nil for a query.
+  ///
+  /// Throws 42703 or 42P10 if the option names another column.
+  func columns(_ names: [String], of table: TableDescriptor?, forcedBy name: String) throws -> [Bool] {
+    let listed = option(name)?.values ?? []
     if let unknown = listed.first(where: { $0 != "*" && !names.contains($0) }) {
-      throw SQLError(.invalidColumnReference, "\(option.uppercased()) column \"\(unknown)\" not referenced by COPY")
+      guard table?.columns.contains(where: { $0.name == unknown }) == true else {
+        let relation = table.map { " of relation \"\($0.name)\"" } ?? ""
+        throw SQLError(.undefinedColumn, "column \"\(unknown)\"\(relation) does not exist")
+      }
+      throw SQLError(.invalidColumnReference, "\(name.uppercased()) column \"\(unknown)\" not referenced by COPY")
     }
     return names.map { listed.contains($0) || listed == ["*"] }
   }

@@ -1,202 +1,78 @@
-import FSEncoding
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLSession
 import FSSQLTypes
 
-/// Parses the data of COPY FROM into batches. The chunks from the client need not end with rows.
-final class CopyReader: BatchSource {
-  private let options: CopyOptions
-  private let table: String
-  private let columns: [ColumnDescriptor]
-  private let ids: [ColumnID]
-  private unowned let client: any SessionClient
-  private let session: SessionState
-  private let isNeverNull: [Bool]
-  private let isNullIfQuoted: [Bool]
+/// Reads the data of COPY FROM.
+///
+///     client ─► CopyInput ─► CopyDecoder ─► FieldScanOperator ─► InsertOperator ─► BulkWriter
+///               bytes        fields         typed vectors        checked rows      sorted runs
+///
+/// A batch has the complete rows that have already arrived. The reader waits for the client only if there is none.
+final class CopyReader: FieldSource {
+  let columns: [ColumnDescriptor]
+  let isBinary: Bool
+  let locator: CopyLocator
+  private(set) var batch = FieldBatch()
+  private let input: CopyInput
+  private let decoder: any CopyDecoder
+  private let progress: CopyProgress
+  private var hasMoreRows = true
+  /// The rows of the batches before the current one.
+  private var rowCount = 0
 
-  private var tokenizer: CSVTokenizer
-  private var chunk: [UInt8] = []
-  private var offset = 0
-  private var hasMoreChunks = true
-  /// The bytes of the current row so far.
-  private var rowBytes = 0
-  private var line = 0
-  private var isFinished = false
+  /// Limits the rows in a batch of a wide table.
+  private static let batchFieldsMax = 32 << 10
 
-  /// The letters that stand for the bytes 8 to 13 after a backslash.
-  static let controlLetters = Array("btnvfr".utf8)
-  private static let batchBytesMax = 1 << 20
-
+  /// Asks the client for the data.
   init(
-    _ options: CopyOptions, table: String, columns: [ColumnDescriptor], ids: [ColumnID], _ client: any SessionClient,
-    _ session: SessionState
+    _ options: CopyOptions, into table: TableDescriptor, columns: [ColumnDescriptor], _ client: any SessionClient,
+    _ progress: CopyProgress, memory: MemoryAccount
   ) throws {
-    self.options = options
-    self.table = table
     self.columns = columns
-    self.ids = ids
-    self.client = client
-    self.session = session
-    isNeverNull = try options.columns(columns.map(\.name), forcedBy: "force_not_null")
-    isNullIfQuoted = try options.columns(columns.map(\.name), forcedBy: "force_null")
-    tokenizer = CSVTokenizer(Self.dialect(of: options))
-    try client.beginCopy(isInput: true, isBinary: options.format == .binary, columnCount: columns.count)
+    self.progress = progress
+    isBinary = options.format == .binary
+    locator = CopyLocator(table: table.name, columns: columns.map(\.name))
+    input = CopyInput(client, memory: memory)
+    if isBinary {
+      decoder = BinaryCopyDecoder(input, locator)
+    } else {
+      decoder = try TextCopyDecoder(input, options, into: table, locator)
+    }
+    try client.beginCopy(isInput: true, isBinary: isBinary, columnCount: columns.count)
   }
 
-  func read(wanted: Int) throws -> Batch? {
-    var rows = [[Datum]]()
-    var bytes = 0
-    do {
-      while !isFinished, rows.count < wanted, bytes < Self.batchBytesMax {
-        line = line + 1
-        rowBytes = 0
-        guard let fields = try options.format == .binary ? binaryFields() : textFields() else {
-          // Anything after the end marker is ignored.
-          while hasMoreChunks { hasMoreChunks = try client.receiveCopyData() != nil }
-          isFinished = true
-          break
-        }
-        if line == 1, options.hasHeader { continue }
-        rows.append(try values(fields))
-        bytes += rows[rows.count - 1].reduce(0) { $0 + $1.byteCount }
+  func read(wanted: Int) throws -> Bool {
+    rowCount += batch.count
+    batch.removeAll()
+    let rowsMax = min(wanted, Self.batchFieldsMax / max(columns.count, 1))
+    progress.update(bytes: input.receivedBytes, rows: rowCount)
+    while hasMoreRows {
+      do { hasMoreRows = try decoder.decode(into: &batch, rowsMax: rowsMax) } catch {
+        batch.failure = error
+        return true
       }
-    } catch var error as SQLError {
-      error.context = "COPY \(table), line \(line)" + (error.context ?? "")
-      throw error
+      if batch.count > 0 { return true }
+      if hasMoreRows { try locating(input.receive) }
     }
-    return rows.isEmpty ? nil : Batch(columns: ids, rows: rows)
+    try locating(decoder.finish)
+    return false
   }
 
-  private func values(_ fields: [[UInt8]?]) throws -> [Datum] {
-    guard fields.count >= columns.count else {
-      throw Self.badFormat("missing data for column \"\(columns[fields.count].name)\"")
-    }
-    return try zip(fields, columns).map { field, column in
-      guard let field else { return .null }
-      do {
-        return options.format == .binary
-          ? try BinaryFormat.parse(field, as: column.type)
-          : try TextFormat.parse(field.validatedText(), as: column.type, modifier: column.modifier, session)
-      } catch var error as SQLError {
-        error.context = ", column \(column.name)"
-        throw error
-      }
-    }
+  private func locating(_ body: () throws -> Void) throws {
+    do { try body() } catch let error as SQLError { throw locator.locate(error, line: decoder.line) }
   }
+}
 
-  private static func badFormat(_ message: String) -> SQLError { SQLError(.badCopyFileFormat, message) }
+/// Splits one of COPY's formats into rows and fields.
+protocol CopyDecoder: AnyObject {
+  /// The number of the line or the row that is being read.
+  var line: Int { get }
 
-  // MARK: - Bytes
-
-  /// Waits for a byte to read. Returns false at the end of the input.
-  private func awaitInput() throws -> Bool {
-    while offset == chunk.count, hasMoreChunks { try receiveChunk() }
-    return offset < chunk.count
-  }
-
-  /// Replaces the consumed part of `chunk` with the client's next chunk, if there is one.
-  private func receiveChunk() throws {
-    guard let next = try client.receiveCopyData() else {
-      hasMoreChunks = false
-      return
-    }
-    try SQLLimits.checkLength(rowBytes + chunk.count - offset)
-    chunk = offset == chunk.count ? next : chunk[offset...] + next
-    offset = 0
-  }
-
-  // MARK: - Text and CSV
-
-  private static func dialect(of options: CopyOptions) -> CSVDialect {
-    let isCSV = options.format == .csv
-    return CSVDialect(
-      delimiter: options.delimiter,
-      quoting: isCSV ? CSVDialect.Quoting(quote: options.quote, escape: options.escape, start: .anywhere) : nil,
-      backslashEscapes: isCSV ? nil : .postgres, lineBreaks: .any)
-  }
-
-  /// Returns nil at the end of the data.
-  private func textFields() throws -> [[UInt8]?]? {
-    guard try awaitInput() else { return nil }
-    var fields: [[UInt8]?] = []
-    var raw: [UInt8] = []
-    while true {
-      var value: [UInt8] = []
-      raw.removeAll(keepingCapacity: true)
-      let endsRow = try readField(into: &value, raw: &raw)
-      if endsRow, fields.isEmpty, raw == [0x5C, 0x2E] { return nil }
-      let position = fields.count
-      let isHeader = line == 1 && options.hasHeader
-      if position < columns.count {
-        let isNull = raw == options.null ? !isNeverNull[position] : isNullIfQuoted[position] && value == options.null
-        fields.append(isNull ? nil : value)
-      } else if !isHeader, !columns.isEmpty || !raw.isEmpty {
-        throw Self.badFormat("extra data after last expected column")
-      }
-      if endsRow { return fields }
-    }
-  }
-
-  /// Reads a field and its terminator, and returns whether the field is the last of its row.
+  /// Consumes the complete rows of the input, until the batch has `rowsMax`. Returns false at the end of the rows.
   ///
-  /// `raw` is the spelling that is compared with the null string and the end marker. It has only the opening quote of
-  /// a quoted section, and only the first two bytes of a backslash sequence.
-  private func readField(into value: inout [UInt8], raw: inout [UInt8]) throws -> Bool {
-    while true {
-      let start = offset
-      let token = chunk.withUnsafeBytes { tokenizer.next(in: $0, at: &offset, isAtEnd: !hasMoreChunks) }
-      rowBytes += offset - start
-      switch token {
-      case .text(let range):
-        value += chunk[range]
-        raw += chunk[range]
-      case .quotedText(let range): value += chunk[range]
-      case .escaped(let byte):
-        value.append(byte)
-        raw += chunk[start..<start + 2]
-      case .openingQuote, .unfinishedEscape: raw.append(chunk[start])
-      case .closingQuote: break
-      case .delimiter: return false
-      case .lineBreak, .end: return true
-      case .incomplete: try receiveChunk()
-      case .unclosedQuote: throw Self.badFormat("unterminated CSV quoted field")
-      }
-    }
-  }
-
-  // MARK: - Binary
-
-  private func take(count: Int) throws -> [UInt8] {
-    try SQLLimits.checkLength(count)
-    var bytes: [UInt8] = []
-    while bytes.count < count {
-      guard try awaitInput() else { throw Self.badFormat("unexpected EOF in COPY data") }
-      let part = chunk[offset...].prefix(count - bytes.count)
-      bytes += part
-      (offset, rowBytes) = (offset + part.count, rowBytes + part.count)
-    }
-    return bytes
-  }
-
-  private func number<Number: FixedWidthInteger>(_: Number.Type) throws -> Int {
-    Int(try take(count: MemoryLayout<Number>.size).withUnsafeBytes { $0.bigEndian(0, as: Number.self) })
-  }
-
-  private func binaryFields() throws -> [[UInt8]?]? {
-    if line == 1 {
-      guard try take(count: 13) == Array(CopyOptions.binaryHeader[..<13]) else {
-        throw Self.badFormat("COPY file signature not recognized")
-      }
-      _ = try number(UInt16.self)
-      _ = try take(count: number(UInt32.self))
-    }
-    guard try awaitInput(), case let count = try number(Int16.self), count != -1 else { return nil }
-    guard count == columns.count else { throw Self.badFormat("row field count is \(count), expected \(columns.count)") }
-    return try columns.map { _ in
-      let length = try number(Int32.self)
-      guard length >= -1 else { throw Self.badFormat("invalid field size") }
-      return length == -1 ? nil : try take(count: length)
-    }
-  }
+  /// An error names its line. The batch then has the earlier rows, and the fields of the failed row that precede the error.
+  func decode(into batch: inout FieldBatch, rowsMax: Int) throws -> Bool
+  /// Reads what the client sends after the rows.
+  func finish() throws
 }

@@ -1,81 +1,165 @@
 import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLPlanner
 import FSSQLSession
 import FSSQLTypes
 
-/// Sends the rows of COPY TO.
+/// Sends the rows of COPY TO, each in a message of its own.
+///
+/// Values are formatted straight into one reused line. Only a value that turns out to need escapes or quotes is copied again.
 struct CopyWriter {
   private let options: CopyOptions
   private let client: any SessionClient
+  private let progress: CopyProgress
   private let session: SessionState
+  private var line: [UInt8] = []
+  private var sentBytes = 0
 
-  init(_ options: CopyOptions, _ client: any SessionClient, _ session: SessionState) {
+  /// A larger line is freed after it has been sent.
+  private static var retainedBytesMax: Int { 1 << 20 }
+
+  init(_ options: CopyOptions, _ client: any SessionClient, _ progress: CopyProgress, _ session: SessionState) {
     self.options = options
     self.client = client
+    self.progress = progress
     self.session = session
   }
 
-  /// Returns the number of rows.
-  func write(_ started: StatementResult) throws -> Int {
+  /// Returns the number of rows. `table` is nil for a query.
+  mutating func write(_ started: StatementResult, of table: TableDescriptor?) throws -> Int {
     guard let columns = started.columns else {
       throw SQLError(.featureNotSupported, "COPY query must have a RETURNING clause")
     }
-    let isQuoted = try options.columns(columns.map(\.name), forcedBy: "force_quote")
-    try client.beginCopy(isInput: false, isBinary: options.format == .binary, columnCount: columns.count)
-    if options.hasHeader {
-      try client.sendCopyData(line(columns.map { Array($0.name.utf8) }, isQuoted: columns.map { _ in false }))
-    }
+    let isBinary = options.format == .binary
+    let isQuoted = try options.columns(columns.map(\.name), of: table, forcedBy: "force_quote")
+    try client.beginCopy(isInput: false, isBinary: isBinary, columnCount: columns.count)
+    if options.header != .absent { try sendHeader(columns) }
     // Drivers expect the binary header in one message with the first row.
+    if isBinary { line = CopyOptions.binarySignature + [UInt8](repeating: 0, count: 8) }
     var result = started
     var count = 0
-    var header = options.format == .binary ? CopyOptions.binaryHeader : []
     while let batch = try result.next(Batch.sizeMax) {
-      for row in (0..<batch.count).lazy.map(batch.vectors.row) {
-        guard options.format == .binary else {
-          try client.sendCopyData(
-            line(TextFormat.formatAll(row, as: columns.map(\.type), session), isQuoted: isQuoted))
-          continue
+      let rows = ResultRows(columns: columns, batch: batch, formats: isBinary ? .binary : .text, context: session)
+      for row in 0..<rows.count {
+        if isBinary {
+          line.appendBigEndian(Int16(columns.count))
+          try rows.appendSized(row: row, to: &line, bytesMax: SQLLimits.messageBytesMax)
+        } else {
+          try appendLine(row, of: rows, isQuoted: isQuoted)
         }
-        header.appendBigEndian(Int16(columns.count))
-        for (value, column) in zip(row, columns) {
-          try BinaryFormat.appendSized(value, as: column.type, to: &header)
-          try SQLLimits.checkLength(header.count)
-        }
-        try client.sendCopyData(header)
-        header = []
+        try send()
       }
       count += batch.count
+      progress.update(bytes: sentBytes, rows: count)
     }
-    if options.format == .binary { try client.sendCopyData(header + [0xFF, 0xFF]) }
+    if isBinary {
+      line.appendBigEndian(Int16(-1))
+      try send()
+    }
     try client.endCopyOutput()
     return count
   }
 
-  private func line(_ fields: [[UInt8]?], isQuoted: [Bool]) -> [UInt8] {
-    let texts = zip(fields, isQuoted).map { field, isQuoted -> [UInt8] in
-      guard let field else { return options.null }
-      return options.format == .text
-        ? escaped(field) : quoted(field, always: isQuoted || fields.count == 1 && field == [0x5C, 0x2E])
-    }
-    return Array(texts.joined(separator: [options.delimiter])) + [10]
+  private mutating func send() throws {
+    try client.sendCopyData(line)
+    sentBytes += line.count
+    line.removeAll(keepingCapacity: line.count <= Self.retainedBytesMax)
   }
 
-  private func escaped(_ field: [UInt8]) -> [UInt8] {
-    var out: [UInt8] = []
-    for byte in field {
-      let isControl = (8...13).contains(byte)
-      if isControl || byte.is("\\") || byte == options.delimiter { out.append(0x5C) }
-      out.append(isControl ? CopyReader.controlLetters[Int(byte) - 8] : byte)
+  private mutating func sendHeader(_ columns: [ResultColumn]) throws {
+    for (position, column) in columns.enumerated() {
+      if position > 0 { line.append(options.delimiter) }
+      let start = line.count
+      line += column.name.utf8
+      protectField(from: start, isQuoted: false, isAlone: columns.count == 1)
     }
-    return out
+    line.append(lineFeed)
+    try send()
   }
 
-  private func quoted(_ field: [UInt8], always: Bool) -> [UInt8] {
-    guard
-      always || field == options.null
-        || field.contains(where: { $0 == options.delimiter || $0 == options.quote || $0 == 10 || $0 == 13 })
-    else { return field }
-    return [options.quote]
-      + field.flatMap { $0 == options.quote || $0 == options.escape ? [options.escape, $0] : [$0] } + [options.quote]
+  private mutating func appendLine(_ row: Int, of rows: ResultRows, isQuoted: [Bool]) throws {
+    for column in isQuoted.indices {
+      if column > 0 { line.append(options.delimiter) }
+      guard !rows[row, column].isNull else {
+        options.null.withBytes { line.appendBytes($0) }
+        continue
+      }
+      let start = line.count
+      try rows.append(row: row, column: column, to: &line)
+      protectField(from: start, isQuoted: isQuoted[column], isAlone: isQuoted.count == 1)
+      guard line.count <= SQLLimits.messageBytesMax else {
+        throw SQLError(.programLimitExceeded, "a row of COPY data is longer than \(SQLLimits.messageBytesMax) bytes")
+      }
+    }
+    line.append(lineFeed)
+  }
+
+  /// Escapes or quotes the value at the end of the line, if that is necessary.
+  private mutating func protectField(from start: Int, isQuoted: Bool, isAlone: Bool) {
+    let isCSV = options.format == .csv
+    let isNeeded = line.withBytes { bytes in
+      let field = bytes.rest(start)
+      return isCSV ? isQuoted || needsQuotes(field, isAlone: isAlone) : nextEscape(in: field, from: 0) < field.count
+    }
+    guard isNeeded else { return }
+    let value = Array(line[start...])
+    line.removeLast(value.count)
+    value.withBytes { if isCSV { appendQuoted($0) } else { appendEscaped($0) } }
+  }
+
+  // MARK: - Text
+
+  /// The bytes 8 to 13 are written as a backslash and a letter.
+  private func nextEscape(in field: UnsafeRawBufferPointer, from start: Int) -> Int {
+    let delimiter = options.delimiter
+    return field.firstOffset(from: start, to: field.count) { block in
+      let controls = block &- SIMD16(repeating: 8) .< SIMD16(repeating: 6)
+      return controls .| block.lanes(backslash) .| block.lanes(delimiter)
+    }
+  }
+
+  private mutating func appendEscaped(_ field: UnsafeRawBufferPointer) {
+    let letters: StaticString = "btnvfr"
+    var start = 0
+    while case let stop = nextEscape(in: field, from: start), stop < field.count {
+      let byte = field[stop]
+      line.appendFields(bytesMax: stop - start + 2) { fields in
+        fields.writeBytes(field.part(start, stop - start))
+        fields.write(backslash)
+        fields.write(byte &- 8 < 6 ? letters.utf8Start[Int(byte) - 8] : byte)
+      }
+      start = stop + 1
+    }
+    line.appendBytes(field.rest(start))
+  }
+
+  // MARK: - CSV
+
+  /// Without quotes, the value would be read as null, as the end marker, or as more than one field.
+  private func needsQuotes(_ field: UnsafeRawBufferPointer, isAlone: Bool) -> Bool {
+    if isAlone && field.equals("\\.") || options.null.withBytes({ field.equals($0) }) { return true }
+    let delimiter = options.delimiter
+    let quote = options.quote
+    let stop = field.firstOffset(from: 0, to: field.count) { block in
+      let breaks = block.lanes(lineFeed) .| block.lanes(carriageReturn)
+      return breaks .| block.lanes(delimiter) .| block.lanes(quote)
+    }
+    return stop < field.count
+  }
+
+  private mutating func appendQuoted(_ field: UnsafeRawBufferPointer) {
+    let quote = options.quote
+    let escape = options.escape
+    line.append(quote)
+    var start = 0
+    while start < field.count {
+      let stop = field.firstOffset(from: start, to: field.count) { $0.lanes(quote) .| $0.lanes(escape) }
+      line.appendBytes(field.part(start, stop - start))
+      if stop < field.count { line += [escape, field[stop]] }
+      start = stop + 1
+    }
+    line.append(quote)
   }
 }

@@ -34,8 +34,8 @@ package final class Session {
     self.client = client
     blocks = TransactionBlocks(state)
     state.credential = credential
-    dispatcher = StatementDispatcher(state, blocks: blocks, client: client)
     tracker = StatementTracker(state, blocks: blocks)
+    dispatcher = StatementDispatcher(state, blocks: blocks, client: client, activity: tracker.activity)
     defer { tracker.noteIdle() }
     for (name, value) in parameters {
       if name.asciiLowercased == "timezone" { state.leaveLane() }

@@ -14,8 +14,10 @@ package protocol SessionClient: AnyObject {
   func notify(_ notice: SQLError) throws
 
   func beginCopy(isInput: Bool, isBinary: Bool, columnCount: Int) throws
-  /// Returns the next chunk of input, or nil at its end.
-  func receiveCopyData() throws -> [UInt8]?
+  /// Returns the next chunk of input, or nil at its end. The chunk is valid until the next call.
+  func receiveCopyData() throws -> UnsafeRawBufferPointer?
+  /// Whether another chunk has arrived, so that `receiveCopyData` would return it at once.
+  var hasCopyData: Bool { get }
   /// Sends one row, or the header or the trailer.
   func sendCopyData(_ data: [UInt8]) throws
   func endCopyOutput() throws

@@ -1,5 +1,6 @@
 import FSAPI
 import FSPrimitives
+import FSSQLCatalog
 import FSSQLDefinitions
 import FSSQLExecutor
 import FSSQLPlanner
@@ -14,9 +15,11 @@ final class StatementDispatcher {
   private let session: SessionState
   private let blocks: TransactionBlocks
   private unowned let client: any SessionClient
+  private let activity: SessionActivity
   var statements = NamedObjects<PreparedStatement>()
 
-  init(_ session: SessionState, blocks: TransactionBlocks, client: any SessionClient) {
+  init(_ session: SessionState, blocks: TransactionBlocks, client: any SessionClient, activity: SessionActivity) {
+    self.activity = activity
     self.session = session
     self.blocks = blocks
     self.client = client
@@ -300,20 +303,21 @@ final class StatementDispatcher {
   /// Returns the number of rows.
   private func copy(_ copy: Syntax.Copy, of statement: PreparedStatement) throws -> Int {
     let options = try CopyOptions(copy.options, direction: copy.direction)
+    let progress = CopyProgress(in: activity)
+    defer { progress.end() }
     switch copy.direction {
     case .to(let inner):
       let query = statement.inner(inner)
-      return try CopyWriter(options, client, session).write(
-        withCatalog {
-          if let name = copy.source, let kind = try session.names().find(name)?.kind, kind != .table {
-            throw SQLError(
-              .wrongObjectType, "cannot copy from \(kind.rawValue) \"\(name.name)\"", hint: "Use COPY (SELECT …) TO.")
-          }
-          return try execute(query, [], rowsWanted: Batch.sizeMax)
-        })
+      let (result, table) = try withCatalog {
+        let table = try copy.source.flatMap(copiedTable)
+        progress.begin(isInput: false, table: table?.oid)
+        return (try execute(query, [], rowsWanted: Batch.sizeMax), table)
+      }
+      var writer = CopyWriter(options, client, progress, session)
+      return try writer.write(result, of: table)
     case .from(let name, let columns):
       try session.perform(.refreshDirectory)
-      let (plan, targets) = try withCatalog {
+      let (plan, table, targets) = try withCatalog {
         let binder = Binder(session.statement, names: try session.names())
         let table = try binder.names.table(name)
         let positions = try binder.positions(of: columns, in: table)
@@ -321,12 +325,23 @@ final class StatementDispatcher {
         try session.access.authorize(plan, of: statement)
         try session.transaction.prepare(for: plan)
         try session.transaction.checkPreconditions()
-        return (plan, positions.map { table.columns[$0] })
+        return (plan, table, positions.map { table.columns[$0] })
       }
-      let reader = try CopyReader(
-        options, table: name.name, columns: targets, ids: plan.plan.inputs[0].outputColumns, client, session)
+      progress.begin(isInput: true, table: table.oid)
+      let reader = try CopyReader(options, into: table, columns: targets, client, progress, memory: session.memory)
       return try Execution(plan, parameters: [], input: reader, session.statement).count
     }
+  }
+
+  /// Resolves the source of COPY TO. Returns nil for a system table or an unknown name. Throws 42809.
+  private func copiedTable(_ name: Syntax.Name) throws -> TableDescriptor? {
+    guard let relation = try session.names().find(name) else { return nil }
+    guard relation.kind == .table else {
+      throw SQLError(
+        .wrongObjectType, "cannot copy from \(relation.kind.rawValue) \"\(name.name)\"", hint: "Use COPY (SELECT …) TO."
+      )
+    }
+    return if case .table(let table) = relation { table } else { nil }
   }
 
   /// The list of databases is in the default database's catalog.

@@ -9,7 +9,7 @@ final class StatementTracker {
   private let session: SessionState
   private let blocks: TransactionBlocks
   private let monitor: StatementMonitor
-  private let activity: SessionActivity
+  let activity: SessionActivity
   private let registration: UInt64
   /// The settings version and the status that `activity` shows.
   private var publishedSettings: Int?

@@ -2,6 +2,7 @@ import FSAPI
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLPlanner
 import FSSQLSession
 import FSSQLTypes
 import FSSchema
@@ -93,36 +94,20 @@ struct TableConverter {
   }
 
   private func copyRows(of old: TableDescriptor, to table: TableDescriptor) throws {
-    let source = try transaction.layout(of: old)
-    let target = try transaction.layout(of: table)
-    let storage = transaction.storage
-    let largeValues = ExecutionContext(session.statement, parameters: []).largeValues
-    let texts = table.columns.indices.filter { table.columns[$0].type == .text }
-    func naming<Result>(_ row: [Datum], _ body: () throws -> Result) throws -> Result {
-      do { return try body() } catch let error as SQLError {
-        let key = try table.describeKey(target.keyValues(of: row), in: table.primaryKey, session.statement)
-        let printable = key.unicodeScalars.map { $0 == "\0" ? "\\u0000" : String($0) }.joined()
-        throw SQLError(
-          error.state, "cannot convert table \"\(table.name)\" to a table of SQL: \(error.message)",
-          detail: "\(printable) has a row that SQL cannot store.", hint: "Change or delete that row, and try again.")
-      }
+    func failure(_ error: SQLError, key: [Datum]) throws -> SQLError {
+      let key = try table.describeKey(key, in: table.primaryKey, session.statement)
+      let printable = key.unicodeScalars.map { $0 == "\0" ? "\\u0000" : String($0) }.joined()
+      return SQLError(
+        error.state, "cannot convert table \"\(table.name)\" to a table of SQL: \(error.message)",
+        detail: "\(printable) has a row that SQL cannot store.", hint: "Change or delete that row, and try again.")
     }
-    // Above read committed, the snapshot is older than the lock, and the commit must fail if the table has changed since.
-    try storage.scan(source.wholeRange, storage.isolation == .readCommitted ? .never : .always) { page in
-      let rows = try page.map { try source.decode(key: $0.key, row: $0.row) }
-      let changes = try rows.map { row in
-        try naming(row) { () -> (key: [UInt8], row: [UInt8]?) in
-          for position in texts where !row[position].isNull { _ = try row[position].bytes.validatedText() }
-          return (try target.key(target.keyValues(of: row)), try largeValues.store(target.encode(row), in: target))
-        }
-      }
-      var keys: Set<[UInt8]> = []
-      for (position, existing) in try storage.lock(changes.map(\.key), SessionLock(.update)).enumerated()
-      where existing != nil || !keys.insert(changes[position].key).inserted {
-        try naming(rows[position]) { throw SQLError(.uniqueViolation, "two keys are equal in SQL") }
-      }
-      try storage.write(changes)
-      transaction.changedRows[table.oid, default: 0] += rows.count
+    let rules = try Binder(session.statement, names: editor.names).rules(for: table)
+    do {
+      try TableCopier(from: old, session.statement).copy(to: rules, computed: nil) { body in try body() }
+    } catch let row as TableCopier.FailedRow {
+      throw try failure(row.error, key: transaction.layout(of: table).keyValues(of: row.values))
+    } catch let duplicate as TableCopier.DuplicateKey {
+      throw try failure(SQLError(.uniqueViolation, "two keys are equal in SQL"), key: duplicate.values)
     }
   }
 

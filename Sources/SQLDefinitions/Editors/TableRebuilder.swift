@@ -10,24 +10,8 @@ import FSTables
 /// the exclusive lock on the table's descriptor, so no other transaction can change the rows.
 struct TableRebuilder {
   private let session: SessionState
-  private let context: ExecutionContext
 
-  init(_ session: SessionState) {
-    self.session = session
-    context = ExecutionContext(session.statement, parameters: [])
-  }
-
-  private func forEachPage(of table: TableDescriptor, _ body: ([KeyedRow]) throws -> Void) throws {
-    let storage = session.transaction.storage
-    let layout = try session.transaction.layout(of: table)
-    // Above read committed, the snapshot is older than the lock, and the commit must fail if the table has changed since.
-    try storage.scan(layout.wholeRange, storage.isolation == .readCommitted ? .never : .always, visit: body)
-  }
-
-  private func values(_ rows: [KeyedRow], of table: TableDescriptor) throws -> [[Datum]] {
-    let layout = try session.transaction.layout(of: table)
-    return try rows.map { try layout.decode(key: $0.key, row: $0.row) }
-  }
+  init(_ session: SessionState) { self.session = session }
 
   private func rules(for table: TableDescriptor) throws -> TableRules {
     try Binder(session.statement, names: session.cachedNames).rules(for: table)
@@ -37,39 +21,59 @@ struct TableRebuilder {
   func validate(_ table: TableDescriptor, checks names: [String]) throws {
     var checked = table
     checked.checks.removeAll { !names.contains($0.name) }
-    let checker = ConstraintChecker(try rules(for: checked), Evaluator(context))
-    try forEachPage(of: table) { try checker.check(values($0, of: table), isExisting: true) }
+    try TableCopier(from: table, session.statement).check(rules(for: checked))
   }
 
   /// The caller has also locked the referenced table.
   func validate(_ key: ForeignKeyDescriptor, of table: TableDescriptor) throws {
     let reference = try Reference(key, of: table, session)
-    try forEachPage(of: table) { rows in
-      let keys = try values(rows, of: table).compactMap { try key.values(in: $0, of: table, session) }
+    let positions = key.columns.map(table.position(ofColumn:))
+    try TableCopier(from: table, session.statement).forEachBatch(positions: positions) { rows in
+      let keys = try rows.compactMap { try key.values(in: $0, of: table, session) }
       if let missing = try reference.missingParents(among: keys, locks: false).first {
         throw try reference.orphaned(missing)
       }
     }
   }
 
-  func fill(_ index: IndexDescriptor, of table: TableDescriptor) throws {
-    try forEachPage(of: table) { try addEntries(to: index, of: table, for: $0) }
+  /// Returns the table's rules without its other indexes.
+  private func rules(for index: IndexDescriptor, of table: TableDescriptor) throws -> TableRules {
+    var rules = try rules(for: table)
+    rules.indexes.removeAll { $0.index.oid != index.oid }
+    precondition(rules.indexes.count == 1, "the table has the index")
+    return rules
   }
 
-  /// Writes the entries that some rows do not have yet.
+  func fill(_ index: IndexDescriptor, of table: TableDescriptor) throws {
+    try translatingErrors(from: table, to: table) {
+      try TableCopier(from: table, session.statement).fillIndex(rules(for: index, of: table)) { body in
+        try session.access.acting(asOwnerOf: table, body)
+      }
+    }
+  }
+
+  /// Writes the entries that some locked rows do not have yet, for a concurrent build.
   func addEntries(to index: IndexDescriptor, of table: TableDescriptor, for rows: [KeyedRow]) throws {
-    let rules = try rules(for: table)
+    let context = ExecutionContext(session.statement, parameters: [])
+    let rules = try rules(for: index, of: table)
     let writes = context.writes
     let primary = try session.transaction.layout(of: table)
-    guard let rule = rules.indexes.first(where: { $0.index.oid == index.oid }) else {
-      preconditionFailure("the table has the index")
-    }
-    let writer = try IndexWriter(rule, of: rules, Evaluator(context))
-    let entries = try zip(rows, values(rows, of: table)).flatMap { row, values in
-      let entries = try naming(values, of: table) {
-        try session.access.acting(asOwnerOf: table) { try writer.entries(of: values, rowKey: row.key) }
+    let writer = try IndexWriter(rules.indexes[0], of: rules, Evaluator(context))
+    let largeValues = LargeValueReader()
+    let entries = try rows.flatMap { row in
+      defer { largeValues.release() }
+      var values = try primary.decodeInline(key: row.key, row: row.row)
+      let pointers = try primary.pointers(in: row.row).filter { pointer in
+        index.usedColumns.contains(pointer.column) || table.primaryKey?.usedColumns.contains(pointer.column) == true
       }
-      return entries.map { (entry: $0, rowKey: row.key) }
+      if !pointers.isEmpty {
+        let loaded = try largeValues.values(pointers, of: primary, from: .lockedRow, session.statement)
+        for (pointer, value) in zip(pointers, loaded) { values[table.position(ofColumn: pointer.column)] = value }
+      }
+      do {
+        let entries = try session.access.acting(asOwnerOf: table) { try writer.entries(of: values, rowKey: row.key) }
+        return entries.map { (entry: $0, rowKey: row.key) }
+      } catch let error as SQLError { throw try naming(values, of: table, in: error) }
     }
     for start in stride(from: 0, to: entries.count, by: Batch.sizeMax) {
       let part = entries[start...].prefix(Batch.sizeMax)
@@ -80,9 +84,7 @@ struct TableRebuilder {
           continue
         }
         if try primary.rowKey(in: existing) != rowKey {
-          throw duplicate(
-            in: index.name, of: table,
-            "\(try table.describeKey(entry.uniqueValues ?? [], in: index, session.statement)) is duplicated.")
+          throw try duplicate(entry.uniqueValues ?? [], in: index, of: table)
         }
       }
       try writes.flush()
@@ -101,46 +103,38 @@ struct TableRebuilder {
         || new.columns[position].collation != old.columns[position].collation
     }.map { new.columns[$0].id }
     checked.checks.removeAll { !$0.isValidated || !$0.expression.columns.contains(where: changed.contains) }
-    let rules = try rules(for: checked)
-    let evaluator = Evaluator(context)
-    let writer = try TableWriter(rules, context)
-    writer.checksForeignKeys = false
-    context.runsRowByRow = VolatileCalls(in: computed?.list ?? []).dependOnOrder
-    try forEachPage(of: old) { page in
-      var rows = try values(page, of: old)
-      if let (ids, list) = computed {
-        func converted(_ rows: [[Datum]]) throws -> [[Datum]] {
-          try rows.indices.map(evaluator.vectors(list, Batch(columns: ids, rows: rows)).row)
-        }
-        do { rows = try converted(rows) } catch let error as SQLError where error.isDataException {
-          for row in rows { _ = try naming(row, of: old) { try converted([row]) } }
-          throw error
-        }
+    try translatingErrors(from: old, to: new) {
+      try TableCopier(from: old, session.statement).copy(to: rules(for: checked), computed: computed) { body in
+        try session.access.acting(asOwnerOf: new, body)
       }
-      try ConstraintChecker(rules, evaluator).check(rows, isExisting: true)
-      do {
-        _ = try session.access.acting(asOwnerOf: new) { try writer.apply(rows.map { TableWriter.Change(new: $0) }) }
-      } catch let error as SQLError where error.state == .uniqueViolation {
-        throw duplicate(in: error.constraint ?? "", of: new, error.detail)
-      }
-      try context.flushWrites()
+    }
+  }
+
+  // MARK: - Errors
+
+  private func translatingErrors(from old: TableDescriptor, to new: TableDescriptor, _ body: () throws -> Void) throws {
+    do {
+      try body()
+    } catch let failure as TableCopier.FailedRow {
+      throw try naming(failure.values, of: old, in: failure.error)
+    } catch let key as TableCopier.DuplicateKey {
+      throw try duplicate(key.values, in: key.index, of: new)
     }
   }
 
   /// Adds the offending row to an error about one of its values.
-  private func naming<Result>(_ row: [Datum], of table: TableDescriptor, _ body: () throws -> Result) throws -> Result {
-    do { return try body() } catch var error as SQLError
-      where error.isDataException || error.state == .programLimitExceeded
-    {
-      error.detail = [error.detail, try table.describe(row, session.statement)].compactMap(\.self).joined(
-        separator: " ")
-      throw error
-    }
+  private func naming(_ row: [Datum], of table: TableDescriptor, in error: SQLError) throws -> SQLError {
+    guard error.isDataException || error.state == .programLimitExceeded else { return error }
+    var named = error
+    named.detail = [error.detail, try table.describe(row, session.statement)].compactMap(\.self).joined(separator: " ")
+    return named
   }
 
-  private func duplicate(in index: String, of table: TableDescriptor, _ detail: String?) -> SQLError {
-    var error = SQLError(.uniqueViolation, "could not create unique index \"\(index)\"", detail: detail)
-    error.constraint = index
+  private func duplicate(_ values: [Datum], in index: IndexDescriptor?, of table: TableDescriptor) throws -> SQLError {
+    var error = SQLError(
+      .uniqueViolation, "could not create unique index \"\(index?.name ?? "")\"",
+      detail: "\(try table.describeKey(values, in: index, session.statement)) is duplicated.")
+    error.constraint = index?.name
     return error.naming(table, session.statement)
   }
 }

@@ -38,7 +38,7 @@ package final class CompiledPlan {
 
   /// `source` replaces the input of a modification.
   init(
-    _ statement: StatementPlan, source: (any BatchSource)?, profile: Profile?, _ environment: any ExecutionEnvironment
+    _ statement: StatementPlan, source: (any FieldSource)?, profile: Profile?, _ environment: any ExecutionEnvironment
   )
     throws
   {

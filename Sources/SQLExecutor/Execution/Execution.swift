@@ -34,7 +34,7 @@ package final class Execution {
 
   /// Compiles a plan for a single execution. `input` replaces the input of a modification, for COPY.
   package convenience init(
-    _ statement: StatementPlan, parameters: [Datum], input: (any BatchSource)? = nil, profile: Profile? = nil,
+    _ statement: StatementPlan, parameters: [Datum], input: (any FieldSource)? = nil, profile: Profile? = nil,
     _ environment: any ExecutionEnvironment
   ) throws {
     try self.init(

@@ -46,11 +46,16 @@ package protocol ExecutionEnvironment: FunctionContext {
   // MARK: Writes
 
   var largeValueSettings: LargeValueSettings { get }
+  var loadSettings: LoadSettings { get }
 
   /// Returns a key for a table without a primary key, or the id of a large value.
   func nextRowID() -> (time: Int64, node: Int64)
-  /// Notes rows that have been written, for the table's statistics and optionally for its foreign keys.
-  func note(_ changes: [TableWriter.Change], of table: TableDescriptor, checksForeignKeys: Bool) throws
+  /// Returns the first of several such keys. Each further one has the next time.
+  func nextRowIDs(count: Int) -> (time: Int64, node: Int64)
+  /// Notes rows that have been written, for the table's statistics and its foreign keys.
+  func note(_ changes: [TableWriter.Change], of table: TableDescriptor) throws
+  /// Like `note`, for new rows that need no check of a foreign key.
+  func noteInserted(count: Int, into table: TableDescriptor)
   /// Returns what the checks of foreign keys will need for rows that are about to be written.
   func prefetch(for changes: [TableWriter.Change], of table: TableDescriptor) -> Prefetch
   /// Runs the actions and the checks of foreign keys, after the statement has written all its rows.

@@ -39,9 +39,10 @@ final class PlanCompiler {
   }
 
   /// Returns the operator of a modification whose input is replaced by rows from outside the plan.
-  func compile(_ plan: Plan, reading source: any BatchSource) throws -> Operator {
+  func compile(_ plan: Plan, reading source: any FieldSource) throws -> Operator {
     guard case .modify(let modification) = plan.operation else { preconditionFailure("only COPY has a source") }
-    return try modify(modification, SourceScanOperator(source, columns: plan.inputs[0].outputColumns, context))
+    let input = FieldScanOperator(source, columns: plan.inputs[0].outputColumns, context)
+    return try modify(modification, input, copying: source)
   }
 
   func compile(_ subquery: Subquery) throws -> CompiledSubquery {
@@ -192,7 +193,9 @@ final class PlanCompiler {
       left: isAll ? left : distinct(left, by: columns.output), right: right, returnsMatches: kind == .intersect)
   }
 
-  private func modify(_ modification: Modification, _ source: Operator) throws -> Operator {
+  private func modify(_ modification: Modification, _ source: Operator, copying fields: (any FieldSource)? = nil) throws
+    -> Operator
+  {
     var input = source
     if !context.runsRowByRow {
       if modification.buffersInput { input = MaterializeOperator(source) }
@@ -200,7 +203,9 @@ final class PlanCompiler {
       input = RowByRowOperator(source)
     }
     if let scan = modification.source { return try UpdateOperator(input, modification, scan, self) }
-    guard let conflict = modification.onConflict else { return try InsertOperator(input, modification, self) }
+    guard let conflict = modification.onConflict else {
+      return try InsertOperator(input, modification, source: fields, self)
+    }
     return try UpsertOperator(input, modification, conflict, self)
   }
 }

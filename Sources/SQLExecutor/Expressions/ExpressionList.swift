@@ -52,12 +52,17 @@ final class ExpressionList {
   func evaluate(count: Int) throws { try evaluate(Rows(count: count)) }
 
   /// Replaces the values with those for some rows. Unless these are all rows, the list must copy its columns.
-  func evaluate(_ rows: Rows) throws {
+  func evaluate(_ rows: Rows) throws { try evaluate(rows, isRowByRow: context.runsRowByRow) }
+
+  /// Like `evaluate`. After an error, the shortest vector has the rows before the one that has failed.
+  func evaluateRowByRow(count: Int) throws { try evaluate(Rows(count: count), isRowByRow: true) }
+
+  @inline(__always) private func evaluate(_ rows: Rows, isRowByRow: Bool) throws {
     guard !computed.isEmpty else { return }
     for (_, result) in computed { result.removeAll() }
     context.environment.charge(work: rows.count * computed.count)
     try context.evaluating {
-      guard context.runsRowByRow, rows.count > 1, !isImmutable else { return try append(rows) }
+      guard isRowByRow, rows.count > 1, !isImmutable else { return try append(rows) }
       for index in 0..<rows.count {
         var single = Rows(only: rows[index])
         single.following = rows.count - 1 - index

@@ -154,15 +154,4 @@ class UnaryOperator: Operator {
 
   override func start() throws { try input.open() }
   override func release() { input.close() }
-
-  /// Moves all remaining rows of the input to `rows`, charges them to `memory`, and returns their number.
-  final func collectInput(in rows: VectorSet, _ memory: MemoryReservation) throws -> Int {
-    var total = 0
-    while let count = try input.next() {
-      try memory.add(input.output.byteCount(rows: count))
-      rows.takeAll(from: input.output)
-      total += count
-    }
-    return total
-  }
 }

@@ -51,7 +51,7 @@ package final class TemporaryFile {
     account.temporaryFileCount -= 1
   }
 
-  /// Appends a block, which it encrypts in place. Throws 53100 if there is no space. The file cannot be used after an error.
+  /// Appends a block, which it encrypts in place. Throws 53100 if there is no space. Nothing can be appended after an error.
   package func append(_ block: UnsafeMutableRawBufferPointer) throws {
     guard let start = block.baseAddress else { return }
     environment.leaveLane()

@@ -37,8 +37,14 @@ package enum RowCodec {
   }
 
   /// Throws 22021 unless the bytes are UTF-8 without NUL.
-  static func validate(text: UnsafeRawBufferPointer) throws {
-    if text.containsByte(0) || !isUTF8(text) { _ = try Array(text).validatedText() }
+  package static func validate(text: UnsafeRawBufferPointer) throws {
+    if !isValid(text: text) { _ = try Array(text).validatedText() }
+  }
+
+  static func isValid(text: UnsafeRawBufferPointer) -> Bool {
+    // One pass suffices for the bytes 1 to 127.
+    let plain = text.firstOffset(from: 0, to: text.count) { $0 &- SIMD16(repeating: 1) .>= SIMD16(repeating: 0x7F) }
+    return plain == text.count || !text.rest(plain).containsByte(0) && isUTF8(text.rest(plain))
   }
 
   private static func integer(_ cell: UnsafeRawBufferPointer) throws -> Int64 {

@@ -42,8 +42,6 @@ package final class TableWriter {
     let unique: (index: IndexDescriptor?, values: [Datum])?
   }
 
-  /// False while a table is rewritten, which changes no reference.
-  package var checksForeignKeys = true
   let secondary: [IndexWriter]
   /// The indexes whose entries can differ after an update that keeps the row's key.
   private let affectedByUpdates: [IndexWriter]
@@ -122,7 +120,7 @@ package final class TableWriter {
     }
     progress(nil)
     try writes.lock(keys, areNew: true) {
-      checksForeignKeys ? environment.prefetch(for: changes, of: primary.table) : Prefetch()
+      environment.prefetch(for: changes, of: primary.table)
     }
     var done = (removals: 0, additions: 0)
     for position in ends.indices {
@@ -132,7 +130,7 @@ package final class TableWriter {
       done = ends[position]
     }
     progress(nil)
-    try environment.note(changes, of: primary.table, checksForeignKeys: checksForeignKeys)
+    try environment.note(changes, of: primary.table)
     return lastKey
   }
 

@@ -75,12 +75,15 @@ extension Binder {
     return names.isEmpty ? Array(table.columns.indices) : positions
   }
 
-  /// Plans the insertion of rows that have a value of the column's type for each of `positions`. The input is a placeholder.
+  /// Plans the insertion of rows that have a value of the column's type and modifier for each of `positions`. The input is a
+  /// placeholder.
   package func bindCopy(into table: TableDescriptor, positions: [Int]) throws -> StatementPlan {
-    let ids = positions.map { newColumn(table.columns[$0].name, type: table.columns[$0].type, depth: 0) }
+    let ids = positions.map { position in
+      let column = table.columns[position]
+      return newColumn(column.name, type: column.type, modifier: column.modifier, depth: 0)
+    }
     let values = try table.columns.enumerated().map { position, column in
-      try positions.firstIndex(of: position).map { try assign(reference(ids[$0]), to: column) }
-        ?? defaultValue(of: column)
+      try positions.firstIndex(of: position).map { reference(ids[$0]) } ?? defaultValue(of: column)
     }
     let change = Modification(rules: try rules(for: table), values: values)
     need(.insert, on: .table(table))

@@ -14,6 +14,7 @@ package final class SessionActivity: Sendable {
     package var statementStart: Int64?
     package var transactionStart: Int64?
     package var changedAt: Int64
+    var copy: CopyProgress.State?
   }
 
   let processID: Int32
@@ -28,7 +29,7 @@ package final class SessionActivity: Sendable {
 
   var isActive: Bool { state.withLock { $0.status == nil } }
 
-  /// The row of `pg_stat_activity`, as a JSON object.
+  /// The row of `pg_stat_activity` as a JSON object. During a COPY, it also has that of `pg_stat_progress_copy`.
   var row: [UInt8] {
     let state = self.state.withLock { $0 }
     let name =
@@ -50,6 +51,7 @@ package final class SessionActivity: Sendable {
     json.add("state", name)
     json.add("query_id", integer: state.statement?.fingerprint)
     json.add("query", state.statement?.text ?? "")
+    state.copy?.add(to: &json)
     return json.finish()
   }
 }

@@ -65,6 +65,7 @@ package final class SQLEngine: Sendable {
   let spillDirectory: String?
   let spillSpace: MemoryPool
   let largeValues: LargeValueSettings
+  let loads: LoadSettings
   let resultCache: ResultCache
   let plans: PlanCache
   package let staleStatistics: StaleStatistics
@@ -85,9 +86,11 @@ package final class SQLEngine: Sendable {
     planCacheBytes: Int = 4 << 20, nonce: UInt32,
     spillDirectory: String? = nil,
     audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil),
-    autoAnalyze: Bool = true, largeValues: LargeValueSettings = LargeValueSettings()
+    autoAnalyze: Bool = true, largeValues: LargeValueSettings = LargeValueSettings(),
+    loads: LoadSettings = LoadSettings()
   ) {
     self.largeValues = largeValues
+    self.loads = loads
     self.builtIns = builtIns
     staleStatistics = StaleStatistics(isEnabled: autoAnalyze)
     self.audit = audit
@@ -138,10 +141,13 @@ package final class SQLEngine: Sendable {
 
   /// Returns a key for a table without a primary key. It starts with the time, so rows are scanned in about the order of their
   /// insertion. Uniqueness does not depend on the clock: an insert never replaces a row.
-  func nextRowID(at time: Int64) -> (time: Int64, node: Int64) {
+  ///
+  /// With a `count` above 1, the keys with the following times are taken too.
+  func nextRowIDs(count: Int, at time: Int64) -> (time: Int64, node: Int64) {
     state.withLock { state in
-      state.lastRowID = max(state.lastRowID + 1, time)
-      return (state.lastRowID, nonce)
+      let first = max(state.lastRowID + 1, time)
+      state.lastRowID = first + Int64(count - 1)
+      return (first, nonce)
     }
   }
 }

@@ -122,6 +122,12 @@ extension StatementContext: ExecutionEnvironment {
     session.directory.clusterVersion >= .second ? session.engine.largeValues : .unfinalized
   }
 
+  package var loadSettings: LoadSettings {
+    var settings = session.engine.loads
+    settings.allowsRuns = session.directory.clusterVersion >= .second
+    return settings
+  }
+
   package func switchToSnapshot() throws {
     readMode = .snapshot
     try session.transaction.expectCatalogAtSnapshot()
@@ -146,12 +152,20 @@ extension StatementContext: ExecutionEnvironment {
     return [.int(counter.value), .int(0), .bool(counter.isUsed)]
   }
 
-  package func nextRowID() -> (time: Int64, node: Int64) { session.engine.nextRowID(at: statementTime) }
+  package func nextRowID() -> (time: Int64, node: Int64) { nextRowIDs(count: 1) }
 
-  package func note(_ changes: [TableWriter.Change], of table: TableDescriptor, checksForeignKeys: Bool) throws {
+  package func nextRowIDs(count: Int) -> (time: Int64, node: Int64) {
+    session.engine.nextRowIDs(count: count, at: statementTime)
+  }
+
+  package func noteInserted(count: Int, into table: TableDescriptor) {
+    session.transaction.changedRows[table.oid, default: 0] += count
+  }
+
+  package func note(_ changes: [TableWriter.Change], of table: TableDescriptor) throws {
     let transaction = session.transaction
     transaction.changedRows[table.oid, default: 0] += changes.count
-    if checksForeignKeys { try transaction.foreignKeys.note(changes, of: table) }
+    try transaction.foreignKeys.note(changes, of: table)
   }
 
   package func prefetch(for changes: [TableWriter.Change], of table: TableDescriptor) -> Prefetch {

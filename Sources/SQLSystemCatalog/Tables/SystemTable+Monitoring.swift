@@ -36,6 +36,7 @@ extension SystemTable {
       12_105, "fs_lock_waits",
       "node:text transaction_id:text pid:int4 user_name:name table_name:text wait_ms:float8 blocked_by:_text blocking_pids:_int4",
       rows: lockWaits),
+    SystemTable("pg_stat_progress_copy", rows: copies),
   ]
 
   private static func table(
@@ -71,6 +72,26 @@ extension SystemTable {
           .text("Lock"), .text(table(of: wait) == nil ? "object" : "tuple")
         )
       }
+      return row
+    }
+  }
+
+  /// As in PostgreSQL, every user sees that a session is copying, but only its process and its database unless it may monitor it.
+  @Sendable private static func copies(_ view: SystemView) throws -> [Row] {
+    let session = view.session
+    let databases = try session.databases()
+    return try ClusterReport(.activity, session).records("sessions").compactMap { record -> Row? in
+      guard let command = record.text("command") else { return nil }
+      func number(_ name: String) -> Datum { record.integer(name).map(Datum.int) ?? .null }
+      let details: Row = [
+        "relid": number("relid"), "command": .text(command), "type": .text("PIPE"),
+        "bytes_processed": number("bytes_processed"), "bytes_total": .int(0),
+        "tuples_processed": number("tuples_processed"), "tuples_excluded": .int(0),
+      ]
+      var row = session.access.canSee(rowOf: record.text("usename")) ? details : details.mapValues { _ in Datum.null }
+      row["pid"] = number("pid")
+      row["datid"] = databases.first { $0.name == record.text("datname") }.map { .integer($0.oid) } ?? .null
+      row["datname"] = record.text("datname").map(Datum.text) ?? .null
       return row
     }
   }

@@ -128,9 +128,14 @@ extension Array where Element == UInt8 {
   package func validatedText() throws -> [UInt8] {
     if allSatisfy({ $0 &- 1 < 0x7F }) || !contains(0) && String(validating: self, as: UTF8.self) != nil { return self }
     let repaired = Array(String(utf8: self).utf8)
-    let offset = indices.first { self[$0] == 0 || self[$0] != repaired[$0] } ?? count - 1
+    var offset = indices.first { self[$0] == 0 || self[$0] != repaired[$0] } ?? count - 1
+    // A broken sequence can start like the replacement character.
+    while !repaired[offset].startsCharacter { offset -= 1 }
+    // Like PostgreSQL, this shows as many bytes as the first one announces.
+    let announced = (~self[offset]).leadingZeroBitCount
+    let shown = self[offset...].prefix((2...4).contains(announced) ? announced : 1).map { "0x" + Hex.encode([$0]) }
     throw SQLError(
-      .characterNotInRepertoire, "invalid byte sequence for encoding \"UTF8\": 0x\(Hex.encode([self[offset]]))")
+      .characterNotInRepertoire, "invalid byte sequence for encoding \"UTF8\": \(shown.joined(separator: " "))")
   }
 }
 

@@ -151,7 +151,8 @@ extension SQLResultWriter: SessionClient {
   func notify(_ notice: SQLError) {}
 
   func beginCopy(isInput: Bool, isBinary: Bool, columnCount: Int) throws { throw Self.copyError }
-  func receiveCopyData() throws -> [UInt8]? { throw Self.copyError }
+  func receiveCopyData() throws -> UnsafeRawBufferPointer? { throw Self.copyError }
+  var hasCopyData: Bool { false }
   func sendCopyData(_ data: [UInt8]) throws { throw Self.copyError }
   func endCopyOutput() throws { throw Self.copyError }
 }

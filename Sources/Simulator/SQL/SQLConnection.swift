@@ -248,7 +248,8 @@ extension SQLConnection: SessionClient {
   func complete(tag: CommandTag?) {}
   func notify(_ notice: SQLError) {}
   func beginCopy(isInput: Bool, isBinary: Bool, columnCount: Int) { preconditionFailure("the workload has no COPY") }
-  func receiveCopyData() -> [UInt8]? { preconditionFailure("the workload has no COPY") }
+  func receiveCopyData() -> UnsafeRawBufferPointer? { preconditionFailure("the workload has no COPY") }
+  var hasCopyData: Bool { false }
   func sendCopyData(_ data: [UInt8]) { preconditionFailure("the workload has no COPY") }
   func endCopyOutput() { preconditionFailure("the workload has no COPY") }
 }

@@ -179,7 +179,8 @@ private final class FormattingClient: SessionClient {
   func complete(tag: CommandTag?) { self.tag = tag }
   func notify(_ notice: SQLError) { fatalError("unexpected notice: \(notice)") }
   func beginCopy(isInput: Bool, isBinary: Bool, columnCount: Int) { fatalError("no path uses COPY") }
-  func receiveCopyData() -> [UInt8]? { fatalError("no path uses COPY") }
+  func receiveCopyData() -> UnsafeRawBufferPointer? { fatalError("no path uses COPY") }
+  var hasCopyData: Bool { false }
   func sendCopyData(_ data: [UInt8]) { fatalError("no path uses COPY") }
   func endCopyOutput() { fatalError("no path uses COPY") }
 }

@@ -26,6 +26,9 @@ class ModifyOperator: UnaryOperator {
   /// Applies the modification to the input's `count` rows. Leaves the affected rows in the output, and returns their number.
   func apply(count: Int) throws -> Int { preconditionFailure("a subclass applies the modification") }
 
+  /// Returns the number of rows in the input's next batch, or nil at its end.
+  func readInput(wanted: Int) throws -> Int? { try input.next(wanted) }
+
   override func start() throws {
     try super.start()
     try writer.open()
@@ -34,7 +37,7 @@ class ModifyOperator: UnaryOperator {
   }
 
   final override func produce(wanted: Int) throws -> Int? {
-    guard let count = try input.next(context.runsRowByRow ? wanted : Batch.sizeMax) else { return nil }
+    guard let count = try readInput(wanted: context.runsRowByRow ? wanted : Batch.sizeMax) else { return nil }
     let affected = try apply(count: count)
     if !context.holdsWrites { try context.flushWrites() }
     return affected

@@ -182,10 +182,3 @@ final class UpsertOperator: ModifyOperator {
     update?.values.reset()
   }
 }
-
-extension SQLError {
-  /// Whether the values of a row have caused the error, as opposed to a cancellation, a conflict or a shortage.
-  fileprivate var concernsRow: Bool {
-    isDataException || [.cardinalityViolation, .notNullViolation, .checkViolation].contains(state)
-  }
-}
