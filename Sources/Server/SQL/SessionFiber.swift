@@ -265,10 +265,15 @@ extension SessionFiber: WireStream {
     let count = min(buffer.count, input.count - start)
     input.withUnsafeBytes { buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[start..<start + count])) }
     inputOffset += count
-    guard inputOffset == input.count else { return count }
-    inputOffset = 0
-    input.removeAll(keepingCapacity: input.capacity <= Self.idleInputBytesMax)
-    if exchange(&isInputFull, with: false) { notifyClient(.resumedInput) }
+    if inputOffset == input.count {
+      inputOffset = 0
+      input.removeAll(keepingCapacity: input.capacity <= Self.idleInputBytesMax)
+    }
+    // The lane receives the next input while the session processes this.
+    if isInputFull, input.count - inputOffset <= Self.bufferBytesMax / 2 {
+      isInputFull = false
+      notifyClient(.resumedInput)
+    }
     return count
   }
 
