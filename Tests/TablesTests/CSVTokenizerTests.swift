@@ -3,12 +3,12 @@ import Testing
 
 @Suite struct CSVTokenizerTests {
   private func dialect(
-    quotes start: CSVDialect.Quoting.Start? = nil, escape: Unicode.Scalar = "\"",
-    backslashes: CSVDialect.BackslashEscapes? = nil, lineBreaks: CSVDialect.LineBreaks = .any
+    hasQuotes: Bool = false,
+    backslashes: CSVDialect.BackslashEscapes? = nil, lineBreaks: CSVDialect.LineBreaks = .lineFeedOrCRLF
   ) -> CSVDialect {
     CSVDialect(
       delimiter: UInt8(ascii: ","),
-      quoting: start.map { CSVDialect.Quoting(quote: UInt8(ascii: "\""), escape: UInt8(ascii: escape), start: $0) },
+      quote: hasQuotes ? UInt8(ascii: "\"") : nil,
       backslashEscapes: backslashes, lineBreaks: lineBreaks)
   }
 
@@ -52,34 +52,28 @@ import Testing
   }
 
   @Test func quotesProtectDelimitersAndLineBreaks() {
-    check("a,\"b,\n\"\"c\",,\"\"\n", dialect(quotes: .fieldStart), "a|<b,\n\"c>||<>$")
+    check("a,\"b,\n\"\"c\",,\"\"\n", dialect(hasQuotes: true), "a|<b,\n\"c>||<>$")
     check("a field of more than sixteen bytes,b", dialect(), "a field of more than sixteen bytes|b")
   }
 
-  @Test func theDialectSaysWhereAQuoteOpens() {
-    check(#"a"b,c"d"#, dialect(quotes: .fieldStart), #"a"b|c"d"#)
-    check(#"a"b,c"d"#, dialect(quotes: .anywhere), "a<b,c>d")
+  @Test func aQuoteOpensOnlyAtTheStartOfAField() {
+    check(#"a"b,c"d"#, dialect(hasQuotes: true), #"a"b|c"d"#)
     check(#""a,b""#, dialect(), #""a|b""#)
   }
 
-  @Test func anEscapeCharacterAppliesOnlyToItselfAndTheQuote() {
-    check(#""a\"\\\b""c""#, dialect(quotes: .anywhere, escape: "\\"), #"<a"\\b><c>"#)
-  }
-
   @Test func theDialectSaysWhatEndsARecord() {
-    check("a\r\nb\rc\n", dialect(lineBreaks: .any), "a$b$c$")
     check("a\r\nb\rc\n", dialect(lineBreaks: .lineFeedOrCRLF), "a$b\rc$")
     check("a\r\nb\rc\n", dialect(lineBreaks: .lineFeed), "a\r$b\rc$")
   }
 
   @Test func backslashSequencesAreDecoded() {
     check(#"\t\v\1011\x4g\xg\,\7"#, dialect(backslashes: .postgres), "(9)(11)(65)1(4)g(120)g(44)(7)")
-    check(#"\01\Z\v,"\"""#, dialect(quotes: .fieldStart, backslashes: .mysql), "(0)1(26)(118)|<(34)>")
+    check(#"\01\Z\v,"\"""#, dialect(hasQuotes: true, backslashes: .mysql), "(0)1(26)(118)|<(34)>")
   }
 
   @Test func truncatedInputIsReported() {
-    check(#""a"""#, dialect(quotes: .fieldStart), #"<a" unclosed"#)
-    check(#""a\"#, dialect(quotes: .fieldStart, backslashes: .mysql), "<a unclosed")
+    check(#""a"""#, dialect(hasQuotes: true), #"<a" unclosed"#)
+    check(#""a\"#, dialect(hasQuotes: true, backslashes: .mysql), "<a unclosed")
     check(#"a\"#, dialect(backslashes: .postgres), "a unfinished")
   }
 }

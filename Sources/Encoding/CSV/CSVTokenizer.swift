@@ -45,8 +45,8 @@ package struct CSVTokenizer {
     }
     var cursor = Cursor(bytes: bytes, offset: offset, isAtEnd: isAtEnd)
     let token: Token
-    if state == .quoted, let quoting = dialect.quoting {
-      token = quotedToken(&cursor, quoting)
+    if state == .quoted, let quote = dialect.quote {
+      token = quotedToken(&cursor, quote: quote)
     } else {
       token = unquotedToken(&cursor)
     }
@@ -68,38 +68,33 @@ package struct CSVTokenizer {
     if byte == lineFeed { return .lineBreak }
     if byte == carriageReturn, dialect.lineBreaks != .lineFeed {
       if cursor.needsInput { return .incomplete }
-      if cursor.take(lineFeed) || dialect.lineBreaks == .any { return .lineBreak }
+      if cursor.take(lineFeed) { return .lineBreak }
     }
     if byte == backslash, let escapes = dialect.backslashEscapes { return cursor.takeEscape(escapes) }
-    // A search for a byte that has no meaning in this dialect is replaced by a second search for the line feed.
-    var quote = lineFeed
-    if let quoting = dialect.quoting, quoting.start == .anywhere || state == .fieldStart {
-      if byte == quoting.quote { return .openingQuote }
-      if quoting.start == .anywhere { quote = quoting.quote }
-    }
+    if byte == dialect.quote, state == .fieldStart { return .openingQuote }
     let delimiter = dialect.delimiter
+    // A search for a byte that has no meaning in this dialect is replaced by a second search for the line feed.
     let escape = dialect.backslashEscapes == nil ? lineFeed : backslash
     cursor.skip { block in
       let breaks = lanes(block, lineFeed) .| lanes(block, carriageReturn)
-      return breaks .| lanes(block, delimiter) .| lanes(block, quote) .| lanes(block, escape)
+      return breaks .| lanes(block, delimiter) .| lanes(block, escape)
     }
     return .text(start..<cursor.offset)
   }
 
-  private func quotedToken(_ cursor: inout Cursor, _ quoting: CSVDialect.Quoting) -> Token {
+  private func quotedToken(_ cursor: inout Cursor, quote: UInt8) -> Token {
     let start = cursor.offset
     let byte = cursor.takeByte()
-    if byte == quoting.escape {
+    if byte == quote {
       if cursor.needsInput { return .incomplete }
-      if cursor.take(quoting.quote) || cursor.take(quoting.escape) { return .quotedText(start + 1..<cursor.offset) }
+      return cursor.take(quote) ? .quotedText(start + 1..<cursor.offset) : .closingQuote
     }
-    if byte == quoting.quote { return .closingQuote }
     if byte == backslash, let escapes = dialect.backslashEscapes {
       let token = cursor.takeEscape(escapes)
       return token == .unfinishedEscape ? .unclosedQuote : token
     }
-    let escape = dialect.backslashEscapes == nil ? quoting.quote : backslash
-    cursor.skip { lanes($0, quoting.quote) .| lanes($0, quoting.escape) .| lanes($0, escape) }
+    let escape = dialect.backslashEscapes == nil ? quote : backslash
+    cursor.skip { lanes($0, quote) .| lanes($0, escape) }
     return .quotedText(start..<cursor.offset)
   }
 }

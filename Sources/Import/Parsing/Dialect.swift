@@ -65,7 +65,7 @@ package struct Dialect: Equatable {
   var lexicalRules: CSVDialect {
     CSVDialect(
       delimiter: delimiter,
-      quoting: hasQuotes ? CSVDialect.Quoting(quote: ASCII.quote, escape: ASCII.quote, start: .fieldStart) : nil,
+      quote: hasQuotes ? ASCII.quote : nil,
       backslashEscapes: format.isMySQL ? .mysql : format == .postgresText ? .postgres : nil,
       lineBreaks: format.isMySQL ? .lineFeed : .lineFeedOrCRLF)
   }
