@@ -5,6 +5,7 @@ import FSNode
 import FSPrimitives
 import FSSQL
 import FSSQLCatalog
+import FSSQLExecutor
 import FSSQLSession
 import FSSQLSystemCatalog
 import FSSQLTypes
@@ -186,6 +187,13 @@ final class SQLClients: ScriptedClient {
     return isComplete
   }
 
+  /// Most engines treat a few rows as a load, so that small tables reach the runs of inserts, index builds and rewrites.
+  private func chooseLoadSettings() -> LoadSettings {
+    guard random.chance(3, outOf: 4) else { return LoadSettings() }
+    return LoadSettings(
+      rowsMin: 2 + Int(random.below(4)), runBytes: 64 << random.below(7), bufferBytesMax: 512 << random.below(6))
+  }
+
   /// Runs `body` with a new connection. Returns false if it throws.
   func connected(
     _ coroutine: Coroutine, as user: String = Role.administratorName, _ body: (SQLConnection) throws(SQLError) -> Void
@@ -195,7 +203,7 @@ final class SQLClients: ScriptedClient {
       let engine = SQLEngine(
         version: "0", builtIns: SystemCatalog(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 1 << 20,
         nonce: UInt32(truncatingIfNeeded: random.next()),
-        largeValues: LargeValueWorkload.settings(seed: world.options.seed)
+        largeValues: LargeValueWorkload.settings(seed: world.options.seed), loads: chooseLoadSettings()
       )
       engines[machine.index] = (machine.generation, engine)
     }

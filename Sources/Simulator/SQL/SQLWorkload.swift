@@ -24,6 +24,7 @@ final class TransferLog {
 ///   The balances equal the ledger. It has every acknowledged transfer once, and no transfer that failed for certain.
 /// - Rows of `items` are inserted, changed and deleted while one of its indexes is repeatedly created and dropped. At any
 ///   snapshot, each index has exactly the rows of the table. Its columns change too.
+/// - An INSERT of many items fails if it repeats a key.
 /// - Each row of `notes` refers to an existing item.
 /// - A query has the same result with the result cache as without it, and with partial aggregates as from single rows.
 final class SQLWorkload {
@@ -75,6 +76,7 @@ final class SQLWorkload {
     if below(7) == 0 { return try sequences.act(connection) }
     if below(8) == 0 { return try runs.act(connection) }
     if below(7) == 0 { return try largeValues.act(connection) }
+    if below(12) == 0 { return try load(connection) }
     switch below(26) {
     case 0..<5: try transfer(connection)
     case 5..<9: try connection.query(change())
@@ -123,6 +125,22 @@ final class SQLWorkload {
     case 6: "delete from items where code = \(code)"
     default: "delete from items where id = \(id)"
     }
+  }
+
+  /// Replaces some items with one INSERT, in a scattered order. Some of these statements repeat a key.
+  private func load(_ connection: SQLConnection) throws(SQLError) {
+    let first = below(Self.items)
+    let ids = (0..<2 + below(16)).map { (first + 7 * $0) % Self.items }
+    let repeatsKey = below(4) == 0
+    let rows = (repeatsKey ? ids + [clients.pick(ids)] : ids).map { id in
+      "(\(id), \(below(Self.tags)), \(below(4) == 0 ? String(below(4 * Self.items)) : "null"))"
+    }
+    try begin(connection)
+    try connection.query("delete from items where id in (\(ids.map(String.init).joined(separator: ", ")))")
+    try connection.query("insert into items (id, tag, code) values \(rows.joined(separator: ", "))")
+    require(!repeatsKey, "a load reports a repeated key", "\(rows)")
+    try connection.query("commit")
+    if below(2) == 0 { try check(connection) }
   }
 
   private func changeInBlock(_ connection: SQLConnection) throws(SQLError) {
