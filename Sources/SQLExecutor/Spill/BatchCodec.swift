@@ -115,6 +115,8 @@ struct BatchCodec {
     let marks = try reader.readBytes(count)
     guard marks.allSatisfy({ $0 == ColumnView.nullMark || Int($0) <= scale }) else { throw damaged }
     UnsafeMutableRawBufferPointer(start: column.mutableMarks(), count: count).copyMemory(from: marks)
+    // The word of a null must be 0, but that of an empty string has an offset.
+    for row in 0..<count where marks[row] == ColumnView.nullMark { column.setNull(at: row) }
   }
 
   private func value(_ reader: inout ByteReader) throws -> Datum {
