@@ -5,7 +5,8 @@ import FSTables
 /// The direct reads of a session (Docs/Decisions/0089). They succeed only if this lane leads the shard.
 ///
 /// A nil timestamp reads the latest version. A visitor gets pointers into a page, so it must neither call the node nor let the
-/// session wait or leave the lane. Reads of a serializable transaction, and gets in a table in which the transaction has intents, are declined.
+/// session wait or leave the lane. Reads of a serializable transaction are declined, and so are gets in a table in which the
+/// transaction has intents.
 package protocol LocalReads: BlockReads {
   /// Returns a snapshot that has every acknowledged change to these tables, and is valid for no others. Declines with nil
   /// unless they are all in one shard.

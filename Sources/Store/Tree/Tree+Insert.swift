@@ -230,8 +230,8 @@ extension Store {
   }
 
   /// Returns a copy of the shortest key that is greater than every key of the left page and not greater than any key of
-  /// the right, or else the right page's first key. Levels alternate between two buffers, because the separator from below is still in use when the next
-  /// one is made.
+  /// the right, or without `isShortened` the right page's first key. Levels alternate between two buffers, because the
+  /// separator from below is still in use when the next one is made.
   private func copySeparator(_ records: RecordSequence, _ position: Int, level: Int, isShortened: Bool)
     -> UnsafeRawBufferPointer
   {
