@@ -16,6 +16,7 @@
 //     SQLDefinitions    SQLSystemCatalog    CREATE, ALTER and GRANT; system tables and system functions
 //     SQLSession                            sessions, transactions and statements' contexts
 //     SQLExecutor                           runs plans
+//     SQLStorage                            stored rows, the node's transaction, vectors and temporary files
 //     SQLPlanner                            makes plans
 //     SQLFunctions      SQLCatalog          functions and operators; the definitions of objects
 //                       SQLSyntax           the parser

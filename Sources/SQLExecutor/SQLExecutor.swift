@@ -1,4 +1,4 @@
-// SQLExecutor: runs a plan, and reads and writes the rows of tables.
+// SQLExecutor: runs a plan. It reads and writes the rows of tables through SQLStorage.
 //
 // # Compiling and running
 //
@@ -31,7 +31,7 @@
 //
 // # The environment
 //
-// The executor reaches its statement only through `ExecutionEnvironment`, and the node only through `StorageSession`. It knows
+// The executor reaches its statement only through `ExecutionEnvironment`, and the node only through SQLStorage. It knows
 // nothing of roles, settings or cursors. Foreign keys run further statements, so the executor only reports the rows that it has
 // changed, and calls `checkForeignKeys` after the last one.
 //
@@ -39,11 +39,11 @@
 // - Operators/: Operator.swift has the protocol between operators, and each folder a family of them.
 // - Expressions/: the compiler of expressions, and a node for each family of operations.
 // - Subqueries/: the nodes of subqueries, and the hash tables in which correlated ones find their rows (Docs/Decisions/0101).
-// - Vectors/: columns, and batches of rows.
-// - Storage/: the layout of rows and index entries (Docs/Formats-sql.md), writes, and the node's transaction. Its folder
+// - Vectors/: sets of vectors, and batches of rows.
+// - Writes/: checks the constraints of rows, and computes their index entries, one by one or for a load.
 //   LargeValues/ stores values outside their rows (Docs/Decisions/0104).
 // - Pushdown/: scans that run a program on the shards (Docs/Decisions/0057).
-// - Spill/: temporary files, partitions by hash, and stores of rows that move to disk.
+// - Spill/: partitions by hash, and stores of rows that move to disk.
 //
 // # Invariants
 //

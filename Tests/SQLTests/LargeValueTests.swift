@@ -1,7 +1,7 @@
 import FSAPI
 import FSEncoding
 import FSSQL
-import FSSQLExecutor
+import FSSQLStorage
 import FSSchema
 import FSTables
 import Testing

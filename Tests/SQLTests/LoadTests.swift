@@ -1,6 +1,6 @@
 // The bulk path of COPY, INSERT, index builds and rewrites. The reference is a node that writes row by row.
 
-import FSSQLExecutor
+import FSSQLStorage
 import FSSchema
 import FSTables
 import Foundation

@@ -1,8 +1,7 @@
+import FSSQLStorage
 import FSSQLTypes
 import FSVectors
 import Testing
-
-@testable import FSSQLExecutor
 
 @Suite struct VectorTests {
   /// Applies random operations to three vectors, and the same ones to three arrays.

@@ -1,6 +1,7 @@
 import FSEncoding
 import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLStorage
 import FSSQLTypes
 import FSVectors
 

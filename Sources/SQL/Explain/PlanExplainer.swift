@@ -2,6 +2,7 @@ import FSPrimitives
 import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLSession
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 

@@ -2,8 +2,8 @@ import FSAPI
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLDefinitions
-import FSSQLExecutor
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables

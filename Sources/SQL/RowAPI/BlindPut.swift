@@ -1,8 +1,8 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLExecutor
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables

@@ -1,7 +1,7 @@
 import FSAPI
 import FSPrimitives
-import FSSQLExecutor
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables

@@ -1,5 +1,5 @@
 import FSAPI
-import FSSQLExecutor
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 

@@ -2,8 +2,8 @@ import FSAPI
 import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLExecutor
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables

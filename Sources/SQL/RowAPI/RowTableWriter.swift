@@ -2,6 +2,7 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 
 /// The compiled defaults, checks and indexes of one table, which the row API keeps from call to call.

@@ -5,6 +5,7 @@ import FSSQLCatalog
 import FSSQLDefinitions
 import FSSQLExecutor
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables

@@ -5,6 +5,7 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 
 /// One client's session. Its methods correspond to the messages of PostgreSQL's protocol, and must be called on one thread with

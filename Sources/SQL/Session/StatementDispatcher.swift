@@ -5,6 +5,7 @@ import FSSQLDefinitions
 import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLSession
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLSystemCatalog
 import FSSQLTypes

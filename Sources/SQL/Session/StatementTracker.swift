@@ -1,6 +1,6 @@
 import FSPrimitives
-import FSSQLExecutor
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 import Synchronization
 

@@ -2,6 +2,7 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLSession
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 

@@ -1,6 +1,6 @@
 import FSSQLCatalog
-import FSSQLExecutor
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 

@@ -3,6 +3,7 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 import FSTables
 

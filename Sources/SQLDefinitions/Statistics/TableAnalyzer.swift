@@ -1,9 +1,9 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLSession
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 import FSTables

@@ -1,4 +1,6 @@
+import FSSQLStorage
 import FSSQLTypes
+import FSVectors
 
 /// State that a part of a compiled plan keeps until the execution ends, however often its operator is closed and opened.
 protocol ExecutionCache: AnyObject {
@@ -9,7 +11,7 @@ protocol ExecutionCache: AnyObject {
 ///
 /// It is bound to a statement from `begin` to `end`. In between executions it holds no rows and no memory reservation, and refers
 /// to no session.
-package final class ExecutionContext {
+package final class ExecutionContext: WriteContext {
   private var boundEnvironment: (any ExecutionEnvironment)?
   /// One value for each parameter.
   let parameters = Vector()
@@ -105,6 +107,17 @@ package final class ExecutionContext {
 
   /// Whether a batch of this size should be typed.
   @inline(__always) func usesKernels(rows: Int) -> Bool { rows >= SQLLimits.kernelRowsMin && usesKernels }
+
+  /// Replaces the values of a vector with `count` integers.
+  @inline(__always) func assignIntegers(to vector: Vector, count: Int, _ integer: (Int) -> Int) {
+    if usesKernels(rows: count) {
+      let words = vector.beginTyped(.integer).extend(by: count)
+      for row in 0..<count { words[row] = Int64(integer(row)) }
+    } else {
+      vector.removeAll()
+      for row in 0..<count { vector.append(.int(Int64(integer(row)))) }
+    }
+  }
 
   var kernels: KernelRunner {
     let runner = kernelRunner ?? KernelRunner()

@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// What EXPLAIN ANALYZE measures for each node of a plan. A node's time and shards include those of its inputs.

@@ -1,4 +1,5 @@
 import FSSQLFunctions
+import FSSQLStorage
 import FSSQLTypes
 import FSVectors
 

@@ -1,5 +1,6 @@
 import FSSQLFunctions
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// Compiles the expressions of one operator for the vectors of its input.

@@ -1,3 +1,4 @@
+import FSSQLStorage
 import FSSQLTypes
 
 /// The current value of a column of an enclosing query, as a subquery or a lateral item sees it.

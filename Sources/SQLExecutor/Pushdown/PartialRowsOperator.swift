@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 import FSTables
 import FSVectors

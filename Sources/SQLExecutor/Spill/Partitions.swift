@@ -1,3 +1,4 @@
+import FSSQLStorage
 import FSVectors
 
 /// Some of the rows that did not fit in memory. All rows with one key are in the same partition.

@@ -1,3 +1,4 @@
+import FSSQLStorage
 import FSSQLTypes
 
 /// Some rows as a value, with one array for each column.

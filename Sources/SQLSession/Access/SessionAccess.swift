@@ -1,7 +1,7 @@
 import FSAPI
 import FSSQLCatalog
-import FSSQLExecutor
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 import FSSchema

@@ -15,6 +15,7 @@ import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables

@@ -2,6 +2,7 @@ import FSAPI
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 

@@ -3,6 +3,7 @@ import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 import FSSchema

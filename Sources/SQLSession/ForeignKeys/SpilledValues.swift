@@ -1,5 +1,5 @@
 import FSPrimitives
-import FSSQLExecutor
+import FSSQLStorage
 import FSSQLTypes
 
 /// Values of a foreign key that wait for their check or action in a part of a temporary file.

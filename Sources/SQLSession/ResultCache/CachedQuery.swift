@@ -2,6 +2,7 @@ import FSAPI
 import FSPrimitives
 import FSSQLExecutor
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 

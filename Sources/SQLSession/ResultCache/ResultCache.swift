@@ -1,6 +1,7 @@
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables

@@ -1,6 +1,6 @@
 import FSAPI
 import FSSQLCatalog
-import FSSQLExecutor
+import FSSQLStorage
 import FSSQLTypes
 import FSTables
 

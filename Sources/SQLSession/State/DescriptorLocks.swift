@@ -1,7 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLExecutor
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables

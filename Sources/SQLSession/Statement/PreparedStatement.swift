@@ -2,6 +2,7 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 

@@ -3,6 +3,7 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLFunctions
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 import FSTables
 

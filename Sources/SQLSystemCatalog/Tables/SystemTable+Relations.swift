@@ -1,5 +1,5 @@
 import FSSQLCatalog
-import FSSQLExecutor
+import FSSQLStorage
 import FSSQLTypes
 
 // The system tables that describe relations and their parts.

@@ -3,7 +3,7 @@ import FSEncoding
 import FSNode
 import FSPrimitives
 import FSSQL
-import FSSQLExecutor
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables

@@ -5,8 +5,8 @@ import FSNode
 import FSPrimitives
 import FSSQL
 import FSSQLCatalog
-import FSSQLExecutor
 import FSSQLSession
+import FSSQLStorage
 import FSSQLSystemCatalog
 import FSSQLTypes
 import FSTables

@@ -1,5 +1,6 @@
 import FSSQLFunctions
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 import FSVectors
 

@@ -1,4 +1,5 @@
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 import FSVectors
 
@@ -44,7 +45,7 @@ final class ArrangedArguments {
   /// Takes a batch. `source` has the arguments and the values of ORDER BY.
   func add(_ source: [Vector], groups: Selection, to states: any AggregateStates, _ memory: MemoryReservation) throws {
     let count = groups.count
-    rows.vectors[0].assignIntegers(count: count, context) { groups[$0] }
+    context.assignIntegers(to: rows.vectors[0], count: count) { groups[$0] }
     values.removeValues()
     values.append(Rows(count: count), of: source)
     if let duplicates = duplicateFilter(for: states) {

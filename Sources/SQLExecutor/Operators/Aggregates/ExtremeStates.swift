@@ -1,4 +1,5 @@
 import FSEncoding
+import FSSQLStorage
 import FSSQLTypes
 import FSVectors
 

@@ -1,4 +1,5 @@
 import FSSQLFunctions
+import FSSQLStorage
 import FSSQLTypes
 import FSVectors
 
@@ -36,7 +37,7 @@ final class CountStates: AggregateStates {
   }
 
   func finish(groups count: Int, into result: Vector, _ memory: MemoryReservation) {
-    result.assignIntegers(count: count, context) { Int(counts[$0]) }
+    context.assignIntegers(to: result, count: count) { Int(counts[$0]) }
   }
 
   func reset() { counts.reset() }

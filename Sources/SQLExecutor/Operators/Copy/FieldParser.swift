@@ -1,5 +1,6 @@
 import FSEncoding
 import FSSQLCatalog
+import FSSQLStorage
 import FSSQLTypes
 import FSVectors
 

@@ -1,3 +1,4 @@
+import FSSQLStorage
 import FSVectors
 
 /// Finds the rows whose keys differ from those of the rows before them, across batches. Null equals null.

@@ -1,3 +1,4 @@
+import FSSQLStorage
 import FSVectors
 
 /// Divides the inputs of a hash join whose table does not fit in memory (Kitsuregawa, Tanaka and Moto-Oka, 1983).

@@ -1,4 +1,5 @@
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// Passes the keys of a batch of rows to the scan that looks them up, as one array for each key (`KeyLookup`).

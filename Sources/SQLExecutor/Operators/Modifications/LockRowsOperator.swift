@@ -1,6 +1,7 @@
 import FSAPI
 import FSSQLCatalog
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 

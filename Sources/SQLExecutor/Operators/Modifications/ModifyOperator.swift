@@ -1,4 +1,5 @@
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// The part that INSERT, UPDATE and DELETE have in common. It applies the modification to each batch of the input, and returns the

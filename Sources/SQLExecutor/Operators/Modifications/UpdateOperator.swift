@@ -1,5 +1,6 @@
 import FSEncoding
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 import FSVectors
 

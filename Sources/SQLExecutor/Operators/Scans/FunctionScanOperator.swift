@@ -1,4 +1,5 @@
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// Returns the rows of functions in FROM, side by side. A function that ends early is padded with nulls.

@@ -1,5 +1,6 @@
 import FSAPI
 import FSPrimitives
+import FSSQLStorage
 import FSSQLTypes
 import FSTables
 import Synchronization

@@ -1,5 +1,6 @@
 import FSAPI
 import FSPrimitives
+import FSSQLStorage
 import FSTables
 
 /// Returns the rows of some ranges in batches, or their partial aggregates. It chooses anew for each step how to get them:

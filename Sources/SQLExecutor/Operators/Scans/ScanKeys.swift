@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables

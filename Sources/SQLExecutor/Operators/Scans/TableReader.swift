@@ -1,4 +1,5 @@
 import FSAPI
+import FSSQLStorage
 import FSSQLTypes
 import FSTables
 

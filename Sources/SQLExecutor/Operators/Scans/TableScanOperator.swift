@@ -2,6 +2,7 @@ import FSAPI
 import FSEncoding
 import FSSQLCatalog
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 import FSTables
 

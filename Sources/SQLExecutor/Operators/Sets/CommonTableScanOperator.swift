@@ -1,4 +1,5 @@
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// Reads a query of WITH. All readers with the same outer values share one run of the query, which computes its rows only as far as

@@ -1,3 +1,4 @@
+import FSSQLStorage
 import FSVectors
 
 /// Keeps the first row for each combination of values, by a `DuplicateFilter`. It returns rows as they arrive, until their values

@@ -1,5 +1,6 @@
 import FSSQLFunctions
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// Computes the functions of a window for one row after the other. It reads their arguments from a `RowStore`, and serves one run.

@@ -1,4 +1,5 @@
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 import FSVectors
 
@@ -54,7 +55,7 @@ final class WindowLayout {
 
   private func append(count: Int, to store: RowStore, _ entry: (Int) -> Int) throws {
     guard count > 0 else { return }
-    entries[0].assignIntegers(count: count, context, entry)
+    context.assignIntegers(to: entries[0], count: count, entry)
     try store.append(count: count, from: entries)
   }
 

@@ -1,0 +1,246 @@
+import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLStorage
+import FSSQLTypes
+import FSVectors
+
+/// Turns batches of new rows into the entries of a table and its indexes, and passes them to a `BulkLoad`.
+///
+/// Unlike `TableWriter`, it only inserts, and finds duplicates later. Each row therefore has an *ordinal*, which ascends through the
+/// statement and identifies the row in an error. The rows are complete in the transaction only after `finish`.
+///
+/// `VectorEncoder` handles the common rows. All others are converted to `Datum`s, and encoded as `TableWriter` does it.
+final class BulkWriter {
+  /// A row whose key exists in a unique index.
+  struct Duplicate {
+    let ordinal: Int
+    /// Nil for the generated key of a table without a primary key.
+    let index: IndexDescriptor?
+    let values: [Datum]
+  }
+
+  /// The table or one of its indexes.
+  private struct Target {
+    let layout: TableLayout
+    /// Nil for the table.
+    let index: IndexWriter?
+    /// The positions of the columns that its entries depend on.
+    let positions: [Int]
+    let keyTypes: [SQLType]
+  }
+
+  private let table: TableDescriptor
+  private let columns: [Vector?]
+  private let targets: [Target]
+  private let load: BulkLoad
+  private let checksForeignKeys: Bool
+  private let context: ExecutionContext
+
+  /// The state keys of the current batch's rows, if an index needs them.
+  private let rowKeys = ColumnVector()
+  /// For a table without a primary key: the two parts of each row's id.
+  private let rowIDs = (times: ColumnVector(), nodes: ColumnVector())
+  private var buffer: [UInt8] = []
+  /// The bytes that have been encoded from `Datum`s since the load has last advanced.
+  private var unreportedBytes = 0
+
+  private static var unreportedBytesMax: Int { 1 << 20 }
+
+  /// Throws `StaleCatalog` before anything has been written or noted.
+  ///
+  /// - Parameters:
+  ///   - columns: The vectors that will hold each batch, one for each of the table's columns that is needed.
+  ///   - writesRows: If false, the rows exist, and only the indexes of the rules are filled.
+  init(
+    _ rules: TableRules, columns: [Vector?], writesRows: Bool, checksForeignKeys: Bool, _ context: ExecutionContext
+  ) throws {
+    let environment = context.environment
+    let table = rules.table
+    environment.leaveLane()
+    try environment.storage.checkPreconditions()
+    var targets: [Target] = []
+    if writesRows {
+      let layout = try environment.layout(of: table, index: nil)
+      let types = layout.keyPositions.map { table.columns[$0].type }
+      targets.append(Target(layout: layout, index: nil, positions: Array(table.columns.indices), keyTypes: types))
+    }
+    for rule in rules.indexes {
+      let writer = try IndexWriter(rule, of: rules, Evaluator(context))
+      let positions = Self.positions(for: rule.index, of: table)
+      targets.append(
+        Target(layout: writer.layout, index: writer, positions: positions, keyTypes: rule.keys.map(\.type)))
+    }
+    self.table = table
+    self.columns = columns
+    self.targets = targets
+    self.checksForeignKeys = checksForeignKeys
+    self.context = context
+    load = BulkLoad(areUnique: targets.map { $0.index?.descriptor.isUnique ?? true }, context.environment, context)
+  }
+
+  /// Returns the positions of the columns from which an index's entries are computed, in ascending order.
+  static func positions(for index: IndexDescriptor, of table: TableDescriptor) -> [Int] {
+    let used = index.usedColumns
+    let covered = index.coveredPositions(in: table)
+    return table.columns.indices.filter { covered.contains($0) || used.contains(table.columns[$0].id) }
+  }
+
+  /// Whether `finish` is certain to return a duplicate, so that further rows are of no use.
+  var hasDuplicate: Bool { load.hasDuplicate }
+
+  /// Writes the first `count` rows of the vectors. After a failure, only `abandon` may be called.
+  ///
+  /// `ordinals` has an element for each row. `keys` has the state keys of rows that exist.
+  func write(count: Int, ordinals: [Int], keys: Vector? = nil) throws -> RowFailure? {
+    guard count > 0 else { return nil }
+    rowKeys.begin(.bytes)
+    if let keys { copyKeys(keys, count: count) } else if table.primaryKey == nil { takeRowIDs(count: count) }
+    var failure: RowFailure?
+    for number in targets.indices {
+      failure = try write(to: number, count: failure?.row ?? count, ordinals: ordinals) ?? failure
+    }
+    if let failure { return failure }
+    if keys == nil { try noteRows(count: count) }
+    try load.advance()
+    return nil
+  }
+
+  /// Writes what is left, and waits until all is stored. Returns the first duplicate, after which the statement must fail.
+  func finish() throws -> Duplicate? { try load.finish().map(describe) }
+
+  /// Ends a statement that has failed at `ordinal`. Returns the first duplicate before that, which takes precedence.
+  func abandon(at ordinal: Int) throws -> Duplicate? { try load.abandon(at: ordinal).map(describe) }
+
+  private func copyKeys(_ keys: Vector, count: Int) {
+    if let typed = keys.typed, rowKeys.append(Rows(count: count), of: typed) { return }
+    for row in 0..<count { keys[row].bytes.withBytes { rowKeys.append(bytes: $0) } }
+  }
+
+  private func takeRowIDs(count: Int) {
+    let first = context.environment.nextRowIDs(count: count)
+    rowIDs.times.begin(.integer)
+    rowIDs.nodes.begin(.integer)
+    for row in 0..<count {
+      rowIDs.times.append(word: first.time + Int64(row))
+      rowIDs.nodes.append(word: first.node)
+    }
+  }
+
+  private func noteRows(count: Int) throws {
+    guard checksForeignKeys, !table.foreignKeys.isEmpty else {
+      return context.environment.noteInserted(count: count, into: table)
+    }
+    let positions = table.foreignKeys.flatMap { $0.columns.map(table.position(ofColumn:)) }
+    let changes = (0..<count).map { TableWriter.Change(new: values(of: $0, at: positions)) }
+    try context.environment.note(changes, of: table)
+  }
+
+  /// Returns a row in which all other columns are null.
+  private func values(of row: Int, at positions: [Int]) -> [Datum] {
+    var values = [Datum](repeating: .null, count: columns.count)
+    for position in positions {
+      guard let vector = columns[position] else { preconditionFailure("the writer has the columns that it needs") }
+      values[position] = vector[row]
+    }
+    return values
+  }
+
+  // MARK: - Encoding
+
+  private func write(to number: Int, count: Int, ordinals: [Int]) throws -> RowFailure? {
+    guard count > 0 else { return nil }
+    let target = targets[number]
+    let entries = load.buffer(of: number)
+    let newKeys = target.index == nil && targets.count > 1 ? rowKeys : nil
+    var encoder: VectorEncoder?
+    if context.usesKernels(rows: count) {
+      encoder = VectorEncoder(
+        target.layout, columns: columns,
+        rowIDs: target.layout.index == nil ? [rowIDs.times.view, rowIDs.nodes.view] : [],
+        rowKeys: target.index == nil ? nil : rowKeys.view,
+        rowBytesMax: context.environment.largeValueSettings.inlineRowBytes)
+    }
+    var row = 0
+    while row < count {
+      if let encoder { row = try encoder.append(row..<count, ordinals: ordinals, to: entries, newKeys: newKeys) }
+      guard row < count else { break }
+      do {
+        try append(row, ordinal: ordinals[row], for: target, to: entries, newKeys: newKeys)
+      } catch let error as SQLError where error.concernsRow { return RowFailure(row: row, error: error) }
+      if unreportedBytes > Self.unreportedBytesMax {
+        unreportedBytes = 0
+        try load.advance()
+      }
+      row += 1
+    }
+    return nil
+  }
+
+  private func append(_ row: Int, ordinal: Int, for target: Target, to entries: EntryBuffer, newKeys: ColumnVector?)
+    throws
+  {
+    let values = values(of: row, at: target.positions)
+    let before = entries.byteCount
+    defer { unreportedBytes += entries.byteCount - before }
+    guard let index = target.index else {
+      let key = try key(of: values, at: row, target.layout)
+      let stored = try encode(values, target.layout)
+      let note = target.layout.hasPointers(stored) ? try Self.note(target.layout.keyValues(of: values), target) : []
+      try entries.append(ordinal: ordinal, key: key, row: stored, note: note)
+      return key.withBytes { if let newKeys { newKeys.append(bytes: $0) } }
+    }
+    for entry in try index.entries(of: values, rowKey: [UInt8](copying: rowKeys.view.bytes(at: row))) {
+      let hasExpressions = target.layout.keyPositions.count < target.keyTypes.count
+      let note = hasExpressions ? try Self.note(entry.uniqueValues ?? [], target) : []
+      try entries.append(ordinal: ordinal, key: entry.key, row: entry.value, note: note)
+    }
+  }
+
+  private func key(of values: [Datum], at row: Int, _ layout: TableLayout) throws -> [UInt8] {
+    guard layout.index == nil else { return try layout.key(layout.keyValues(of: values)) }
+    return layout.key(rowID: (rowIDs.times.view.word(at: row), rowIDs.nodes.view.word(at: row)))
+  }
+
+  private func encode(_ values: [Datum], _ layout: TableLayout) throws -> [UInt8] {
+    let stored = try layout.encode(values, buffer: &buffer)
+    guard stored.count > context.environment.largeValueSettings.inlineRowBytes else { return stored }
+    return try context.largeValues.store(stored, in: layout)
+  }
+
+  // MARK: - Duplicates
+
+  /// Encodes the values of a key, for an entry from which they cannot be decoded: each as a cell with its length, after a byte
+  /// that is 0 for null.
+  private static func note(_ values: [Datum], _ target: Target) throws -> [UInt8] {
+    var writer = ByteWriter()
+    for (value, type) in zip(values, target.keyTypes) {
+      var cell: [UInt8] = []
+      if !value.isNull { try RowCodec.append(value, as: type, to: &cell) }
+      writer.write(UInt8(value.isNull ? 0 : 1))
+      writer.writeSized(cell)
+    }
+    return writer.bytes
+  }
+
+  private func describe(_ duplicate: EntrySender.Duplicate) throws -> Duplicate {
+    let target = targets[duplicate.target]
+    let layout = target.layout
+    var values: [Datum] = []
+    if !duplicate.note.isEmpty {
+      try duplicate.note.withUnsafeBytes { bytes in
+        var reader = ByteReader(bytes)
+        for type in target.keyTypes {
+          let isPresent = try reader.read(UInt8.self) == 1
+          let cell = try reader.readSized(limit: bytes.count)
+          values.append(isPresent ? try RowCodec.value(cell, type) : .null)
+        }
+      }
+    } else if !layout.keyPositions.isEmpty {
+      let stored = try layout.decode(key: duplicate.key, row: duplicate.row)
+      values = layout.keyPositions.compactMap(layout.decoder.positions.firstIndex).map { stored[$0] }
+    }
+    return Duplicate(ordinal: duplicate.ordinal, index: layout.index, values: values)
+  }
+}

@@ -1,0 +1,145 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLStorage
+import FSSQLTypes
+import FSVectors
+
+/// Reads all rows of a table for a schema change: to check them, to fill an index, or to write them to new storage. No other
+/// transaction may be able to change the rows.
+package struct TableCopier {
+  /// Thrown if a row cannot be converted or stored. The values are those of the existing row.
+  package struct FailedRow: Error {
+    package let values: [Datum]
+    package let error: SQLError
+  }
+
+  /// Thrown if two rows have the same key in a unique index.
+  package struct DuplicateKey: Error {
+    package let index: IndexDescriptor?
+    package let values: [Datum]
+  }
+
+  /// Runs its argument with the rights of the table's owner.
+  package typealias OwnerScope = (() throws -> Void) throws -> Void
+
+  private let layout: TableLayout
+  private let context: ExecutionContext
+
+  package init(from table: TableDescriptor, _ environment: any ExecutionEnvironment) throws {
+    layout = try environment.layout(of: table, index: nil)
+    context = ExecutionContext(environment, parameters: [])
+  }
+
+  private var allPositions: [Int] { Array(layout.table.columns.indices) }
+
+  private func makeReader(positions: [Int], wantsKeys: Bool = false) throws -> TableReader {
+    let environment = context.environment
+    // Above read committed, the snapshot is older than the lock, and the commit must fail if the table has changed since.
+    let validation: ReadValidation = environment.storage.isolation == .readCommitted ? .never : .always
+    return try TableReader(layout, positions: positions, wantsKeys: wantsKeys, validation: validation, environment)
+  }
+
+  /// Throws the first violation of a NOT NULL or CHECK constraint of the rules.
+  package func check(_ rules: TableRules) throws {
+    let reader = try makeReader(positions: allPositions)
+    let rows = VectorSet(rules.columns)
+    let checker = try BatchChecker(rules, rows: rows, isExisting: true, context)
+    while let count = try reader.next() {
+      Self.share(reader.vectors, count: count, with: rows)
+      if let failure = try checker.firstFailure(count: count) { throw failure.error }
+    }
+  }
+
+  /// Visits batches of rows in which only some columns are filled. A row that equals the one before it in these may be left out.
+  package func forEachBatch(positions: [Int], visit: ([[Datum]]) throws -> Void) throws {
+    let sorted = Set(positions).sorted()
+    let reader = try makeReader(positions: sorted)
+    let vectors = reader.vectors
+    while let count = try reader.next() {
+      var rows: [[Datum]] = []
+      for row in 0..<count {
+        if row > 0, vectors.allSatisfy({ $0.compare(at: row, with: $0, at: row - 1) == 0 }) { continue }
+        var values = [Datum](repeating: .null, count: layout.table.columns.count)
+        for (position, vector) in zip(sorted, vectors) { values[position] = vector[row] }
+        rows.append(values)
+      }
+      try visit(rows)
+    }
+  }
+
+  /// Fills the only index of the rules, which must be empty. Throws `FailedRow` or `DuplicateKey`.
+  package func fillIndex(_ rules: TableRules, asOwner: OwnerScope) throws {
+    precondition(rules.indexes.count == 1, "one index is filled at a time")
+    let positions = BulkWriter.positions(for: rules.indexes[0].index, of: rules.table)
+    let reader = try makeReader(positions: positions, wantsKeys: true)
+    guard let keys = reader.keys else { preconditionFailure("the reader has the keys that it was asked for") }
+    let columns = allPositions.map { positions.firstIndex(of: $0).map { reader.vectors[$0] } }
+    let writer = try BulkWriter(rules, columns: columns, writesRows: false, checksForeignKeys: false, context)
+    var total = 0
+    while !writer.hasDuplicate, let count = try reader.next() {
+      var failure: RowFailure?
+      try asOwner { failure = try writer.write(count: count, ordinals: Array(total..<total + count), keys: keys) }
+      if let failure { throw FailedRow(values: try values(ofRow: keys[failure.row].bytes), error: failure.error) }
+      total += count
+    }
+    try Self.finish(writer)
+  }
+
+  private func values(ofRow key: [UInt8]) throws -> [Datum] {
+    guard let row = try context.environment.storage.get([key])[0] else { throw layout.corruption }
+    let reader = LargeValueReader()
+    defer { reader.release() }
+    return try reader.decode(key: key, row: row, in: layout, from: .snapshot, context.environment)
+  }
+
+  /// Writes the rows to the empty table of the rules, and to its indexes. `computed` has an expression for each new column over
+  /// the ids of the old ones; without it, the columns stay the same. Only the entries are computed `asOwner`.
+  ///
+  /// Throws `FailedRow`, `DuplicateKey`, and the violations of the rules' NOT NULL and CHECK constraints.
+  package func copy(to rules: TableRules, computed: (ids: [ColumnID], list: [Expression])?, asOwner: OwnerScope) throws
+  {
+    context.runsRowByRow = VolatileCalls(in: computed?.list ?? []).dependOnOrder
+    let reader = try makeReader(positions: allPositions)
+    let old = VectorSet(computed?.ids ?? [])
+    let conversion = try computed.map { try ExpressionList($0.list, ExpressionCompiler(for: old, context)) }
+    let new = VectorSet(rules.columns)
+    let checker = try BatchChecker(rules, rows: new, isExisting: true, context)
+    let writer = try BulkWriter(rules, columns: new.vectors, writesRows: true, checksForeignKeys: false, context)
+    var total = 0
+    while !writer.hasDuplicate, let count = try reader.next() {
+      Self.share(reader.vectors, count: count, with: old)
+      if let conversion { try convert(old, count: count, by: conversion) }
+      Self.share(conversion?.vectors ?? reader.vectors, count: count, with: new)
+      if let failure = try checker.firstFailure(count: count) { throw failure.error }
+      var failure: RowFailure?
+      try asOwner { failure = try writer.write(count: count, ordinals: Array(total..<total + count)) }
+      if let failure { throw FailedRow(values: reader.vectors.row(failure.row), error: failure.error) }
+      total += count
+    }
+    try Self.finish(writer)
+  }
+
+  private func convert(_ rows: VectorSet, count: Int, by conversion: ExpressionList) throws {
+    do { try conversion.evaluate(count: count) } catch let error as SQLError where error.isDataException {
+      for row in 0..<count {
+        do { try conversion.evaluate(Rows(only: row)) } catch let cause as SQLError {
+          throw FailedRow(values: rows.row(row), error: cause)
+        }
+      }
+      throw error
+    }
+  }
+
+  /// Replaces the rows of a set, without copying typed strings.
+  private static func share(_ source: [Vector], count: Int, with target: VectorSet) {
+    for (vector, values) in zip(target.vectors, source) {
+      vector.removeAll()
+      vector.gather(Rows(count: count), of: values)
+    }
+  }
+
+  private static func finish(_ writer: BulkWriter) throws {
+    if let duplicate = try writer.finish() { throw DuplicateKey(index: duplicate.index, values: duplicate.values) }
+  }
+}

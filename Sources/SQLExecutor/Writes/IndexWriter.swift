@@ -1,0 +1,107 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLStorage
+import FSSQLTypes
+import FSVectors
+
+/// Computes the entries that rows have in one secondary index.
+package final class IndexWriter {
+  package struct Entry {
+    package let key: [UInt8]
+    package let value: [UInt8]
+    /// Set if no other row may have the key: the values of the key columns.
+    package let uniqueValues: [Datum]?
+  }
+
+  /// The keys of an index on expressions and the conditions of a partial index, compiled for one row of the table.
+  private struct Expressions {
+    let row: VectorSet
+    let predicate: Conjunction
+    let keys: ExpressionList
+  }
+
+  let descriptor: IndexDescriptor
+  /// False while the index is being built.
+  let isValid: Bool
+  private let isInverted: Bool
+  /// Nil if the keys are columns and every row has an entry.
+  private let expressions: Expressions?
+  private var resolved: ResolvedLayout
+  private let context: ExecutionContext
+  private var values: [Datum] = []
+  private var buffer: [UInt8] = []
+
+  /// Creates a writer that is ready for the context's current statement.
+  package convenience init(_ rule: IndexRule, of rules: TableRules, _ evaluator: Evaluator) throws {
+    try self.init(unopened: rule, of: rules, evaluator.context)
+    try open(generation: evaluator.context.environment.directoryGeneration)
+  }
+
+  init(unopened rule: IndexRule, of rules: TableRules, _ context: ExecutionContext) throws {
+    descriptor = rule.index
+    isValid = rule.index.isValid
+    isInverted = rule.index.method == .gin
+    resolved = ResolvedLayout(rules.table, index: rule.index)
+    self.context = context
+    guard rule.isComputed else {
+      expressions = nil
+      return
+    }
+    let row = VectorSet(rules.columns)
+    let compiler = ExpressionCompiler(for: row, context)
+    expressions = Expressions(
+      row: row, predicate: try Conjunction(rule.predicate, compiler), keys: try ExpressionList(rule.keys, compiler))
+  }
+
+  /// Finds the index's storage. Must precede the first use in each statement.
+  func open(generation: UInt64) throws { try resolved.resolve(context.environment, generation: generation) }
+
+  var layout: TableLayout { resolved.layout }
+
+  /// Returns the values of the key columns, or nil if the index is partial and does not have the row.
+  func keyValues(of row: [Datum]) throws -> [Datum]? {
+    defer { values.recycle() }
+    return try computeValues(of: row) ? values : nil
+  }
+
+  /// Fills `values`. Returns false if the row has no entry.
+  private func computeValues(of row: [Datum]) throws -> Bool {
+    guard let expressions else {
+      for position in layout.keyPositions { values.append(row[position]) }
+      return true
+    }
+    defer {
+      expressions.row.vectors.removeValues()
+      expressions.keys.reset()
+    }
+    expressions.row.append(row: row)
+    guard try expressions.predicate.select(Rows(count: 1)).count == 1 else { return false }
+    try expressions.keys.evaluate(count: 1)
+    for vector in expressions.keys.vectors { values.append(vector[0]) }
+    return true
+  }
+
+  /// The keys of the entries are distinct.
+  package func entries(of row: [Datum], rowKey: [UInt8]) throws -> [Entry] {
+    var entries: [Entry] = []
+    try appendEntries(of: row, rowKey: rowKey, to: &entries)
+    return entries
+  }
+
+  func appendEntries(of row: [Datum], rowKey: [UInt8], to entries: inout [Entry]) throws {
+    defer { values.recycle() }
+    guard try computeValues(of: row) else { return }
+    let layout = layout
+    let value = try layout.entry(for: row, rowKey: rowKey, buffer: &buffer)
+    guard isInverted else {
+      let key = try layout.key(values, rowKey: rowKey)
+      return entries.append(Entry(key: key, value: value, uniqueValues: layout.isUnique(values) ? values : nil))
+    }
+    context.environment.charge(work: values[0].byteCount)
+    var seen: Set<[UInt8]> = []
+    for term in InvertedTerms.terms(of: values[0]) {
+      let key = try layout.key(term: term, rowKey: rowKey)
+      if seen.insert(key).inserted { entries.append(Entry(key: key, value: value, uniqueValues: nil)) }
+    }
+  }
+}

@@ -1,0 +1,266 @@
+import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLStorage
+import FSSQLTypes
+import FSTables
+
+/// Changes the rows of one table, keeps its indexes in step, and notes the changes that concern foreign keys.
+///
+/// A list of changes is applied in three steps, so that all its locks need one request:
+///
+/// 1. Each change is translated into the removals and the additions of keys in the table and its indexes.
+/// 2. All those keys are locked.
+/// 3. The keys are written in order. Like PostgreSQL, this checks uniqueness row by row.
+///
+/// A writer can serve many statements, one after the other. It keeps only empty buffers between calls.
+package final class TableWriter {
+  package typealias Change = ChangedRow
+
+  private struct Removal {
+    let key: [UInt8]
+    /// If set, the key is removed only if its entry points to this row.
+    let owner: [UInt8]?
+  }
+
+  private struct Addition {
+    let key: [UInt8]
+    let row: [UInt8]
+    /// If set, the key must not exist yet. The values are for the error.
+    let unique: (index: IndexDescriptor?, values: [Datum])?
+  }
+
+  let secondary: [IndexWriter]
+  /// The indexes whose entries can differ after an update that keeps the row's key.
+  private let affectedByUpdates: [IndexWriter]
+  /// Whether an update keeps the values of the primary key.
+  private let updatesKeepKeys: Bool
+  private let hasPrimaryKey: Bool
+  private var resolved: ResolvedLayout
+  private let context: ExecutionContext
+
+  private var removals: [Removal] = []
+  private var additions: [Addition] = []
+  /// For each change, the end of its removals and of its additions.
+  private var ends: [(removals: Int, additions: Int)] = []
+  private var keys: [[UInt8]] = []
+  private var keyValues: [Datum] = []
+  private var oldEntries: [IndexWriter.Entry] = []
+  private var newEntries: [IndexWriter.Entry] = []
+  private var buffer: [UInt8] = []
+
+  /// The work of encoding one key and its row, for `WorkCounter`.
+  private static let workPerKey = 16
+
+  /// Creates a writer that is ready for the context's current statement.
+  package convenience init(_ rules: TableRules, _ context: ExecutionContext) throws {
+    try self.init(unopened: rules, unchanged: [], context)
+    try open()
+  }
+
+  /// `unchanged` has the positions of the columns whose values every update keeps.
+  init(unopened rules: TableRules, unchanged: [Int], _ context: ExecutionContext) throws {
+    let table = rules.table
+    let unchangedIDs = Set(unchanged.map { table.columns[$0].id })
+    let keepsKeys = table.primaryKey?.columns.allSatisfy { unchangedIDs.contains($0.id) } ?? true
+    let secondary = try rules.indexes.map { try IndexWriter(unopened: $0, of: rules, context) }
+    self.secondary = secondary
+    affectedByUpdates = zip(rules.indexes, secondary).compactMap { rule, writer in
+      // An index that is being built may be unable to compute a row's entry, and the update must then fail.
+      let isUnaffected =
+        keepsKeys && writer.isValid && rule.index.usedColumns.allSatisfy(unchangedIDs.contains)
+        && (rule.keys + rule.predicate).allSatisfy { $0.isImmutable }
+      return isUnaffected ? nil : writer
+    }
+    updatesKeepKeys = keepsKeys
+    hasPrimaryKey = table.primaryKey != nil
+    resolved = ResolvedLayout(table, index: nil)
+    self.context = context
+  }
+
+  /// Finds the storage of the table and its indexes. Must precede the first use in each further statement.
+  package func open() throws {
+    let environment = context.environment
+    let generation = environment.directoryGeneration
+    try resolved.resolve(environment, generation: generation)
+    for index in secondary { try index.open(generation: generation) }
+  }
+
+  package var primary: TableLayout { resolved.layout }
+
+  /// Applies changes in order, and returns the key of the last change's new row, if it has one.
+  /// Calls `progress` with the position of the change that it is about to process, or with nil for work that concerns them all.
+  /// Calls `noteKey` with the key of each new row.
+  @discardableResult
+  package func apply(
+    _ changes: [Change], progress: (Int?) -> Void = { _ in }, noteKey: ([UInt8]) throws -> Void = { _ in }
+  ) throws -> [UInt8]? {
+    defer { clear() }
+    let environment = context.environment
+    let writes = context.writes
+    let primary = primary
+    environment.charge(work: changes.count * (1 + secondary.count) * Self.workPerKey)
+    var lastKey: [UInt8]?
+    for position in changes.indices {
+      progress(position)
+      lastKey = try translate(changes[position], primary)
+      if let lastKey { try noteKey(lastKey) }
+    }
+    progress(nil)
+    try writes.lock(keys, areNew: true) {
+      environment.prefetch(for: changes, of: primary.table)
+    }
+    var done = (removals: 0, additions: 0)
+    for position in ends.indices {
+      progress(position)
+      for index in done.removals..<ends[position].removals { try remove(removals[index], writes) }
+      for index in done.additions..<ends[position].additions { try add(additions[index], writes) }
+      done = ends[position]
+    }
+    progress(nil)
+    try environment.note(changes, of: primary.table)
+    return lastKey
+  }
+
+  /// Like the other `apply`, but first checks the new rows. A row with large values is processed on its own, so that only the
+  /// values of one row are in memory.
+  @discardableResult
+  package func apply(_ changes: [Change], checking constraints: ConstraintChecker) throws -> [UInt8]? {
+    var start = 0
+    var lastKey: [UInt8]?
+    for position in changes.indices where changes[position].largeValues != nil {
+      if start < position { try apply(Array(changes[start..<position]), checking: constraints) }
+      let reader = LargeValueReader()
+      defer { reader.release() }
+      lastKey = try apply([prepare(changes[position], checking: constraints, reader)])
+      start = position + 1
+    }
+    guard start < changes.count else { return lastKey }
+    let rest = start == 0 ? changes : Array(changes[start...])
+    try constraints.check(rest)
+    return try apply(rest)
+  }
+
+  /// Returns a change with those large values that the indexes, the foreign keys and the checks need, and checks its new row.
+  package func prepare(_ original: Change, checking constraints: ConstraintChecker, _ reader: LargeValueReader) throws
+    -> Change
+  {
+    guard let largeValues = original.largeValues else {
+      try constraints.check([original])
+      return original
+    }
+    let table = primary.table
+    let indexes = (original.new != nil && updatesKeepKeys ? affectedByUpdates : secondary).map { $0.descriptor }
+    var used = Set(table.foreignKeys.flatMap { $0.columns })
+    for index in indexes + (table.primaryKey.map { [$0] } ?? []) { used.formUnion(index.usedColumns) }
+    let checked = Set(table.checks.flatMap { $0.expression.columns })
+    func read(_ pointers: [ValuePointer]) throws -> [Datum] {
+      try reader.values(pointers, of: primary, from: .lockedRow, context.environment)
+    }
+    var change = original
+    try largeValues.load(into: &change, with: read) { column, isKept in
+      used.contains(column) || isKept && checked.contains(column)
+    }
+    do { try constraints.check([change]) } catch let error as SQLError
+      where error.state == .notNullViolation || error.state == .checkViolation
+    {
+      // The error shows the whole row.
+      try largeValues.load(into: &change, with: read) { _, isKept in isKept }
+      try constraints.check([change])
+      throw error
+    }
+    return change
+  }
+
+  private func clear() {
+    removals.recycle()
+    additions.recycle()
+    ends.recycle()
+    keys.recycle()
+    keyValues.recycle()
+    oldEntries.recycle()
+    newEntries.recycle()
+  }
+
+  private func remove(_ removal: Removal, _ writes: WriteSet) throws {
+    if let owner = removal.owner, try writes[removal.key].map(primary.rowKey) != owner { return }
+    try writes.write(removal.key, nil)
+  }
+
+  private func add(_ addition: Addition, _ writes: WriteSet) throws {
+    if let unique = addition.unique, writes[addition.key] != nil {
+      throw try primary.table.duplicate(unique.values, in: unique.index, context.environment)
+    }
+    try writes.write(addition.key, addition.row)
+  }
+
+  // MARK: - Translating changes
+
+  /// Appends the removals, the additions and the keys of one change. Returns the key of its new row.
+  private func translate(_ change: Change, _ primary: TableLayout) throws -> [UInt8]? {
+    let start = (removals: removals.count, additions: additions.count)
+    var newKey: [UInt8]?
+    var keepsKey = false
+    if let row = change.new {
+      let key = try key(of: row, replacing: change.old?.key, primary)
+      keepsKey = change.old.map { Self.areEqual($0.key, key) } ?? false
+      let stored = try encode(row, replacing: change.largeValues, primary)
+      additions.append(Addition(key: key, row: stored, unique: keepsKey ? nil : (primary.index, keyValues)))
+      newKey = key
+    }
+    if let largeValues = change.largeValues { context.largeValues.remove(largeValues.removed, in: primary) }
+    if !keepsKey, let old = change.old { removals.append(Removal(key: old.key, owner: nil)) }
+    for index in keepsKey ? affectedByUpdates : secondary { try translate(change, newKey: newKey, in: index) }
+    for index in start.removals..<removals.count { keys.append(removals[index].key) }
+    for index in start.additions..<additions.count { keys.append(additions[index].key) }
+    ends.append((removals.count, additions.count))
+    return newKey
+  }
+
+  /// Returns the stored form of a new row, and writes the chunks of its new large values.
+  private func encode(_ row: [Datum], replacing old: ReplacedValues?, _ primary: TableLayout) throws -> [UInt8] {
+    let stored = try primary.encode(old?.withoutKept(row) ?? row, buffer: &buffer)
+    guard stored.count > SQLLimits.smallValueBytes || old != nil else { return stored }
+    let environment = context.environment
+    environment.noteValue(bytes: stored.count)
+    guard stored.count > environment.largeValueSettings.inlineRowBytes || old != nil else { return stored }
+    return try context.largeValues.store(stored, keeping: old?.kept ?? [], in: primary)
+  }
+
+  /// Returns the key of a new row. If it has to be encoded, leaves its values in `keyValues`.
+  private func key(of row: [Datum], replacing oldKey: [UInt8]?, _ primary: TableLayout) throws -> [UInt8] {
+    if updatesKeepKeys, let oldKey { return oldKey }
+    guard hasPrimaryKey else { return primary.key(rowID: context.environment.nextRowID()) }
+    keyValues.recycle()
+    for position in primary.keyPositions { keyValues.append(row[position]) }
+    return try primary.key(keyValues)
+  }
+
+  private func translate(_ change: Change, newKey: [UInt8]?, in index: IndexWriter) throws {
+    oldEntries.recycle()
+    newEntries.recycle()
+    if let old = change.old { try index.appendEntries(of: old.values, rowKey: old.key, to: &oldEntries) }
+    if let new = change.new, let newKey { try index.appendEntries(of: new, rowKey: newKey, to: &newEntries) }
+    var kept: Set<[UInt8]> = []
+    if let old = oldEntries.first, let new = newEntries.first {
+      #if PLANTED_BUGS
+        if PlantedBug.indexEntryKept.isPlanted, old.key != new.key { return }
+      #endif
+      if Self.areEqual(old.value, new.value) {
+        if oldEntries.count == 1, newEntries.count == 1, Self.areEqual(old.key, new.key) { return }
+        kept = Set(oldEntries.map { $0.key }).intersection(newEntries.map { $0.key })
+      }
+    }
+    for entry in oldEntries where kept.isEmpty || !kept.contains(entry.key) {
+      // While a unique index is built, the row may have no entry yet, and a duplicate may have one with the same key.
+      removals.append(Removal(key: entry.key, owner: index.isValid ? nil : change.old?.key))
+    }
+    for entry in newEntries where kept.isEmpty || !kept.contains(entry.key) {
+      additions.append(
+        Addition(key: entry.key, row: entry.value, unique: entry.uniqueValues.map { (index.descriptor, $0) }))
+    }
+  }
+
+  private static func areEqual(_ a: [UInt8], _ b: [UInt8]) -> Bool { withBytes(a, b) { $0.equals($1) } }
+}

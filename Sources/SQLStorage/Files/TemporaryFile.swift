@@ -1,0 +1,128 @@
+import FSCOpenSSL
+import FSSQLTypes
+import Glibc
+
+/// A file of bytes that grows at its end, can be read anywhere, and is deleted when this object is released.
+///
+/// The file has no name, so a crash leaves nothing behind. It is encrypted with AES-CTR under a key that exists only in memory. The
+/// counter is the position in the file, and no position is written twice.
+///
+/// Every operation can block, so each one first leaves the lane. Releasing the object cannot do that. The session's account counts
+/// the open files instead, and a session that has one handles all its messages on a worker thread (`Session.leaveLaneIfLarge`).
+package final class TemporaryFile {
+  private let environment: any StorageEnvironment
+  private let account: MemoryAccount
+  private let space: MemoryPool
+  private let descriptor: Int32
+  private let cipher: OpaquePointer
+  /// In bytes.
+  package private(set) var size = 0
+  private var uncheckedBytes = checkIntervalBytes
+
+  private static let checkIntervalBytes = 4 << 20
+  /// The node's own files need this much space more urgently.
+  private static let freeBytesMin: UInt64 = 1 << 30
+  /// O_TMPFILE, which Swift cannot import.
+  private static let unnamed: Int32 = 0o20000000 | O_DIRECTORY
+  private static let cipherBlockBytes = 16
+  /// OpenSSL takes lengths of 32 bits.
+  private static let transformBytesMax = 1 << 30
+
+  /// Throws 53100, 53000 or 58030.
+  package init(_ environment: any StorageEnvironment) throws {
+    environment.leaveLane()
+    let descriptor = open(environment.spillDirectory ?? "", Self.unnamed | O_RDWR | O_CLOEXEC, 0o600)
+    guard descriptor >= 0 else { throw Self.failure("create") }
+    guard let cipher = EVP_CIPHER_CTX_new() else { preconditionFailure("a cipher can be allocated") }
+    let key = (0..<4).map { _ in UInt64.random(in: .min ... .max) }.withUnsafeBytes { Array($0) }
+    precondition(EVP_EncryptInit_ex(cipher, EVP_aes_256_ctr(), nil, key, nil) == 1, "AES is available")
+    self.environment = environment
+    self.descriptor = descriptor
+    self.cipher = cipher
+    space = environment.spillSpace
+    account = environment.memory
+    account.temporaryFileCount += 1
+  }
+
+  deinit {
+    close(descriptor)
+    EVP_CIPHER_CTX_free(cipher)
+    space.give(size)
+    account.temporaryFileCount -= 1
+  }
+
+  /// Appends a block, which it encrypts in place. Throws 53100 if there is no space. Nothing can be appended after an error.
+  package func append(_ block: UnsafeMutableRawBufferPointer) throws {
+    guard let start = block.baseAddress else { return }
+    environment.leaveLane()
+    let offset = size
+    try reserve(block.count)
+    transform(start, count: block.count, at: offset)
+    var written = 0
+    // A full disk first causes a short write, and then an error.
+    while written < block.count {
+      let count = pwrite(descriptor, start + written, block.count - written, offset + written)
+      guard count > 0 else { throw Self.failure("write to") }
+      written += count
+    }
+  }
+
+  /// Fills `target` with bytes that have been appended. Throws 58030.
+  package func read(at offset: Int, into target: UnsafeMutableRawBufferPointer) throws {
+    precondition(offset >= 0 && offset + target.count <= size, "the bytes have been written")
+    guard let start = target.baseAddress else { return }
+    environment.leaveLane()
+    var filled = 0
+    while filled < target.count {
+      let count = pread(descriptor, start + filled, target.count - filled, offset + filled)
+      guard count > 0 else { throw Self.failure("read from") }
+      filled += count
+    }
+    transform(start, count: target.count, at: offset)
+  }
+
+  private func reserve(_ bytes: Int) throws {
+    guard space.take(bytes) else {
+      throw SQLError(
+        .diskFull, "temporary files exceed their limit of \(space.limit >> 20) MiB",
+        hint: "Process fewer rows at a time, add an index, or increase the node's memory setting.")
+    }
+    size += bytes
+    uncheckedBytes += bytes
+    guard uncheckedBytes >= Self.checkIntervalBytes else { return }
+    var status = statvfs()
+    guard fstatvfs(descriptor, &status) == 0, status.f_bavail * status.f_frsize >= Self.freeBytesMin else {
+      throw SQLError(.diskFull, "the disk has too little free space for temporary files")
+    }
+    uncheckedBytes = 0
+  }
+
+  /// Encrypts or decrypts the bytes that belong at `offset`. In counter mode, both are the same.
+  private func transform(_ start: UnsafeMutableRawPointer, count: Int, at offset: Int) {
+    let (number, skipped) = offset.quotientAndRemainder(dividingBy: Self.cipherBlockBytes)
+    var counter = withUnsafeBytes(of: UInt128(number).bigEndian) { Array($0) }
+    precondition(EVP_EncryptInit_ex(cipher, nil, nil, nil, counter) == 1, "the cipher has a key")
+    // This discards the part of the key stream that belongs to earlier bytes.
+    counter.withUnsafeMutableBufferPointer { update($0.baseAddress, count: skipped) }
+    for done in stride(from: 0, to: count, by: Self.transformBytesMax) {
+      update((start + done).assumingMemoryBound(to: UInt8.self), count: min(count - done, Self.transformBytesMax))
+    }
+  }
+
+  private func update(_ bytes: UnsafeMutablePointer<UInt8>?, count: Int) {
+    var produced: Int32 = 0
+    precondition(EVP_EncryptUpdate(cipher, bytes, &produced, bytes, Int32(count)) == 1, "the cipher has a key")
+  }
+
+  /// Not inlined, because the address of `errno` changes when the session moves to another thread.
+  @inline(never) private static func failure(_ action: String) -> SQLError {
+    let code = errno
+    let state: SQLState =
+      switch code {
+      case ENOSPC, EDQUOT: .diskFull
+      case EMFILE, ENFILE: .insufficientResources
+      default: .ioError
+      }
+    return SQLError(state, "could not \(action) a temporary file: \(String(cString: strerror(code)))")
+  }
+}

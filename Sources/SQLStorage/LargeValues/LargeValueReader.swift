@@ -1,0 +1,137 @@
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLTypes
+import FSTables
+
+/// Reads the values to which rows point, and pays for their memory until `release`.
+///
+/// It leaves the lane and sends requests, so it must not be called while a page is visited.
+package final class LargeValueReader {
+  /// How the row with the pointers was read.
+  package enum Source {
+    case snapshot
+    /// The row's lock has returned it. It may be newer than the snapshot, and the lock protects its chunks.
+    case lockedRow
+  }
+
+  /// Returns the row of each key, or nil if there is none.
+  package typealias Fetch = ([[UInt8]]) throws -> [[UInt8]?]
+
+  private var memory: MemoryReservation?
+
+  /// A batch should end with the row that takes its large values beyond this size.
+  package static let batchBytes = 1 << 20
+
+  package init() {}
+
+  /// Stops paying for the values that have been returned.
+  package func release() { if memory != nil { memory = nil } }
+
+  /// Returns the value of each pointer, which must belong to a column of the table. Throws 53200, or XX001 if a chunk is
+  /// missing or invalid.
+  package func values(
+    _ pointers: [ValuePointer], of layout: TableLayout, from source: Source, _ environment: any StorageEnvironment
+  ) throws -> [Datum] {
+    try values(pointers, of: layout, environment) { keys in
+      #if PLANTED_BUGS
+        if PlantedBug.valueReadAtOldSnapshot.isPlanted { return try environment.storage.get(keys) }
+      #endif
+      switch source {
+      case .snapshot: return try environment.storage.get(keys)
+      case .lockedRow: return try environment.storage.getLatest(keys)
+      }
+    }
+  }
+
+  /// Like the other `values`, for chunks that are not read in the statement's transaction.
+  package func values(
+    _ pointers: [ValuePointer], of layout: TableLayout, _ environment: any StorageEnvironment, fetch: Fetch
+  ) throws -> [Datum] {
+    guard !pointers.isEmpty else { return [] }
+    guard pointers.allSatisfy(\.isWithinLimits) else { throw layout.corruption }
+    environment.leaveLane()
+    let memory = memory ?? MemoryReservation(environment.memory)
+    self.memory = memory
+    try memory.add(pointers.reduce(0) { $0 + $1.byteCount })
+    var cells = try assemble(pointers, of: layout, environment, fetch: fetch)
+    return try pointers.indices.map { index in
+      let type = layout.table.column(pointers[index].column).type
+      return try value(exchange(&cells[index], with: []), of: type, in: layout, memory, environment)
+    }
+  }
+
+  /// Returns the values of all columns of a row of either format.
+  package func decode(
+    key: [UInt8], row: [UInt8], in layout: TableLayout, from source: Source, _ environment: any StorageEnvironment
+  ) throws -> [Datum] {
+    try decode(key: key, row: row, with: layout.decoder, in: layout, from: source, environment)
+  }
+
+  /// Returns the values of the decoder's columns in a row of either format. It reads no other large value.
+  package func decode(
+    key: [UInt8], row: [UInt8], with decoder: TupleDecoder, in layout: TableLayout, from source: Source,
+    _ environment: any StorageEnvironment
+  ) throws -> [Datum] {
+    guard layout.hasPointers(row) else { return try layout.decode(key: key, row: row, with: decoder) }
+    var decoded = try layout.decodeInline(key: key, row: row, with: decoder)
+    let wanted = try layout.pointers(in: row).compactMap { pointer in
+      decoder.index(ofColumn: pointer.column).map { (index: $0, pointer: pointer) }
+    }
+    let loaded = try values(wanted.map { $0.pointer }, of: layout, from: source, environment)
+    for (place, value) in zip(wanted, loaded) { decoded[place.index] = value }
+    return decoded
+  }
+
+  /// Returns the bytes of each value. The chunks of several small values share a request.
+  private func assemble(
+    _ pointers: [ValuePointer], of layout: TableLayout, _ environment: any StorageEnvironment, fetch: Fetch
+  ) throws -> [[UInt8]] {
+    var cells = [[UInt8]](repeating: [], count: pointers.count)
+    var group = ChunkGroup()
+    var parts: [(cell: Int, byteCount: Int)] = []
+    func readGroup() throws {
+      try environment.checkInterrupt()
+      for (part, row) in zip(parts, try fetch(group.keys)) {
+        guard let row else { throw layout.corruption }
+        let isValid = row.withBytes { ChunkCodec.append($0, byteCount: part.byteCount, to: &cells[part.cell]) }
+        guard isValid else { throw layout.corruption }
+      }
+      group = ChunkGroup()
+      parts = []
+    }
+    for (index, pointer) in pointers.enumerated() {
+      cells[index].reserveCapacity(pointer.byteCount)
+      for number in 0..<pointer.chunkCount {
+        if group.isFull { try readGroup() }
+        let byteCount = pointer.range(ofChunk: number).count
+        group.add(layout.chunkKey(pointer, number), bytes: byteCount)
+        parts.append((index, byteCount))
+      }
+    }
+    try readGroup()
+    return cells
+  }
+
+  /// `memory` includes the cell. Afterwards it includes the value instead.
+  private func value(
+    _ cell: [UInt8], of type: SQLType, in layout: TableLayout, _ memory: MemoryReservation,
+    _ environment: any StorageEnvironment
+  ) throws
+    -> Datum
+  {
+    let value: Datum
+    do { value = try RowCodec.value(owning: cell, type) } catch let error as SQLError where error.isDataException {
+      throw layout.corruption
+    }
+    environment.memory.releaseTransient()
+    try memory.resize(to: memory.bytes - cell.count + value.byteCount)
+    return value
+  }
+}
+
+extension ValuePointer {
+  /// A row of the stored table can have any bytes, so its pointers are checked before they decide on any work.
+  var isWithinLimits: Bool { byteCount <= SQLLimits.valueBytesMax && chunkCount <= Int(UInt16.max) }
+}

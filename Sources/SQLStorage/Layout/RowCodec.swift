@@ -1,0 +1,103 @@
+import FSEncoding
+import FSPrimitives
+import FSSQLTypes
+import FSTables
+
+/// Encodes the values in the rows of tables that were created through SQL. Docs/Formats-sql.md has the layout.
+///
+///     format 1 | highest column id | for each value that is not null: column id, length, value
+///
+/// Numbers are varints. Values are tagged with their column, so rows stay readable when columns are added or dropped.
+/// `TupleEncoder` and `TupleDecoder` handle whole rows.
+package enum RowCodec {
+  /// Appends a value that is not null.
+  package static func append(_ value: Datum, as type: SQLType, to cell: inout [UInt8]) throws {
+    switch value {
+    case .int(let integer): return append(integer, to: &cell)
+    case .numeric(let number):
+      guard let (coefficient, scale) = number.small else { return try BinaryFormat.append(value, as: type, to: &cell) }
+      cell += [StoredCell.smallDecimalTag, scale]
+      return append(coefficient, to: &cell)
+    case .array(var array) where type.enumeration != nil:
+      array.elementType = .int8
+      return try BinaryFormat.append(.array(array), as: .int8.arrayType(), to: &cell)
+    default: try BinaryFormat.append(value, as: type, to: &cell)
+    }
+    // Functions can compute values that input would reject, such as JSON that is nested too deeply.
+    _ = try cell.withUnsafeBytes { try Self.value($0, type) }
+  }
+
+  /// Little-endian, without the bytes that only extend the sign.
+  private static func append(_ integer: Int64, to cell: inout [UInt8]) {
+    cell.appendFields(bytesMax: 8) { $0.write(UInt64(bitPattern: integer), length: byteCount(of: integer)) }
+  }
+
+  package static func byteCount(of integer: Int64) -> Int {
+    8 - ((integer < 0 ? ~integer : integer).leadingZeroBitCount - 1) / 8
+  }
+
+  /// Throws 22021 unless the bytes are UTF-8 without NUL.
+  package static func validate(text: UnsafeRawBufferPointer) throws {
+    if !isValid(text: text) { _ = try Array(text).validatedText() }
+  }
+
+  package static func isValid(text: UnsafeRawBufferPointer) -> Bool {
+    // One pass suffices for the bytes 1 to 127.
+    let plain = text.firstOffset(from: 0, to: text.count) { $0 &- SIMD16(repeating: 1) .>= SIMD16(repeating: 0x7F) }
+    return plain == text.count || !text.rest(plain).containsByte(0) && isUTF8(text.rest(plain))
+  }
+
+  private static func integer(_ cell: UnsafeRawBufferPointer) throws -> Int64 {
+    guard let integer = StoredCell.integer(cell) else { throw BinaryReader.invalid }
+    return integer
+  }
+
+  /// Like the other `value`, but a string keeps the array instead of copying it.
+  package static func value(owning cell: [UInt8], _ type: SQLType) throws -> Datum {
+    switch type {
+    case .text, .varchar, .bpchar:
+      try cell.withUnsafeBytes { try validate(text: $0) }
+      return type == .bpchar ? .padded(cell) : .bytes(cell)
+    case .bytea, .json, .jsonb: return try BinaryFormat.parse(cell, as: type)
+    default: return try cell.withUnsafeBytes { try value($0, type) }
+    }
+  }
+
+  /// The row API can write any bytes to the underlying table, so nothing is trusted.
+  package static func value(_ cell: UnsafeRawBufferPointer, _ type: SQLType) throws -> Datum {
+    switch type {
+    case .int8: return .int(try integer(cell))
+    case .int4, .int2: return try .checked(integer(cell), as: type)
+    case .text, .varchar:
+      try validate(text: cell)
+      return .bytes([UInt8](copying: cell))
+    case .bpchar:
+      try validate(text: cell)
+      return .padded([UInt8](copying: cell))
+    case .bool where cell.count == 1: return .bool(cell[0] != 0)
+    case .float8 where cell.count == 8: return .float(Double(bitPattern: cell.bigEndian(0)))
+    case .numeric where cell.first == StoredCell.smallDecimalTag:
+      guard let (coefficient, scale) = StoredCell.smallDecimal(cell) else { throw BinaryReader.invalid }
+      return .numeric(Numeric(coefficient, scale: Int(scale)))
+    case .date, .timestamp, .timestamptz:
+      let time = try integer(cell)
+      guard !time.isInfiniteTime else { return .int(time) }
+      return .int(type == .date ? try DateTimeValue.date(time) : try DateTimeValue.timestamp(Int128(time)))
+    case .time: return .int(max(0, min(try integer(cell), Microseconds.day)))
+    case .oid: return .integer(OID(truncatingIfNeeded: try integer(cell)))
+    default:
+      guard type.enumeration != nil else { return try BinaryFormat.parse([UInt8](copying: cell), as: type) }
+      guard let element = type.element else { return .int(try integer(cell)) }
+      var array = try BinaryFormat.parse(Array(cell), as: .int8.arrayType()).array
+      array.elementType = element
+      return .array(array)
+    }
+  }
+}
+
+extension Array where Element == UInt8 {
+  /// Like `Array(bytes)`, but by a single copy. `init(unsafeUninitializedCapacity:)` would look up type metadata each time.
+  @inlinable @inline(__always) package init(copying bytes: UnsafeRawBufferPointer) {
+    self.init(bytes.assumingMemoryBound(to: UInt8.self))
+  }
+}

@@ -1,0 +1,372 @@
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// The stored form of a table or a secondary index: the table that holds it, and how its keys and rows are encoded.
+///
+/// It is immutable, and has resolved everything that does not depend on a row. The methods that take a buffer replace its contents,
+/// and allocate nothing if it is large enough.
+package final class TableLayout: Sendable {
+  private struct KeyColumn {
+    let isDescending: Bool
+    let nullsFirst: Bool
+  }
+
+  package let table: TableDescriptor
+  /// Nil for a table without a primary key.
+  package let index: IndexDescriptor?
+  package let stored: Table
+  /// The start of every state key.
+  private let prefix: [UInt8]
+  /// The position in the table of each key column that is not an expression.
+  package let keyPositions: [Int]
+  private let keyColumns: [KeyColumn]
+  /// Whether the table was created through the row API, and so has that API's formats.
+  private let isNative: Bool
+  private let isSecondary: Bool
+  private let isHashed: Bool
+  private let hasUniqueKeys: Bool
+  private let nullsAreDistinct: Bool
+  /// For all columns of a table, or for those that the entries of a secondary index contain.
+  private let encoder: TupleEncoder
+  package let decoder: TupleDecoder
+
+  package init(_ table: TableDescriptor, index: IndexDescriptor?, in stored: Table) {
+    self.table = table
+    self.index = index
+    self.stored = stored
+    prefix = StateKey.rowPrefix(stored.id)
+    let columns = index?.columns ?? []
+    keyPositions = columns.compactMap { $0.id == 0 ? nil : table.position(ofColumn: $0.id) }
+    keyColumns = columns.map { KeyColumn(isDescending: $0.isDescending, nullsFirst: $0.nullsFirst) }
+    isNative = table.native != nil
+    isSecondary = index?.storage != nil
+    isHashed = index?.method == .hash
+    hasUniqueKeys = index?.isUnique ?? false
+    nullsAreDistinct = index?.nullsAreDistinct ?? true
+    let positions = isSecondary ? index?.coveredPositions(in: table) ?? [] : Array(table.columns.indices)
+    encoder = TupleEncoder(table, positions: positions)
+    decoder = TupleDecoder(table, positions: positions)
+  }
+
+  /// The keys of all rows or entries. The chunks of large values follow them.
+  package var wholeRange: KeyRange {
+    KeyRange(lower: prefix, upper: allowsPointers ? prefix + [Self.chunkMark] : prefixEnd(prefix))
+  }
+
+  /// The format of the rows.
+  package var source: ScanProgram.Source { isNative ? .nativeRows : isSecondary ? .indexEntries : .rows }
+
+  package var corruption: SQLError {
+    SQLError(
+      .dataCorrupted, "table \"\(table.name)\" contains an invalid row or index entry",
+      hint: "Restore the table from a backup.")
+  }
+
+  /// Returns the error to report after decoding has failed. A large array or document can also fail for lack of memory or stack.
+  package func failure(_ error: any Error) -> SQLError {
+    guard let error = error as? SQLError, error.state == .outOfMemory || error.state == SQLError.tooComplex.state else {
+      return corruption
+    }
+    return error
+  }
+
+  // MARK: - Keys
+
+  /// Returns the bytes with which all keys start that have these leading values. Returns nil if no key can have them.
+  package func keyPrefix(_ values: [Datum]) -> [UInt8]? {
+    var key = makeKeyBuffer(for: values)
+    return encodeKeyPrefix(values, in: &key) ? key : nil
+  }
+
+  /// Returns the key for the values of all key columns, or nil if there cannot be one.
+  package func uniqueKey(_ values: [Datum]) -> [UInt8]? {
+    var key = makeKeyBuffer(for: values)
+    return encodeUniqueKey(values, in: &key) ? key : nil
+  }
+
+  /// Like `keyPrefix`. Returns false if no key can have the values.
+  package func encodeKeyPrefix(_ values: [Datum], in key: inout [UInt8]) -> Bool {
+    startKey(in: &key)
+    guard !values.isEmpty else { return true }
+    guard !isNative else { return appendNativeKey(values, to: &key) }
+    for position in 0..<min(values.count, keyColumns.count) {
+      let column = keyColumns[position]
+      KeyCodec.append(values[position], isDescending: column.isDescending, nullsFirst: column.nullsFirst, to: &key)
+    }
+    finishComponents(in: &key)
+    return key.count + KeyValueTable.keyTerminator.count <= StateKey.bytesMax
+  }
+
+  /// Like `uniqueKey`. Returns false if there cannot be such a key.
+  package func encodeUniqueKey(_ values: [Datum], in key: inout [UInt8]) -> Bool {
+    guard encodeKeyPrefix(values, in: &key) else { return false }
+    if !isNative { KeyValueTable.keyTerminator.withUnsafeBytes { key.appendBytes($0) } }
+    return true
+  }
+
+  /// Turns the bytes with which some keys start into the end of their range.
+  package func moveToEnd(ofPrefix key: inout [UInt8]) {
+    guard key.count > prefix.count || !allowsPointers else { return key.append(Self.chunkMark) }
+    // The first byte of a state key is never FF.
+    while key[key.count - 1] == 0xFF { key.removeLast() }
+    key[key.count - 1] += 1
+  }
+
+  /// Returns an empty buffer into which the key for these values is likely to fit.
+  private func makeKeyBuffer(for values: [Datum], extraBytes: Int = 0) -> [UInt8] {
+    var bytes = prefix.count + 2 + extraBytes
+    for value in values { if case .bytes(let text) = value { bytes += text.count + 3 } else { bytes += 10 } }
+    var key: [UInt8] = []
+    key.reserveCapacity(bytes)
+    return key
+  }
+
+  private func startKey(in key: inout [UInt8]) {
+    if !key.isEmpty { key.removeAll(keepingCapacity: true) }
+    prefix.withUnsafeBytes { key.appendBytes($0) }
+  }
+
+  /// Replaces the components after the prefix with their stored form. That is the same unless they are hashed or contain a zero.
+  private func finishComponents(in key: inout [UInt8]) {
+    guard isHashed || key.withUnsafeBytes({ $0.offset(of: 0, from: prefix.count) < $0.count }) else { return }
+    let components = key.withUnsafeBytes { [UInt8](copying: $0.rest(prefix.count)) }
+    key.removeLast(components.count)
+    KeyValueTable.appendKeyPart(isHashed ? KeyCodec.hash(components) : components, to: &key)
+  }
+
+  private func appendNativeKey(_ values: [Datum], to key: inout [UInt8]) -> Bool {
+    guard let converted = try? nativeKeyValues(values), let bound = try? stored.encodedBound(converted, openEnd: false)
+    else { return false }
+    key += bound
+    return true
+  }
+
+  private func nativeKeyValues(_ values: [Datum]) throws -> [Value] {
+    try zip(values, keyPositions).map { try Value($0, as: stored.description.columns[$1].type) }
+  }
+
+  /// Returns the bytes with which the keys of a term start in an inverted index.
+  package func keyPrefix(term: [UInt8]) -> [UInt8] {
+    var key = prefix
+    KeyValueTable.appendKeyPart(KeyCodec.hash(term), to: &key)
+    return key
+  }
+
+  /// Returns the key for a row of a table without a primary key.
+  package func key(rowID: (time: Int64, node: Int64)) -> [UInt8] {
+    var key = makeKeyBuffer(for: [], extraBytes: 20)
+    startKey(in: &key)
+    KeyCodec.append(.int(rowID.time), to: &key)
+    KeyCodec.append(.int(rowID.node), to: &key)
+    finishComponents(in: &key)
+    KeyValueTable.keyTerminator.withUnsafeBytes { key.appendBytes($0) }
+    return key
+  }
+
+  /// Whether no other row may have these values in the key columns.
+  package func isUnique(_ values: [Datum]) -> Bool {
+    hasUniqueKeys && (!nullsAreDistinct || !values.contains { $0.isNull })
+  }
+
+  package func keyValues(of row: [Datum]) -> [Datum] { keyPositions.map { row[$0] } }
+
+  /// Returns the key for the values of the key columns. An entry that need not be unique ends with the row's own key. Throws
+  /// 54000 if the key is too long.
+  package func key(_ values: [Datum], rowKey: [UInt8] = []) throws -> [UInt8] {
+    if isNative { _ = try nativeKeyValues(values) }
+    let isUnique = isUnique(values)
+    var key = makeKeyBuffer(for: values, extraBytes: isUnique ? 0 : rowKey.count)
+    guard isUnique ? encodeUniqueKey(values, in: &key) : encodeKeyPrefix(values, in: &key) else { throw keyTooLong }
+    if !isUnique { Self.append(rowKey: rowKey, to: &key) }
+    guard key.count <= StateKey.bytesMax else { throw keyTooLong }
+    return key
+  }
+
+  package func key(term: [UInt8], rowKey: [UInt8]) throws -> [UInt8] {
+    var key = keyPrefix(term: term)
+    Self.append(rowKey: rowKey, to: &key)
+    guard key.count <= StateKey.bytesMax else { throw keyTooLong }
+    return key
+  }
+
+  /// Appends a row's key without the prefix of its table.
+  private static func append(rowKey: [UInt8], to out: inout [UInt8]) {
+    rowKey.withUnsafeBytes { out.appendBytes($0.rest(min(StateKey.rowPrefixBytes, $0.count))) }
+  }
+
+  private var keyTooLong: SQLError {
+    SQLError(
+      .programLimitExceeded,
+      "index row size exceeds maximum \(TableLimits.keyBytesMax) for index \"\(index?.name ?? "")\"",
+      hint: "Consider a hash index.")
+  }
+
+  // MARK: - Index entries
+
+  /// Returns the stored form of an entry of this index: the key of its row, and the values that the index covers.
+  package func entry(for row: [Datum], rowKey: [UInt8], buffer: inout [UInt8]) throws -> [UInt8] {
+    defer { Self.empty(&buffer) }
+    let keyBytes = UInt64(rowKey.count - StateKey.rowPrefixBytes)
+    buffer.appendFields(bytesMax: FieldWriter.varintBytesMax) { $0.writeVarint(keyBytes) }
+    Self.append(rowKey: rowKey, to: &buffer)
+    if !encoder.isEmpty { try encoder.append(row, to: &buffer) }
+    guard buffer.count <= KeyValueTable.valueBytesMax else { throw entryTooLarge(bytes: buffer.count) }
+    return KeyValueTable.row(buffer)
+  }
+
+  private func entryTooLarge(bytes: Int) -> SQLError {
+    SQLError(
+      .programLimitExceeded,
+      "index row size \(bytes) exceeds maximum \(KeyValueTable.valueBytesMax) for index \"\(index?.name ?? "")\"",
+      hint: "Do not include a column with large values in an index.")
+  }
+
+  /// Returns the key in this table to which an entry of one of its indexes points.
+  package func rowKey(in entry: [UInt8]) throws -> [UInt8] {
+    var key = makeKeyBuffer(for: [], extraBytes: 16)
+    try entry.withUnsafeBytes { try encodeRowKey(of: $0, in: &key) }
+    return key
+  }
+
+  /// Like `rowKey(in:)`.
+  package func encodeRowKey(of entry: UnsafeRawBufferPointer, in key: inout [UInt8]) throws {
+    var reader = ByteReader(KeyValueTable.value(in: entry))
+    guard let suffix = try? reader.readSized(limit: TableLimits.keyBytesMax), stored.isValidKey(suffix) else {
+      throw corruption
+    }
+    startKey(in: &key)
+    key.appendBytes(suffix)
+  }
+
+  // MARK: - Rows
+
+  /// The result may be too large to be stored without `LargeValueWriter.store`.
+  package func encode(_ row: [Datum]) throws -> [UInt8] {
+    var buffer: [UInt8] = []
+    buffer.reserveCapacity(128)
+    return try encode(row, buffer: &buffer)
+  }
+
+  /// `buffer` must be empty, and is left empty.
+  package func encode(_ row: [Datum], buffer: inout [UInt8]) throws -> [UInt8] {
+    guard !isNative else { return try encodeNative(row) }
+    defer { Self.empty(&buffer) }
+    try encoder.append(row, to: &buffer)
+    return KeyValueTable.row(buffer)
+  }
+
+  /// Keeps the buffer only if it is small, because a compiled plan may hold it for a long time.
+  private static func empty(_ buffer: inout [UInt8]) { buffer.removeAll(keepingCapacity: buffer.capacity <= 2_048) }
+
+  private func encodeNative(_ row: [Datum]) throws -> [UInt8] {
+    let values = try row.indices.filter { !keyPositions.contains($0) }.map {
+      try Value(row[$0], as: stored.description.columns[$0].type)
+    }
+    do throws(Rejection) { return try stored.encodedRow(values) } catch {
+      throw SQLError(.programLimitExceeded, "row is too big: maximum size \(TableLimits.rowBytesMax)")
+    }
+  }
+
+  /// Appends the values of the decoder's columns to one vector for each. The entries of a secondary index must cover them.
+  package func decode(
+    key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer, with decoder: TupleDecoder, appendingTo vectors: [Vector]
+  ) throws {
+    guard !decoder.isEmpty else { return }
+    guard !isNative else {
+      let values = decodeNative(key: key, row: row)
+      for (vector, position) in zip(vectors, decoder.positions) { vector.append(Datum(values[position])) }
+      return
+    }
+    do { try decoder.decode(columnBytes(in: row)) { vectors[$0].append($1) } } catch { throw failure(error) }
+  }
+
+  /// Returns the values of the decoder's columns in one row.
+  package func decode(key: [UInt8], row: [UInt8], with decoder: TupleDecoder) throws -> [Datum] {
+    guard !isNative else {
+      let values = withBytes(key, row) { decodeNative(key: $0, row: $1) }
+      return decoder.positions.map { Datum(values[$0]) }
+    }
+    do { return try row.withUnsafeBytes { try decoder.values(in: columnBytes(in: $0)) } } catch { throw failure(error) }
+  }
+
+  /// Returns all values of one row of a table.
+  package func decode(key: [UInt8], row: [UInt8]) throws -> [Datum] { try decode(key: key, row: row, with: decoder) }
+
+  /// Returns the part of a row or an index entry that has the values of columns.
+  private func columnBytes(in row: UnsafeRawBufferPointer) throws -> UnsafeRawBufferPointer {
+    let bytes = KeyValueTable.value(in: row)
+    guard isSecondary else { return bytes }
+    var reader = ByteReader(bytes)
+    _ = try reader.readSized(limit: bytes.count)
+    return bytes.rest(reader.offset)
+  }
+
+  private func decodeNative(key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer) -> [Value] {
+    var values = stored.values(row: row)
+    let keyValues = stored.values(key: key.rest(StateKey.rowPrefixBytes))
+    for (position, value) in zip(keyPositions, keyValues).sorted(by: { $0.0 < $1.0 }) {
+      values.insert(value, at: position)
+    }
+    return values
+  }
+
+  // MARK: - Large values
+
+  /// Starts the keys of chunks. No component of a key starts with it.
+  static var chunkMark: UInt8 { 0xFF }
+
+  /// Whether rows can have values outside of them. Index entries and the rows of the row API's own tables cannot.
+  var allowsPointers: Bool { !isNative && !isSecondary }
+
+  /// Returns the keys of all chunks in a stored table. In a hash or an inverted index, entries can have these keys.
+  package static func chunkRange(of table: TableID) -> KeyRange {
+    KeyRange(lower: StateKey.rowPrefix(table) + [chunkMark], upper: StateKey.rowsEnd(of: table))
+  }
+
+  /// Returns whether a key of a table of SQL, without its prefix, is that of a chunk.
+  package static func isChunk(key: [UInt8]) -> Bool { key.first == chunkMark }
+
+  /// Returns whether a stored row is a `PointerRow`.
+  package func hasPointers(_ row: UnsafeRawBufferPointer) -> Bool {
+    allowsPointers && PointerRow.isFormat(ofRow: row)
+  }
+
+  package func hasPointers(_ row: [UInt8]) -> Bool { row.withUnsafeBytes { hasPointers($0) } }
+
+  /// Returns the pointers of a stored row, including those of dropped columns.
+  package func pointers(in row: [UInt8]) throws -> [ValuePointer] {
+    guard hasPointers(row) else { return [] }
+    return try row.withUnsafeBytes { try pointerRow($0).pointers }
+  }
+
+  private func pointerRow(_ row: UnsafeRawBufferPointer) throws -> PointerRow {
+    guard let parsed = PointerRow(KeyValueTable.value(in: row)) else { throw corruption }
+    return parsed
+  }
+
+  /// Like `decode`, but a value that is outside the row is null.
+  package func decodeInline(key: [UInt8], row: [UInt8], with decoder: TupleDecoder) throws -> [Datum] {
+    guard hasPointers(row) else { return try decode(key: key, row: row, with: decoder) }
+    do { return try row.withUnsafeBytes { try decoder.values(in: pointerRow($0).inline) } } catch {
+      throw failure(error)
+    }
+  }
+
+  package func decodeInline(key: [UInt8], row: [UInt8]) throws -> [Datum] {
+    try decodeInline(key: key, row: row, with: decoder)
+  }
+
+  /// Returns the key of a chunk. The chunks of a value are adjacent and in order.
+  package func chunkKey(_ pointer: ValuePointer, _ number: Int) -> [UInt8] {
+    var components = [Self.chunkMark]
+    for part in [pointer.time, pointer.node, Int64(number)] { KeyCodec.append(.int(part), to: &components) }
+    var key = prefix
+    KeyValueTable.appendKeyPart(components, to: &key)
+    return key + KeyValueTable.keyTerminator
+  }
+}

@@ -1,0 +1,21 @@
+// SQLStorage: the stored form of rows, and the ways in which they reach the node and come back. It runs no plan, and evaluates no
+// expression.
+//
+//     reads     the node ─► RangeReader, KeyReader ─► a block of stored rows ─► BlockDecoder ─► Vectors
+//     writes    Datums ─► TableLayout ─► WriteSet ─► StorageTransaction ─► the node's write buffer
+//     loads     Vectors ─► VectorEncoder ─► EntryBuffer ─► BulkLoad ─► StorageTransaction ─► runs in the shards
+//
+// The module reaches its statement only through `StorageEnvironment`, and the node only through `StorageSession`. SQLExecutor calls it
+// once for each batch, row or key. Only `Vector` is used for each value, so its accessors are `@inlinable` (Docs/Decisions/0079).
+//
+// - Transaction/: the node's transaction, with its reads, locks and writes. Start with StorageTransaction.swift.
+// - Layout/: the keys and the encoding of rows and index entries (Docs/Formats-sql.md).
+// - Vectors/: the values of one column for a batch of rows (Docs/Decisions/0098).
+// - LargeValues/: values that are stored outside their rows (Docs/Decisions/0104).
+// - Bulk/: sorts the entries of a load, and sends them as runs (Docs/Decisions/0103).
+// - Files/: encrypted temporary files of bytes and of rows.
+//
+// # Invariants
+//
+// 1. A key is locked before it is written, unless it is part of a run.
+// 2. Stored bytes are not trusted. An invalid row is an error, never a trap.

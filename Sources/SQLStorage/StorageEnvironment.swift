@@ -1,0 +1,42 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLTypes
+
+/// What reading and writing stored rows needs of the statement: its transaction, the stored tables, and space for temporary data.
+package protocol StorageEnvironment: FunctionContext {
+  // MARK: Tables
+
+  /// The node's transaction.
+  var storage: StorageTransaction { get }
+  /// Changes whenever `layout(of:index:)` could return another stored table for the same descriptor.
+  var directoryGeneration: UInt64 { get }
+
+  /// Returns the layout of a table's rows, or of one of its secondary indexes. Throws `StaleCatalog`, 40001 or XX001 if
+  /// the stored table is missing.
+  func layout(of table: TableDescriptor, index: IndexDescriptor?) throws -> TableLayout
+
+  // MARK: Writes
+
+  var largeValueSettings: LargeValueSettings { get }
+  var loadSettings: LoadSettings { get }
+
+  /// Returns a key for a table without a primary key, or the id of a large value.
+  func nextRowID() -> (time: Int64, node: Int64)
+  /// Returns the first of several such keys. Each further one has the next time.
+  func nextRowIDs(count: Int) -> (time: Int64, node: Int64)
+
+  // MARK: Memory and temporary files
+
+  /// What remains of the node's memory for statements, in bytes.
+  var freeMemoryBytes: Int { get }
+  var spillDirectory: String? { get }
+  var spillSpace: MemoryPool { get }
+}
+
+/// The owner of a statement's `WriteSet`.
+package protocol WriteContext: AnyObject {
+  var writes: WriteSet { get }
+
+  /// Passes the writes so far to the transaction.
+  func flushWrites() throws
+}

@@ -1,0 +1,219 @@
+import FSAPI
+import FSPrimitives
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+// The readers that fill a `RowBlock` for a scan. Each tries a direct read first, and sends a request if that is declined.
+//
+// A direct read does not see the transaction's own writes. A reader therefore makes one only if the transaction had not written to the
+// table when the scan began. What the statement itself writes later, the scan need not see.
+
+/// Makes direct reads for a session, wherever it is running.
+///
+/// A session on a worker has to visit the lane for that, which is wasted if the read is declined. If that happens repeatedly,
+/// it leaves out twice as many attempts each time.
+private struct DirectAccess {
+  private var pause = 0
+  private var attemptsToSkip = 0
+
+  private static let pauseMax = 63
+  /// With these, a read takes about as long as a slice of a session.
+  private static let bytesMax = 256 << 10
+  private static let lookupsMax = 400
+
+  /// Empties the block, and calls `read`, which returns whether it has made progress.
+  mutating func perform(
+    for storage: StorageTransaction, rowsMax: Int, bytesMax: Int = .max, into block: RowBlock,
+    _ read: (any BlockReads) -> Bool
+  ) -> Bool {
+    var limits = RowBlock.Limits(rows: rowsMax, bytes: min(bytesMax, Self.bytesMax), lookups: Self.lookupsMax)
+    if let local = storage.session.local {
+      block.begin(limits)
+      let hasProgress = read(local)
+      storage.session.charge(work: block.count + 16 * block.lookups + block.byteCount / 256)
+      return hasProgress
+    }
+    guard let lane = storage.session.lane else { return false }
+    guard attemptsToSkip == 0 else {
+      attemptsToSkip -= 1
+      return false
+    }
+    limits.rows = min(rowsMax, lane.blockRows)
+    block.begin(limits)
+    var hasProgress = false
+    lane.visit { hasProgress = read($0) }
+    pause = hasProgress ? 0 : min(2 * pause + 1, Self.pauseMax)
+    attemptsToSkip = pause / 2
+    return hasProgress
+  }
+}
+
+/// Adds a row of a reply to a block. It can be much larger than one that is read directly.
+private func append(key: [UInt8], row: [UInt8], to block: RowBlock, _ storage: StorageTransaction) {
+  if row.count > SQLLimits.smallValueBytes {
+    storage.session.noteValue(bytes: row.count)
+    storage.session.charge(work: 1)
+  }
+  key.withUnsafeBytes { key in row.withUnsafeBytes { block.append(key: key, row: $0) } }
+}
+
+/// Reads the rows of some ranges of one table or index, in order.
+package final class RangeReader {
+  /// Whether the last block was read directly, from one range that has more rows.
+  package private(set) var isInLongRange = false
+
+  /// They remain from `next` on.
+  private var ranges: [KeyRange] = []
+  private var next = 0
+  private var validation = ReadValidation.never
+  private var allowsDirectReads = false
+  private var access = DirectAccess()
+  /// The number of ranges that one request reads. It grows while ranges turn out to be short.
+  private var rangesPerRequest = 0
+
+  private static let firstRangesPerRequest = 4
+  private static let rangesPerRequestMax = 32
+  /// A request reads one more range for each so many rows that are wanted.
+  private static let rowsPerRange = 16
+
+  package init() {}
+
+  /// Takes the ranges, of which there is at least one, and leaves an empty buffer in their place.
+  package func begin(_ taken: inout [KeyRange], _ validation: ReadValidation, _ storage: StorageTransaction) {
+    precondition(ranges.isEmpty, "a reader is reset before it is used again")
+    swap(&ranges, &taken)
+    self.validation = validation
+    allowsDirectReads = validation != .always && !storage.hasWritten(to: table)
+    rangesPerRequest = Self.firstRangesPerRequest
+  }
+
+  package func reset() {
+    ranges.recycle()
+    next = 0
+    isInLongRange = false
+  }
+
+  private var table: TableID { StateKey.table(of: ranges[0].lower) }
+  package var isFinished: Bool { next == ranges.count }
+  /// What is left of the range that is being read.
+  package var current: KeyRange { ranges[next] }
+
+  /// Notes that the current range has been read up to `rest`, or with nil to its end.
+  package func advance(to rest: KeyRange?) {
+    isInLongRange = false
+    if let rest { ranges[next] = rest } else { next += 1 }
+  }
+
+  /// Returns the timestamp for direct reads, or nil if a request is needed.
+  package func directSnapshot(_ storage: StorageTransaction) throws -> Timestamp? {
+    allowsDirectReads ? try storage.snapshotForBlocks(of: table) : nil
+  }
+
+  /// Replaces the contents of a block with the next rows, of which there may be none.
+  package func read(rowsMax: Int, into block: RowBlock, _ storage: StorageTransaction) throws {
+    guard try !readDirectly(rowsMax: rowsMax, into: block, storage) else { return }
+    try request(rowsMax: rowsMax, into: block, storage)
+  }
+
+  /// Like `read`, but returns false instead of sending a request.
+  package func readDirectly(rowsMax: Int, bytesMax: Int = .max, into block: RowBlock, _ storage: StorageTransaction)
+    throws
+    -> Bool
+  {
+    isInLongRange = false
+    guard let timestamp = try directSnapshot(storage) else { return false }
+    return access.perform(for: storage, rowsMax: rowsMax, bytesMax: bytesMax, into: block) { node in
+      let first = next
+      while next < ranges.count, !block.isFull {
+        storage.noteRead(ranges[next], at: timestamp)
+        switch node.scan(ranges[next], at: timestamp, in: storage.slot, into: block) {
+        case .declined: return next > first
+        case .complete: next += 1
+        case .partial(let rest):
+          ranges[next] = rest
+          isInLongRange = next == first
+          return true
+        }
+      }
+      return true
+    }
+  }
+
+  /// Reads up to `rowsMax` rows of each of the next ranges. The pages after an incomplete one are dropped.
+  package func request(rowsMax: Int, into block: RowBlock, _ storage: StorageTransaction) throws {
+    let end = min(ranges.count, next + min(rangesPerRequest, 1 + rowsMax / Self.rowsPerRange))
+    rangesPerRequest = min(2 * rangesPerRequest, Self.rangesPerRequestMax)
+    let results = try storage.execute(ranges[next..<end].map { .scan($0, limit: rowsMax, validation) })
+    block.begin()
+    for result in results {
+      let page = result.page
+      storage.session.charge(work: 2 * page.rows.count)
+      for row in page.rows { append(key: row.key, row: row.row, to: block, storage) }
+      advance(to: page.rest)
+      guard page.rest == nil else {
+        rangesPerRequest = 1
+        break
+      }
+    }
+  }
+}
+
+/// Reads the rows of a list of keys of one table or index, in the order of the keys.
+package final class KeyReader {
+  /// Whether the transaction had not written to the table when the scan began.
+  package var allowsDirectReads = false
+
+  /// They remain from `next` on.
+  private let keys = RowBlock(keepsKeys: true)
+  private var next = 0
+  private var access = DirectAccess()
+
+  package init() {}
+
+  package var remaining: Int { keys.count - next }
+
+  package func add(_ key: UnsafeRawBufferPointer) {
+    if next > 0, remaining == 0 {
+      keys.begin()
+      next = 0
+    }
+    keys.append(key: key, row: UnsafeRawBufferPointer(start: nil, count: 0))
+  }
+
+  package func reset() {
+    keys.reset()
+    next = 0
+  }
+
+  /// Removes the next key. Its bytes are valid until another one is added.
+  package func takeKey() -> UnsafeRawBufferPointer {
+    next += 1
+    return keys.key(at: next - 1)
+  }
+
+  /// Replaces the contents of a block with the rows of the next keys, and returns the number of those keys. A key without a row adds
+  /// nothing. `request` reads keys if a direct read is declined.
+  package func read(into block: RowBlock, _ storage: StorageTransaction, request: ([[UInt8]]) throws -> [[UInt8]?])
+    throws
+    -> Int
+  {
+    let first = next
+    if allowsDirectReads, let timestamp = try storage.snapshotForBlocks(of: StateKey.table(of: keys.key(at: first))) {
+      _ = access.perform(for: storage, rowsMax: SQLLimits.batchRowsMax, into: block) { node in
+        next = node.get(keys, from: first, at: timestamp, in: storage.slot, into: block)
+        return next > first
+      }
+      if storage.footprint != nil {
+        for index in first..<next { storage.noteRead(KeyRange(only: Array(keys.key(at: index))), at: timestamp) }
+      }
+      if next > first { return next - first }
+    }
+    next = min(keys.count, first + SQLLimits.batchRowsMax)
+    let page = (first..<next).map { [UInt8](copying: keys.key(at: $0)) }
+    let rows = try request(page)
+    block.begin()
+    for case (let key, let row?) in zip(page, rows) { append(key: key, row: row, to: block, storage) }
+    return page.count
+  }
+}

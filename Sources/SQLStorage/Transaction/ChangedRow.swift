@@ -1,0 +1,15 @@
+import FSSQLTypes
+
+/// An insertion, an update or a deletion.
+package struct ChangedRow {
+  /// The locked row that is replaced.
+  package var old: (key: [UInt8], values: [Datum])?
+  package var new: [Datum]?
+  /// Must be set if the old row has large values.
+  package var largeValues: ReplacedValues?
+
+  package init(old: (key: [UInt8], values: [Datum])? = nil, new: [Datum]? = nil) {
+    self.old = old
+    self.new = new
+  }
+}

@@ -1,0 +1,254 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+// Each read first tries a direct call, and sends a request if that is declined (Docs/Decisions/0089).
+//
+// A visitor may get pointers into a page. It may allocate and throw, but it must not read or write rows, count work or check
+// for interruptions, because the session could then wait or leave the lane.
+
+/// The snapshot of a statement whose tables are in one shard. It may be stale for any other table.
+struct LocalSnapshot {
+  let timestamp: Timestamp
+  let tables: [TableID]
+}
+
+extension StorageTransaction {
+  /// The work that is counted for each row of a direct read.
+  private static var rowWork: Int { 8 }
+
+  /// The handle for direct reads. Nil if the session is not on the lane, or other calls have to come first.
+  @inline(__always) private var directReads: (any LocalSession)? { hasPendingCalls ? nil : session.local }
+
+  /// The timestamp at which the statement reads. Nil if it has none yet.
+  @inline(__always) package var statementSnapshot: Timestamp? {
+    if let timestamp = localSnapshot?.timestamp { return timestamp }
+    return needsSnapshot || beginTimestamp == nil ? nil : snapshot
+  }
+
+  // MARK: - Local snapshots
+
+  /// Whether the statement may take a local snapshot, as far as the transaction is concerned.
+  package var mayTakeLocalSnapshot: Bool {
+    needsSnapshot && isolation == .readCommitted && outer == nil
+  }
+
+  /// Takes the statement's snapshot without a request, if its tables are in one shard that the lane leads. Otherwise, with
+  /// `mayAskLeader`, the first read asks the shard's leader for one, which needs cluster version 2.
+  ///
+  /// The statement must then read no other table at its snapshot. Requires `mayTakeLocalSnapshot`.
+  package func takeLocalSnapshot(for scope: ReadScope, mayAskLeader: @autoclosure () -> Bool) {
+    guard let local = session.local else { return }
+    let tables = scope.tables
+    if let timestamp = local.takeLocalSnapshot(of: tables, in: slot) {
+      adopt(LocalSnapshot(timestamp: timestamp, tables: tables))
+    } else if tables.count <= SnapshotRead.tablesMax, mayAskLeader() {
+      leaderScope = scope
+    }
+  }
+
+  /// Makes the statement read at a snapshot that the slot now holds.
+  func adopt(_ snapshot: LocalSnapshot) {
+    localSnapshot = snapshot
+    needsSnapshot = false
+    holdsSnapshot = true
+  }
+
+  package var hasLocalSnapshot: Bool { localSnapshot != nil }
+
+  /// Throws XX000 if the statement's snapshot may be stale for this table.
+  @inline(__always) func checkSnapshotCovers(_ table: TableID) throws {
+    if localSnapshot?.tables.contains(table) == false { throw Self.uncoveredTable(table) }
+  }
+
+  private static func uncoveredTable(_ table: TableID) -> SQLError {
+    SQLError(.internalError, "the statement has read stored table \(table.rawValue), which its snapshot does not cover")
+  }
+
+  // MARK: - Rows by their keys
+
+  /// Returns true if a direct read or a lease shows that a catalog's version has this row. It never sends a request.
+  package func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, _ read: SessionRead) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.catalogLeaseBeforeSnapshot.isPlanted, case .snapshot = read, statementSnapshot == nil {
+        return hasRow(key, equalTo: row, .latest)
+      }
+    #endif
+    return switch read {
+    case .locked: false
+    case .latest: directReads?.hasRow(key, equalTo: row, at: nil) ?? false
+    case .snapshot: statementSnapshot.flatMap { directReads?.hasRow(key, equalTo: row, at: $0) } ?? false
+    }
+  }
+
+  /// Reads a row at the snapshot. Returns false, without a visit, if there is none.
+  package func get(_ key: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) throws -> Void) throws -> Bool {
+    if let isFound = try getDirectly(key, visit: visit) { return isFound }
+    let row = try rows([Array(key)]) { .get($0) }[0]
+    session.noteValue(bytes: row?.count ?? 0)
+    return try Self.visit(row, visit)
+  }
+
+  /// Like `get`, for the latest version.
+  package func getLatest(_ key: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) throws -> Void) throws -> Bool {
+    if let isFound = try getLatestDirectly(key, visit: visit) { return isFound }
+    let row = try rows([Array(key)]) { .inspect($0, .latest) }[0]
+    session.noteValue(bytes: row?.count ?? 0)
+    return try Self.visit(row, visit)
+  }
+
+  private static func visit(_ row: [UInt8]?, _ visit: (UnsafeRawBufferPointer) throws -> Void) rethrows -> Bool {
+    try row?.withUnsafeBytes(visit)
+    return row != nil
+  }
+
+  /// Like `get`, but returns nil instead of sending a request.
+  private func getDirectly(_ key: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) throws -> Void) throws
+    -> Bool?
+  {
+    guard let timestamp = statementSnapshot else { return nil }
+    try checkSnapshotCovers(StateKey.table(of: key))
+    guard let isFound = try getDirectly(key, at: timestamp, visit: visit) else { return nil }
+    noteRead(KeyRange(only: Array(key)), at: timestamp)
+    return isFound
+  }
+
+  /// Like `getLatest`, but returns nil instead of sending a request.
+  package func getLatestDirectly(_ key: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) throws -> Void) rethrows
+    -> Bool?
+  {
+    footprint?.invalidate()
+    return try getDirectly(key, at: nil, visit: visit)
+  }
+
+  @inline(__always) private func getDirectly(
+    _ key: UnsafeRawBufferPointer, at timestamp: Timestamp?, visit: (UnsafeRawBufferPointer) throws -> Void
+  ) rethrows -> Bool? {
+    guard let local = directReads else { return nil }
+    var isFound = false
+    var bytes = 0
+    let isServed = try local.get(key, at: timestamp, in: slot) { row in
+      guard let row else { return }
+      isFound = true
+      bytes = row.count
+      try visit(row)
+    }
+    guard isServed else { return nil }
+    charge(rows: 1, bytes: bytes)
+    return isFound
+  }
+
+  /// Reads rows at the snapshot.
+  package func get(_ keys: [[UInt8]]) throws -> [[UInt8]?] {
+    try rows(keys, directly: { try getDirectly($0, visit: $1) }, otherwise: { .get($0) })
+  }
+
+  /// Reads the latest version of each row separately.
+  package func getLatest(_ keys: [[UInt8]]) throws -> [[UInt8]?] {
+    try rows(keys, directly: { try getLatestDirectly($0, visit: $1) }, otherwise: { .inspect($0, .latest) })
+  }
+
+  /// Reads rows directly until a read is declined, and sends a request for the others.
+  private func rows(
+    _ keys: [[UInt8]], directly read: (UnsafeRawBufferPointer, (UnsafeRawBufferPointer) throws -> Void) throws -> Bool?,
+    otherwise call: ([[UInt8]]) -> SessionCall
+  ) throws -> [[UInt8]?] {
+    var found: [[UInt8]?] = []
+    for key in keys {
+      var row: [UInt8]?
+      guard try key.withUnsafeBytes({ try read($0) { row = Array($0) } }) != nil else {
+        return try found.isEmpty ? rows(keys, call) : found + rows(Array(keys[found.count...]), call)
+      }
+      if found.isEmpty { found.reserveCapacity(keys.count) }
+      found.append(row)
+    }
+    return found
+  }
+
+  // MARK: - Ranges
+
+  /// Returns the timestamp at which blocks of a table can be read directly, or nil if a request is needed. The caller must know that
+  /// the transaction's writes to the table do not matter.
+  func snapshotForBlocks(of table: TableID) throws -> Timestamp? {
+    guard isolation != .serializable, !hasPendingCallsBesidesWrites, let timestamp = statementSnapshot else {
+      return nil
+    }
+    try checkSnapshotCovers(table)
+    return timestamp
+  }
+
+  /// Calls `visit` with each block of a range. The blocks have keys, and are valid only during the call.
+  package func scanBlocks(_ range: KeyRange, _ validation: ReadValidation, visit: (RowBlock) throws -> Void) throws {
+    let reader = RangeReader()
+    let block = RowBlock(keepsKeys: true)
+    var ranges = [range]
+    reader.begin(&ranges, validation, self)
+    while !reader.isFinished {
+      try session.checkInterrupt()
+      try reader.read(rowsMax: SQLLimits.batchRowsMax, into: block, self)
+      try visit(block)
+    }
+  }
+
+  /// Calls `visit` with each page of a range. This visitor has no restrictions.
+  package func scan(_ range: KeyRange, _ validation: ReadValidation, visit: ([KeyedRow]) throws -> Void) throws {
+    var rest: KeyRange? = range
+    while let range = rest {
+      try session.checkInterrupt()
+      let page = try execute([.scan(range, limit: SQLLimits.batchRowsMax, validation)])[0].page
+      rest = page.rest
+      try visit(page.rows)
+    }
+  }
+
+  /// Runs a program on the start of each range, as `SessionCall.evaluate` does.
+  package func evaluate(_ ranges: [KeyRange], _ program: ScanProgram, limit: Int) throws -> [EvaluatedRange] {
+    guard case .evaluated(let evaluated) = try execute([.evaluate(ranges, program, limit: limit)])[0] else {
+      preconditionFailure("the call returns its ranges")
+    }
+    return evaluated
+  }
+
+  /// Returns true if it is certain that the statement's snapshot has the same rows in an extent.
+  package func isUnchanged(_ extent: ReadExtent) throws -> Bool {
+    if leaderScope != nil, let isUnchanged = try isUnchangedAtLeader(extent) { return isUnchanged }
+    // Another plan of the same query may have read other indexes.
+    if let local = localSnapshot, !extent.tables.allSatisfy({ local.tables.contains($0) }) { return false }
+    if let timestamp = statementSnapshot,
+      let isUnchanged = directReads?.isUnchanged(
+        extent.tables, during: min(timestamp, extent.snapshot)...max(timestamp, extent.snapshot))
+    {
+      session.charge(work: Self.rowWork * extent.tables.count)
+      return isUnchanged
+    }
+    guard case .unchanged(true) = try execute([.checkUnchanged(extent.ranges, since: extent.snapshot)])[0] else {
+      return false
+    }
+    return true
+  }
+
+  /// Reads a catalog at the transaction's snapshot. Entries that `previous` has already decoded are reused.
+  package func loadCatalog(_ table: CatalogTable, reusing previous: StoredCatalog) throws -> StoredCatalog {
+    session.leaveLane()
+    let version = try execute([.scan(KeyRange(only: table.key(.version)), limit: 1, .never)])[0].page.rows.first?.row
+    var decoded: [StoredCatalog.DecodedRow] = []
+    try scan(table.objects, .never) { page in decoded += try page.map { try previous.decode($0, of: table) } }
+    return StoredCatalog(version: version, decoded)
+  }
+
+  // MARK: - Accounting
+
+  @inline(__always) func noteRead(_ range: @autoclosure () -> KeyRange, at timestamp: Timestamp) {
+    guard let footprint else { return }
+    if let localSnapshot { footprint.add(localSnapshot) } else { footprint.add(range(), at: timestamp) }
+  }
+
+  /// The session may leave the lane here, so no pointer into a page may be in use.
+  @inline(__always) private func charge(rows: Int, bytes: Int) {
+    session.charge(work: Self.rowWork * max(rows, 1) + bytes / 256)
+  }
+}

@@ -1,0 +1,177 @@
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+// Each lock and each write first tries a direct call. If that is declined, a lock sends a request, and a write waits for the next
+// one (Docs/Decisions/0091).
+
+/// Rows that a statement is going to need. Fetching them in one request, or with its row locks, saves round trips.
+package struct Prefetch {
+  /// These are locked for share, one list after the other.
+  package var descriptors: [[UInt8]] = []
+  package var locked: [[UInt8]] = []
+  /// The latest versions of these are read afterwards.
+  package var read: [[UInt8]] = []
+
+  package init() {}
+
+  fileprivate var calls: [SessionCall] {
+    let parts: [(keys: [[UInt8]], read: SessionRead)] = [
+      (descriptors, .locked(.share)), (locked, .locked(.share)), (read, .latest),
+    ]
+    return parts.filter { !$0.keys.isEmpty }.map { .inspect($0.keys, $0.read) }
+  }
+}
+
+struct PrefetchedRow {
+  let key: [UInt8]
+  let row: [UInt8]?
+  let isLocked: Bool
+}
+
+extension StorageTransaction {
+  /// The work that is counted for each row that is locked or written.
+  private static var rowWork: Int { 16 }
+  /// The rows that one call locks directly are at most about this large together.
+  private static var directBytesMax: Int { 256 << 10 }
+  /// A request for more rows than this may have to be divided, and prefetches nothing.
+  private static var prefetchingKeysMax: Int { 8 }
+
+  // MARK: - Locks
+
+  /// Locks a row and returns its latest version.
+  package func lock(key: [UInt8], _ lock: SessionLock) throws -> [UInt8]? {
+    mustCommit = true
+    session.charge(work: Self.rowWork)
+    locksByRequest = false
+    if let local = beginDirectLocks(), case .locked(let row) = local.lock(key, lock, in: slot) { return row }
+    locksByRequest = true
+    return try rows([key]) { .lock($0, lock) }[0]
+  }
+
+  /// Locks rows and returns their latest versions.
+  package func lock(_ keys: [[UInt8]], _ lock: SessionLock) throws -> [[UInt8]?] {
+    var rows = [[UInt8]?](repeating: nil, count: keys.count)
+    try self.lock(keys, lock, prefetching: { Prefetch() }) { index, row in rows[index] = row }
+    return rows
+  }
+
+  /// Locks rows, and passes the index and the latest version of each to `take`, which must not let the session wait.
+  ///
+  /// Rows are always locked in key order, so that statements on their own never deadlock. The first row that cannot be locked
+  /// directly therefore leaves all later ones to the request. `prefetching` is called only if there is a request.
+  package func lock(
+    _ keys: [[UInt8]], _ lock: SessionLock, prefetching: () -> Prefetch, take: (Int, [UInt8]?) throws -> Void
+  )
+    throws
+  {
+    mustCommit = true
+    guard !keys.isEmpty else { return }
+    session.charge(work: Self.rowWork * keys.count)
+    locksByRequest = false
+    var order: [Int]?
+    var count = 0
+    if let local = beginDirectLocks() {
+      order = Self.order(of: keys)
+      var bytes = 0
+      while count < keys.count, bytes < Self.directBytesMax {
+        let index = order?[count] ?? count
+        guard case .locked(let row) = local.lock(keys[index], lock, in: slot) else { break }
+        try take(index, row)
+        bytes += row?.count ?? 0
+        count += 1
+      }
+      if count == keys.count { return }
+    }
+    // The node handles a request in one turn of its event loop, so a request must not have many keys.
+    let requestKeysMax = 256
+    if count == 0, order == nil, keys.count > requestKeysMax { order = Self.order(of: keys) }
+    let extra = keys.count - count <= Self.prefetchingKeysMax ? prefetching().calls : []
+    locksByRequest = true
+    for start in stride(from: count, to: keys.count, by: requestKeysMax) {
+      let indexes = (start..<min(start + requestKeysMax, keys.count)).map { order?[$0] ?? $0 }
+      let part = indexes.map { keys[$0] }
+      let found =
+        try extra.isEmpty ? rows(part) { .lock($0, lock) } : execute([.lock(part, lock)], prefetching: extra)[0].rows
+      for (index, row) in zip(indexes, found) { try take(index, row) }
+    }
+  }
+
+  /// Returns the indexes of the keys in key order, or nil if the keys are sorted.
+  private static func order(of keys: [[UInt8]]) -> [Int]? {
+    func precedes(_ first: Int, _ second: Int) -> Bool { withBytes(keys[first], keys[second]) { $0.order($1) < 0 } }
+    for index in 1..<keys.count where precedes(index, index - 1) { return keys.indices.sorted(by: precedes) }
+    return nil
+  }
+
+  /// Locks a row of the catalog, which must be unchanged. Returns true if that is done. Otherwise the next request takes the
+  /// lock, and may throw `StaleCatalog`.
+  package func lock(_ key: [UInt8], _ mode: LockMode, expecting row: [UInt8]?) -> Bool {
+    mustCommit = true
+    if mode == .share, prefetched.contains(where: { $0.isLocked && $0.key == key && $0.row == row }) { return true }
+    if beginDirectLocks()?.lock(key, mode, expecting: row, in: slot) == true { return true }
+    expect(key, row: row, .locked(mode))
+    return false
+  }
+
+  /// Locks a table's schema key for a schema change. Throws 55P03 unless it `waits`.
+  package func lockSchemaKey(of table: TableID, waits: Bool) throws {
+    mustCommit = true
+    try execute([.lockSchemaKey(table, waits: waits)])
+  }
+
+  // MARK: - Prefetching
+
+  package func prefetch(_ wanted: Prefetch) throws {
+    let calls = wanted.calls
+    guard !calls.isEmpty else { return }
+    mustCommit = true
+    _ = try execute([], prefetching: calls)
+  }
+
+  /// Whether the current statement has read this row after the locks of its `Prefetch`, and has not written it since.
+  package func hasPrefetchedRow(_ key: [UInt8]) -> Bool {
+    prefetched.contains { !$0.isLocked && $0.row != nil && $0.key == key }
+  }
+
+  package var hasPrefetchedRows: Bool { !prefetched.isEmpty }
+
+  /// Returns the results of `calls`, and keeps those of `extra` in place of any earlier ones.
+  private func execute(_ calls: [SessionCall], prefetching extra: [SessionCall]) throws -> [SessionResult] {
+    let results = try execute(calls + extra)
+    prefetched = []
+    for case (.inspect(let keys, let read), let result) in zip(extra, results.dropFirst(calls.count)) {
+      let isLocked = if case .locked = read { true } else { false }
+      // The contents of the other rows are not needed.
+      prefetched += zip(keys, result.rows).map { key, row in
+        PrefetchedRow(key: key, row: isLocked ? row : row.map { _ in [] }, isLocked: isLocked)
+      }
+    }
+    return results
+  }
+
+  // MARK: - Writes
+
+  /// Writes rows that are locked for update.
+  package func write(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws {
+    guard !changes.isEmpty else { return }
+    writeCount += 1
+    for change in changes {
+      let table = StateKey.table(of: change.key)
+      if writtenTables.last != table, !writtenTables.contains(table) { writtenTables.append(table) }
+    }
+    if !prefetched.isEmpty { prefetched.removeAll { row in changes.contains { $0.key == row.key } } }
+    try session.noteWrites(changes)
+    session.charge(work: Self.rowWork * changes.count)
+    var count = 0
+    if let local = directWrites {
+      while count < changes.count, local.write(changes[count].key, changes[count].row, in: slot) { count += 1 }
+      if count == changes.count { return }
+    }
+    let rest = count == 0 ? changes : Array(changes[count...])
+    try addDeferred(.write(rest), bytes: rest.reduce(0) { $0 + $1.key.count + ($1.row?.count ?? 0) + 64 })
+  }
+}

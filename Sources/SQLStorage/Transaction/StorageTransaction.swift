@@ -1,0 +1,406 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Thrown when a statement was planned with a catalog that has changed. The session plans it again.
+package struct StaleCatalog: Error {
+  package init() {}
+}
+
+/// The connection to the node through which a `StorageTransaction` works.
+package protocol StorageSession: WorkCounter {
+  /// The user to whom the node attributes the transaction.
+  var loginUser: String { get }
+  /// The handle for direct calls. Nil unless the session is running on the lane, so it must be read again after each wait. It
+  /// is also nil while the statement needs what only a request provides, such as the spans of a trace.
+  var local: (any LocalSession)? { get }
+  /// The way to the lane for a session that is not on it. It is nil under the same further conditions as `local`.
+  var lane: (any SessionLane)? { get }
+
+  /// Sends a request with the current statement's time limits, and waits for the reply.
+  func send(_ request: SessionRequest) -> SessionReply
+  /// Returns the `SQLError` or `StaleCatalog` that a failed request causes.
+  func error(for failure: SessionFailure) -> any Error
+  /// Rolls back a transaction without waiting.
+  func rollBack(_ slot: SessionRequest.Slot)
+  /// Announces writes to the session's cursors. Throws 53200.
+  func noteWrites(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws
+  /// Throws 57014 or 57P01 if the statement has to stop.
+  func checkInterrupt() throws
+}
+
+/// A session's handle on one transaction of the node.
+///
+/// It calls the node directly where it can. A request costs far more, so other calls whose results are not needed wait for the
+/// next one.
+///
+/// Invariant: if a deferred call fails, the transaction can only be rolled back.
+package final class StorageTransaction {
+  private enum State {
+    case usable
+    case rolledBack
+    /// A deferred call has failed.
+    indirect case failed(SQLError)
+  }
+
+  package unowned(unsafe) let session: any StorageSession
+  package let slot: SessionRequest.Slot
+  package private(set) var isolation: Isolation
+  /// Set once the node's transaction has begun. It is unique in the cluster. If a read committed transaction has begun with a
+  /// lock, it is only an ID, and may be older than commits that preceded the transaction.
+  package private(set) var beginTimestamp: Timestamp?
+  /// Writes and savepoints of statements that have already succeeded.
+  private var deferred: [SessionCall] = []
+  private var deferredBytes = 0
+  /// Calls that must precede the current statement's next read.
+  private var preconditions: [SessionCall] = []
+  var needsSnapshot = false
+  /// Set if the current statement reads at a local snapshot.
+  var localSnapshot: LocalSnapshot?
+  /// Set until the first read, if that may get a local snapshot from the shard's leader.
+  var leaderScope: ReadScope?
+  /// The rows at the local snapshot that the leader has sent together with their index entries. Never iterated.
+  var indexedRows: [[UInt8]: [UInt8]] = [:]
+  /// Whether the node protects a local snapshot for this slot, which it does until the slot is rolled back.
+  var holdsSnapshot = false
+  /// Whether the transaction may have locks or writes.
+  var mustCommit = false
+  /// The transaction of the row API of which this one is a part, enclosed in a savepoint.
+  package let outer: TransactionID?
+  /// The timestamp of all reads, if the client has chosen one.
+  package var fixedSnapshot: Timestamp?
+  /// Whether each statement takes a new snapshot, although the transaction's level keeps the first.
+  private var readsNewSnapshots = false
+  package private(set) var commitTimestamp: Timestamp?
+  private var state = State.usable
+  /// The timestamp of the last read, as of the last reply.
+  package private(set) var snapshot: Timestamp?
+  /// Includes writes that were rolled back to a savepoint. Few transactions write to many tables.
+  var writtenTables: [TableID] = []
+  /// Increases with each call that can make the node store the transaction's buffer.
+  var writeCount = 0
+  var runs = StagedRuns()
+  /// The rows that the current statement has locked or read before it needs them.
+  var prefetched: [PrefetchedRow] = []
+  /// Whether the last row lock has needed a request, so that the next one probably will.
+  package internal(set) var locksByRequest = false
+  /// Notes the reads of the current statement.
+  package var footprint: ReadFootprint?
+
+  /// No client can use this name.
+  private static let outerSavepoint = String(repeating: "s", count: TableLimits.nameBytesMax + 1)
+  private static let deferredBytesMax = 256 << 10
+  private static let reusedTablesMax = 32
+  private static let commitCalls = [SessionCall.commit]
+
+  package init(
+    _ slot: SessionRequest.Slot, isolation: Isolation, within outer: TransactionID? = nil, _ session: any StorageSession
+  ) {
+    self.slot = slot
+    self.isolation = isolation
+    self.outer = outer
+    self.session = session
+  }
+
+  /// Makes the handle as new, for another transaction. The previous one must have been committed or rolled back.
+  package func reset(isolation: Isolation) {
+    precondition(isResettable, "only a transaction of its own that has ended is reset")
+    self.isolation = isolation
+    if !deferred.isEmpty { deferred = [] }
+    deferredBytes = 0
+    if !preconditions.isEmpty { preconditions = [] }
+    needsSnapshot = false
+    forgetLocalSnapshot()
+    holdsSnapshot = false
+    mustCommit = false
+    fixedSnapshot = nil
+    readsNewSnapshots = false
+    commitTimestamp = nil
+    state = .usable
+    if !prefetched.isEmpty { prefetched = [] }
+    snapshot = nil
+    if runs.isUsed { runs = StagedRuns() }
+    if !writtenTables.isEmpty { writtenTables.removeAll(keepingCapacity: writtenTables.count <= Self.reusedTablesMax) }
+    footprint = nil
+  }
+
+  private var isUsable: Bool { if case .usable = state { true } else { false } }
+
+  private func checkUsable() throws {
+    switch state {
+    case .usable: break
+    case .rolledBack: throw SQLError(.inFailedTransaction, "the transaction has been rolled back")
+    case .failed(let error): throw error
+    }
+  }
+
+  package var isResettable: Bool { beginTimestamp == nil && outer == nil }
+  package var hasPreconditions: Bool { !preconditions.isEmpty }
+
+  /// Whether a request has to precede the next read, or the transaction has failed.
+  var hasPendingCalls: Bool {
+    !preconditions.isEmpty || !deferred.isEmpty || !isUsable || outer != nil && beginTimestamp == nil
+  }
+
+  /// Like `hasPendingCalls`, for a read that does not depend on the transaction's writes.
+  var hasPendingCallsBesidesWrites: Bool {
+    guard hasPendingCalls else { return false }
+    return !preconditions.isEmpty || !isUsable || outer != nil
+      || deferred.contains { if case .write = $0 { false } else { true } }
+  }
+
+  /// Whether the transaction may have writes, to any table or to this one.
+  package var hasWritten: Bool { outer != nil || !writtenTables.isEmpty }
+  package func hasWritten(to table: TableID) -> Bool { outer != nil || writtenTables.contains(table) }
+
+  /// At read committed, makes the next read take a new snapshot. Drops the preconditions of the previous statement.
+  package func beginStatement() {
+    needsSnapshot = isolation == .readCommitted && fixedSnapshot == nil || readsNewSnapshots
+    if !preconditions.isEmpty { preconditions = [] }
+    forgetLocalSnapshot()
+    if !prefetched.isEmpty { prefetched = [] }
+    footprint = nil
+  }
+
+  private func forgetLocalSnapshot() {
+    localSnapshot = nil
+    leaderScope = nil
+    if !indexedRows.isEmpty { indexedRows = [:] }
+  }
+
+  /// Takes the statement's snapshot now, unless a read already has.
+  package func takeSnapshot() throws {
+    guard exchange(&needsSnapshot, with: false) else { return }
+    deferred.append(.takeSnapshot)
+    try execute([])
+  }
+
+  /// Makes the statements in `body` see everything that has committed, at any isolation level.
+  package func withNewSnapshots<Result>(_ body: () throws -> Result) rethrows -> Result {
+    guard isolation != .readCommitted, let beginTimestamp else { return try body() }
+    readsNewSnapshots = true
+    defer {
+      (readsNewSnapshots, needsSnapshot) = (false, false)
+      deferred.append(.useSnapshot(beginTimestamp))
+    }
+    return try body()
+  }
+
+  /// Makes the next request throw `StaleCatalog` unless a row of the catalog is unchanged. If a direct read shows that it is,
+  /// no request is needed.
+  package func expect(_ key: [UInt8], row: [UInt8]?, _ read: SessionRead) {
+    if hasRow(key, equalTo: row, read) { return }
+    preconditions.append(.expect(key, row: row, read))
+    if case .locked = read { mustCommit = true }
+  }
+
+  /// The handle for direct writes. Nil if the session is not on the lane, or deferred calls have to come first.
+  var directWrites: (any LocalSession)? { isUsable && deferred.isEmpty && beginTimestamp != nil ? session.local : nil }
+
+  /// Returns the handle for direct locks, and begins the node's transaction if necessary. Returns nil if a request is needed.
+  func beginDirectLocks() -> (any LocalSession)? {
+    guard !hasPendingCalls, let local = session.local else { return nil }
+    if beginTimestamp == nil {
+      guard mayBeginWithoutSnapshot, let id = local.beginWithoutSnapshot(in: slot, user: session.loginUser) else {
+        return nil
+      }
+      noteBeginWithoutSnapshot(id)
+    }
+    return local
+  }
+
+  private var mayBeginWithoutSnapshot: Bool {
+    isolation == .readCommitted && outer == nil && fixedSnapshot == nil && deferred.isEmpty
+  }
+
+  private func noteBeginWithoutSnapshot(_ id: Timestamp) {
+    beginTimestamp = id
+    if localSnapshot == nil { needsSnapshot = true }
+  }
+
+  package func addDeferred(_ call: SessionCall, bytes: Int = 256) throws {
+    deferred.append(call)
+    deferredBytes += bytes
+    if deferredBytes > Self.deferredBytesMax { try execute([]) }
+  }
+
+  /// Executes calls after the deferred ones, and returns their results.
+  @discardableResult
+  package func execute(_ calls: [SessionCall]) throws -> [SessionResult] {
+    try execute(calls, needsTransaction: calls.isEmpty || !calls.allSatisfy(\.onlyReads))
+  }
+
+  /// Makes the checks that `expect` has arranged, unless a request already has. Throws `StaleCatalog`.
+  package func checkPreconditions() throws { if hasPreconditions { _ = try execute([], needsTransaction: false) } }
+
+  /// Makes the checks now that the statement has got a local snapshot, which may be stale for the catalog's shard.
+  func checkPreconditionsAtLatest() throws {
+    for call in exchange(&preconditions, with: []) {
+      if case .expect(let key, let row, .snapshot) = call {
+        expect(key, row: row, .latest)
+      } else {
+        preconditions.append(call)
+      }
+    }
+    try checkPreconditions()
+  }
+
+  /// With a local snapshot, the node's transaction does not begin until a call needs it.
+  private func execute(_ calls: [SessionCall], needsTransaction: Bool) throws -> [SessionResult] {
+    try checkUsable()
+    if leaderScope != nil || !indexedRows.isEmpty, let results = try readAtLeader(calls) { return results }
+    let mayOmitBegin =
+      localSnapshot != nil && !needsTransaction && deferred.isEmpty && preconditions.allSatisfy(\.onlyReads)
+    var essential = beginTimestamp == nil && !mayOmitBegin ? opening(before: calls) + deferred : deferred
+    if let localSnapshot {
+      for range in calls.flatMap({ $0.snapshotRanges ?? [] }) {
+        try checkSnapshotCovers(StateKey.table(of: range.lower))
+      }
+      essential.append(.useSnapshot(localSnapshot.timestamp))
+    }
+    // A transaction's first snapshot comes with its begin.
+    let isFresh = beginTimestamp == nil && outer == nil
+    let refreshes =
+      needsSnapshot && (calls.contains(where: \.usesSnapshot) || preconditions.contains(where: \.usesSnapshot))
+    let prefix = essential + (refreshes && !isFresh ? [.takeSnapshot] : []) + preconditions
+    let reply = session.send(SessionRequest(slot, prefix + calls))
+    for (call, result) in zip(prefix, reply.results) {
+      switch (call, result) {
+      case (.beginWithoutSnapshot, .began(let id)): noteBeginWithoutSnapshot(id)
+      case (_, .began(let timestamp)):
+        beginTimestamp = timestamp
+        snapshot = timestamp
+      case (_, .snapshot(let timestamp)), (.useSnapshot(let timestamp), _): snapshot = timestamp
+      default: break
+      }
+    }
+    footprint?.add(calls, at: snapshot)
+    if let localSnapshot, !calls.isEmpty { footprint?.add(localSnapshot) }
+    deferred = []
+    deferredBytes = 0
+    if reply.results.count >= prefix.count {
+      if refreshes { needsSnapshot = false }
+      preconditions = []
+    }
+    guard let cause = reply.failure else { return Array(reply.results.dropFirst(prefix.count)) }
+    let error = session.error(for: cause)
+    if reply.results.count < essential.count { state = .failed(SQLError(error)) }
+    throw error
+  }
+
+  /// Returns the calls that begin the node's transaction.
+  private func opening(before calls: [SessionCall]) -> [SessionCall] {
+    if let outer { return [.join(outer), .savepoint(Self.outerSavepoint)] }
+    let first = preconditions + calls
+    if mayBeginWithoutSnapshot, first.contains(where: \.locks),
+      localSnapshot != nil || !first.contains(where: \.usesSnapshot)
+    {
+      return [.beginWithoutSnapshot(user: session.loginUser)]
+    }
+    return [.begin(isolation, user: session.loginUser)] + (fixedSnapshot.map { [.useSnapshot($0)] } ?? [])
+  }
+
+  package func inspect(_ keys: [[UInt8]], _ read: SessionRead) throws -> [RowState] {
+    if case .locked = read { mustCommit = true }
+    return try divided(keys, { .inspect($0, read) }) { $0.states }
+  }
+
+  package func rows(_ keys: [[UInt8]], _ call: ([[UInt8]]) -> SessionCall) throws -> [[UInt8]?] {
+    try divided(keys, call) { $0.rows }
+  }
+
+  /// Divides a call whose rows are too large for one reply.
+  private func divided<Row>(_ keys: [[UInt8]], _ call: ([[UInt8]]) -> SessionCall, _ rows: (SessionResult) -> [Row])
+    throws -> [Row]
+  {
+    guard !keys.isEmpty else { return [] }
+    do { return rows(try execute([call(keys)])[0]) } catch let error as SQLError
+      where error.state == .programLimitExceeded && keys.count > 8
+    {
+      return try divided(Array(keys[..<(keys.count / 2)]), call, rows)
+        + divided(Array(keys[(keys.count / 2)...]), call, rows)
+    }
+  }
+
+  package func rollBack(toSavepoint name: String) throws {
+    prefetched = []
+    preconditions = []
+    runs.forgetDuplicates()
+    try execute([.rollBackTo(savepoint: name)])
+  }
+
+  /// Makes `commit` merely release the locks, which needs no Raft command. The transaction must not have written.
+  package func abandonLocks() {
+    precondition(!hasWritten, "a transaction that abandons its locks has no writes")
+    mustCommit = false
+  }
+
+  /// Throws 40003 if the outcome is unknown. After any other error, the transaction was rolled back.
+  package func commit() throws {
+    try checkUsable()
+    if !preconditions.isEmpty { preconditions = [] }
+    // Without locks or writes, there is nothing to validate.
+    guard mustCommit else { return rollBack() }
+    if runs.isUsed { try settleRuns() }
+    let results: [SessionResult]
+    if outer != nil {
+      results = try execute([.release(savepoint: Self.outerSavepoint)])
+    } else if beginTimestamp == nil || !deferred.isEmpty {
+      results = try execute(Self.commitCalls)
+    } else {
+      let reply = session.send(SessionRequest(slot, Self.commitCalls))
+      if let failure = reply.failure { throw session.error(for: failure) }
+      results = reply.results
+    }
+    if case .committed(let timestamp) = results[0] { commitTimestamp = timestamp }
+    beginTimestamp = nil
+  }
+
+  /// Ends the transaction as `SessionCall.commitOnce` does. `setAnchor` must have been called.
+  package func commit(once write: IdempotentWrite, _ result: CommandResult) throws -> CommandResult {
+    preconditions = []
+    if runs.isUsed, case .batch = result { try settleRuns() }
+    guard case .recorded(let recorded) = try execute([.commitOnce(write, result)])[0] else {
+      preconditionFailure("the call returns the recorded result")
+    }
+    if case .batch = result { beginTimestamp = nil } else { rollBack() }
+    return recorded
+  }
+
+  package func rollBack() {
+    if beginTimestamp.take() != nil {
+      if outer != nil {
+        let name = Self.outerSavepoint
+        _ = session.send(SessionRequest(slot, [.rollBackTo(savepoint: name), .release(savepoint: name)]))
+      }
+      session.rollBack(slot)
+    } else if holdsSnapshot {
+      session.rollBack(slot)
+    }
+    holdsSnapshot = false
+    forgetLocalSnapshot()
+    if isUsable { state = .rolledBack }
+  }
+}
+
+extension SessionResult {
+  package var rows: [[UInt8]?] {
+    switch self {
+    case .rows(let rows): rows
+    case .states(let states): states.map(\.row)
+    default: preconditionFailure("the call returns rows")
+    }
+  }
+
+  package var states: [RowState] {
+    if case .states(let states) = self { states } else { preconditionFailure("the call returns states") }
+  }
+
+  package var page: (rows: [KeyedRow], rest: KeyRange?) {
+    if case .page(let rows, let rest) = self { (rows, rest) } else { preconditionFailure("the call returns a page") }
+  }
+}

@@ -1,0 +1,192 @@
+import FSAPI
+import FSEncoding
+import FSSQLTypes
+import FSTables
+
+/// The locks and writes of one statement. Writes stay here until they are flushed, so that the statement's own reads do not
+/// see them.
+///
+/// It only refers to the keys and rows, which the transaction's write buffer then takes over. It can be used for any number of
+/// statements, and allocates nothing for those that lock few rows.
+package final class WriteSet {
+  private struct Entry {
+    let key: [UInt8]
+    /// The current row: the locked version, or the last write.
+    var row: [UInt8]?
+    var isWritten = false
+  }
+
+  /// Hashes all bytes at once, whereas an array hashes them one by one.
+  private struct HashedKey: Hashable {
+    let bytes: [UInt8]
+
+    func hash(into hasher: inout Hasher) { bytes.withUnsafeBytes { hasher.combine(bytes: $0) } }
+    static func == (a: Self, b: Self) -> Bool { withBytes(a.bytes, b.bytes) { $0.equals($1) } }
+  }
+
+  /// Nil between statements.
+  private var environment: (any StorageEnvironment)?
+  /// The memory of the entries. It is reserved once it exceeds `unreservedBytesMax`.
+  private var byteCount = 0
+  private var memory: MemoryReservation?
+  /// The keys that were locked since the last flush.
+  private var entries: [Entry] = []
+  /// The number of entries at the start whose keys are known to ascend, and the position that was last found.
+  private var sortedCount = 0
+  private var recent = 0
+  /// The position of each entry after those, once there are more than `searchedMax` in all. Never iterated.
+  private var positions: [HashedKey: Int] = [:]
+  /// `StorageTransaction.writeCount` when the first entry was locked.
+  private var writeCountAtLock = 0
+  /// Buffers that are empty between calls.
+  private var missing: [[UInt8]] = []
+  private var changes: [(key: [UInt8], row: [UInt8]?)] = []
+
+  private static let searchedMax = 8
+  private static let unreservedBytesMax = 4 << 10
+
+  package init() {}
+
+  /// Binds the set to a statement.
+  package func begin(_ environment: any StorageEnvironment) { self.environment = environment }
+
+  /// Discards the writes that have not been flushed, and releases the statement.
+  package func end() {
+    discard()
+    environment = nil
+  }
+
+  private var storage: StorageTransaction {
+    guard let environment else { preconditionFailure("a write set is used only during a statement") }
+    return environment.storage
+  }
+
+  /// Throws 53200.
+  private func reserve(_ bytes: Int) throws {
+    byteCount += bytes
+    guard byteCount > Self.unreservedBytesMax else { return }
+    if memory == nil, let environment { memory = MemoryReservation(environment.memory) }
+    try memory?.resize(to: byteCount)
+  }
+
+  /// Locks keys for update. For new keys, an existing row is a duplicate and not a serialization failure.
+  ///
+  /// `prefetching` is called only if the locks need a request.
+  package func lock(_ keys: [[UInt8]], areNew: Bool = false, prefetching: () -> Prefetch = { Prefetch() }) throws {
+    defer { missing.recycle() }
+    for key in keys where position(of: key) == nil { missing.append(key) }
+    guard !missing.isEmpty else { return }
+    let storage = storage
+    if entries.isEmpty { writeCountAtLock = storage.writeCount }
+    try storage.lock(missing, Self.request(isNew: areNew, in: storage), prefetching: prefetching) { index, row in
+      // A key may be listed twice.
+      if missing.count == 1 || position(of: missing[index]) == nil { try add(missing[index], row) }
+    }
+  }
+
+  /// Locks one key for update, and returns its current row.
+  @discardableResult package func lock(_ key: [UInt8], isNew: Bool = false) throws -> [UInt8]? {
+    if let position = position(of: key) { return entries[position].row }
+    let storage = storage
+    if entries.isEmpty { writeCountAtLock = storage.writeCount }
+    let row = try storage.lock(key: key, Self.request(isNew: isNew, in: storage))
+    try add(key, row)
+    return row
+  }
+
+  private static func request(isNew: Bool, in storage: StorageTransaction) -> SessionLock {
+    SessionLock(.update, ignoresSnapshot: isNew && storage.isolation == .repeatableRead)
+  }
+
+  private func add(_ key: [UInt8], _ row: [UInt8]?) throws {
+    try reserve(key.count + (row?.count ?? 0) + 128)
+    entries.append(Entry(key: key, row: row))
+    guard entries.count > Self.searchedMax else { return }
+    while positions.isEmpty, sortedCount < entries.count,
+      sortedCount == 0 || compare(sortedCount - 1, with: entries[sortedCount].key) < 0
+    {
+      sortedCount += 1
+    }
+    for position in (sortedCount + positions.count)..<entries.count {
+      positions[HashedKey(bytes: entries[position].key)] = position
+    }
+  }
+
+  private func compare(_ position: Int, with key: [UInt8]) -> Int {
+    withBytes(entries[position].key, key) { $0.order($1) }
+  }
+
+  private func position(of key: [UInt8]) -> Int? {
+    guard entries.count <= Self.searchedMax else { return positionAmongMany(of: key) }
+    return key.withBytes { key in
+      for position in entries.indices where entries[position].key.withBytes({ $0.equals(key) }) { return position }
+      return nil
+    }
+  }
+
+  /// A large statement locks its keys in ascending order, and then goes through them several times in that order.
+  private func positionAmongMany(of key: [UInt8]) -> Int? {
+    if recent + 1 < entries.count, compare(recent + 1, with: key) == 0 {
+      recent += 1
+      return recent
+    }
+    guard let position = sortedPosition(of: key) ?? (positions.isEmpty ? nil : positions[HashedKey(bytes: key)]) else {
+      return nil
+    }
+    recent = position
+    return position
+  }
+
+  private func sortedPosition(of key: [UInt8]) -> Int? {
+    var low = 0
+    var high = sortedCount
+    // A new key is usually larger than all others.
+    var middle = high - 1
+    while low < high {
+      let order = compare(middle, with: key)
+      if order == 0 { return middle }
+      if order < 0 { low = middle + 1 } else { high = middle }
+      middle = (low + high) / 2
+    }
+    return nil
+  }
+
+  /// The row of a locked key.
+  package subscript(key: [UInt8]) -> [UInt8]? { position(of: key).flatMap { entries[$0].row } }
+
+  package func write(_ key: [UInt8], _ row: [UInt8]?) throws {
+    guard let position = position(of: key) else { preconditionFailure("a key is locked before it is written") }
+    entries[position].row = row
+    entries[position].isWritten = true
+    try reserve((row?.count ?? 0) + 64)
+  }
+
+  /// Passes the last write of each key to the transaction.
+  package func flush() throws {
+    guard !entries.isEmpty else { return }
+    defer { discard() }
+    for entry in entries where entry.isWritten { changes.append((entry.key, entry.row)) }
+    let storage = storage
+    // Other writes, such as the chunks of a large value, may have filled the transaction's buffer. If one of these rows had an
+    // earlier write there, that is now an intent, which has replaced the lock.
+    if storage.writeCount != writeCountAtLock {
+      let request = SessionLock(.update, ignoresSnapshot: true)
+      try storage.lock(changes.map { $0.key }, request, prefetching: { Prefetch() }) { _, _ in }
+    }
+    try storage.write(changes)
+  }
+
+  /// Forgets the rows and the writes that have not been flushed. The transaction keeps the locks.
+  package func discard() {
+    guard byteCount > 0 else { return }
+    if entries.count > Self.searchedMax {
+      positions = [:]
+      sortedCount = 0
+      recent = 0
+    }
+    entries.recycle()
+    changes.recycle()
+    byteCount = 0
+    memory = nil
+  }
+}
