@@ -38,7 +38,7 @@ extension Privileges {
   /// A put without a condition may insert or update.
   fileprivate init(_ kind: OperationKind, _ condition: Condition) {
     switch (kind, condition) {
-    case (.put, .none): self = Privileges.insert.union(.update)
+    case (.put, .none), (.put, .ifInline): self = Privileges.insert.union(.update)
     case (.put, .ifNoneMatch): self = .insert
     case (.put, .ifMatch), (.patch, _): self = .update
     case (.delete, _): self = .delete
