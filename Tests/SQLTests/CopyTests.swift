@@ -127,6 +127,17 @@ import Testing
     #expect(node.run("select k, v = repeat(e'ab\\n', 400000) from t") == ["1|t", "2|f"])
   }
 
+  @Test func theFieldsOfALongLineAreDecodedInItsPlace() {
+    node.run("create table t (a text, b text, c text check (c <> e'\\t'))")
+    let long = String(repeating: "ab\\n", count: 200_000)
+    let data = "\\N\t\(long)\tx\\ty\n\\\\N\t\\N\tz\\n\n"
+    #expect(node.exchange([.query("copy t from stdin"), .copyData(data), .copyDone])[0].last?.text == "COPY 2")
+    #expect(output("copy t to stdout") == data)
+    let invalid = Message.copyData("a\\tb\t\(long)\t\\t\n")
+    let error = node.exchange([.query("copy t from stdin"), invalid, .copyDone])[0].last
+    #expect(error?.field("W")?.hasPrefix("COPY t, line 1: \"a\\tb\tab\\nab") == true)
+  }
+
   @Test func aDefaultThatFailsNamesItsLine() {
     node.run("create sequence s maxvalue 2; create table t (a integer default nextval('s'), b integer)")
     let response = node.exchange([.query("copy t (b) from stdin"), .copyData("1\n2\n3\n4\n"), .copyDone])[0]

@@ -10,7 +10,7 @@ final class CopyInput {
   private unowned let client: any SessionClient
   private let reservation: MemoryReservation
   private var memory = UnsafeMutableRawBufferPointer.allocate(byteCount: CopyInput.capacityMin, alignment: 16)
-  /// As large as `memory`, once a field has needed it.
+  /// Mirrors the end of the data, once a field has needed it.
   private var scratch: UnsafeMutableRawBufferPointer?
   private var start = 0
   private var end = 0
@@ -23,6 +23,7 @@ final class CopyInput {
   private static var capacityMin: Int { 4 << 10 }
   /// The most that one `receive` adds.
   private static var pieceBytes: Int { 128 << 10 }
+  private static var scratchBytesMax: Int { 4 * pieceBytes }
 
   init(_ client: any SessionClient, memory account: MemoryAccount) {
     self.client = client
@@ -42,13 +43,19 @@ final class CopyInput {
     start += count
   }
 
+  /// Whether the row at the start of `bytes` is too long to be held twice, so that its decoded fields overwrite it. This is true of
+  /// at most one row for each `receive`, because all others lie within the last piece.
+  var decodesInPlace: Bool { end - start > Self.scratchBytesMax }
+
   /// Returns memory for the decoded form of the field at an offset of `bytes`, which is never longer than the field. It is valid
   /// until the next `receive`. Throws 53200.
   func scratch(at offset: Int) throws -> UnsafeMutableRawBufferPointer {
-    if scratch == nil { try reservation.resize(to: 2 * memory.count) }
-    let whole = scratch ?? UnsafeMutableRawBufferPointer.allocate(byteCount: memory.count, alignment: 16)
+    guard !decodesInPlace else { return UnsafeMutableRawBufferPointer(rebasing: memory[(start + offset)...]) }
+    let size = min(memory.count, Self.scratchBytesMax)
+    if scratch == nil { try reservation.resize(to: memory.count + size) }
+    let whole = scratch ?? UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 16)
     scratch = whole
-    return UnsafeMutableRawBufferPointer(rebasing: whole[(start + offset)...])
+    return UnsafeMutableRawBufferPointer(rebasing: whole.suffix(end - start - offset))
   }
 
   /// Waits for more data or for its end, and also takes what else has already arrived.
@@ -92,8 +99,8 @@ final class CopyInput {
   }
 
   private func append(_ data: UnsafeRawBufferPointer) throws {
-    // Growing by half keeps a row of the largest size within the node's memory.
-    if end + data.count > memory.count { try resize(to: (end + data.count) * 3 / 2) }
+    // Growing by a quarter keeps a row of the largest size within the node's memory.
+    if end + data.count > memory.count { try resize(to: (end + data.count) * 5 / 4) }
     guard let source = data.baseAddress, let target = memory.baseAddress else { return }
     ByteSpan.copy(from: source, to: target + end, count: data.count)
     end += data.count

@@ -3,7 +3,6 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLStorage
 import FSSQLTypes
-import FSVectors
 
 /// Splits COPY's text and CSV formats into fields, by the rules of `CopyReadAttributesText` and `CopyReadAttributesCSV` in
 /// PostgreSQL 15.
@@ -21,6 +20,8 @@ final class TextCopyDecoder: CopyDecoder {
   private let null: UnsafeRawBufferPointer
   private var scanner: CopyLineScanner
   private var expectsHeader: Bool
+  /// The start of a line that its decoded fields overwrite. It is longer than what an error quotes.
+  private let excerpt = UnsafeMutableRawBufferPointer.allocate(byteCount: 128, alignment: 1)
 
   /// The fields of a header are counted up to this number, for an error's message.
   private static var headerFieldsMax: Int { 10_000 }
@@ -40,7 +41,10 @@ final class TextCopyDecoder: CopyDecoder {
     expectsHeader = options.header != .absent
   }
 
-  deinit { null.deallocate() }
+  deinit {
+    null.deallocate()
+    excerpt.deallocate()
+  }
 
   var line: Int { scanner.number }
 
@@ -48,7 +52,7 @@ final class TextCopyDecoder: CopyDecoder {
     while batch.count < rowsMax {
       let bytes = input.bytes
       guard let line = try nextLine(in: bytes) else { return true }
-      let text = bytes.part(0, line.length)
+      let text = preserved(bytes.part(0, line.length))
       do {
         if expectsHeader {
           expectsHeader = false
@@ -75,6 +79,14 @@ final class TextCopyDecoder: CopyDecoder {
       try RowCodec.validate(text: bytes.part(0, line.length))
       return line
     } catch let error as SQLError { throw locator.locate(error, line: scanner.number) }
+  }
+
+  /// Returns the text of a line for error messages, in memory that decoding leaves as it is.
+  private func preserved(_ text: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+    guard input.decodesInPlace else { return text }
+    let count = min(text.count, excerpt.count)
+    excerpt.copyMemory(from: text.part(0, count))
+    return UnsafeRawBufferPointer(excerpt).part(0, count)
   }
 
   // MARK: - Rows
@@ -151,7 +163,7 @@ final class TextCopyDecoder: CopyDecoder {
 
   /// Decodes a field of the text format, and stops at its delimiter. Throws 22021.
   private func unescape(_ field: inout FieldDecoder) throws -> UnsafeRawBufferPointer? {
-    let start = field.offset
+    let isNull = isNullString(in: field.bytes, from: field.offset, to: field.end)
     var isPlainASCII = true
     while field.copy(until: options.delimiter, backslash) == backslash, field.offset + 1 < field.end {
       field.offset += 1
@@ -159,12 +171,22 @@ final class TextCopyDecoder: CopyDecoder {
       if byte == 0 || byte >= 0x80 { isPlainASCII = false }
       field.append(byte)
     }
-    let isNull = field.bytes.part(start, field.offset - start).equals(null)
     // A backslash at the end of the data is dropped.
     if field.next == backslash { field.offset += 1 }
     if isNull { return nil }
     if !isPlainASCII { try RowCodec.validate(text: field.value) }
     return field.value
+  }
+
+  /// Returns whether the field of the text format at `start` is written as the null string. `end` is that of the line.
+  private func isNullString(in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Bool {
+    var offset = start
+    while offset < end, offset - start <= null.count, bytes[offset] != options.delimiter {
+      let step = bytes[offset] == backslash ? 2 : 1
+      guard offset + step <= end else { break }
+      offset += step
+    }
+    return bytes.part(start, offset - start).equals(null)
   }
 
   /// Decodes a field of CSV that has quotes, and stops at its delimiter. Throws 22P04.
@@ -199,7 +221,7 @@ private struct FieldDecoder {
   private let output: UnsafeMutableRawPointer
   private var count = 0
 
-  /// Each byte of the value replaces at least one of the line.
+  /// Each byte of the value replaces at least one of the line, so the space may be that of the field itself.
   init(_ bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, into space: UnsafeMutableRawBufferPointer) {
     guard let output = space.baseAddress, space.count >= end - start else {
       preconditionFailure("the rest of the line fits into the scratch memory")
@@ -222,7 +244,7 @@ private struct FieldDecoder {
   mutating func copy(until first: UInt8, _ second: UInt8) -> UInt8? {
     let stop = bytes.firstOffset(from: offset, to: end) { $0.lanes(first) .| $0.lanes(second) }
     if stop > offset, let source = bytes.baseAddress {
-      ByteSpan.copy(from: source + offset, to: output + count, count: stop - offset)
+      (output + count).copyMemory(from: source + offset, byteCount: stop - offset)
       count += stop - offset
       offset = stop
     }
