@@ -62,19 +62,39 @@
 
   /// Parses the name of a node. Returns nil for any other text.
   package init?(name: some StringProtocol) {
-    guard name.first == "n", let value = UInt32(name.dropFirst()), (1...Self.numberMax).contains(value),
-      "n\(value)" == name
+    let bytes = Array(name.utf8)
+    self.init(name: bytes[...])
+  }
+
+  private init?(name: ArraySlice<UInt8>) {
+    guard name.first == UInt8(ascii: "n"), let value = Self.number(name.dropFirst()),
+      (1...Self.numberMax).contains(value)
     else { return nil }
     rawValue = value
   }
 
   /// Parses the name of a node or of a lane, which may be lane 0. Returns nil for any other text.
-  package init?(laneName name: some StringProtocol) {
-    let parts = name.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
-    let suffix = parts.count == 2 ? String(parts[1]) : "0"
-    guard let host = NodeID(name: parts[0]), let lane = UInt16(suffix), lane < LaneID.countMax, "\(lane)" == suffix
+  package init?(laneName name: some StringProtocol) { self.init(laneName: Array(name.utf8)[...]) }
+
+  package init?(laneName name: ArraySlice<UInt8>) {
+    guard let dot = name.firstIndex(of: UInt8(ascii: ".")) else {
+      self.init(name: name)
+      return
+    }
+    guard let host = NodeID(name: name[..<dot]), let lane = Self.number(name[(dot + 1)...]), lane < LaneID.countMax
     else { return nil }
-    self = host.with(LaneID(lane))
+    self = host.with(LaneID(UInt16(lane)))
+  }
+
+  /// Parses up to nine decimal digits without leading zeros.
+  private static func number(_ digits: ArraySlice<UInt8>) -> UInt32? {
+    guard (1...9).contains(digits.count), digits.count == 1 || digits.first != UInt8(ascii: "0") else { return nil }
+    var value: UInt32 = 0
+    for digit in digits {
+      guard (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(digit) else { return nil }
+      value = 10 * value + UInt32(digit - UInt8(ascii: "0"))
+    }
+    return value
   }
 }
 
@@ -111,7 +131,7 @@
   }
 
   /// Parses `digits`. Returns nil for any other text and for zero, which no directory has.
-  package init?(digits text: some StringProtocol) {
+  package init?(digits text: String) {
     guard text.utf8.count == 16, text.first?.isHexDigit == true, let raw = UInt64(text, radix: 16), raw > 0 else {
       return nil
     }

@@ -91,12 +91,11 @@ extension InitialPlacement {
 
   static func initialVoters(_ column: Value) -> [InitialVoter]? {
     var initialVoters: [InitialVoter] = []
-    for name in (column.stringValue ?? "").utf8.split(separator: UInt8(ascii: " ")) {
-      let parts = name.split(separator: UInt8(ascii: "/")).map(Substring.init)
-      guard parts.count == 2, let node = NodeID(laneName: parts[0]), let incarnation = Incarnation(digits: parts[1])
-      else {
-        return nil
-      }
+    for name in Array((column.stringValue ?? "").utf8).split(separator: UInt8(ascii: " ")) {
+      let parts = name.split(separator: UInt8(ascii: "/"))
+      guard parts.count == 2, let node = NodeID(laneName: parts[0]),
+        let incarnation = Incarnation(digits: String(decoding: parts[1], as: UTF8.self))
+      else { return nil }
       initialVoters.append(InitialVoter(node: node, incarnation: incarnation))
     }
     return initialVoters
