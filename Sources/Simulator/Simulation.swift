@@ -26,7 +26,7 @@
 // - In a third, further clients run transactions (Transactions/).
 // - In a third, a client rebuilds the tables from a change feed (Changes/).
 //
-// `simulate --sql` adds clients that run SQL (SQL/).
+// `simulate --sql` adds clients that run SQL (SQL/). Most of these runs are short, and have an `SQLFocus`.
 // `simulate --standby` runs two linked clusters with a workload of their own (Datacenters/).
 //
 // A `Scenario` replaces the random plan with one named failure mode. In a build with `PLANTED_BUGS`, `simulate --bug
@@ -74,6 +74,8 @@ package struct SimulationOptions: Sendable {
   package var lanes: Int?
   /// Whether further clients run SQL.
   package var sql = false
+  /// What a run with SQL concentrates on. If nil, the seed decides.
+  package var focus: SQLFocus?
   /// Whether to run two linked clusters.
   package var standby = false
   /// The indexes of the planned faults to inject, or nil for all. See Shrinking.swift.
@@ -159,6 +161,8 @@ final class Simulation {
     self.options = options
     random = SeededRandom(seed: options.seed)
     traits = Traits(options)
+    // `SQLShards` allows them one at a time.
+    if traits.focus != .mixed { targetedCrashesLeft = 0 }
     let initialVoters = traits.initialVoters
     let count = initialVoters + (traits.hasChurn ? 2 : 0)
     network = Network(nodes: count)
@@ -182,7 +186,7 @@ final class Simulation {
       // The lane gets its real identity when it is created.
       cluster.identities.append(cluster.identities[host.index])
     }
-    for index in 0..<options.clients {
+    for index in 0..<traits.clients {
       clients.append(
         Client(
           index: index, random: random.fork(), habits: Client.Habits(&random), node: index % initialVoters,
@@ -206,9 +210,11 @@ final class Simulation {
     if createsTable { createTable() }
     if options.killsLeaders { return FaultPlan(killingLeadersFor: options.duration, random: &random) }
     if let scenario = options.scenario { return FaultPlan(scenario, random: &random, duration: options.duration) }
-    return FaultPlan(
+    var plan = FaultPlan(
       random: &random, nodes: hosts.count, duration: options.duration, changesMembers: hasChurn,
       runsShardCommands: traits.hasPlacement)
+    if traits.focus != .mixed { plan.shorten(to: traits.duration) }
+    return plan
   }
 
   private func runToEnd() {
@@ -226,8 +232,8 @@ final class Simulation {
     if options.sql { sql = SQLClients(self, log: TransferLog()) }
     sql?.start()
     defer { sql?.stop() }
-    let end = max(.zero + options.duration, plan.faults.last?.time ?? .zero)
-    runWhile { self.now < end || self.counters.operations < self.options.operationsMin }
+    let end = max(.zero + traits.duration, plan.faults.last?.time ?? .zero)
+    runWhile { self.now < end || self.counters.operations < self.traits.operationsMin }
     checkOutage()
     heal()
     settle()

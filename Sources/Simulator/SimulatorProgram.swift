@@ -50,6 +50,7 @@ package enum SimulatorProgram {
         print("seed \(seed) failed: \(violation.rule); replay: \(options.command) --trace")
         return false
       }
+      if count == 1, options.sql { print("focus: \(Traits(options).focus.rawValue)") }
       if count == 1 { print("seed \(seed) passed, trace hash \(String(result.traceHash, radix: 16))") }
     }
     if name == nil || count == 1 { for line in total.lines { print("  \(line)") } }
@@ -78,6 +79,7 @@ extension SimulationOptions {
     if let transactions { words.append(transactions ? "--transactions" : "--no-transactions") }
     if let changes { words.append(changes ? "--changes" : "--no-changes") }
     if sql { words.append("--sql") }
+    if let focus { words.append("--focus \(focus.rawValue)") }
     if standby { words.append("--standby") }
     if let colocation { words.append(colocation ? "--colocation" : "--no-colocation") }
     if let lanes { words.append("--lanes \(lanes)") }

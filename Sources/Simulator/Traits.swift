@@ -22,7 +22,13 @@ struct Traits {
   /// Whether processes also crash at critical points, and logs are corrupted between restarts.
   var hasTargetedCrashes = true
 
+  var focus = SQLFocus.mixed
+  /// These are the options' values, unless a focus reduces them.
+  var duration: Nanoseconds
+  var operationsMin: UInt64
+
   // Clients
+  var clients: Int
   var keys = 10
   /// The number of additional table names that clients use, or 0 for none.
   var tablesMax: UInt64
@@ -63,6 +69,8 @@ struct Traits {
   /// The page miss rate, in thousandths of all page accesses.
   var missChance: UInt64
   var checkpointLogBytes: UInt64
+  /// Whether the page file is compacted continually. Otherwise, checkpoints are as rare as `checkpointLogBytes` says.
+  var compactsOften: Bool
   var logBytesMax: UInt64 = 32 << 20
   var pagesMax: UInt32 = 2048
   var requestsMax = 16_384
@@ -82,6 +90,10 @@ struct Traits {
 
   init(_ options: SimulationOptions) {
     let seed = options.seed
+    duration = options.duration
+    operationsMin = options.operationsMin
+    clients = options.clients
+    compactsOften = seed % 5 < 2
     initialVoters = seed % 5 == 4 ? 5 : 3
     hasChurn = seed % 5 == 0 || seed % 5 == 3
     lanes = options.lanes ?? (options.killsLeaders || options.scenario != nil ? 1 : [1, 2, 1, 4][Int(seed % 73 % 4)])
@@ -116,6 +128,8 @@ struct Traits {
     // The standby is compared with the primary's past.
     if options.standby { historyRetention = .seconds(30) }
     if options.killsLeaders { (hasChurn, tablesMax, hasLulls, isSteady) = (false, 0, false, true) }
+    if options.sql, options.scenario == nil { focus = options.focus ?? SQLFocus(seed: seed) }
+    if focus != .mixed { concentrate(options) }
     guard let scenario = options.scenario else { return }
     (initialVoters, hasChurn, hasTargetedCrashes, tablesMax) = (3, false, false, 0)
     if scenario.outageMax != nil { (hasLulls, isLogShort, hasPacer) = (false, false, true) }

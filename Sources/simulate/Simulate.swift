@@ -32,6 +32,7 @@ struct Simulate: ParsableCommand {
   @Flag(inversion: .prefixedNo, help: "Follow a change feed in every seed or in none (default: in a third).")
   var changes: Bool?
   @Flag(help: "Also run SQL transactions and schema changes.") var sql = false
+  @Option(help: "Concentrate --sql on one workload, or on all with 'mixed' (default: by seed).") var focus: String?
   @Flag(help: "Run two linked clusters, with switchovers and promotions.") var standby = false
   @Flag(help: "List the scenarios: failure mode, name and number of seeds.") var listScenarios =
     false
@@ -69,7 +70,8 @@ struct Simulate: ParsableCommand {
       return
     }
     let passed = SimulatorProgram.run(
-      options, count: seed == nil ? seeds : 1, needsCoverage: bug == nil, starting: starting)
+      options, count: seed == nil ? seeds : 1, needsCoverage: bug == nil && (options.focus ?? .mixed) == .mixed,
+      starting: starting)
     if !passed { throw ExitCode(1) }
   }
 
@@ -81,6 +83,10 @@ struct Simulate: ParsableCommand {
     options.lanes = lanes
     (options.placement, options.transactions, options.colocation) = (placement, transactions, colocation)
     (options.changes, options.standby, options.sql) = (changes, standby, sql)
+    options.focus = focus.flatMap { SQLFocus(rawValue: $0) }
+    if focus != nil, options.focus == nil || !sql {
+      throw usageError("--focus requires --sql and one of \(SQLFocus.allCases.map(\.rawValue).joined(separator: ", "))")
+    }
     options.scenario = Scenario.all.first { $0.name == scenario }
     if let scenario, options.scenario == nil {
       throw usageError("unknown scenario \(scenario); see --list-scenarios")

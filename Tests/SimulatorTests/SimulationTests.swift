@@ -57,6 +57,7 @@ import Testing
   @Test func sqlRunsDeterministicallyBesideAStandby() {
     var options = SimulationOptions(seed: 5)
     (options.duration, options.sql, options.standby) = (.seconds(20), true, true)
+    options.focus = .mixed
     let (first, second) = (Simulation.run(options), Simulation.run(options))
     #expect(first.violation == nil)
     #expect(first.traceHash == second.traceHash)

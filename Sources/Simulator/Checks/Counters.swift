@@ -40,7 +40,7 @@ enum InterestingState: Int, CaseIterable {
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
   case feedResumed, cursorTooOld, dropInFeed
   case sqlCommitted, indexChecked, cacheChecked, revocationChecked, sqlTableSplit, sqlStandbyChecked, tableConverted
-  case runCommitted, chunksChecked, largeValueInFeed
+  case runCommitted, chunksChecked, largeValueInFeed, sqlQuery
   case linkedBatch, standbyRead, standbyCopiedAgain, switchedOver, promotionChecked, failedBack
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
   case statusFound, statusForgotten, readSkew, writeSkew
@@ -54,7 +54,7 @@ enum InterestingState: Int, CaseIterable {
   /// States that only runs with SQL reach.
   static let ofSQL: [InterestingState] = [
     .sqlCommitted, .indexChecked, .cacheChecked, .revocationChecked, .sqlTableSplit, .tableConverted,
-    .runCommitted, .chunksChecked, .largeValueInFeed,
+    .runCommitted, .chunksChecked, .largeValueInFeed, .sqlQuery,
   ]
 
   /// States that runs with a standby must reach, and that no others do.
@@ -84,6 +84,7 @@ enum InterestingState: Int, CaseIterable {
     case .sqlTableSplit: "split SQL table checked"
     case .sqlStandbyChecked: "SQL tables checked on a standby"
     case .runCommitted: "load of runs committed"
+    case .sqlQuery: "SQL query succeeded"
     case .sqlCommitted: "SQL transfer committed"
     case .indexChecked: "new index compared with its table"
     case .twoPhaseCommit: "two-phase commit"

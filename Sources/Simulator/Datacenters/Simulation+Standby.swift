@@ -8,11 +8,12 @@ extension Simulation {
   func runWithStandby() {
     var partnerOptions = options
     partnerOptions.seed = options.seed &* 7 &+ 3
+    partnerOptions.focus = traits.focus
     let second = Simulation(partnerOptions)
     (partner, second.partner, second.clusterID) = (second, self, "01")
     let (worlds, here) = ([self, second], Site(self))
     (site, second.site) = (here, Site(second))
-    var end = Instant.zero + options.duration
+    var end = Instant.zero + traits.duration
     for world in worlds {
       let plan = world.bootstrap(createsTable: world === self)
       for (time, fault) in plan.faults { world.queue.add(.fault(fault), at: time) }

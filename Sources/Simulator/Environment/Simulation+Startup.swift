@@ -170,8 +170,7 @@ extension Simulation {
       (limits.recoveredBytesMax, limits.backlogReadBytes) = (Int(options.seed % 2) << 12, 700)
     }
     limits.logRetainedBytesMax = traits.logBytesMax / 2
-    // In the other seeds, checkpoints stay as rare as the traits say.
-    if options.seed % 5 < 2 {
+    if traits.compactsOften {
       (limits.compaction.interval, limits.compaction.pagesMin) = (.milliseconds(300), 8)
       limits.compaction.intervalsUnderLoad = 1
     }
@@ -229,6 +228,7 @@ extension Simulation {
     let variant = options.seed % 59
     settings.idleTimeout = .milliseconds(1500)
     if variant % 3 == 0 { settings.bufferBytes = variant % 2 == 0 ? 0 : 500 }
+    if traits.focus == .locks, options.seed % 2 == 1 { settings.bufferBytes = 0 }
     if variant % 4 == 1 { (settings.commandRows, settings.readSetMax) = (1, 2) }
     if variant % 5 < 2 { settings.silentChecksMax = variant % 5 == 0 ? 1 : 4 }
     if variant % 7 < 3 { settings.statusRetention = .seconds(variant % 7 == 0 ? 1 : 15) }

@@ -173,7 +173,7 @@ extension Fault {
 /// A random schedule of faults. It uses swarm testing (Groce et al., 2012): each seed omits some kinds and repeats
 /// others, because mixing all kinds all the time hides bugs that a few kinds would reveal.
 struct FaultPlan {
-  let faults: [(time: Instant, fault: Fault)]
+  var faults: [(time: Instant, fault: Fault)]
 
   init(
     random: inout SeededRandom, nodes: Int, duration: Nanoseconds, changesMembers: Bool, runsShardCommands: Bool = false
@@ -195,6 +195,13 @@ struct FaultPlan {
     if changesMembers { faults += FaultPlan.members(after: random, nodes, duration) }
     if runsShardCommands { faults += (0..<50).map { _ in (FaultPlan.drawTime(&random, duration), .shardCommand) } }
     self.faults = faults.sorted { $0.time < $1.time }
+  }
+
+  /// Keeps only the first faults, so that they are as far apart as before. A full disk would last for most of the run.
+  mutating func shorten(to duration: Nanoseconds) {
+    faults.removeAll { planned in
+      if case .fullDisks = planned.fault { true } else { planned.time >= Instant.zero + duration }
+    }
   }
 
   /// In half of the seeds, fills one, two or all disks for a few seconds. Uses a copy of the generator, so that the

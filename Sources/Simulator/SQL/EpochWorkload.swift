@@ -11,10 +11,12 @@ import FSTables
 /// index is then built, and must not miss the transaction's write.
 final class EpochWorkload {
   private unowned let clients: SQLClients
+  /// Only one client at a time changes the table. Another would drop the index before it is checked.
+  private var isBusy = false
 
   /// The stored tables that remain at the end, apart from an index.
   static let storedTables = 1
-  private static let table = "gauges"
+  static let table = "gauges"
   private static let rows: UInt64 = 8
   static let schema = """
     create table if not exists \(table) (id integer primary key, level integer not null);
@@ -27,6 +29,12 @@ final class EpochWorkload {
   private func below(_ limit: UInt64) -> UInt64 { clients.random.below(limit) }
 
   func act(_ connection: SQLConnection) throws(SQLError) {
+    guard !isBusy else {
+      connection.sleep(.milliseconds(below(200)))
+      return try check(connection)
+    }
+    isBusy = true
+    defer { isBusy = false }
     let firstShard = reshard()
     try connection.query("drop index if exists by_level")
     // This transaction shows the session which epoch belongs to the descriptor.

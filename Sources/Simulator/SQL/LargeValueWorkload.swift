@@ -19,7 +19,7 @@ final class LargeValueWorkload {
 
   /// The stored tables that remain at the end, apart from an index.
   static let storedTables = 1
-  private static let table = "documents"
+  static let table = "documents"
   private static let rows: UInt64 = 5
   static let schema = """
     create table if not exists \(table) (id integer primary key, label text not null, copies integer not null,

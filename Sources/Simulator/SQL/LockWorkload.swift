@@ -5,7 +5,7 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// Updates one row through SQL while the row API writes it without a lock.
+/// Updates a row through SQL while the row API writes it without a lock.
 ///
 /// A commit checks the versions of its rows, so a lock that is granted too early loses no update. It shows as a serialization
 /// failure instead, which read committed never has while one leader holds the lock.
@@ -19,20 +19,24 @@ final class LockWorkload {
 
   func act(_ connection: SQLConnection) throws(SQLError) {
     guard isCreated else { return create() }
+    // A lock is granted directly only if it is free, so busy clients need several rows.
+    let key = Int64(clients.random.below(clients.focus == .locks ? 3 : 1))
     if clients.random.chance(1, outOf: 2) {
-      let put = ClientOperation.put(RowPath(table: Self.table, key: Array("0".utf8)), body: Array("{}".utf8), .none)
+      let put = ClientOperation.put(
+        RowPath(table: Self.table, key: Array("\(key)".utf8)), body: Array("{}".utf8), .none)
       clients.call(put, at: connection.machine.index) { _ in }
       connection.sleep(.microseconds(clients.random.below(2_000)))
     }
-    let before = leadership(of: connection)
+    let before = leadership(of: key, at: connection)
     do throws(SQLError) {
       // The query stores the write as an intent if the buffer is small. The intent then replaces the lock.
-      try connection.query("begin; update \(Self.table) set v = 1 where k = 0; select v from \(Self.table) where k = 0")
-      connection.sleep(.milliseconds(clients.random.below(200)))
+      try connection.query(
+        "begin; update \(Self.table) set v = 1 where k = \(key); select v from \(Self.table) where k = \(key)")
+      connection.sleep(.milliseconds(clients.random.below(clients.random.chance(1, outOf: 4) ? 200 : 20)))
       try connection.query("commit")
     } catch {
       if let detail = error.detail, detail.hasPrefix("The transaction depends on"), before != nil,
-        before == leadership(of: connection)
+        before == leadership(of: key, at: connection)
       {
         clients.world.fail("a locked row does not change", detail)
       }
@@ -40,9 +44,9 @@ final class LockWorkload {
     }
   }
 
-  private func leadership(of connection: SQLConnection) -> Leadership? {
+  private func leadership(of key: Int64, at connection: SQLConnection) -> Leadership? {
     guard let table = connection.machine.node?.table(named: Self.table) else { return nil }
-    return Leadership(of: StateKey.rowPrefix(table.id) + table.key([.int64(0)]), at: connection, in: clients.world)
+    return Leadership(of: StateKey.rowPrefix(table.id) + table.key([.int64(key)]), at: connection, in: clients.world)
   }
 
   private func create() {

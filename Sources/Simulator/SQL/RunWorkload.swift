@@ -81,7 +81,7 @@ final class RunWorkload {
   private unowned let clients: SQLClients
   private let log: RunLog
 
-  private static let table = "loads"
+  static let table = "loads"
   /// The loaded rows have lower keys than this, and the receipts start here.
   private static let keysEnd: Int64 = 64
   private static let unexpectedErrors: [ErrorCode] = [.internalError, .notSupported, .savepointNotFound, .tooLarge]

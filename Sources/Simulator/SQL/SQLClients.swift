@@ -1,5 +1,4 @@
 import FSAPI
-import FSEncoding
 import FSFiber
 import FSNode
 import FSPrimitives
@@ -21,12 +20,14 @@ final class SQLClients: ScriptedClient {
   private var lastSession: UInt64 = 0
   private lazy var workload = SQLWorkload(self, log: log)
   private lazy var access = AccessWorkload(self, log: log)
+  private lazy var shards = SQLShards(self)
   private let log: TransferLog
   private(set) var isStopped = false
 
   private static let clients = 4
 
-  private var isActive: Bool { !world.isHealing && !isStopped }
+  var isActive: Bool { !world.isHealing && !isStopped }
+  var focus: SQLFocus { world.traits.focus }
 
   /// The cluster's role, as far as its clients know.
   var phase: LinkRecord.Phase { world.site?.record.phase ?? .primary }
@@ -38,15 +39,15 @@ final class SQLClients: ScriptedClient {
 
   func start() {
     watchConnections()
-    if world.traits.hasPlacement { splitTables() }
+    shards.start()
     spawn(after: .milliseconds(900)) { [self] coroutine in
       // The second cluster must stay empty until it is linked.
       while isActive, world.clusterID != "00", world.site?.record.peer == nil { sleep(.milliseconds(500), coroutine) }
       while isActive, phase == .primary, !connected(coroutine, createSchema) {
         sleep(.milliseconds(200), coroutine)
       }
-      for _ in 0..<Self.clients { spawn(after: .zero, runClient) }
-      callRowAPI()
+      for number in 0..<Self.clients { spawn(after: .zero) { [self] in runClient(number, $0) } }
+      if focus == .mixed || focus == .access { callRowAPI() }
       while isActive { _ = sweep(coroutine, while: { isActive }) }
     }
   }
@@ -102,21 +103,6 @@ final class SQLClients: ScriptedClient {
     if phase == .primary { workload.conversions.callRowAPI() }
   }
 
-  /// Moves a stored table or index to a shard of its own, or splits it at a small integer key.
-  private func splitTables() {
-    guard isActive else { return }
-    after(.milliseconds(random.below(3_000)), splitTables)
-    guard let machine = world.leader(of: Node.systemShard), let catalog = machine.node?.catalog,
-      case let tables = catalog.userTables.filter({ SQLWorkload.isStorage($0.name) }), !tables.isEmpty
-    else { return }
-    let (table, key) = (pick(tables), [0x81, UInt8(1 + random.below(1 << random.below(5)))])
-    let shard = catalog.shard(of: table.id, .at(table.key([.bytes(key)])))
-    let request: JobRequest =
-      catalog.isShared(shard)
-      ? .detach(shard, table: table.name) : .split(shard, at: String(decoding: Base64.url.encode(key), as: UTF8.self))
-    world.sendAsOperator(.job(request), of: machine, after: .microseconds(100))
-  }
-
   /// Ends all coroutines. From now on, nothing blocks.
   override func stop() {
     isStopped = true
@@ -158,19 +144,39 @@ final class SQLClients: ScriptedClient {
     after(.milliseconds(100), watchConnections)
   }
 
-  private func runClient(_ coroutine: Coroutine) {
+  private func runClient(_ number: Int, _ coroutine: Coroutine) {
+    let accessPeriod: UInt64? = focus == .mixed ? 15 : focus == .access ? 6 : nil
     while isActive {
       sleep(.milliseconds(50), coroutine)
-      _ = connected(coroutine) { (connection) throws(SQLError) in
-        while isActive, connection.isUsable, !random.chance(1, outOf: 30) {
+      _ = connected(coroutine, to: chooseMachine(forClient: number)) { (connection) throws(SQLError) in
+        while isActive, connection.isUsable, !random.chance(1, outOf: focus == .mixed ? 30 : 12) {
           do throws(SQLError) {
-            try phase == .primary && random.chance(1, outOf: 15) ? access.act(connection) : workload.act(connection)
+            if phase == .primary, let accessPeriod, random.chance(1, outOf: accessPeriod) {
+              try access.act(connection)
+            } else {
+              try workload.act(connection)
+            }
           } catch { check(error) }
-          sleep(
-            .milliseconds(random.below(phase != .primary ? 3_000 : random.chance(1, outOf: 2) ? 5 : 600)), coroutine)
+          sleep(choosePause(), coroutine)
         }
       }
     }
+  }
+
+  /// With a focus, half of the clients go to a leader, where sessions read and lock directly. The others avoid paused nodes, so
+  /// that they can write while such a leader is paused. Nil means any node.
+  private func chooseMachine(forClient number: Int) -> Machine? {
+    guard focus != .mixed else { return nil }
+    // Only a lane that does not lead the catalog's shard has a lease.
+    if number % 2 == 0, focus != .leases { return shards.someLeader() }
+    let running = world.machines.filter { $0.node?.isReady == true && !world.isPaused($0) }
+    return running.isEmpty ? nil : pick(running)
+  }
+
+  private func choosePause() -> Nanoseconds {
+    let longPause: UInt64 = focus == .mixed ? 600 : 120
+    guard phase == .primary || focus.readsSnapshots else { return .milliseconds(random.below(5 * longPause)) }
+    return .milliseconds(random.below(random.chance(1, outOf: 2) ? 5 : longPause))
   }
 
   /// Sweeps on one node until nothing is left and `continues` is false. Returns false if the node was lost.
@@ -196,9 +202,10 @@ final class SQLClients: ScriptedClient {
 
   /// Runs `body` with a new connection. Returns false if it throws.
   func connected(
-    _ coroutine: Coroutine, as user: String = Role.administratorName, _ body: (SQLConnection) throws(SQLError) -> Void
+    _ coroutine: Coroutine, to chosen: Machine? = nil, as user: String = Role.administratorName,
+    _ body: (SQLConnection) throws(SQLError) -> Void
   ) -> Bool {
-    let machine = world.machines[anyNode()]
+    let machine = chosen ?? world.machines[anyNode()]
     if engines[machine.index]?.generation != machine.generation {
       let engine = SQLEngine(
         version: "0", builtIns: SystemCatalog(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 1 << 20,

@@ -44,7 +44,7 @@ final class SQLConnection {
     self.clients = clients
     self.coroutine = coroutine
     generation = machine.generation
-    movePeriod = 1 << (2 * clients.random.below(4))
+    movePeriod = 1 << ((clients.focus == .mixed ? 2 : 4) * clients.random.below(4))
     blockRows = 1 << Int(clients.random.below(5))
   }
 
@@ -69,6 +69,7 @@ final class SQLConnection {
       rows = []
       try session?.query(Array(text.utf8))
       try session?.sync()
+      clients.world.counters.count(.sqlQuery)
       return rows
     } catch {
       let error = session?.abort(because: error) ?? SQLError(error)
@@ -157,6 +158,8 @@ extension SQLConnection: SessionHost {
   var lane: (any SessionLane)? { self }
 
   func execute(_ request: SessionRequest) -> SessionReply {
+    // A thread can stall after it has checked a lease, for as long as a schema change takes.
+    if clients.focus == .leases, clients.random.chance(1, outOf: 16) { sleep(.milliseconds(clients.random.below(100))) }
     onLane {
       guard !isLost else { return }
       reply = local?.start(request)

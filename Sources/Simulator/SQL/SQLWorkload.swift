@@ -70,8 +70,34 @@ final class SQLWorkload {
 
   func act(_ connection: SQLConnection) throws(SQLError) {
     guard clients.phase == .primary || below(4) == 0 else {
-      return try below(2) == 0 ? check(connection) : snapshots.check(connection)
+      return try below(2) == 0 && !clients.focus.readsSnapshots ? check(connection) : snapshots.check(connection)
     }
+    switch clients.focus {
+    case .mixed: try useAnyWorkload(connection)
+    case .tables: try useTables(connection)
+    case .schema: try below(5) == 0 ? changeSchema(connection) : useTables(connection)
+    case .snapshots, .leases, .pauses: try snapshots.act(connection)
+    case .locks: try locks.act(connection)
+    case .epochs: try epochs.act(connection)
+    case .sequences: try sequences.act(connection)
+    case .runs: try runs.act(connection)
+    case .values: try largeValues.act(connection)
+    case .access: try conversions.act(connection)
+    }
+  }
+
+  private func useTables(_ connection: SQLConnection) throws(SQLError) {
+    switch below(16) {
+    case 0..<3: try transfer(connection)
+    case 3..<8: try connection.query(change())
+    case 8..<11: try changeInBlock(connection)
+    case 11: try load(connection)
+    case 12, 13: try clients.focus == .tables ? checkCache(connection) : check(connection)
+    default: try check(connection)
+    }
+  }
+
+  private func useAnyWorkload(_ connection: SQLConnection) throws(SQLError) {
     if below(5) == 0 { return try snapshots.act(connection) }
     if below(7) == 0 { return try sequences.act(connection) }
     if below(8) == 0 { return try runs.act(connection) }
@@ -163,13 +189,21 @@ final class SQLWorkload {
     case 7: try connection.query("alter table items alter column tag type \(clients.pick(["numeric", "integer"]))")
     case 8..<11: try connection.query("reindex table concurrently items")
     case 11..<16: try connection.query("create index concurrently " + index)
-    case 20, 21:
-      // These plans do not maintain the index, so no other session may use them.
-      try connection.query("begin; drop index if exists by_tag")
-      for _ in 0..<3 { try connection.query(change()) }
-      try connection.query("rollback")
+    case 19..<22:
+      try connection.query("create index " + index)
+      try planWithoutIndex(connection)
     default: try connection.query("create index " + index)
     }
+  }
+
+  /// Plans statements while an index is dropped, and then restores it. These plans do not maintain it, so they must not be used again.
+  private func planWithoutIndex(_ connection: SQLConnection) throws(SQLError) {
+    func update() -> String { "update items set tag = \(below(Self.tags)) where id >= \(below(Self.items / 2))" }
+    try connection.query("begin; drop index if exists by_tag")
+    for statement in [update(), update(), change(), change()] { try connection.query(statement) }
+    try connection.query("rollback")
+    try connection.query(update())
+    try check(connection)
   }
 
   // MARK: - Checks
@@ -191,11 +225,12 @@ final class SQLWorkload {
       }
     }
     for tag in 0..<Self.tags { try compare("tag = \(tag)", with: rows.filter { $0[1] == "\(tag)" }) }
-    let position = 1 + Int(below(2))
-    let sorted = try connection.query("select id, -id from items order by \(position)").map { $0[0] }
-    require(
-      sorted == (position == 1 ? rows : rows.reversed()).map { $0[0] }, "a shared plan fits the literals",
-      "order by \(position): \(sorted)")
+    for position in [1, 2, 1] {
+      let sorted = try connection.query("select id, -id from items order by \(position)").map { $0[0] }
+      require(
+        sorted == (position == 1 ? rows : rows.reversed()).map { $0[0] }, "a shared plan fits the literals",
+        "order by \(position): \(sorted)")
+    }
     let coded = rows.filter { $0[2] != "null" }
     try compare("code in (\((0..<4 * Self.items).map(String.init).joined(separator: ", ")))", with: coded)
     require(Set(coded.map { $0[2] }).count == coded.count, "a unique column has no duplicates", "\(coded)")

@@ -78,7 +78,7 @@ final class SequenceWorkload {
       lastJump = log.jumps * Self.jumpLength
       log.isJumping = false
     }
-    for _ in 0..<2 {
+    for _ in 0..<2 + clients.random.below(5) {
       let previous = lastJump
       for value in try numbers("select nextval('jumps')", connection) {
         require(value > previous, "a sequence continues after setval", "\(value) after \(previous)")

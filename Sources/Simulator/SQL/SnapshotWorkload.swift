@@ -27,8 +27,10 @@ final class SnapshotWorkload {
   /// The largest values that this cluster has acknowledged. Never iterated.
   private var own: [Row: Int] = [:]
   private var common = 0
+  /// Only one client at a time waits for its cursor to age.
+  private var isReadingSlowly = false
 
-  private static let tables = ["lefts", "rights"]
+  static let tables = ["lefts", "rights"]
   private static let ids = [0, 20]
 
   static let storedTables = tables.count
@@ -85,8 +87,11 @@ final class SnapshotWorkload {
   private func incrementCommon(_ connection: SQLConnection) throws(SQLError) {
     try connection.query("begin")
     let value = try number("update lefts set common = common + 1 returning common", connection)
-    if below(2) == 0 {
+    // New storage starts in the shared shard, and needs time to be detached.
+    if below(clients.focus == .mixed ? 2 : clients.focus == .leases ? 3 : 12) == 0 {
       try connection.query("alter table rights alter column common type \(clients.pick(["numeric", "integer"]))")
+      // The pause lets other nodes ask for a lease during the change.
+      if below(3) == 0 { connection.sleep(.milliseconds(below(80))) }
     }
     try connection.query("update rights set common = common + 1; commit")
     common = max(common, value)
@@ -132,7 +137,11 @@ final class SnapshotWorkload {
   /// leaders of its shards cannot hear from the session's node.
   private func readSlowly(_ connection: SQLConnection) throws(SQLError) {
     let retention = world.traits.historyRetention
-    guard retention <= .seconds(2), let leaderships = leaderships(of: connection) else { return }
+    guard clients.focus == .mixed || clients.focus == .snapshots, !isReadingSlowly, retention <= .seconds(2),
+      let leaderships = leaderships(of: connection)
+    else { return }
+    isReadingSlowly = true
+    defer { isReadingSlowly = false }
     try connection.query("begin; declare slow cursor for \(Self.selectAll)")
     var isProtected = true
     let end = world.now + retention + .seconds(2)

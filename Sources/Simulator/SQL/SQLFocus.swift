@@ -1,0 +1,68 @@
+import FSPrimitives
+
+/// What a run with SQL concentrates on.
+///
+/// A mixed run has every workload beside all other clients and faults, so it executes few statements of each kind. The other runs are
+/// short. Their sessions repeat one workload with little pause, and extra faults aim at the leaders of its tables.
+package enum SQLFocus: String, CaseIterable, Sendable {
+  case mixed
+  /// Transfers, indexes, foreign keys, loads and the result cache.
+  case tables
+  /// Schema changes beside writes, and shared plans.
+  case schema
+  case snapshots
+  /// Snapshots while the catalog and its leader keep changing.
+  case leases
+  /// Snapshots on leaders that are paused until they have been replaced.
+  case pauses
+  case locks
+  case epochs
+  case sequences
+  case runs
+  case values
+  /// Roles, auditing and the conversion of native tables.
+  case access
+
+  /// A quarter of the seeds are mixed.
+  init(seed: UInt64) {
+    let position = Int(seed % 97)
+    self = position % 4 == 0 ? .mixed : Self.allCases[1 + position % (Self.allCases.count - 1)]
+  }
+
+  /// The tables whose leaders matter. Empty means all of SQL's.
+  var tables: [String] {
+    switch self {
+    case .snapshots, .leases, .pauses: SnapshotWorkload.tables
+    case .locks: [LockWorkload.table]
+    case .epochs: [EpochWorkload.table]
+    case .runs: [RunWorkload.table]
+    case .values: [LargeValueWorkload.table]
+    case .mixed, .tables, .schema, .sequences, .access: []
+    }
+  }
+
+  var readsSnapshots: Bool { self == .snapshots || self == .leases || self == .pauses }
+}
+
+extension Traits {
+  /// Leaves out what costs time without exercising SQL, and turns on what the focus depends on.
+  mutating func concentrate(_ options: SimulationOptions) {
+    duration = Nanoseconds(options.duration.rawValue / (options.standby ? 2 : 3))
+    clients = min(clients, 2)
+    operationsMin = 0
+    initialVoters = 3
+    hasChurn = false
+    tablesMax = 0
+    hasTransactions = options.transactions ?? false
+    hasFeed = options.changes ?? false
+    compactsOften = false
+    checkpointLogBytes = 192 << 10
+    hasLeases = true
+    finalizedAt = .zero
+    // A pause of a node may hit any of its lanes.
+    lanes = options.lanes ?? min(lanes, focus == .pauses ? 1 : 2)
+    changesCores = false
+    if focus == .epochs { hasPlacement = options.placement ?? true }
+    if focus == .snapshots, !options.standby { historyRetention = .seconds(1) }
+  }
+}

@@ -1,0 +1,83 @@
+import FSAPI
+import FSEncoding
+import FSNode
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// Finds the shards of the tables that a run concentrates on, splits them, and disturbs their leaders.
+final class SQLShards {
+  private unowned let clients: SQLClients
+
+  init(_ clients: SQLClients) { self.clients = clients }
+
+  private var world: Simulation { clients.world }
+  private var focus: SQLFocus { world.traits.focus }
+  private func below(_ limit: UInt64) -> UInt64 { clients.random.below(limit) }
+
+  func start() {
+    if world.traits.hasPlacement { splitTables() }
+    if focus != .mixed { clients.after(.seconds(3), disturb) }
+  }
+
+  /// Returns the leader of the first shard of one of the tables.
+  func someLeader() -> Machine? { someShard().flatMap { world.leader(of: $0) } }
+
+  private func tables(in catalog: Catalog) -> [Table] {
+    let names = focus.tables
+    return catalog.userTables.filter { table in
+      guard SQLWorkload.isStorage(table.name) else { return names.contains(table.name) }
+      return names.isEmpty || names.contains { table.name.hasSuffix("." + $0) }
+    }
+  }
+
+  private func someShard() -> ShardID? {
+    guard let catalog = world.leader(of: Node.systemShard)?.node?.catalog else { return nil }
+    let tables = tables(in: catalog)
+    return tables.isEmpty ? nil : catalog.shard(of: clients.pick(tables).id, .at([]))
+  }
+
+  /// Moves a stored table or index to a shard of its own, or splits it at a small integer key.
+  private func splitTables() {
+    guard clients.isActive else { return }
+    clients.after(.milliseconds(below(focus.readsSnapshots ? 600 : 3_000)), splitTables)
+    guard let machine = world.leader(of: Node.systemShard), let catalog = machine.node?.catalog else { return }
+    let stored = tables(in: catalog).filter { SQLWorkload.isStorage($0.name) }
+    guard !stored.isEmpty else { return }
+    let table = clients.pick(stored)
+    let key: [UInt8] = [0x81, UInt8(1 + below(1 << below(5)))]
+    let shard = catalog.shard(of: table.id, .at(table.key([.bytes(key)])))
+    // Only a whole table has local snapshots, so splits wait for the second half of the run.
+    let keepsWhole = focus.readsSnapshots && world.now.nanoseconds < world.traits.duration.rawValue / 2
+    guard catalog.isShared(shard) || !keepsWhole else { return }
+    let request: JobRequest =
+      catalog.isShared(shard)
+      ? .detach(shard, table: table.name) : .split(shard, at: String(decoding: Base64.url.encode(key), as: UTF8.self))
+    world.sendAsOperator(.job(request), of: machine, after: .microseconds(100))
+  }
+
+  /// The fault plan knows only the leaders of the system shard and of the row API's table.
+  private func disturb() {
+    guard clients.isActive else { return }
+    let gap: UInt64 =
+      switch focus {
+      case .leases, .sequences: 200 + below(2_000)
+      case .pauses: 2_000 + below(1_500)
+      case .snapshots: 3_000 + below(5_000)
+      default: 1_000 + below(3_000)
+      }
+    clients.after(.milliseconds(gap), disturb)
+    if below(2) == 0 { world.targetedCrashesLeft = 1 }
+    guard let shard = someShard(), let leader = world.leader(of: shard) else { return }
+    let victim = Victim.node(leader.index)
+    guard focus != .pauses else { return world.inject(.pause(victim, .milliseconds(1_000 + below(1_000)))) }
+    switch below(10) {
+    case 0: world.inject(.crash(victim, .atOnce, restartAfter: .milliseconds(100 + below(900))))
+    case 1: world.inject(.isolate(victim, .milliseconds(400 + below(1_000))))
+    case 2: world.inject(.pause(victim, .milliseconds(below(1_200))))
+    default:
+      let target = world.machines[clients.anyNode()].id
+      world.sendAsOperator(.transferLeadership(shard, to: target), after: .microseconds(100))
+    }
+  }
+}
