@@ -129,7 +129,7 @@ import Testing
 
   @Test func theFieldsOfALongLineAreDecodedInItsPlace() {
     node.run("create table t (a text, b text, c text check (c <> e'\\t'))")
-    let long = String(repeating: "ab\\n", count: 200_000)
+    let long = String(repeating: "ab\\nab" + String(repeating: "c", count: 1_000), count: 530)
     let data = "\\N\t\(long)\tx\\ty\n\\\\N\t\\N\tz\\n\n"
     #expect(node.exchange([.query("copy t from stdin"), .copyData(data), .copyDone])[0].last?.text == "COPY 2")
     #expect(output("copy t to stdout") == data)

@@ -203,7 +203,7 @@ import Testing
   @Test func aValueThatDoesNotFitInMemoryFailsOnlyItsStatement() {
     let node = MemoryNode(memoryBytes: 8 << 20)
     let statements = [
-      "select length(repeat('x', 100000000))", "select '\(String(repeating: "x", count: 5 << 20))'", "select 1",
+      "select length(repeat('x', 100000000))", "select '\(String(repeating: "x", count: 4_200_000))'", "select 1",
     ]
     #expect(node.run(statements) == [["ERROR 53200"], ["ERROR 53200"], ["1"]])
     #expect(node.engine.reservedBytes == 0)
@@ -215,7 +215,7 @@ import Testing
 
   @Test(arguments: [
     ("'a''b\\n#'", "a'b\\n"), ("E'a''b\\\\\\'\\t#'", "a'b\\'\t"), ("E'\\x41#'", "A"), ("$q$a'b$$#$q$", "a'b$$"),
-    ("'a'\n'#'", "a"), ("'#' -- '\n'b'", "b"), ("E'\\t'\n'\\t#'", "\t\t"), ("U&'\\0041'\n'\\0042#'", "AB"),
+    ("'a'\n'#'", "a"), ("'#'\n'b' -- '\n", "b"), ("E'\\t'\n'\\t#'", "\t\t"), ("U&'\\0041'\n'\\0042#'", "AB"),
     ("/* '#' */ 'c#'", "c"),
   ])
   func aLongConstantHasTheSameValueAsAShortOne(_ constant: String, expected: String) {
