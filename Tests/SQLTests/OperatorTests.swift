@@ -5,7 +5,8 @@ import Testing
 
 @testable import TestSQL
 
-/// A query, and the number and the digest of the rows that PostgreSQL 15 returns for it.
+/// A query, and the number and the digest of the rows that PostgreSQL 15 returns for it. PostgreSQL must read the table in the order of
+/// `id`, which is not that of its heap, because floating-point sums depend on it.
 private struct Case {
   let query: String
   let isOrdered: Bool
@@ -75,7 +76,7 @@ private let largeCases = [
     select name, min(price), max(x), sum(x), avg(x), sum(x::real), sum(id) filter (where flag) from t where id % 500
     > 2 group by name
     """,
-    rows: 2253, digest: 0x2D800680FC2A0DD5),
+    rows: 2253, digest: 0x0C55_7E63_9BD7_CD22),
   Case(
     """
     select k, sum(id::bigint * 2305843009213693), max(case when id % 999 = 0 then 1e30 else price end), sum(case
