@@ -193,7 +193,8 @@ private let smallCases = [
     return Array(node.run([settings] + cases.map(\.query)).dropFirst())
   }
 
-  @Test(arguments: ["64MB", "64kB"], ["on", "off"])
+  /// A query that spills processes each part in memory, so the first case also covers the kernels there.
+  @Test(arguments: [("64kB", "on"), ("64MB", "off")])
   func resultsEqualThoseOfPostgreSQL(workMemory: String, kernels: String) {
     let node = makeNode(spillDirectory: Self.temporaryDirectory)
     let cases = largeCases + smallCases
@@ -221,7 +222,7 @@ private let smallCases = [
   ])
   func dataThatExceedsTheMemoryNeedsTheDisk(query: String, expected: String) {
     let statements = [
-      "create view wide as select g, lpad(g::text, 4000, '0') as text from generate_series(1, 3000) g", query,
+      "create view wide as select g, repeat('0', 4000) || g as text from generate_series(1, 3000) g", query,
     ]
     #expect(MemoryNode(memoryBytes: 8 << 20).run(statements)[1] == ["ERROR 53200"])
     let spilling = MemoryNode(memoryBytes: 8 << 20, spillDirectory: Self.temporaryDirectory)

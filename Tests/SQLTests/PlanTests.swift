@@ -80,7 +80,7 @@ import Testing
   ])
   func largeOperationsSpillToDisk(query: String, expected: String) {
     let statements = [
-      "create view wide as select g, lpad(g::text, 4000, '0') as text from generate_series(1, 3000) g", query,
+      "create view wide as select g, repeat('0', 4000) || g as text from generate_series(1, 3000) g", query,
     ]
     #expect(node.run(statements)[1] == ["ERROR 53200"])
     let spilling = MemoryNode(memoryBytes: 8 << 20, spillDirectory: FileManager.default.temporaryDirectory.path)
