@@ -52,6 +52,18 @@ import Testing
     #expect(hits == 1)
   }
 
+  @Test func aShortIndexLookupIsNotCachedButALongOneIs() {
+    node.run([
+      "create table items (id integer primary key, code integer, kind integer)",
+      "insert into items select g, g, g % 20 from generate_series(1, 400) g",
+      "create index on items (code); create index on items (kind); analyze items",
+    ])
+    node.run(Array(repeating: "select id from items where code = 7", count: 2))
+    #expect(node.engine.resultCacheStatistics.bytes == 0)
+    node.run(Array(repeating: "select id from items where kind = 7", count: 2))
+    #expect(hits == 1)
+  }
+
   @Test(arguments: [
     ["select random() from t"], ["select now() from t"], ["select * from t where b < 'today'"],
     ["select * from t for share"],

@@ -48,7 +48,7 @@ package final class Optimizer {
     result.scannedTables = ScannedTables(parts, written: result.lockedTables.map(\.table))
     result.isCacheable =
       result.needsSnapshot && result.usesCatalog && !result.hasTransientValues && result.lockedTables.isEmpty
-      && parts.allSatisfy(isImmutable)
+      && !(parts.count == 1 && isShortLookup(result.plan)) && parts.allSatisfy(isImmutable)
     return result
   }
 
@@ -70,6 +70,19 @@ package final class Optimizer {
     }
     return !plan.expressions.contains { $0.contains(where: \.dependsOnSession) } && plan.inputs.allSatisfy(isImmutable)
   }
+
+  /// Whether a plan only finds a few rows by one key of an index. Running it costs less than storing and validating its result.
+  private static func isShortLookup(_ plan: Plan) -> Bool {
+    switch plan.operation {
+    case .scan(let scan):
+      let prefix = scan.access.prefix
+      return !prefix.isEmpty && !prefix.contains(where: \.isList) && plan.estimatedRows ?? .infinity <= lookupRowsMax
+    case .filter, .project, .sort, .limit: return isShortLookup(plan.inputs[0])
+    default: return false
+    }
+  }
+
+  private static let lookupRowsMax = 4.0
 
   private init(
     columns: [ColumnInfo], _ memory: MemoryReservation, _ literals: LiteralTracker?, _ context: any PlanningContext

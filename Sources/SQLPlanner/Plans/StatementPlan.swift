@@ -32,7 +32,8 @@ package final class StatementPlan {
   package let runsRowByRow: Bool
   /// False if the statement reads at most one row, by its primary key.
   package internal(set) var needsSnapshot = true
-  /// Whether the statement is a query whose result is determined by its parameters, the settings and the rows of its tables.
+  /// Whether the statement is a query whose result is determined by its parameters, the settings and the rows of its tables,
+  /// and is worth caching.
   package internal(set) var isCacheable = false
   /// Nil if the statement may read more than stored tables, or reads none.
   package internal(set) var scannedTables: ScannedTables?
