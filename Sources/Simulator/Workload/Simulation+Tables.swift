@@ -46,7 +46,8 @@ extension Simulation {
   /// The additional tables, according to a running member.
   var tableNames: [String] {
     (members.lazy.compactMap(\.node).first?.tableNames ?? []).filter {
-      $0 != Workload.table && !SQLWorkload.isStorage($0) && !ConversionWorkload.owns($0) && $0 != LockWorkload.table
+      ![Workload.table, LockWorkload.table, RunWorkload.table].contains($0) && !SQLWorkload.isStorage($0)
+        && !ConversionWorkload.owns($0)
     }
   }
 
