@@ -23,11 +23,15 @@ final class SQLClients: ScriptedClient {
   private lazy var shards = SQLShards(self)
   private let log: TransferLog
   private(set) var isStopped = false
+  private var hasSchema = false
 
   private static let clients = 4
 
   var isActive: Bool { !world.isHealing && !isStopped }
   var focus: SQLFocus { world.traits.focus }
+
+  /// Whether faults are suppressed. Creating the schema takes seconds, and retries could use up a short run.
+  var isPreparing: Bool { focus != .mixed && !hasSchema && isActive }
 
   /// The cluster's role, as far as its clients know.
   var phase: LinkRecord.Phase { world.site?.record.phase ?? .primary }
@@ -46,6 +50,7 @@ final class SQLClients: ScriptedClient {
       while isActive, phase == .primary, !connected(coroutine, createSchema) {
         sleep(.milliseconds(200), coroutine)
       }
+      hasSchema = true
       for number in 0..<Self.clients { spawn(after: .zero) { [self] in runClient(number, $0) } }
       if focus == .mixed || focus == .access { callRowAPI() }
       while isActive { _ = sweep(coroutine, while: { isActive }) }
@@ -134,7 +139,7 @@ final class SQLClients: ScriptedClient {
 
   /// Lets sessions notice that their process has ended. Some clients disconnect, and in the end all those of removed nodes.
   private func watchConnections() {
-    for connection in connections {
+    for connection in connections where !isPreparing {
       if world.isHealing ? !world.members.contains(where: { $0 === connection.machine }) : random.chance(1, outOf: 100)
       {
         connection.terminate()

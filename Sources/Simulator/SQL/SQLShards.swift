@@ -43,7 +43,7 @@ final class SQLShards {
     clients.after(.milliseconds(below(focus.readsSnapshots ? 600 : 3_000)), splitTables)
     guard let machine = world.leader(of: Node.systemShard), let catalog = machine.node?.catalog else { return }
     let stored = tables(in: catalog).filter { SQLWorkload.isStorage($0.name) }
-    guard !stored.isEmpty else { return }
+    guard !stored.isEmpty, !clients.isPreparing else { return }
     let table = clients.pick(stored)
     let key: [UInt8] = [0x81, UInt8(1 + below(1 << below(5)))]
     let shard = catalog.shard(of: table.id, .at(table.key([.bytes(key)])))
@@ -67,6 +67,7 @@ final class SQLShards {
       default: 1_000 + below(3_000)
       }
     clients.after(.milliseconds(gap), disturb)
+    guard !clients.isPreparing else { return }
     if below(2) == 0 { world.targetedCrashesLeft = 1 }
     guard let shard = someShard(), let leader = world.leader(of: shard) else { return }
     let victim = Victim.node(leader.index)
