@@ -42,9 +42,26 @@ package enum RowCodec {
   }
 
   package static func isValid(text: UnsafeRawBufferPointer) -> Bool {
-    // One pass suffices for the bytes 1 to 127.
-    let plain = text.firstOffset(from: 0, to: text.count) { $0 &- SIMD16(repeating: 1) .>= SIMD16(repeating: 0x7F) }
-    return plain == text.count || !text.rest(plain).containsByte(0) && isUTF8(text.rest(plain))
+    isASCIIWithoutNUL(text) || !text.containsByte(0) && isUTF8(text)
+  }
+
+  /// Tests eight bytes at a time. A byte outside 1 to 127 has its highest bit set, either before or after 1 is subtracted from it.
+  /// Only a zero borrows from the next byte, and the result is then false in any case.
+  @inline(__always) private static func isASCIIWithoutNUL(_ text: UnsafeRawBufferPointer) -> Bool {
+    guard text.count >= 8, let start = text.baseAddress else { return text.allSatisfy { $0 &- 1 < 0x7F } }
+    func flags(at offset: Int) -> UInt64 {
+      let word = start.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+      return word | (word &- 0x0101_0101_0101_0101)
+    }
+    // The last word may overlap the one before it.
+    let last = text.count &- 8
+    var found = flags(at: last)
+    var offset = 0
+    while offset < last {
+      found |= flags(at: offset)
+      offset &+= 8
+    }
+    return found & 0x8080_8080_8080_8080 == 0
   }
 
   private static func integer(_ cell: UnsafeRawBufferPointer) throws -> Int64 {
