@@ -3,7 +3,7 @@ import FSPrimitives
 
 /// A map from state keys to values that can be walked in key order, and that knows its newest element.
 ///
-/// The elements are stored in the slots of one array. An element's *position* is the index of its slot, and is valid until the
+/// The elements are stored in the slots of an array. An element's *position* is the index of its slot, and is valid until the
 /// element is removed. They are linked in three ways. A treap (Seidel and Aragon, 1996) finds a key: it is a search tree by key and
 /// a heap by a random priority, which keeps its expected depth at O(log n). Two doubly linked lists lead from each element to its
 /// neighbours in key order and in order of insertion.
@@ -13,9 +13,13 @@ import FSPrimitives
 struct OrderedKeyMap<Value> {
   private struct Element {
     var key: [UInt8]
+    var value: Value
+  }
+
+  /// The place of an element in the tree and in the lists. It holds no reference, so it is read and changed without reference counting.
+  private struct TreeNode {
     /// See `Probe`.
     let head: UInt64
-    var value: Value
     let priority: UInt32
     var parent: Int32?
     var left: Int32?
@@ -49,7 +53,9 @@ struct OrderedKeyMap<Value> {
     case right(of: Int32)
   }
 
+  /// Both have one item for each slot.
   private var elements: [Element] = []
+  private var nodes: [TreeNode] = []
   private var root: Int32?
   private var smallest: Int32?
   private var latest: Int32?
@@ -84,7 +90,7 @@ struct OrderedKeyMap<Value> {
   /// Sets `recent`, and returns whether that element has the key.
   private mutating func search(_ key: Probe) -> Bool {
     if count >= Self.resumingCountMin, let start = recent, case let order = compare(Int(start), with: key), order <= 0 {
-      guard order < 0, let next = elements[Int(start)].next else { return order == 0 }
+      guard order < 0, let next = nodes[Int(start)].next else { return order == 0 }
       let nextOrder = compare(Int(next), with: key)
       if nextOrder > 0 { return false }
       if nextOrder == 0 {
@@ -98,7 +104,7 @@ struct OrderedKeyMap<Value> {
       let order = compare(Int(current), with: key)
       if order <= 0 { recent = current }
       if order == 0 { return true }
-      node = order < 0 ? elements[Int(current)].right : elements[Int(current)].left
+      node = order < 0 ? nodes[Int(current)].right : nodes[Int(current)].left
     }
     return false
   }
@@ -112,10 +118,10 @@ struct OrderedKeyMap<Value> {
     while let current = node {
       if compare(Int(current), with: key) < 0 {
         before = Int(current)
-        node = elements[Int(current)].right
+        node = nodes[Int(current)].right
       } else {
         atOrAfter = Int(current)
-        node = elements[Int(current)].left
+        node = nodes[Int(current)].left
       }
     }
     return (before, atOrAfter)
@@ -125,8 +131,8 @@ struct OrderedKeyMap<Value> {
   var first: Int? { smallest.map { Int($0) } }
   /// The position of the element that was added last.
   var newest: Int? { latest.map { Int($0) } }
-  func next(after position: Int) -> Int? { elements[position].next.map { Int($0) } }
-  func previous(before position: Int) -> Int? { elements[position].previous.map { Int($0) } }
+  func next(after position: Int) -> Int? { nodes[position].next.map { Int($0) } }
+  func previous(before position: Int) -> Int? { nodes[position].previous.map { Int($0) } }
 
   /// Returns a negative number, zero or a positive number if the element's key is smaller than, equal to or larger than `key`.
   func compare(_ position: Int, with key: UnsafeRawBufferPointer) -> Int {
@@ -134,7 +140,7 @@ struct OrderedKeyMap<Value> {
   }
 
   @inline(__always) private func compare(_ position: Int, with key: Probe) -> Int {
-    let head = elements[position].head
+    let head = nodes[position].head
     return head == key.head ? compare(position, with: key.bytes) : head < key.head ? -1 : 1
   }
 
@@ -152,15 +158,15 @@ struct OrderedKeyMap<Value> {
       return probe.head
     }
     let previous = recent
-    let next = if let previous { elements[Int(previous)].next } else { smallest }
+    let next = if let previous { nodes[Int(previous)].next } else { smallest }
     let priority = nextPriority()
-    let new = takeSlot(for: Element(key: key, head: head, value: value, priority: priority))
-    if let previous, elements[Int(previous)].right == nil {
+    let new = takeSlot(for: Element(key: key, value: value), TreeNode(head: head, priority: priority))
+    if let previous, nodes[Int(previous)].right == nil {
       set(.right(of: previous), to: new)
     } else {
       set(next.map { Link.left(of: $0) } ?? .root, to: new)
     }
-    while let parent = elements[Int(new)].parent, elements[Int(parent)].priority < priority {
+    while let parent = nodes[Int(new)].parent, nodes[Int(parent)].priority < priority {
       rotate(new, above: parent)
     }
     connectByKey(previous, new)
@@ -177,25 +183,30 @@ struct OrderedKeyMap<Value> {
     return UInt32(truncatingIfNeeded: foldedMultiply(mixed, 0xbf58_476d_1ce4_e5b9))
   }
 
-  @inline(__always) private mutating func takeSlot(for element: consuming Element) -> Int32 {
+  @inline(__always) private mutating func takeSlot(for element: consuming Element, _ node: TreeNode) -> Int32 {
     if let slot = unused {
-      unused = elements[Int(slot)].next
+      unused = nodes[Int(slot)].next
       elements[Int(slot)] = element
+      nodes[Int(slot)] = node
       return slot
     }
-    if elements.isEmpty { elements.reserveCapacity(Self.initialCapacity) }
+    if elements.isEmpty {
+      elements.reserveCapacity(Self.initialCapacity)
+      nodes.reserveCapacity(Self.initialCapacity)
+    }
     elements.append(element)
+    nodes.append(node)
     return Int32(elements.count - 1)
   }
 
   /// Exchanges the levels of a node and its parent. The subtree whose keys lie between theirs passes to the parent.
   private mutating func rotate(_ node: Int32, above parent: Int32) {
     let place = link(to: parent)
-    if elements[Int(parent)].left == node {
-      set(.left(of: parent), to: elements[Int(node)].right)
+    if nodes[Int(parent)].left == node {
+      set(.left(of: parent), to: nodes[Int(node)].right)
       set(.right(of: node), to: parent)
     } else {
-      set(.right(of: parent), to: elements[Int(node)].left)
+      set(.right(of: parent), to: nodes[Int(node)].left)
       set(.left(of: node), to: parent)
     }
     set(place, to: node)
@@ -206,32 +217,32 @@ struct OrderedKeyMap<Value> {
   mutating func remove(at position: Int) {
     let removed = Int32(position)
     var place = link(to: removed)
-    var smaller = elements[position].left
-    var larger = elements[position].right
+    var smaller = nodes[position].left
+    var larger = nodes[position].right
     while let low = smaller, let high = larger {
-      if elements[Int(low)].priority >= elements[Int(high)].priority {
+      if nodes[Int(low)].priority >= nodes[Int(high)].priority {
         set(place, to: low)
         place = .right(of: low)
-        smaller = elements[Int(low)].right
+        smaller = nodes[Int(low)].right
       } else {
         set(place, to: high)
         place = .left(of: high)
-        larger = elements[Int(high)].left
+        larger = nodes[Int(high)].left
       }
     }
     set(place, to: smaller ?? larger)
-    if recent == removed { recent = elements[position].previous }
-    connectByKey(elements[position].previous, elements[position].next)
-    connectByAge(elements[position].older, elements[position].newer)
+    if recent == removed { recent = nodes[position].previous }
+    connectByKey(nodes[position].previous, nodes[position].next)
+    connectByAge(nodes[position].older, nodes[position].newer)
     elements[position].key = []
-    elements[position].next = unused
+    nodes[position].next = unused
     unused = removed
     count -= 1
   }
 
   @inline(__always) private func link(to node: Int32) -> Link {
-    guard let parent = elements[Int(node)].parent else { return .root }
-    return elements[Int(parent)].left == node ? .left(of: parent) : .right(of: parent)
+    guard let parent = nodes[Int(node)].parent else { return .root }
+    return nodes[Int(parent)].left == node ? .left(of: parent) : .right(of: parent)
   }
 
   private mutating func set(_ link: Link, to target: Int32?) {
@@ -239,23 +250,23 @@ struct OrderedKeyMap<Value> {
     switch link {
     case .root: root = target
     case .left(let node):
-      elements[Int(node)].left = target
+      nodes[Int(node)].left = target
       parent = node
     case .right(let node):
-      elements[Int(node)].right = target
+      nodes[Int(node)].right = target
       parent = node
     }
-    if let target { elements[Int(target)].parent = parent }
+    if let target { nodes[Int(target)].parent = parent }
   }
 
   /// Makes two elements neighbours in key order. Nil stands for the start or the end of the list.
   private mutating func connectByKey(_ first: Int32?, _ second: Int32?) {
-    if let first { elements[Int(first)].next = second } else { smallest = second }
-    if let second { elements[Int(second)].previous = first }
+    if let first { nodes[Int(first)].next = second } else { smallest = second }
+    if let second { nodes[Int(second)].previous = first }
   }
 
   private mutating func connectByAge(_ older: Int32?, _ newer: Int32?) {
-    if let older { elements[Int(older)].newer = newer }
-    if let newer { elements[Int(newer)].older = older } else { latest = older }
+    if let older { nodes[Int(older)].newer = newer }
+    if let newer { nodes[Int(newer)].older = older } else { latest = older }
   }
 }
