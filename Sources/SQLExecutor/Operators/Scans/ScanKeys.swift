@@ -143,6 +143,7 @@ final class ScanKeys {
       if layout.encodeUniqueKey(values, in: &startKey) { points.append(startKey) }
       return
     }
+    guard low != nil || high != nil else { return addWholePrefix(layout) }
     let first = areBoundsReversed ? high : low
     let last = areBoundsReversed ? low : high
     // A bound that cannot be encoded is left out. The filter above the scan applies it.
@@ -160,6 +161,19 @@ final class ScanKeys {
     if startKey.compare(endKey) < 0 {
       ranges.append(KeyRange(lower: startKey, upper: endKey, isDescending: isBackward))
     }
+  }
+
+  /// Adds the range of all keys that start with `values`. Copying its start costs less than encoding them again for its end.
+  private func addWholePrefix(_ layout: TableLayout) {
+    guard layout.encodeKeyPrefix(values, in: &startKey) else { return }
+    let start = startKey
+    if endKey.count == start.count {
+      endKey.withUnsafeMutableBytes { end in start.withUnsafeBytes { end.copyMemory(from: $0) } }
+    } else {
+      endKey = start
+    }
+    layout.moveToEnd(ofPrefix: &endKey)
+    ranges.append(KeyRange(lower: start, upper: endKey, isDescending: isBackward))
   }
 
   /// Encodes `values` followed by a bound. Returns false if there is no bound, or no key can have it.
