@@ -37,6 +37,25 @@ import Testing
     #expect(harness.verify().findings == [])
   }
 
+  /// Ascending inserts leave a gap of less than one record. The first updates grow into it, and the later ones split the leaf.
+  @Test func valuesGrowInFullLeaves() throws {
+    let harness = try Harness()
+    try harness.create()
+    var model = Model()
+    var counts = [Int](repeating: 100, count: 400)
+    for step in 0..<800 {
+      let number = step < 400 ? step : step * 123 % 400
+      if step >= 400 { counts[number] += 1 + step % 9 }
+      try harness.put(numbered(number), filled(counts[number], step))
+      model.put(numbered(number), filled(counts[number], step))
+      guard step >= 400, step % 8 == 0 else { continue }
+      #expect(try harness.holds(model))
+      harness.store.checkInvariants()
+    }
+    try harness.checkpoint()
+    #expect(harness.verify().findings == [])
+  }
+
   @Test func overflowPagesAreFreedWithTheirValue() throws {
     let harness = try Harness()
     try harness.create()

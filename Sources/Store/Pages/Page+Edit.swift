@@ -40,6 +40,33 @@ extension Page {
     return body + key.count
   }
 
+  /// Lengthens the stored bytes of an inline record, which the caller must then fill. The start of the record and the heap
+  /// below it move into the gap, which must be large enough.
+  func growRecord(at index: Int, by extra: Int) {
+    precondition(extra > 0 && extra <= gapCount && !isOverflow(index), "a grown record fits in the gap")
+    let place = slot(index) & 0xFFFF
+    let storedCount = stored(index).count + extra
+    moveDown(heap..<Int(place) + Page.recordHeaderCount + key(index).count, by: extra)
+    heap -= extra
+    for other in 0..<count {
+      let old = slot(other)
+      setSlot(other, old & 0xFFFF <= place ? old &- UInt64(truncatingIfNeeded: extra) : old)
+    }
+    record(index).storeBytes(of: UInt16(storedCount).littleEndian, toByteOffset: 2, as: UInt16.self)
+  }
+
+  /// `memmove` would use a string instruction, which copies single bytes if the distance is short.
+  private func moveDown(_ range: Range<Int>, by distance: Int) {
+    var source = base + range.lowerBound
+    let end = base + range.upperBound
+    for _ in 0..<range.count / 32 {
+      let bytes = source.loadUnaligned(as: SIMD4<UInt64>.self)
+      (source - distance).storeBytes(of: bytes, as: SIMD4<UInt64>.self)
+      source += 32
+    }
+    (source - distance).copyMemory(from: source, byteCount: end - source)
+  }
+
   /// Removes a record. Its bytes become garbage.
   func remove(at index: Int) {
     let rest = count - 1
