@@ -5,6 +5,9 @@ import FSVectors
 ///
 /// The arguments of an aggregate in one group all have the same scale, or are all null. The *signature* of a row, which has one
 /// byte for each aggregate, is therefore a part of its key. One count then serves all aggregates, and no sum can overflow.
+///
+/// Usually all rows have the same signature, so it is left out of the hashed keys until a row may differ. The hash table then starts
+/// again, and the earlier groups get no further rows.
 final class PartialGroups {
   private enum State {
     case count
@@ -12,6 +15,15 @@ final class PartialGroups {
     case extreme(GroupExtremes)
   }
 
+  private enum Signatures {
+    /// No row has been added.
+    case unknown
+    case same([UInt8])
+    /// They are a part of the keys in `table`, whose first group has this number.
+    case hashed(firstGroup: Int)
+  }
+
+  private var signatures = Signatures.unknown
   private let grouping: ScanProgram.Grouping
   private let cells: CellLocator
   private let keyList = KeyList()
@@ -22,7 +34,7 @@ final class PartialGroups {
   private var keys = ByteWriter()
   private var keyEnds: [Int] = []
 
-  /// The operands of the rows that are about to be added. The last keys are the signatures, eight bytes in each.
+  /// The operands of the rows that are about to be added. The last keys may be the signatures, eight bytes in each.
   private var keyViews: [ColumnView] = []
   private var arguments: [ColumnView] = []
   private let keyBuffers: [ColumnVector]
@@ -61,12 +73,29 @@ final class PartialGroups {
       guard let view = argument(of: aggregate, registers, buffer: argumentBuffers[position]) else { return false }
       arguments.append(view)
     }
+    guard needsSignatures() else { return true }
     for position in grouping.keys.count..<keyBuffers.count {
       let first = 8 * (position - grouping.keys.count)
       computeSignatures(
         of: first..<min(first + 8, arguments.count), count: registers.rows.count, in: keyBuffers[position])
       keyViews.append(keyBuffers[position].view)
     }
+    return true
+  }
+
+  /// Returns whether the signatures of `arguments` have to be hashed.
+  private func needsSignatures() -> Bool {
+    if case .hashed = signatures { return true }
+    if arguments.allSatisfy({ $0.marks == nil }) {
+      let common = zip(grouping.aggregates, arguments).map { Self.scale(of: $1, at: 0, isCount: $0.kind == .count) }
+      guard case .same(let earlier) = signatures else {
+        signatures = .same(common)
+        return false
+      }
+      if earlier == common { return false }
+    }
+    signatures = .hashed(firstGroup: count)
+    table.reset()
     return true
   }
 
@@ -117,6 +146,9 @@ final class PartialGroups {
         groups.truncate(to: index + 1)
         break
       }
+    }
+    if case .hashed(let firstGroup) = signatures, firstGroup > 0 {
+      for index in 0..<groups.count { groups[index] += firstGroup }
     }
     rowCounts.extend(toGroups: count)
     rowCounts.addRows(groups: groups)
@@ -174,6 +206,7 @@ final class PartialGroups {
   private func removeAll() {
     keys.bytes.removeAll(keepingCapacity: true)
     keyEnds.removeAll(keepingCapacity: true)
+    signatures = .unknown
     table.reset()
     rowCounts.reset()
     for state in states {
