@@ -117,6 +117,10 @@ struct BlockScanner {
     let newest = version.rawValue
     var index = first
     while index < run.count, block.hasSpace {
+      if !keepsHeaders, !block.keepsKeys {
+        index = block.appendPlainRows(of: run, from: index, visibleAt: version)
+        guard index < run.count, block.hasSpace else { break }
+      }
       let (key, value) = run[index]
       guard let value, StoredValue.version(value).rawValue <= newest else { break }
       run.prefetchRecord(after: index)

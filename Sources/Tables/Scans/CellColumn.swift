@@ -52,20 +52,47 @@ package struct CellColumn {
 
   /// Appends integers, or booleans, dates and times, to an empty column.
   package func appendIntegers(_ rows: Rows, to result: ColumnVector) -> Bool {
-    let cells = self
-    let rows = rows
     let target = result.extend(by: rows.count)
+    let areAllIntegers: Bool
+    if let positions = rows.positions {
+      let cells = self
+      areAllIntegers = decodeIntegers(count: rows.count, into: target) { cells.word(at: positions[$0]) }
+    } else {
+      precondition(rows.start >= 0 && rows.count <= count - rows.start, "the column has the rows")
+      let first = words + rows.start
+      areAllIntegers = decodeIntegers(count: rows.count, into: target) { first[$0] }
+    }
+    guard !areAllIntegers else { return true }
     for index in 0..<rows.count {
-      let word = cells.word(at: rows[index])
-      let length = ByteSpan.length(word)
-      if UInt(bitPattern: length &- 1) < 8 {
-        target[index] = Self.integer(at: cells.arena + ByteSpan.offset(word), length: length)
-      } else {
-        guard word == Self.null else { return false }
-        result.setNull(at: index)
-      }
+      let word = word(at: rows[index])
+      guard !Self.isInteger(word) else { continue }
+      guard word == Self.null else { return false }
+      result.setNull(at: index)
     }
     return true
+  }
+
+  @inline(__always) private static func isInteger(_ word: Int64) -> Bool {
+    UInt(bitPattern: ByteSpan.length(word) &- 1) < 8
+  }
+
+  /// Skips the cells that are not integers, and returns false if there are any. Leaving them for later keeps calls out of the loop.
+  @inline(__always) private func decodeIntegers(
+    count: Int, into target: UnsafeMutablePointer<Int64>, word: (Int) -> Int64
+  )
+    -> Bool
+  {
+    let arena = arena
+    var areAllIntegers = true
+    for index in 0..<count {
+      let word = word(index)
+      if Self.isInteger(word) {
+        target[index] = Self.integer(at: arena + ByteSpan.offset(word), length: ByteSpan.length(word))
+      } else {
+        areAllIntegers = false
+      }
+    }
+    return areAllIntegers
   }
 
   /// Appends decimals to an empty column of that type.

@@ -147,7 +147,7 @@ package final class CellLocator {
   }
 }
 
-/// The loop over SQL's rows. All positions are offsets in the arena, whose slack allows reading a field's header before it is
+/// The loop over SQL's rows, for at least one column. All positions are offsets in the arena, whose slack allows reading a field's header before it is
 /// known to lie within the row.
 private struct RowParser {
   let arena: UnsafeRawPointer
@@ -174,28 +174,94 @@ private struct RowParser {
     return (Int(min(value, 1 << 32)), reader.offset)
   }
 
-  @inline(never) func parse(_ rows: UnsafePointer<Int64>, count: Int, into cells: UnsafeMutablePointer<Int64>) -> Bool {
-    let parser = self
-    for row in 0..<count {
-      let end = ByteSpan.offset(rows[row]) &+ ByteSpan.length(rows[row])
-      var offset = ByteSpan.offset(rows[row])
-      offset &+= KeyValueTable.valueOffset(flags: UInt8(truncatingIfNeeded: parser.byte(offset)))
-      if parser.readsIndex {
-        let (keyBytes, key) = parser.varint(at: offset, end: end)
-        offset = key &+ keyBytes
-      }
-      guard offset < end else { return false }
-      if parser.byte(offset) == Int(StoredCell.rowFormat) {
-        guard parser.parseFields(from: offset &+ 1, to: end, into: cells + row) else { return false }
-      } else {
-        guard parsePointerRow(from: offset, to: end, into: cells + row) else { return false }
-      }
+  func parse(_ rows: UnsafePointer<Int64>, count: Int, into cells: UnsafeMutablePointer<Int64>) -> Bool {
+    let hasShortIDs = idsEnd[-1] < 0x80
+    var row = 0
+    while row < count {
+      if hasShortIDs { row = parseCommonRows(rows, from: row, to: count, into: cells) }
+      guard row < count else { break }
+      guard parseRow(rows[row], into: cells + row) else { return false }
+      row += 1
     }
     return true
   }
 
+  /// Handles ordinary rows whose headers are short, and returns the first other row, which may be invalid. The wanted ids must have
+  /// one byte. The loop makes no call, so that its state stays in registers.
+  @inline(never) private func parseCommonRows(
+    _ rows: UnsafePointer<Int64>, from first: Int, to count: Int, into cells: UnsafeMutablePointer<Int64>
+  ) -> Int {
+    let arena = arena
+    let ids = ids
+    let idsEnd = idsEnd
+    let stride = stride
+    let readsIndex = readsIndex
+    @inline(__always) func byte(_ offset: Int) -> Int { Int(arena.load(fromByteOffset: offset, as: UInt8.self)) }
+    /// Returns two bytes, of which the first is the less significant.
+    @inline(__always) func pair(_ offset: Int) -> Int {
+      Int(UInt16(littleEndian: arena.loadUnaligned(fromByteOffset: offset, as: UInt16.self)))
+    }
+    for row in first..<count {
+      var offset = ByteSpan.offset(rows[row])
+      let end = offset &+ ByteSpan.length(rows[row])
+      offset &+= KeyValueTable.valueOffset(flags: arena.load(fromByteOffset: offset, as: UInt8.self))
+      if readsIndex {
+        guard offset < end, byte(offset) < 0x80 else { return row }
+        offset &+= 1 &+ byte(offset)
+      }
+      // The format, and a highest column id of one byte.
+      guard offset < end, pair(offset) & 0x80FF == Int(StoredCell.rowFormat) else { return row }
+      let lastColumnOffset = offset &+ 1
+      offset &+= 2
+      var wanted = ids
+      var target = cells + row
+      while true {
+        if offset >= end {
+          target.pointee = wanted.pointee > byte(lastColumnOffset) ? missing[wanted - ids] : CellColumn.null
+        } else if case let header = pair(offset), header & 0x80FF == wanted.pointee {
+          // The wanted id, and a length of one byte.
+          target.pointee = ByteSpan.word(offset: offset &+ 2, length: header &>> 8)
+          offset &+= 2 &+ header &>> 8
+        } else if byte(offset) > wanted.pointee {
+          target.pointee = CellColumn.null
+        } else {
+          let id = byte(offset)
+          var length = byte(offset &+ 1)
+          var cell = offset &+ 2
+          if length >= 0x80 {
+            guard byte(cell) < 0x80 else { return row }
+            length = (length & 0x7F) | (byte(cell) &<< 7)
+            cell &+= 1
+          }
+          offset = cell &+ length
+          guard id == wanted.pointee else { continue }
+          target.pointee = ByteSpan.word(offset: cell, length: length)
+        }
+        target += stride
+        wanted += 1
+        if wanted == idsEnd { break }
+      }
+      guard offset <= end else { return row }
+    }
+    return count
+  }
+
+  /// Handles any row. Returns false if it is invalid.
+  @inline(never) private func parseRow(_ row: Int64, into cells: UnsafeMutablePointer<Int64>) -> Bool {
+    var offset = ByteSpan.offset(row)
+    let end = offset &+ ByteSpan.length(row)
+    offset &+= KeyValueTable.valueOffset(flags: UInt8(truncatingIfNeeded: byte(offset)))
+    if readsIndex {
+      let (keyBytes, key) = varint(at: offset, end: end)
+      offset = key &+ keyBytes
+    }
+    guard offset < end else { return false }
+    guard byte(offset) == Int(StoredCell.rowFormat) else { return parsePointerRow(from: offset, to: end, into: cells) }
+    return parseFields(from: offset &+ 1, to: end, into: cells)
+  }
+
   /// The fields and the wanted columns are both sorted by id, so one pass over both finds the cells.
-  @inline(__always) private func parseFields(from start: Int, to end: Int, into cells: UnsafeMutablePointer<Int64>)
+  private func parseFields(from start: Int, to end: Int, into cells: UnsafeMutablePointer<Int64>)
     -> Bool
   {
     let (lastColumn, first) = varint(at: start, end: end)

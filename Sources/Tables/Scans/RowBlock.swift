@@ -1,3 +1,4 @@
+import FSPrimitives
 import FSStore
 import FSVectors
 
@@ -113,6 +114,37 @@ package final class RowBlock {
     count &+= 1
   }
 
+  /// Adds the rows of a run, without their keys, and returns the index of the first one that it has not added. It stops at anything
+  /// unusual: a row that is newer than `version`, is not in the leaf, has an origin, or reaches a limit or the end of a buffer.
+  /// The loop therefore makes no call, and keeps the block's state in registers.
+  @inline(never) func appendPlainRows(of run: LeafRun, from first: Int, visibleAt version: Timestamp) -> Int {
+    precondition(!keepsKeys, "the block needs no keys")
+    let run = run
+    let newest = version.rawValue
+    let base = base
+    let bytesMax = min(arenaCapacity, limits.bytes)
+    let end = first + min(run.count - first, min(capacity, limits.rows) - count)
+    var target = words + count
+    var used = byteCount
+    var index = first
+    while index < end {
+      guard let value = run[index].value, value.count >= StoredValue.headerBytes, let start = value.baseAddress,
+        StoredValue.version(value).rawValue <= newest, StoredValue.rowOffset(value) == StoredValue.headerBytes
+      else { break }
+      let length = value.count &- StoredValue.headerBytes
+      guard used &+ length < bytesMax else { break }
+      run.prefetchRecord(after: index)
+      Self.copy(fromLeaf: start + StoredValue.headerBytes, to: base + used, count: length)
+      target.pointee = ByteSpan.word(offset: used, length: length)
+      target += 1
+      used &+= length
+      index &+= 1
+    }
+    count += index - first
+    byteCount = used
+    return index
+  }
+
   /// Copies bytes that do not lie in this block into the arena, and returns their word.
   func store(_ bytes: UnsafeRawBufferPointer) -> Int64 {
     let (target, word) = extendArena(by: bytes.count)
@@ -120,19 +152,24 @@ package final class RowBlock {
     return word
   }
 
-  /// Both the page and the arena have slack, so the last step of the copy needs no special case.
   @inline(__always) private func store(fromLeaf bytes: UnsafeRawBufferPointer) -> Int64 {
     let (target, word) = extendArena(by: bytes.count)
-    guard let source = bytes.baseAddress else { return word }
+    if let source = bytes.baseAddress { Self.copy(fromLeaf: source, to: target, count: bytes.count) }
+    return word
+  }
+
+  /// Both the page and the arena have slack, so neither the first step of the copy nor the last needs a special case.
+  @inline(__always) private static func copy(
+    fromLeaf source: UnsafeRawPointer, to target: UnsafeMutableRawPointer, count: Int
+  ) {
     var offset = 0
-    while offset < bytes.count {
+    repeat {
       let first = source.loadUnaligned(fromByteOffset: offset, as: SIMD2<UInt64>.self)
       let second = source.loadUnaligned(fromByteOffset: offset &+ 16, as: SIMD2<UInt64>.self)
       target.storeBytes(of: first, toByteOffset: offset, as: SIMD2<UInt64>.self)
       target.storeBytes(of: second, toByteOffset: offset &+ 16, as: SIMD2<UInt64>.self)
       offset &+= 32
-    }
-    return word
+    } while offset < count
   }
 
   /// Adds bytes to the arena, which the caller must set.
