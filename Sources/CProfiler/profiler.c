@@ -178,7 +178,27 @@ size_t fs_stack_watch_take(uint64_t since, uintptr_t *frames, size_t capacity) {
   return depth;
 }
 
+// The first object is the program. Returns 1, and makes the address relative to its file, if it has the address. Otherwise -1.
+static int locate_in_program(struct dl_phdr_info *object, size_t size, void *argument) {
+  (void)size;
+  uintptr_t *address = argument;
+  uintptr_t in_file = *address - object->dlpi_addr;
+  for (int index = 0; index < object->dlpi_phnum; index++) {
+    const ElfW(Phdr) *segment = &object->dlpi_phdr[index];
+    if (segment->p_type != PT_LOAD || in_file - segment->p_vaddr >= segment->p_memsz) continue;
+    *address = in_file;
+    return 1;
+  }
+  return -1;
+}
+
 int fs_locate(uintptr_t address, struct fs_location *location) {
+  // dladdr would search all exported symbols, but the program's names come from its symbol table.
+  uintptr_t in_program = address;
+  if (dl_iterate_phdr(locate_in_program, &in_program) == 1) {
+    *location = (struct fs_location){.library = NULL, .symbol = NULL, .address = in_program};
+    return 1;
+  }
   Dl_info information;
   struct link_map *map;
   if (!dladdr1((void *)address, &information, (void **)&map, RTLD_DL_LINKMAP)) return 0;

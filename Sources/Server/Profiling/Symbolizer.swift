@@ -51,16 +51,27 @@ enum Symbolizer {
     let (tableStart, tableBytes): (UInt64, UInt64) = (sections.field(table + 24), sections.field(table + 32))
 
     var names: [UInt64: String] = [:]
-    let partBytes = 4096 * symbolBytes
-    for offset in stride(from: 0, to: tableBytes, by: partBytes) {
-      let part = try read(file, at: tableStart + offset, count: min(partBytes, Int(tableBytes - offset)))
-      for symbol in stride(from: 0, to: part.count, by: symbolBytes) where part[symbol + 4] & 15 == functionType {
-        let (start, size): (UInt64, UInt64) = (part.field(symbol + 8), part.field(symbol + 16))
-        let inside = index(of: start, in: addresses)..<index(of: start + size, in: addresses)
-        guard !inside.isEmpty else { continue }
-        let bytes = try read(file, at: strings + UInt64(part.field(symbol) as UInt32), count: nameBytesMax)
+    let part = UnsafeMutableRawBufferPointer.allocate(byteCount: 4096 * symbolBytes, alignment: 8)
+    defer { part.deallocate() }
+    // No address is in this range. Consecutive symbols are mostly neighbors, so few need a search.
+    var gapStart: UInt64 = 0
+    var gapEnd: UInt64 = 0
+    for offset in stride(from: 0, to: tableBytes, by: part.count) {
+      let count = min(try file.read(into: part, at: tableStart + offset), Int(tableBytes - offset))
+      for number in 0..<count / symbolBytes {
+        let symbol = number * symbolBytes
+        guard part[symbol + 4] & 15 == functionType else { continue }
+        let start = part.loadUnaligned(fromByteOffset: symbol + 8, as: UInt64.self)
+        let end = start + part.loadUnaligned(fromByteOffset: symbol + 16, as: UInt64.self)
+        if start >= gapStart, end <= gapEnd { continue }
+        let first = index(of: start, in: addresses)
+        gapStart = first > 0 ? addresses[first - 1] + 1 : 0
+        gapEnd = first < addresses.count ? addresses[first] : .max
+        guard end > gapEnd else { continue }
+        let nameOffset = part.loadUnaligned(fromByteOffset: symbol, as: UInt32.self)
+        let bytes = try read(file, at: strings + UInt64(nameOffset), count: nameBytesMax)
         let name = demangled(String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self))
-        for address in addresses[inside] { names[address] = name }
+        for address in addresses[first..<index(of: end, in: addresses)] { names[address] = name }
       }
     }
     return names
