@@ -31,17 +31,23 @@ extension Store {
     rebalance(tree, key)
   }
 
-  /// Looks up the key without copying any page.
+  /// Looks up the key without copying any page. The deletion reuses the walk.
   private func contains(_ tree: UnsafeMutablePointer<Tree>, _ key: UnsafeRawBufferPointer) -> Bool {
     guard tree.pointee.height > 0 else { return false }
     if isWalked(tree, key) { return state.pointee.walk.isFound }
-    var level = UInt8(tree.pointee.height - 1)
-    var page = prepared(tree.pointee.root, .tree, level: level)
+    invalidateWalk()
+    var level = Int(tree.pointee.height) - 1
+    var page = prepared(tree.pointee.root, .tree, level: UInt8(level))
+    path[level].page = page
     while level > 0 {
+      let slot = hints.childIndex(key, in: page)
+      path[level].slot = slot
       level -= 1
-      page = prepared(page.child(hints.childIndex(key, in: page)), .tree, level: level)
+      page = prepared(page.child(slot), .tree, level: UInt8(level))
+      path[level].page = page
     }
-    return hints.find(key, in: page).found
+    endWalk(tree, key, in: page)
+    return state.pointee.walk.isFound
   }
 
   /// Removes a record from a dirty leaf, frees its overflow pages and updates the tree's counts.

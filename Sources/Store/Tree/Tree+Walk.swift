@@ -63,7 +63,12 @@ extension Store {
       path[level].page = page
       if pins { pin(page) }
     }
-    let (index, found) = hints.find(key, in: page)
+    endWalk(tree, key, in: page)
+  }
+
+  /// Finds the key in its leaf, and caches the walk. `path` must lead to that leaf.
+  @inline(__always) func endWalk(_ tree: UnsafeMutablePointer<Tree>, _ key: UnsafeRawBufferPointer, in leaf: Page) {
+    let (index, found) = hints.find(key, in: leaf)
     if key.count <= LastWalk.keyCountMax, let start = key.baseAddress {
       walkedKey.copyMemory(from: start, byteCount: key.count)
       state.pointee.walk = LastWalk(tree: tree, index: index, isFound: found, keyCount: key.count)

@@ -212,7 +212,7 @@ final class StatementRunner {
     guard transaction.buffer.count + rows.count <= Self.locksMax else {
       return done(Problem(.tooLarge, "A transaction can lock \(Self.locksMax) rows without writing them. Lock fewer."))
     }
-    let runs = client.partition(rows, countMax: TransactionLimits.keysMax, key: \.key, bytes: \.key.count)
+    let runs = client.partition(rows, countMax: TransactionLimits.keysMax, key: { $0.key }, bytes: { $0.key.count })
     let generation = transaction.buffer.generation
     var failure: Problem?
     client.forEach(runs, width: 1) { [self] run, next in

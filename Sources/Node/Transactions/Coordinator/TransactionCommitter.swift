@@ -250,7 +250,7 @@ final class TransactionCommitter {
   ) {
     let since = transaction.tracksReads ? transaction.id.begin : nil
     let runs = client.partition(
-      checks.rows.map { $0.check }, countMax: TransactionLimits.keysMax, key: \.key, bytes: \.key.count)
+      checks.rows.map { $0.check }, countMax: TransactionLimits.keysMax, key: { $0.key }, bytes: { $0.key.count })
     client.forEach(runs) { [self] run, next in
       client.sendAll(run, until: deadline) {
         transaction.request(.check($0, since: since, through: timestamp))

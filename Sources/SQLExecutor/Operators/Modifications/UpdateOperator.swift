@@ -49,6 +49,10 @@ final class UpdateOperator: ModifyOperator {
   }
 
   override func apply(count inputCount: Int) throws -> Int {
+    defer {
+      keys.recycle()
+      latest.recycle()
+    }
     var count = try lockRows(count: inputCount)
     guard count > 0 else { return 0 }
     // The new values can run a query of WITH that changes the same rows, and its changes then prevail.
@@ -56,16 +60,18 @@ final class UpdateOperator: ModifyOperator {
     if claimsRows { count = try keepUnclaimedRows(count: count) }
     unreadVectors.removeValues()
     let layout = writer.primary
-    for row in 0..<count { changes.append(try change(of: row, layout)) }
+    // Unless rows were dropped, the arrays that were used for locking spare a copy of each key and row.
+    let isAligned = count == inputCount
+    for row in 0..<count {
+      let key = isAligned ? keys[row] : refresher.keys[row].bytes
+      let stored = (isAligned ? latest[row] : nil) ?? refresher.storedRows[row].bytes
+      changes.append(try change(of: row, key: key, stored: stored, layout))
+    }
     try applyChanges()
     return count
   }
 
   private func lockRows(count: Int) throws -> Int {
-    defer {
-      keys.recycle()
-      latest.recycle()
-    }
     let writes = context.writes
     for row in 0..<count { keys.append(refresher.keys[row].bytes) }
     try writes.lock(keys)
@@ -84,9 +90,7 @@ final class UpdateOperator: ModifyOperator {
 
   /// Must be called for the rows of a batch in order. It decodes the columns that the statement itself does not use, which the new
   /// row, the indexes and the foreign keys need. Their large values are left to the writer.
-  private func change(of row: Int, _ layout: TableLayout) throws -> TableWriter.Change {
-    let key = refresher.keys[row].bytes
-    let stored = refresher.storedRows[row].bytes
+  private func change(of row: Int, key: [UInt8], stored: [UInt8], _ layout: TableLayout) throws -> TableWriter.Change {
     let largeValues = try ReplacedValues.of(stored, in: layout, unchanged: unchanged)
     if largeValues == nil {
       try withBytes(key, stored) {
