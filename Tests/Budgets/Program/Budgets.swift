@@ -19,7 +19,7 @@ import Glibc
 /// HTTP/2, authorization, routing, node, tables and store. For PUT and followers, the node and all layers below it,
 /// with three nodes exchanging the same payloads as real links. Each event gets its own turn, so every measurement
 /// includes the overhead of a turn. For SQL, the session from a parsed protocol message to the formatted result, and
-/// the work of all three nodes until the session has its last reply.
+/// the work of all three nodes until the session has its last reply, or for large writes until they are idle.
 ///
 /// **What is not measured.** `Edge` is a reduced copy of the `Server` loop without files and peer links. The counts
 /// therefore exclude the driver's part of log writes, framing and encryption between nodes, checkpoints, page misses,

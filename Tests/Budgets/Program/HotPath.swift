@@ -132,6 +132,13 @@ struct PathEntry {
           "select b.name, max(upper(a.owner)), sum(a.balance + b.id) from accounts a join branches b on b.id = a.branch "
             + "group by b.name order by b.name", tag: "SELECT \(Accounts.branches)", units: Accounts.count)
       },
+      PathEntry(name: "sql-sort", unit: "row", warmUp: 3, operations: 10, fixture: .sql) {
+        PreparedSQLPath(
+          "select id from accounts order by owner desc offset \(Accounts.count - 1)", tag: "SELECT 1",
+          units: Accounts.count)
+      },
+      PathEntry(name: "sql-copy", unit: "row", warmUp: 2, operations: 4, fixture: .sql) { CopyPath() },
+      PathEntry(name: "sql-update-all", unit: "row", warmUp: 1, operations: 2, fixture: .sql) { LargeUpdatePath() },
     ]
   }
 }

@@ -67,6 +67,12 @@ final class SQLConnection {
     }
   }
 
+  /// Runs COPY FROM STDIN, whose data arrives in one message.
+  func copy(_ text: String, from data: UnsafeRawBufferPointer) {
+    client.copyData = data
+    query(text)
+  }
+
   /// Serves a call of the row API.
   func call(_ operation: Operation) -> Reply {
     var reply = Reply(outcome: .failed)
@@ -166,6 +172,8 @@ private final class TrioHost: SessionHost {
 private final class FormattingClient: SessionClient {
   private(set) var tag: CommandTag?
   private var output: [UInt8] = []
+  /// The input of the next COPY.
+  var copyData: UnsafeRawBufferPointer?
 
   func begin(_ columns: [ResultColumn]) {}
 
@@ -178,9 +186,9 @@ private final class FormattingClient: SessionClient {
 
   func complete(tag: CommandTag?) { self.tag = tag }
   func notify(_ notice: SQLError) { fatalError("unexpected notice: \(notice)") }
-  func beginCopy(isInput: Bool, isBinary: Bool, columnCount: Int) { fatalError("no path uses COPY") }
-  func receiveCopyData() -> UnsafeRawBufferPointer? { fatalError("no path uses COPY") }
+  func beginCopy(isInput: Bool, isBinary: Bool, columnCount: Int) {}
+  func receiveCopyData() -> UnsafeRawBufferPointer? { copyData.take() }
   var hasCopyData: Bool { false }
-  func sendCopyData(_ data: [UInt8]) { fatalError("no path uses COPY") }
-  func endCopyOutput() { fatalError("no path uses COPY") }
+  func sendCopyData(_ data: [UInt8]) { fatalError("no path uses COPY TO") }
+  func endCopyOutput() { fatalError("no path uses COPY TO") }
 }

@@ -104,3 +104,41 @@ final class UnpreparedSQLPath: HotPath {
     connection.settle()
   }
 }
+
+/// COPY of rows in the order of their keys. The work that the nodes do after the reply, such as resolving the rows, is counted too.
+final class CopyPath: HotPath {
+  let units = 1000
+  private let connection = Fixture.sqlConnection
+  private var nextID = 0
+
+  init() { connection.query("create table copied (id int primary key, name text)") }
+
+  func operate(_ count: Meter) {
+    let name = String(repeating: "x", count: 100)
+    let data = (nextID..<nextID + units).flatMap { Array("\($0)\t\(name)\n".utf8) }
+    nextID += units
+    data.withUnsafeBytes { bytes in
+      count {
+        connection.copy("copy copied from stdin", from: bytes)
+        connection.settle()
+      }
+    }
+    expect(connection.tag == "COPY \(units)", "\(connection.tag ?? "no tag") in place of COPY \(units)")
+  }
+}
+
+/// An update of all accounts. The work that the nodes do after the reply is counted too.
+final class LargeUpdatePath: HotPath {
+  let units = Accounts.count
+  private let connection = Fixture.sqlConnection
+
+  init() { connection.prepare("update accounts set balance = balance + 1", as: "all") }
+
+  func operate(_ count: Meter) {
+    count {
+      connection.execute("all", [])
+      connection.settle()
+    }
+    expect(connection.tag == "UPDATE \(units)", "\(connection.tag ?? "no tag") in place of UPDATE \(units)")
+  }
+}
