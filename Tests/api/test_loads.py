@@ -74,7 +74,8 @@ class Loads(unittest.TestCase):
         self.assertEqual(self.row(self.a, "select count(*) from t"), (1,))
 
     def test_progress_is_shown_on_all_nodes(self):
-        self.a.execute("create role load_watcher")
+        self.a.execute("create role load_watcher login password 'watching loads'")
+        watcher = self.connect(3, user="load_watcher", password="watching loads")
         query = ("select datname, relid, command, type, bytes_processed, tuples_processed from pg_stat_progress_copy "
                  f"where pid = {self.a.info.backend_pid}")
         (table,) = self.row(self.b, "select 't'::regclass::oid")
@@ -87,6 +88,5 @@ class Loads(unittest.TestCase):
                 return self.row(self.b, query) == ("filestore", table, "COPY FROM", "PIPE", len(data), 10)
 
             database.wait(has_progressed, "the rows are counted")
-            self.b.execute("set role load_watcher")
-            self.assertEqual(self.row(self.b, query), ("filestore", None, None, None, None, None))
+            self.assertEqual(self.row(watcher, query), ("filestore", None, None, None, None, None))
         self.assertIsNone(self.row(self.b, query))
