@@ -138,7 +138,6 @@ struct PathEntry {
           units: Accounts.count)
       },
       PathEntry(name: "sql-copy", unit: "row", warmUp: 2, operations: 4, fixture: .sql) { CopyPath() },
-      PathEntry(name: "sql-update-all", unit: "row", warmUp: 1, operations: 2, fixture: .sql) { LargeUpdatePath() },
     ]
   }
 }

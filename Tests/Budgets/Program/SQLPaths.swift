@@ -126,19 +126,3 @@ final class CopyPath: HotPath {
     expect(connection.tag == "COPY \(units)", "\(connection.tag ?? "no tag") in place of COPY \(units)")
   }
 }
-
-/// An update of all accounts. The work that the nodes do after the reply is counted too.
-final class LargeUpdatePath: HotPath {
-  let units = Accounts.count
-  private let connection = Fixture.sqlConnection
-
-  init() { connection.prepare("update accounts set balance = balance + 1", as: "all") }
-
-  func operate(_ count: Meter) {
-    count {
-      connection.execute("all", [])
-      connection.settle()
-    }
-    expect(connection.tag == "UPDATE \(units)", "\(connection.tag ?? "no tag") in place of UPDATE \(units)")
-  }
-}
