@@ -267,7 +267,7 @@ final class SessionCalls {
   }
 
   /// Buffers as many writes in each turn as its budget allows. Nothing is stored before the last one, because storing a row's
-  /// earlier write gives up the lock that a later one needs.
+  /// earlier write releases the lock that a later one needs.
   private func write(
     _ changes: ArraySlice<(key: [UInt8], row: [UInt8]?)>, in transaction: Transaction,
     then done: @escaping ShardClient.Completion

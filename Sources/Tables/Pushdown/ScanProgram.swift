@@ -145,7 +145,7 @@ package struct ScanResult: Hashable, Sendable {
 
   /// The scale that stands for null arguments.
   package static let nullScale = UInt8.max
-  /// Stands in place of the length of a cell whose value is stored outside its row. No cell is that long.
+  /// Replaces the length of a cell whose value is stored outside its row. No cell is that long.
   static let pointerCode: UInt64 = 1 << 22
   /// The maximum number of rows, and of groups, in one result.
   package static let countMax = 1_000

@@ -54,7 +54,7 @@ final class RunQueue {
   }
 
   private var runs: [Run] = []
-  /// The duplicates of finished runs that the session has not been told yet, with their runs' generations.
+  /// The duplicates of finished runs that have not yet been reported to the session, with their runs' generations.
   private var unreported: [(duplicate: RunDuplicate, generation: UInt32)] = []
   /// The memory of the runs, in bytes.
   private(set) var byteCount = 0

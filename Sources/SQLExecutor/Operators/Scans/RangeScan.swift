@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSQLStorage
 import FSTables
 
-/// Returns the rows of some ranges in batches, or their partial aggregates. It chooses anew for each step how to get them:
+/// Returns the rows of some ranges in batches, or their partial aggregates. It chooses again for each step how to get them:
 ///
 /// | Way | When |
 /// |---|---|
