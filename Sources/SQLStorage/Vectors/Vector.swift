@@ -42,11 +42,9 @@ import FSVectors
 
   // MARK: Reading
 
-  /// A `Datum` is read and written in place. A typed value is converted on each read, and a write materializes the vector.
+  /// A `Datum` is written in place. A typed value is converted on each read, and a write materializes the vector.
   @inlinable package subscript(row: Int) -> Datum {
-    @inline(__always) _read {
-      if hasDatum(at: row) { yield base[row] } else { yield typedValue(at: row) }
-    }
+    @inline(__always) get { hasDatum(at: row) ? base[row] : typedValue(at: row) }
     @inline(__always) _modify {
       if isTyped { materialize() }
       precondition(hasDatum(at: row), "the vector has the row")
@@ -346,9 +344,9 @@ import FSVectors
 
   /// A typed value is converted on each read.
   @inlinable package subscript(index: Int) -> Datum {
-    @inline(__always) _read {
+    @inline(__always) get {
       let row = rows?[index] ?? 0
-      if hasDatum(at: row) { yield datums[row] } else { yield typedValue(at: row) }
+      return hasDatum(at: row) ? datums[row] : typedValue(at: row)
     }
   }
 
