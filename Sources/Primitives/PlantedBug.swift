@@ -104,6 +104,8 @@
     case lateVersionUnlinked = "late-version-unlinked"
     /// A timestamp that was prefetched as a transaction's ID is used as a snapshot.
     case prefetchedSnapshot = "prefetched-snapshot"
+    /// A command gets a timestamp that was fetched before the command existed.
+    case prefetchedCommand = "prefetched-command"
     /// A direct lock does not wait for the earlier writes that took no locks.
     case directLockSkipsBarrier = "direct-lock-skips-barrier"
     /// A direct lock is granted on a row that has another transaction's intent.
@@ -147,6 +149,8 @@
     case localSnapshotNotHeld = "local-snapshot-not-held"
     /// A statement with a local snapshot checks the catalog at that snapshot instead of the latest one.
     case localSnapshotOldCatalog = "local-snapshot-old-catalog"
+    /// A statement takes a local snapshot although its transaction has a snapshot for all statements.
+    case localSnapshotAtRepeatableRead = "local-snapshot-at-repeatable-read"
     /// Direct reads check the lease against the time of the node's last step.
     case directReadOldClock = "direct-read-old-clock"
     /// A schema change commits while other nodes still have a lease on the catalog's version.

@@ -90,8 +90,26 @@ final class TimestampClient {
     // The system shard needs no lease: if its entry commits, no other node can have led it in the meantime.
     guard replica === system || system.raft.canServeRead(at: lane.now) && knowsFence else { return nil }
     if replica !== system { hasServed = true }
+    #if PLANTED_BUGS
+      if PlantedBug.prefetchedCommand.isPlanted, replica !== system { return takePrefetching(count, for: replica) }
+    #endif
     return takeTimestamps(count)
   }
+
+  #if PLANTED_BUGS
+    /// By shard. Never iterated.
+    private var prefetched: [ShardID: Timestamp] = [:]
+
+    /// Takes one more timestamp than is needed, and gives it to the shard's next command. The log stays in order.
+    private func takePrefetching(_ count: Int, for replica: Replica) -> Timestamp? {
+      if let spare = prefetched.removeValue(forKey: replica.shard), count == 1, spare > replica.latestVersion {
+        return spare
+      }
+      let first = takeTimestamps(count)
+      if first != nil { prefetched[replica.shard] = takeTimestamps(1) }
+      return first
+    }
+  #endif
 
   /// Returns a timestamp if this node runs the oracle.
   func takeFromLocalOracle() -> Timestamp? {

@@ -34,7 +34,10 @@ extension StorageTransaction {
 
   /// Whether the statement may take a local snapshot, as far as the transaction is concerned.
   package var mayTakeLocalSnapshot: Bool {
-    needsSnapshot && isolation == .readCommitted && outer == nil
+    #if PLANTED_BUGS
+      if PlantedBug.localSnapshotAtRepeatableRead.isPlanted, isolation == .repeatableRead { return outer == nil }
+    #endif
+    return needsSnapshot && isolation == .readCommitted && outer == nil
   }
 
   /// Takes the statement's snapshot without a request, if its tables are in one shard that the lane leads. Otherwise, with
