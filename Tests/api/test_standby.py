@@ -231,6 +231,39 @@ class Standby(Case):
         self.passes(self.west, "link", "--bandwidth", "0")
         self.assertIn("4 003 rows", self.passes(self.west, "verify"))
 
+    def test_a_snapshot_from_during_a_copy_cannot_read_the_copied_tables(self):
+        with postgres.connect(self.east.cluster) as primary:
+            primary.execute("create table t (id integer primary key); insert into t values (1)")
+        for first in range(1000, 5000, 500):
+            self.table.batch(*(
+                self.table.operation("put", key, row={"v": 0, "padding": os.urandom(1000).hex()}) for key in range(first, first + 500)))
+        self.passes(self.west, *self.link_options(self.east), "--bandwidth", "64KiB", "--no-wait")
+        self.west.wait(lambda: self.status(self.west).get("copied_rows", 0) > 0, "the copy reports progress")
+        snapshot = self.copy.call("POST", "/v1/snapshots", {}).json["snapshot"]
+        transaction = self.copy.begin()
+        sessions = [self.enterContext(postgres.connect(self.west.cluster, node)) for node in (1, *NODES)]
+        for session in sessions:
+            session.execute("begin isolation level repeatable read; select 1")
+        self.passes(self.west, "link", "--bandwidth", "0")
+        self.west.wait(lambda: self.status(self.west)["state"] == "following", "the copy is complete")
+
+        # The stream reads its later pages at the timestamp of its first one, although the shard has had no write since the copy.
+        self.assertEqual(len(retrying(self.copy.stream)), 4003)
+        at_snapshot = self.copy.using({"fs-read": f"snapshot={snapshot}"})
+        self.fails("snapshot-too-old", at_snapshot.scan)
+        self.fails("snapshot-too-old", at_snapshot.lookup, A, C)
+        self.fails("snapshot-too-old", at_snapshot.on("t").get, 1)
+        self.fails("snapshot-too-old", transaction.get, A)
+        self.assertRaises(psycopg.errors.SnapshotTooOld, sessions[0].execute, "select count(*) from orders")
+
+        # On a primary, a session on the shard's leader reads directly, and takes its snapshots from the shard.
+        self.passes(self.west, "promote", "--yes")
+        for session in sessions[1:]:
+            self.assertRaises(psycopg.errors.SnapshotTooOld, session.execute, "select count(*) from orders")
+            session.execute("rollback")
+            self.assertEqual(session.execute("select count(*) from t").fetchone(), (1,))
+            self.assertEqual(session.execute("select count(*) from orders").fetchone(), (4003,))
+
     def test_a_switchover_that_cannot_catch_up_in_time_is_rolled_back(self):
         self.passes(self.west, *self.link_options(self.east), "--bandwidth", "64KiB")
         self.passes(self.west, "pause")

@@ -77,8 +77,9 @@ final class DirectReads {
       replica = routed
       recent = routed
     }
-    if let timestamp, timestamp > replica.latestVersion, timestamp > replica.latestTimestamp() { return nil }
-    return replica
+    guard let timestamp else { return replica }
+    if timestamp > replica.latestVersion, timestamp > replica.latestTimestamp() { return nil }
+    return system.machine.catalog.arrives(StateKey.table(of: key), after: timestamp) ? nil : replica
   }
 
   private func shard(of key: UnsafeRawBufferPointer) -> ShardID {
@@ -114,6 +115,7 @@ final class DirectReads {
     case .get, .scan, .evaluate, .checkTable: break
     default: return nil
     }
+    if lane.catalog.wasLinked, lane.catalog.arrivalRejection(of: .shard(request)) != nil { return nil }
     guard !lane.budget.defers(request),
       let replica = request.key.withBytes({ leader(of: $0, at: request.readTimestamp) }),
       let response = try? lane.hooks.read(replica, request)
@@ -135,7 +137,9 @@ final class DirectReads {
   func localSnapshot(of tables: [TableID]) -> Timestamp? {
     guard let replica = leader(ofWhole: tables[0]), owns(replica, all: tables) else { return nil }
     let latest = replica.latestTimestamp()
-    guard latest > .zero, reader(replica).isFresh(at: latest) else { return nil }
+    guard latest > .zero, reader(replica).isFresh(at: latest),
+      !system.machine.catalog.arrives(anyOf: tables, after: latest)
+    else { return nil }
     replica.machine.trackChanges(after: latest)
     // `HistoryGC` must see the snapshot, and a shard with a single voter can serve reads without any timer.
     if lane.now >= replica.history.advanceAt { replicaSet.touch(replica) }
@@ -152,6 +156,7 @@ final class DirectReads {
 
   /// See `DirectReader.isUnchanged`.
   func isUnchanged(_ tables: [TableID], during period: ClosedRange<Timestamp>) -> Bool? {
+    if system.machine.catalog.arrives(anyOf: tables, after: period.lowerBound) { return false }
     for table in tables {
       guard let replica = leader(ofWhole: table), period.upperBound <= replica.latestTimestamp() else { return nil }
       replica.machine.trackChanges(after: max(replica.latestVersion, period.upperBound))

@@ -102,9 +102,17 @@ final class ReadPath {
     case .snapshot(let snapshot, _): timestamp = snapshot
     case .shard(let request): timestamp = request.readTimestamp
     case .changes(let request): timestamp = request.readTimestamp
-    default: return false
+    default:
+      // The reply reports the shard's latest timestamp, at which a stream then reads its further pages.
+      guard lane.catalog.wasLinked, request.operation.supportsSnapshots else { return false }
+      timestamp = arrival(ofTableIn: request)
     }
     return !request.isPrepared && timestamp ?? .zero > replica.latestTimestamp()
+  }
+
+  /// See `Catalog.arrival(of:)`.
+  @inline(never) private func arrival(ofTableIn request: PendingRequest) -> Timestamp? {
+    lane.catalog.table(of: request.operation).flatMap { lane.catalog.arrival(of: $0.id) }
   }
 
   /// Runs a queued read or catalog lookup, after Raft has confirmed the leadership if necessary.
@@ -362,7 +370,11 @@ final class ReadPath {
   private func admitFollowerRead(_ replica: Replica, _ request: PendingRequest) {
     if replica.lacksState { return router.deliver(request.origin, Reply(.restoring(leader: replica.leaderName))) }
     requestFreshness(replica)
-    if !router.isBeingDropped(replica, request), staleness(of: replica) != nil, serveNow(replica, request) { return }
+    if !router.isBeingDropped(replica, request), staleness(of: replica) != nil,
+      !mayHavePartialCopy(replica, request), serveNow(replica, request)
+    {
+      return
+    }
     guard let handle = router.enqueue(request) else { return }
     if router.isBeingDropped(replica, request) { return router.setStage(.waitingForLeader, of: handle) }
     router.route(handle)
@@ -371,8 +383,8 @@ final class ReadPath {
   func readHere(_ replica: Replica, _ handle: RequestHandle) {
     // Catching up takes seconds, whereas the leader can reply immediately.
     let isBehind = replica !== system && replica.raft.isCatchingUp && staleness(of: replica) == nil
-    if !replica.isReadable || isBehind, let request = router.requests[handle],
-      case .follower(let read) = request.operation
+    if let request = router.requests[handle], case .follower(let read) = request.operation,
+      !replica.isReadable || isBehind || mayHavePartialCopy(replica, request)
     {
       return router.gather(handle, request, nil) { _ in read }
     }
@@ -380,6 +392,12 @@ final class ReadPath {
     if staleness(of: replica) != nil { return runRead(handle) }
     router.setStage(.waitingForFreshness, of: handle)
     requestFreshness(replica)
+  }
+
+  /// Returns whether a replica may not have applied all of a standby's copy of the table. Only a shared shard can have been
+  /// found fresh before the table arrived, because only reads of its other tables probe the leader that early.
+  private func mayHavePartialCopy(_ replica: Replica, _ request: PendingRequest) -> Bool {
+    lane.catalog.wasLinked && replica.machine.isShared && arrival(ofTableIn: request) ?? .zero > replica.latestVersion
   }
 
   /// Returns an upper bound on the age of the applied state, or nil if none is known.

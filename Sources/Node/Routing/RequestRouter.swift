@@ -158,8 +158,11 @@ final class RequestRouter {
     if lane.isDraining, case .client = request.origin, !request.operation.isNodeLevel {
       return .draining(leader: leader)
     }
-    guard lane.catalog.wasLinked, case .client = request.origin else { return nil }
-    return lane.catalog.linkRejection(of: request.operation.unscoped)
+    guard lane.catalog.wasLinked else { return nil }
+    if case .client = request.origin, let problem = lane.catalog.linkRejection(of: request.operation.unscoped) {
+      return problem
+    }
+    return lane.catalog.arrivalRejection(of: request.operation)
   }
 
   /// Returns whether a node that has left the system shard still serves the request. It may lead user shards until they
@@ -191,6 +194,10 @@ final class RequestRouter {
   }
 
   private func routeToItsShard(_ handle: RequestHandle, _ request: PendingRequest) {
+    // The table may have arrived since the request was admitted.
+    if lane.catalog.wasLinked, let problem = lane.catalog.arrivalRejection(of: request.operation) {
+      return finish(handle, Reply(problem))
+    }
     // The table's replica is about to be created.
     guard let replica = replicaSet.replica(request.shard) else {
       return setStage(.waitingForLeader, of: handle)

@@ -346,6 +346,7 @@ final class TransactionParticipant {
     case .takeSnapshot(let read):
       guard replica.isLeader, !lane.catalog.isFenced else { return .declined }
       let latest = replica.latestTimestamp()
+      guard !lane.catalog.arrives(anyOf: read.tables, after: latest) else { return .declined }
       replica.machine.trackChanges(after: latest)
       return try replica.machine.read(
         read, for: id, at: latest, latestVersion: replica.latestVersion, store: lane.store)
