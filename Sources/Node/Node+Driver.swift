@@ -69,6 +69,9 @@ extension Node {
   /// The number of requests that wait for a transaction in the shards that this node leads.
   package var lockWaiters: Int { transactions.participant.waits.count }
 
+  /// Replaces `TransactionSettings.silentChecksMax` while the node runs. For tests.
+  package func setSilentChecksMax(_ count: Int) { transactions.monitor.silentChecksMax = count }
+
   /// Adds the node's members to the body of `GET /v1/diagnostics`, and keeps keys being sampled for the next call.
   package func addDiagnostics(to json: inout JSONObjectWriter, includesKeys: Bool) {
     DiagnosticsRenderer(

@@ -24,6 +24,8 @@ final class TransactionMonitor {
   private let coordinator: TransactionCoordinator
   private let heldSnapshots: HeldSnapshots
 
+  /// See `TransactionSettings.silentChecksMax`.
+  var silentChecksMax: Int
   private var reports: [PeerReport] = []
   private var isRunning = false
   private var hasReported = false
@@ -43,6 +45,7 @@ final class TransactionMonitor {
     self.resolver = resolver
     self.coordinator = coordinator
     self.heldSnapshots = heldSnapshots
+    silentChecksMax = lane.settings.transactions.silentChecksMax
   }
 
   func start() {
@@ -67,8 +70,8 @@ final class TransactionMonitor {
     }
     hasReported = !own.isEmpty
     breakDeadlocks(among: waits, own)
-    participant.sweep(isActive: isActive)
-    resolver.sweep(isActive: isActive)
+    participant.sweep(silentChecksMax: silentChecksMax, isActive: isActive)
+    resolver.sweep(silentChecksMax: silentChecksMax, isActive: isActive)
     if hasReported || coordinator.count > 0 || !participant.isIdle || !resolver.isIdle || !heldSnapshots.isEmpty {
       start()
     }

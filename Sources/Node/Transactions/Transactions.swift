@@ -100,7 +100,8 @@ package struct TransactionSettings: Sendable {
   /// A serializable transaction that has read more rows or ranges than this validates one range per table instead.
   package var readSetMax = 10_000
   /// The number of consecutive checks, 100 ms apart, without news of a transaction after which its locks and intents are
-  /// cleaned up. Checks are counted instead of time, so that a node that was paused does not blame the others.
+  /// cleaned up. Checks are counted instead of time, so that a node that was paused does not blame the others. A coordinator's
+  /// first report can take two checks, so a limit below 3 also aborts transactions in a healthy cluster.
   package var silentChecksMax = 20
   /// How long a shard can tell whether a transaction has committed.
   package var statusRetention = Nanoseconds.seconds(660)

@@ -26,11 +26,15 @@ extension Simulation {
       machine.crashesAt = nil
       machine.stallsAt = nil
       machine.pausedUntil = .zero
+      restoreTimeouts(of: machine)
     }
     for machine in machines where machine.isUp { resume(machine) }
     // The remaining planned faults are skipped, but scheduled restarts still happen.
     for machine in hosts { openLinks(of: machine) }
   }
+
+  /// Some seeds presume a coordinator lost before its first report is due. They could abort every attempt of a transaction.
+  func restoreTimeouts(of machine: Machine) { machine.node?.setSilentChecksMax(TransactionSettings().silentChecksMax) }
 
   func settle() {
     sql?.waitForRemovedNodes()

@@ -279,7 +279,7 @@ final class TransactionParticipant {
   }
 
   /// Removes expired locks and waiters, and empty lock tables. Called once per `TransactionMonitor.interval`.
-  func sweep(isActive: (TransactionID) -> Bool) {
+  func sweep(silentChecksMax: Int, isActive: (TransactionID) -> Bool) {
     for replica in locking {
       guard !replica.isGone, replica.locks != nil else {
         lostLeadership(replica)
@@ -289,7 +289,7 @@ final class TransactionParticipant {
       for id in locks.sortedHolders {
         guard let holder = locks.holders[id] else { continue }
         holder.silentChecks = isActive(id) ? 0 : holder.silentChecks + 1
-        if holder.silentChecks > lane.settings.transactions.silentChecksMax { releaseEarly(id, in: replica) }
+        if holder.silentChecks > silentChecksMax { releaseEarly(id, in: replica) }
       }
       for handle in locks.handles(where: { _ in true }) where !isWaiting(handle) { locks.removeWaiter(handle) }
       if lane.now >= locks.drainUntil { wake(locks.handles { $0.cause == .drain }, in: replica) }

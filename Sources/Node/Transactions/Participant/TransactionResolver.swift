@@ -89,7 +89,7 @@ final class TransactionResolver {
   private func isServing(_ replica: Replica) -> Bool { replica.isLeader && !replica.isGone && !replica.lacksState }
 
   /// Examines all participants. Called once per `TransactionMonitor.interval`.
-  func sweep(isActive: (TransactionID) -> Bool) {
+  func sweep(silentChecksMax: Int, isActive: (TransactionID) -> Bool) {
     var silent: [TransactionID: Int] = [:]
     for replica in watched where isServing(replica) {
       let all: [Participant]
@@ -113,7 +113,7 @@ final class TransactionResolver {
           complete(found, in: replica)
         } else if !isActive(found.id) {
           silent[found.id] = silentChecks[found.id, default: 0] + 1
-          if silent[found.id, default: 0] > lane.settings.transactions.silentChecksMax { abort(found, in: replica) }
+          if silent[found.id, default: 0] > silentChecksMax { abort(found, in: replica) }
         }
       }
     }
