@@ -40,25 +40,31 @@ final class DirectWrites {
   // MARK: - Locks
 
   func lock(_ key: [UInt8], _ request: SessionLock, in transaction: Transaction) -> DirectLock {
-    let held = transaction.buffer[key]
-    if let write = held?.write {
-      let isSmall = write.row?.count ?? 0 <= DirectReader.rowBytesMax
-      return isSmall && canLock(in: transaction) ? .locked(row: write.row) : .declined
+    guard canLock(in: transaction) else { return .declined }
+    return key.withBytes { bytes -> DirectLock in
+      let held = transaction.buffer.lockState(of: bytes)
+      if case .written = held {
+        let row = transaction.buffer[bytes]?.write?.row
+        return row?.count ?? 0 <= DirectReader.rowBytesMax ? .locked(row: row) : .declined
+      }
+      let since = request.ignoresSnapshot ? nil : transaction.snapshot
+      guard let replica = reads.leader(of: bytes, at: nil), let found = read(bytes, since: since, held, at: replica)
+      else { return .declined }
+      let row = found.bytes.map { Array($0) }
+      return acquire(key, request.mode, found, held, at: replica, in: transaction) ? .locked(row: row) : .declined
     }
-    let since = request.ignoresSnapshot ? nil : transaction.snapshot
-    guard let (replica, found) = read(key, since: since, held: held, in: transaction) else { return .declined }
-    let row = found.bytes.map { Array($0) }
-    return acquire(key, request.mode, found, isHeld: held != nil, at: replica, in: transaction)
-      ? .locked(row: row) : .declined
   }
 
   func lock(_ key: [UInt8], _ mode: LockMode, expecting row: [UInt8]?, in transaction: Transaction) -> Bool {
-    let held = transaction.buffer[key]
-    guard held?.isWritten != true,
-      let (replica, found) = read(key, since: transaction.snapshot, held: held, in: transaction),
-      matches(found, key: key, row: row)
-    else { return false }
-    return acquire(key, mode, found, isHeld: held != nil, at: replica, in: transaction)
+    guard canLock(in: transaction) else { return false }
+    return key.withBytes { bytes -> Bool in
+      let held = transaction.buffer.lockState(of: bytes)
+      if case .written = held { return false }
+      guard let replica = reads.leader(of: bytes, at: nil),
+        let found = read(bytes, since: transaction.snapshot, held, at: replica), matches(found, key: key, row: row)
+      else { return false }
+      return acquire(key, mode, found, held, at: replica, in: transaction)
+    }
   }
 
   /// Once a transaction has stored intents, each request also checks that its anchor has not aborted it.
@@ -66,34 +72,31 @@ final class DirectWrites {
     canContinue(transaction) && transaction.anchor == nil && transaction.buffer.count < StatementRunner.locksMax
   }
 
-  /// Returns the shard's leader and the row, unless something other than the lock table requires a request.
-  private func read(_ key: [UInt8], since: Timestamp?, held: WriteBuffer.Entry?, in transaction: Transaction)
-    -> (Replica, LockableRow)?
-  {
-    guard canLock(in: transaction) else { return nil }
-    return key.withBytes { key -> (Replica, LockableRow)? in
-      guard let replica = reads.leader(of: key, at: nil), participant.canLockDirectly(in: replica),
-        let found = reads.reader(replica).rowToLock(key, since: since)
-      else { return nil }
-      if let held, held.version != found.state.version { return nil }
-      return (replica, found)
-    }
+  /// Returns the row, unless something other than the lock table requires a request.
+  private func read(
+    _ key: UnsafeRawBufferPointer, since: Timestamp?, _ held: WriteBuffer.LockState, at replica: Replica
+  ) -> LockableRow? {
+    guard participant.canLockDirectly(in: replica), let found = reads.reader(replica).rowToLock(key, since: since)
+    else { return nil }
+    if case .locked(let version) = held, version != found.state.version { return nil }
+    return found
   }
 
   private func acquire(
-    _ key: [UInt8], _ mode: LockMode, _ found: LockableRow, isHeld: Bool, at replica: Replica,
+    _ key: [UInt8], _ mode: LockMode, _ found: LockableRow, _ held: WriteBuffer.LockState, at replica: Replica,
     in transaction: Transaction
   ) -> Bool {
-    let row = LockRequest.Row(key: key, isHeld: isHeld)
+    let gap: WriteBuffer.Gap? = if case .unlocked(let gap) = held { gap } else { nil }
+    let row = LockRequest.Row(key: key, isHeld: gap == nil)
     let generation = transaction.buffer.generation
     guard participant.acquireDirectly(row, mode, for: transaction.id, generation: generation, in: replica) else {
       return false
     }
     transaction.noteLocks(in: replica.shard)
-    if isHeld {
-      transaction.buffer.noteLocked(key, mode, found.state)
+    if let gap {
+      transaction.buffer.noteFirstLock(key, mode, found.state, at: gap)
     } else {
-      transaction.buffer.noteFirstLock(key, mode, found.state)
+      transaction.buffer.noteLocked(key, mode, found.state)
     }
     coordinator.recount(transaction)
     key.withBytes { reads.count(replica, $0, isScan: false, bytes: 0) }

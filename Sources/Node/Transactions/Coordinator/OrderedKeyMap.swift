@@ -46,6 +46,18 @@ struct OrderedKeyMap<Value> {
     }
   }
 
+  /// The place of a key that the map does not have. It is valid until the map changes.
+  struct Gap {
+    fileprivate let head: UInt64
+    fileprivate let previous: Int32?
+    fileprivate let changeCount: Int
+  }
+
+  enum Place {
+    case element(position: Int)
+    case gap(Gap)
+  }
+
   /// A place that refers to a subtree.
   private enum Link {
     case root
@@ -63,6 +75,8 @@ struct OrderedKeyMap<Value> {
   /// The element with the largest key that is not above the key of the last search.
   private var recent: Int32?
   private(set) var count = 0
+  /// The number of additions and removals so far.
+  private var changeCount = 0
   /// Chooses the priorities, and changes with each one. A client that knew it could order its keys so that the tree degenerates.
   private var seed: UInt64
 
@@ -85,6 +99,13 @@ struct OrderedKeyMap<Value> {
   /// Returns the position of a key, and notes where the search has ended.
   mutating func find(_ key: UnsafeRawBufferPointer) -> Int? {
     search(Probe(key)) ? recent.map { Int($0) } : nil
+  }
+
+  /// Like `find`, but also returns the place of a missing key, so that adding it needs no second search.
+  mutating func locate(_ key: UnsafeRawBufferPointer) -> Place {
+    let probe = Probe(key)
+    if search(probe), let recent { return .element(position: Int(recent)) }
+    return .gap(Gap(head: probe.head, previous: recent, changeCount: changeCount))
   }
 
   /// Sets `recent`, and returns whether that element has the key.
@@ -146,21 +167,16 @@ struct OrderedKeyMap<Value> {
 
   // MARK: Changing
 
-  /// Adds a key that the map does not have.
+  /// Adds the key for which `locate` has returned a gap.
   ///
   /// The element becomes a leaf of the tree. Of two neighbours in key order, one is an ancestor of the other, and the lower one has
   /// no child on the side that faces it. Rotations then lift the element to the level of its priority.
-  mutating func append(_ key: [UInt8], _ value: Value) {
-    let head = key.withBytes { bytes -> UInt64 in
-      let probe = Probe(bytes)
-      let isFound = search(probe)
-      precondition(!isFound, "a key is added once")
-      return probe.head
-    }
-    let previous = recent
+  mutating func insert(_ key: consuming [UInt8], _ value: consuming Value, at gap: Gap) {
+    precondition(gap.changeCount == changeCount, "a gap is used before the map changes")
+    let previous = gap.previous
     let next = if let previous { nodes[Int(previous)].next } else { smallest }
     let priority = nextPriority()
-    let new = takeSlot(for: Element(key: key, value: value), TreeNode(head: head, priority: priority))
+    let new = takeSlot(for: Element(key: key, value: value), TreeNode(head: gap.head, priority: priority))
     if let previous, nodes[Int(previous)].right == nil {
       set(.right(of: previous), to: new)
     } else {
@@ -175,6 +191,7 @@ struct OrderedKeyMap<Value> {
     latest = new
     recent = new
     count += 1
+    changeCount += 1
   }
 
   private mutating func nextPriority() -> UInt32 {
@@ -238,6 +255,7 @@ struct OrderedKeyMap<Value> {
     nodes[position].next = unused
     unused = removed
     count -= 1
+    changeCount += 1
   }
 
   @inline(__always) private func link(to node: Int32) -> Link {
@@ -245,7 +263,7 @@ struct OrderedKeyMap<Value> {
     return nodes[Int(parent)].left == node ? .left(of: parent) : .right(of: parent)
   }
 
-  private mutating func set(_ link: Link, to target: Int32?) {
+  @inline(__always) private mutating func set(_ link: Link, to target: Int32?) {
     var parent: Int32?
     switch link {
     case .root: root = target

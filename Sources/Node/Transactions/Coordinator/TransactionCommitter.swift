@@ -32,7 +32,9 @@ final class TransactionCommitter {
     then done: @escaping Ending
   ) {
     // A standby applies schema changes without raising any epoch.
-    if transaction.linkEpoch != lane.catalog.linkEpoch, locksSchemaKey(transaction) {
+    if transaction.linkEpoch != lane.catalog.linkEpoch,
+      transaction.buffer.containsKey(where: { SchemaEpoch.isSchemaKey($0) })
+    {
       return done(.aborted(.expired("began before a change of the link to another datacenter")))
     }
     guard let request = onePhaseCommit(of: transaction) else {
@@ -45,12 +47,6 @@ final class TransactionCommitter {
       }
       commitInSteps(transaction, until: deadline, result: result, then: done)
     }
-  }
-
-  private func locksSchemaKey(_ transaction: Transaction) -> Bool {
-    var isLocked = false
-    transaction.buffer.forEach { key, _ in isLocked = isLocked || SchemaEpoch.isSchemaKey(key) }
-    return isLocked
   }
 
   private struct Plan {
@@ -83,16 +79,12 @@ final class TransactionCommitter {
     var weight = 0
     writes.reserveCapacity(count)
     checks.reserveCapacity(count)
-    transaction.buffer.forEach { key, entry in
-      if let write = entry.write {
-        let sized = SizedWrite(key, entry, write)
-        weight += sized.weight
-        writes.append(sized.write)
-      } else {
-        let sized = SizedCheck(locked: key, entry)
-        weight += sized.weight
-        checks.append(sized.check)
-      }
+    transaction.buffer.forEach { sized in
+      weight += sized.weight
+      writes.append(sized.write)
+    } locked: { sized in
+      weight += sized.weight
+      checks.append(sized.check)
     }
     let reads = transaction.reads.checks { transaction.buffer[$0] != nil }
     if !reads.isEmpty {

@@ -46,6 +46,16 @@ final class WriteBuffer {
     }
   }
 
+  typealias Gap = OrderedKeyMap<Entry>.Gap
+
+  /// What a transaction has done with a row so far. Unlike an `Entry`, it is copied without reference counting.
+  enum LockState {
+    case unlocked(Gap)
+    /// See `Entry.version`.
+    case locked(version: Timestamp?)
+    case written
+  }
+
   private var entries: OrderedKeyMap<Entry>
   private var savepoints: [(name: String, generation: UInt32)] = []
   /// The undo log: each row's first write after each savepoint, oldest first.
@@ -74,20 +84,26 @@ final class WriteBuffer {
 
   private func position(of key: [UInt8]) -> Int? { key.withBytes { entries.find($0) } }
 
-  func noteLocked(_ key: [UInt8], _ mode: LockMode, _ state: RowState) {
-    if let position = position(of: key) {
-      if mode == .update { entries[position].mode = mode }
-      return
+  func lockState(of key: UnsafeRawBufferPointer) -> LockState {
+    switch entries.locate(key) {
+    case .gap(let gap): .unlocked(gap)
+    case .element(let position): entries[position].isWritten ? .written : .locked(version: entries[position].version)
     }
-    noteFirstLock(key, mode, state)
   }
 
-  /// Like `noteLocked`, for a row that has no entry.
-  func noteFirstLock(_ key: [UInt8], _ mode: LockMode, _ state: RowState) {
+  func noteLocked(_ key: [UInt8], _ mode: LockMode, _ state: RowState) {
+    switch key.withBytes({ entries.locate($0) }) {
+    case .gap(let gap): noteFirstLock(key, mode, state, at: gap)
+    case .element(let position): if mode == .update { entries[position].mode = mode }
+    }
+  }
+
+  /// Like `noteLocked`, for a row that `lockState` has just found to be unlocked.
+  func noteFirstLock(_ key: [UInt8], _ mode: LockMode, _ state: RowState, at gap: Gap) {
     let entry = Entry(
       mode: mode, lockedIn: generation, version: state.version, storedBytes: state.storedBytes, origin: state.origin,
       exists: state.row != nil, isIntent: state.isOwn)
-    entries.append(key, entry)
+    entries.insert(key, consume entry, at: gap)
     byteCount += key.count + Self.entryBytes
   }
 
@@ -131,13 +147,27 @@ final class WriteBuffer {
 
   // MARK: Ranges
 
-  /// Calls `visit` with each entry, in key order.
-  @inline(__always) func forEach(_ visit: (_ key: [UInt8], Entry) -> Void) {
+  /// Visits each row in key order, with its latest write if it has one, and otherwise with the check of its lock.
+  @inline(__always) func forEach(written: (consuming SizedWrite) -> Void, locked: (consuming SizedCheck) -> Void) {
     var next = entries.first
     while let position = next {
-      visit(entries.key(at: position), entries[position])
+      let key = entries.key(at: position)
+      let version = entries[position].version
+      let storedBytes = entries[position].storedBytes
+      if let write = entries[position].write {
+        let row = RowWrite(key: key, version: version, row: write.row, generation: write.generation)
+        written(SizedWrite(write: row, storedBytes: storedBytes))
+      } else {
+        locked(SizedCheck(check: RowCheck(key: key, version: version, isLocked: true), storedBytes: storedBytes))
+      }
       next = entries.next(after: position)
     }
+  }
+
+  func containsKey(where matches: ([UInt8]) -> Bool) -> Bool {
+    var next = entries.first
+    while let position = next, !matches(entries.key(at: position)) { next = entries.next(after: position) }
+    return next != nil
   }
 
   /// Applies the buffered writes to the stored rows of a range.
@@ -335,11 +365,13 @@ struct SizedWrite {
   var write: RowWrite
   let storedBytes: Int
 
+  /// The share of a request's size limit. Old rows are not sent, so they count less.
+  var weight: Int { write.byteCount + storedBytes / 8 }
+}
+
+extension SizedWrite {
   init(_ key: [UInt8], _ entry: WriteBuffer.Entry, _ write: WriteBuffer.Write) {
     self.write = RowWrite(key: key, version: entry.version, row: write.row, generation: write.generation)
     storedBytes = entry.storedBytes
   }
-
-  /// The share of a request's size limit. Old rows are not sent, so they count less.
-  var weight: Int { write.byteCount + storedBytes / 8 }
 }
