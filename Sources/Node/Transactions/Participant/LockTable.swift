@@ -66,6 +66,8 @@ final class LockTable {
   /// No further transaction may store intents until this time.
   var drainUntil = Instant.zero
   var runDrain = RunDrain()
+  /// Whether a transaction has taken its first lock since the last sweep.
+  var hasHadNewHolder = false
 
   /// The table's locks count in `counter` until `close`. See `RowLocks` for the seed.
   init(epoch: UInt64, seed: UInt64, counter: LockCounter) {
@@ -85,6 +87,11 @@ final class LockTable {
 
   func isHeld(_ key: UnsafeRawBufferPointer) -> Bool { locks.find(key).map { locks.hasHolders($0) } ?? false }
   func isHeld(_ key: [UInt8], by id: TransactionID) -> Bool { find(key).map { isHeld($0, by: id) } ?? false }
+  /// Like the other `isHeld`, for a caller that checks many keys of one transaction.
+  func isHeld(_ key: [UInt8], by holder: Holder?) -> Bool {
+    guard let holder, let lock = find(key) else { return false }
+    return locks.isHeld(lock, by: holder)
+  }
   private func isHeld(_ lock: RowLocks.Index, by id: TransactionID) -> Bool {
     holder(id).map { locks.isHeld(lock, by: $0) } ?? false
   }
@@ -131,6 +138,7 @@ final class LockTable {
     }
     let holder = Holder(id)
     holders[id] = holder
+    hasHadNewHolder = true
     recentHolder = holder
     return holder
   }

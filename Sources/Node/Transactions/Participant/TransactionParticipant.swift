@@ -278,7 +278,7 @@ final class TransactionParticipant {
     locking.removeAll { $0 === replica }
   }
 
-  /// Removes expired locks and waiters, and empty lock tables. Called once per `TransactionMonitor.interval`.
+  /// Removes expired locks and waiters, and unused lock tables. Called once per `TransactionMonitor.interval`.
   func sweep(silentChecksMax: Int, isActive: (TransactionID) -> Bool) {
     for replica in locking {
       guard !replica.isGone, replica.locks != nil else {
@@ -295,7 +295,9 @@ final class TransactionParticipant {
       if lane.now >= locks.drainUntil { wake(locks.handles { $0.cause == .drain }, in: replica) }
       passBarriers(replica)
       grantSoon(replica)
-      if locks.isEmpty, lane.now >= max(locks.drainUntil, locks.runDrain.requestedAt) + Self.drainPause {
+      // A table that is empty only between two transactions keeps its buffers.
+      let isInUse = exchange(&locks.hasHadNewHolder, with: false)
+      if locks.isEmpty, !isInUse, lane.now >= max(locks.drainUntil, locks.runDrain.requestedAt) + Self.drainPause {
         lostLeadership(replica)
       }
     }
@@ -466,15 +468,16 @@ final class TransactionParticipant {
   {
     let machine = replica.machine
     let locks = locks(of: replica)
+    let holder = locks.holder(id)
     var lost: [UInt8]?
     // A locked row is almost always owned. Applying makes the final decision.
-    for write in writes where !locks.isHeld(write.key, by: id) {
+    for write in writes where !locks.isHeld(write.key, by: holder) {
       guard machine.owns(write.key) else { return .spansShards }
       lost = lost ?? write.key
     }
     // The schema epoch stands for the lock on a schema key, which may be in another shard.
     for check in checks
-    where !SchemaEpoch.isSchemaKey(check.key) && (!check.isLocked || !locks.isHeld(check.key, by: id)) {
+    where !SchemaEpoch.isSchemaKey(check.key) && (!check.isLocked || !locks.isHeld(check.key, by: holder)) {
       guard machine.owns(check.key) else { return .spansShards }
       if check.isLocked { lost = lost ?? check.key }
     }
