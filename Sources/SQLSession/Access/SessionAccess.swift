@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLStorage
@@ -239,9 +240,12 @@ package final class SessionAccess {
   /// Whether the instance was cleared for this role under the policy that `policy` would return without a request.
   private func isCleared(_ instance: PlanInstance, in scope: PlanningScope) -> Bool {
     let session = session
-    guard let known = instance.clearance, known.scope.hasSameBytes(as: scope.bytesWithUsers),
-      session.currentTransaction?.changesPolicy != true
-    else { return false }
+    guard let known = instance.clearance, session.currentTransaction?.changesPolicy != true else { return false }
+    if !withBytes(known.scope, scope.bytesWithUsers, { $0.baseAddress == $1.baseAddress }) {
+      guard known.scope.hasSameBytes(as: scope.bytesWithUsers) else { return false }
+      // Another session has left the clearance. From now on, the addresses show that the bytes are equal.
+      instance.clearance = PlanInstance.Clearance(policyVersion: known.policyVersion, scope: scope.bytesWithUsers)
+    }
     guard scope.needsPolicy else { return known.policyVersion == nil }
     return session.engine.policies.hasLease(onVersion: known.policyVersion, at: session.host.now)
   }

@@ -262,15 +262,15 @@ package final class ForeignKeyChecks {
     isRunning = true
     defer {
       isRunning = false
-      noted.removeAll(keepingCapacity: true)
+      noted.recycle()
       if !notedReferences.isEmpty { notedReferences = [:] }
-      checks.removeAll(keepingCapacity: true)
+      checks.recycle()
     }
     // An action notes further events, which form the next round.
     while !noted.isEmpty {
       swap(&noted, &round)
       if !notedReferences.isEmpty { notedReferences = [:] }
-      defer { round.removeAll(keepingCapacity: true) }
+      defer { round.recycle() }
       for event in round {
         if event.isImmediate {
           try run(event)

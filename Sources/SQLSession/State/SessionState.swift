@@ -28,6 +28,7 @@ package final class SessionState: CatalogContext, StorageSession {
   package let tracer: (any StatementTracer)?
   package var sequences = Sequences()
   package let cursors = Cursors()
+  package let statements = StatementStack()
   /// The foreign keys that have been checked.
   var references = CatalogCache<Reference>()
   /// The statements that check foreign keys, by their text. Never iterated.
@@ -52,7 +53,6 @@ package final class SessionState: CatalogContext, StorageSession {
 
   /// These refer back to the session, so they are nil until the end of `init`. Lazy properties would cost a call at each use.
   private var storedAccess: SessionAccess?
-  private var storedStatements: StatementStack?
   private var storedAdvisoryLocks: AdvisoryLocks?
   /// A committed transaction, whose object the next one uses.
   private var spareTransaction: SQLTransaction?
@@ -70,7 +70,7 @@ package final class SessionState: CatalogContext, StorageSession {
     timer = StatementTimer(host, memory)
     tracer = host.tracer
     storedAccess = SessionAccess(self)
-    storedStatements = StatementStack(self)
+    statements.open(self)
     storedAdvisoryLocks = AdvisoryLocks(self)
     // A weak reference would make every retain of the session slow. Only the session's own statements add to the account.
     memory.isSuperuser = { [unowned self] in access.isKnownSuperuser }
@@ -79,11 +79,6 @@ package final class SessionState: CatalogContext, StorageSession {
   @inline(__always) package var access: SessionAccess {
     guard let storedAccess else { preconditionFailure("the session is initialized") }
     return storedAccess
-  }
-
-  @inline(__always) package var statements: StatementStack {
-    guard let storedStatements else { preconditionFailure("the session is initialized") }
-    return storedStatements
   }
 
   @inline(__always) package var advisoryLocks: AdvisoryLocks {

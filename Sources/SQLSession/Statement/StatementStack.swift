@@ -8,23 +8,30 @@
 ///
 /// A statement starts with a copy of what it inherits from the enclosing one. Only `shardsRead` is copied back at its end.
 package final class StatementStack {
-  private(set) var current: StatementContext
+  /// Nil until `open`.
+  private var top: StatementContext?
   /// The context of a finished statement that nothing refers to, for the next one.
   private var spare: StatementContext?
 
-  init(_ session: SessionState) { current = StatementContext(session) }
+  /// Adds the bottom context. The session calls this once, as soon as it is initialized.
+  func open(_ session: SessionState) { top = StatementContext(session) }
+
+  @inline(__always) var current: StatementContext {
+    guard let top else { preconditionFailure("the session is initialized") }
+    return top
+  }
 
   /// Runs `body` as a new statement inside the current one.
   package func run<Result>(_ body: () throws -> Result) rethrows -> Result {
     let enclosing = current
     var statement = spare.take() ?? StatementContext(enclosing.session)
     statement.begin(inside: enclosing)
-    current = statement
+    top = statement
     defer {
-      precondition(current === statement, "statements end in the reverse order of their starts")
+      precondition(top === statement, "statements end in the reverse order of their starts")
       // EXPLAIN ANALYZE counts the shards of nested statements too.
       enclosing.shardsRead = statement.shardsRead
-      current = enclosing
+      top = enclosing
       if isKnownUniquelyReferenced(&statement) { spare = statement }
     }
     return try body()
