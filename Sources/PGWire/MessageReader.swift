@@ -43,13 +43,20 @@ struct MessageReader {
   mutating func string() throws -> String { String(utf8: try terminated().validatedText()) }
 
   /// Reads the name of a statement or a portal, of which 63 bytes count.
-  mutating func name() throws -> String {
+  @inline(__always) mutating func name() throws -> String {
+    // Most portals are unnamed.
+    guard offset < body.count, body[offset] == 0 else { return try longerName() }
+    offset += 1
+    return ""
+  }
+
+  private mutating func longerName() throws -> String {
     let bytes = try terminatedBytes()
-    return bytes.isEmpty ? "" : String(decoding: bytes.part(0, min(bytes.count, Self.nameBytesMax)), as: UTF8.self)
+    return String(decoding: bytes.part(0, min(bytes.count, Self.nameBytesMax)), as: UTF8.self)
   }
 
   /// Reads the number of items in a list.
-  mutating func count() throws -> Int { Int(try number(UInt16.self)) }
+  @inline(__always) mutating func count() throws -> Int { Int(try number(UInt16.self)) }
 
   mutating func formats() throws -> Formats {
     switch try count() {
