@@ -34,8 +34,11 @@ func readSmallFile(_ path: String) throws(TLSError) -> [UInt8] {
   guard let file = fopen(path, "re") else { throw TLSError(path, String(cString: strerror(errno))) }
   defer { fclose(file) }
   var bytes: [UInt8] = []
-  var part = [UInt8](repeating: 0, count: 4096)
-  while bytes.count < 1 << 20, case let count = fread(&part, 1, 4096, file), count > 0 { bytes += part[..<Int(count)] }
+  withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 4096) { part in
+    while bytes.count < 1 << 20, case let count = fread(part.baseAddress, 1, 4096, file), count > 0 {
+      bytes += UnsafeBufferPointer(rebasing: part[..<Int(count)])
+    }
+  }
   guard ferror(file) == 0 else { throw TLSError(path, "could not read the file") }
   return bytes
 }

@@ -36,10 +36,10 @@ struct ProcessUsage {
   private init(unread: ()) {}
 
   private mutating func readMemory() {
-    guard let fields = try? Self.fields("/proc/self/statm"), fields.count > 1 else { return }
+    guard let pages = try? Self.numbers(in: "/proc/self/statm"), pages.count > 1 else { return }
     let page = UInt64(sysconf(Int32(_SC_PAGESIZE)))
-    virtualBytes = (UInt64(fields[0]) ?? 0) * page
-    residentBytes = (UInt64(fields[1]) ?? 0) * page
+    virtualBytes = pages[0] * page
+    residentBytes = pages[1] * page
   }
 
   private mutating func readTimes() {
@@ -50,12 +50,12 @@ struct ProcessUsage {
     }
   }
 
-  /// Returns the whitespace-separated fields of a small file in /proc.
-  private static func fields(_ path: String) throws(SystemError) -> [Substring] {
+  /// Returns the whitespace-separated numbers of a one-line file in /proc.
+  private static func numbers(in path: String) throws(SystemError) -> [UInt64] {
     let file = try File(path, .read)
-    var bytes = [UInt8](repeating: 0, count: 4096)
+    var bytes = [UInt8](repeating: 0, count: 256)
     let count = bytes.withUnsafeMutableBytes { pread(file.descriptor, $0.baseAddress, $0.count, 0) }
     guard count > 0 else { return [] }
-    return String(decoding: bytes[..<count], as: UTF8.self).split { $0 == " " || $0 == "\n" }
+    return bytes[..<count].split { $0 <= UInt8(ascii: " ") }.map { UInt64(String(decoding: $0, as: UTF8.self)) ?? 0 }
   }
 }
