@@ -153,7 +153,7 @@ package final class ServerConnection {
       eventsTaken += 1
       return events[eventsTaken - 1]
     }
-    events.removeAll(keepingCapacity: true)
+    if !events.isEmpty { events.removeAll(keepingCapacity: true) }
     eventsTaken = 0
     guard let session else { return nil }
     if let event = session.nextEvent() { return .http(event) }

@@ -29,7 +29,7 @@ struct ReadySet {
   /// Ends the turn.
   mutating func settle() {
     swap(&touched, &settled)
-    touched.removeAll(keepingCapacity: true)
+    if !touched.isEmpty { touched.removeAll(keepingCapacity: true) }
   }
 
   /// Sets the replica's timer unless an earlier one is set. A postponed deadline is noticed when the old timer fires,

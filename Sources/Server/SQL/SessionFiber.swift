@@ -18,7 +18,7 @@ final class SessionFiber: @unchecked Sendable {
     /// The session has taken input that had reached its limit.
     case resumedInput
     /// The last output of an `SQLRequest`, or its error.
-    case completed(Result<[UInt8], SQLError>)
+    indirect case completed(Result<[UInt8], SQLError>)
     /// The reply to an `SQLTableRequest`.
     indirect case replied(Reply)
     /// The fiber is about to end.
