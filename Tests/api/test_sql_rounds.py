@@ -4,7 +4,8 @@ FS_SCALE sets pgbench's scale, which is 1 by default. At 10, the accounts are la
 API leaves its shared shard.
 
 Leaders also propose commands and take timestamps periodically, for example to collect old versions. Their number depends on how
-long a test takes, so the tests allow for them. Such commands have a counter of their own, which may grow with the time.
+long a test takes, so the tests allow for them. Such commands have a counter of their own, which may grow with the time. A run
+that sets FS_SCALE counts them in full, and therefore fails if 1 000 transactions take longer than about half a minute.
 Requests to the oracle are counted around short series of reads, one of which must see none.
 """
 
@@ -19,8 +20,9 @@ from cluster import Cluster
 SCALE = int(os.environ.get("FS_SCALE", "1"))
 TRANSACTIONS = 1000
 COMMANDS_MAX = 1050
-# The two shards collect old versions and records about once a second, with a few commands each time.
-PERIODIC_COMMANDS_PER_SECOND = 10
+# Every 1.25 seconds, each of the two shards collects old versions with up to two commands. Records expire far less often.
+PERIODIC_COMMANDS_PER_SECOND = 0 if "FS_SCALE" in os.environ else 4
+PERIODIC_REQUESTS_PER_SECOND = 10
 NODES = (1, 2, 3)
 cluster = None
 
@@ -109,7 +111,7 @@ class RoundTrips(unittest.TestCase):
             for key in keys:
                 run(key)
             forwarded = cluster.metric(node, "filestore_forwarded_total") - before
-            periodic_max = PERIODIC_COMMANDS_PER_SECOND * (2 + time.monotonic() - start)
+            periodic_max = PERIODIC_REQUESTS_PER_SECOND * (2 + time.monotonic() - start)
         needed = len(keys) * (len(statements) + 1)
         self.assertGreaterEqual(forwarded, needed)
         self.assertLessEqual(forwarded, needed + periodic_max)
@@ -159,7 +161,7 @@ class Reads(unittest.TestCase):
                 self.assertEqual(len(connection.execute(query, [key], prepare=True).fetchall()), 1)
             forwarded = cluster.metric(node, "filestore_forwarded_total") - forwarded
             oracle_requests = total("oracle_requests") - oracle_requests
-            periodic_max = PERIODIC_COMMANDS_PER_SECOND * (1 + time.monotonic() - start)
+            periodic_max = PERIODIC_REQUESTS_PER_SECOND * (1 + time.monotonic() - start)
         self.assertGreaterEqual(forwarded, len(keys))
         self.assertLessEqual(forwarded, len(keys) + 2 * periodic_max)
         self.assertLessEqual(oracle_requests, periodic_max)
