@@ -52,11 +52,13 @@ package struct LaneScheduler {
     return taken
   }
 
-  /// Returns whether no replica or leader would move, now or after the cool-down. Splits and merges are ignored.
+  /// Returns whether no replica or leader would move, now or after the cool-downs and long transactions. Splits and
+  /// merges are ignored.
   package static func isBalanced(_ shards: [ShardView], among nodes: [NodeView], settings: PlacementSettings) -> Bool {
     let cooledDown = shards.map { shard in
       var shard = shard
       (shard.sinceJob, shard.splitKey, shard.plannedKey, shard.mayMerge) = (settings.coolDown, [], [], false)
+      shard.hasLongTransaction = false
       return shard
     }
     // A swap takes two decisions.
@@ -185,6 +187,7 @@ package struct LaneScheduler {
   private func movable(from lane: Member) -> [Int] {
     shards.indices.filter { i in
       shards[i].voters.contains(lane) && isFree(i) && !shards[i].isUnsettled && shards[i].sinceJob >= settings.coolDown
+        && (!shards[i].hasLongTransaction || shards[i].leader != lane.node)
         && shards[i].voters.allSatisfy { nodes.host(of: $0)?.state ?? .dead < .down }
     }
   }

@@ -200,6 +200,8 @@ package struct ShardView: Equatable, Sendable {
   package var leaving: [Member] = []
   /// Whether a membership change is in progress.
   package var isUnsettled = false
+  /// Whether a transaction has held locks for long. A new leader would abort it, so balancing keeps the leader where it is.
+  package var hasLongTransaction = false
   package var sinceJob = Nanoseconds(.max)
   package var sinceBusy = Nanoseconds(.max)
   /// The split key that the leader proposes; empty if none.

@@ -19,7 +19,9 @@ extension Scheduler {
   private mutating func shed(_ member: Member) {
     while budget > 0, let from = share(member), from.diskPercent >= settings.diskShedsFrom {
       let targets = shares.filter { $0.node.state <= .suspect }.sorted { $0.diskPercent < $1.diskPercent }
-      let moves = targets.compactMap { to in movable(from: from, to: to, near: .max).map { (shard: $0, to: to) } }
+      let moves = targets.compactMap { to in
+        movable(from: from, to: to, near: .max, isUrgent: true).map { (shard: $0, to: to) }
+      }
       guard let (i, to) = moves.first(where: { shards[$0.shard].storedBytes > 0 }) else { return }
       decide(
         i, .move(voters: voters(i, from, to)),
@@ -63,14 +65,15 @@ extension Scheduler {
   }
 
   /// Returns the shard closest in size to `bytes` whose replica may move between these nodes, preferring one that
-  /// `from` does not lead.
-  private func movable(from: Share, to: Share, near bytes: Int) -> Int? {
+  /// `from` does not lead. Only an urgent move may abort a long transaction.
+  private func movable(from: Share, to: Share, near bytes: Int, isUrgent: Bool = false) -> Int? {
     guard acceptsMoves(to.member) else { return nil }
     func rank(_ i: Int) -> (Int, Int) {
       (abs(Int(shards[i].bytes) - bytes), shards[i].leader == from.member.node ? 1 : 0)
     }
     return shards.indices.filter { i in
       shards[i].voters.contains(from.member) && !shards[i].voters.contains(to.member) && isCooledDown(i)
+        && (isUrgent || !shards[i].hasLongTransaction || shards[i].leader != from.member.node)
         && hasSpace(to, for: shards[i].storedBytes)
         && (from.node.labels.isInSameZone(to.node.labels) || spread(voters(i, from, to)) >= spread(shards[i].voters))
     }.min { rank($0) < rank($1) }
@@ -101,7 +104,7 @@ extension Scheduler {
 
   private func mayLead(_ i: Int, from: Share, to: Share) -> Bool {
     shards[i].leader == from.member.node && shards[i].voters.contains(to.member) && isCooledDown(i)
-      && from.node.labels.mayTransferLeadership(to: to.node.labels)
+      && !shards[i].hasLongTransaction && from.node.labels.mayTransferLeadership(to: to.node.labels)
   }
 
   private mutating func moveLoad(from: Share, to: Share) -> Bool {

@@ -306,7 +306,7 @@ import Testing
     let (shard, members) = (ShardID(101), Harness.initialVoters(3))
     let report = ShardReport(
       shard: shard, term: Term(2), configuration: members, configurationIndex: LogIndex(3), isCommitted: true, bytes: 4,
-      load: 5, retainedBytes: 8, epoch: 6, hasHotKey: true, splitKey: [7])
+      load: 5, retainedBytes: 8, epoch: 6, hasHotKey: true, splitKey: [7], hasLongTransaction: true)
     let steps: [SplitMergeCommand.Step] = [
       .fence, .freeze, .split(at: [1], into: shard), .absorb([2]), .tally(from: [0x20, 0, 0, 0, 101], goal: -1),
     ]

@@ -54,6 +54,13 @@ private struct World {
     #expect(world.counts == [[2, 2, 2, 2], [4, 4], [8]])
   }
 
+  @Test func theLeaderOfALongTransactionStaysInItsLane() {
+    var world = World(lanes: [2, 2, 2], shards: 8)
+    for i in world.shards.indices { world.shards[i].hasLongTransaction = true }
+    world.converge()
+    #expect(world.counts == [[8, 0], [4, 4], [4, 4]])
+  }
+
   @Test func aNewNodeGetsItsShareInAllLanes() {
     var world = World(lanes: [2, 2, 2, 2], shards: 40)
     world.converge()

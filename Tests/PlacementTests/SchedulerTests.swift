@@ -234,6 +234,19 @@ private struct World {
     #expect(Set(world.shards.map(\.leader)).count == 3)
   }
 
+  @Test func onlyADrainMovesTheLeaderOfALongTransaction() {
+    var world = World(nodes: 4, shards: 40)
+    for i in world.shards.indices {
+      world.shards[i].load = i < 3 ? 9000 : 0
+      world.shards[i].hasLongTransaction = true
+    }
+    #expect(world.converge() > 0, "followers still move")
+    #expect(world.shards.allSatisfy { $0.leader == NodeID(1) })
+    world.nodes[0].state = .drained
+    world.converge()
+    #expect(world.shards.allSatisfy { $0.leader != NodeID(1) })
+  }
+
   @Test func aDrainedNodeLeadsNothingEvenWithBalancingOff() {
     var world = World(nodes: 4, shards: 50)
     world.settings.balances = false

@@ -527,3 +527,28 @@ class F4_MillionRows(Case):
                 peaks.append(int(status.read().split("VmHWM:")[1].split()[0]) << 10)
         report(f"peak resident memory: {[peak // MIB for peak in peaks]} MiB")
         self.assertLessEqual(max(peaks), self.BUDGET)
+
+
+class WithBalancing(Case):
+    settings = {"FILESTORED_BALANCE": "on"}
+
+    def test_a_leader_stays_until_a_long_transaction_has_ended(self):
+        client = self.database.client
+        # The scheduler ignores a difference of 16 leaders.
+        names = [self.database.create(f"held{number}").table for number in range(24)]
+
+        def leaders():
+            return {self.database.shards(name)[0]["leader"] for name in names}
+
+        drains = [client.call("POST", f"/v1/nodes/n{node}/drain").json["id"] for node in (2, 3)]
+        self.cluster.wait(lambda: leaders() == {"n1"}, "n1 leads all shards")
+        transaction = client.begin(READ_COMMITTED)
+        for name in names:
+            transaction.on(name).put(A, 1)
+        # The transaction becomes long, its shards report that, and their cool-downs end.
+        time.sleep(4)
+        for job in drains:
+            client.call("DELETE", f"/v1/jobs/{job}")
+        time.sleep(5)
+        transaction.commit()
+        self.cluster.wait(lambda: leaders() != {"n1"}, "the leaders are balanced")

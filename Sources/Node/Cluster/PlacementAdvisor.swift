@@ -240,6 +240,7 @@ final class PlacementAdvisor {
     (view.retainedBytes, view.isUnsettled, view.hasJob) = (
       report.retainedBytes, !report.configuration.isSettled, job != nil
     )
+    view.hasLongTransaction = report.hasLongTransaction
     (view.sinceJob, view.sinceBusy) = (
       lane.now - replica.place.jobAt, lane.now - max(replica.place.busyAt, leadingSince)
     )

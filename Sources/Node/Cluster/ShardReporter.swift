@@ -85,6 +85,7 @@ final class ShardReporter {
       isCommitted: raft.configurationIndex <= raft.commitIndex, bytes: size.rows,
       load: UInt64(replica.place.load), retainedBytes: size.rest,
       epoch: replica.machine.span.epoch)
+    report.hasLongTransaction = lane.now < replica.place.longTransactionUntil && lane.catalog.clusterVersion >= .second
     guard !replica.lacksState, let table = replica.machine.catalog.allTables.first, table.description.autoSplits
     else { return report }
     if replica.machine.isShared {

@@ -26,6 +26,8 @@ struct ShardPlace {
   var remoteLoad: UInt32 = 0
   /// In an SQL database, only requests from other lanes are sampled.
   @Boxed var sample: LoadSample?
+  /// Until when the shard is reported as having a long transaction.
+  var longTransactionUntil = Instant.zero
 
   // Used by the scheduler: when the shard's last job ended, and when the shard was last busy.
   var jobAt = Instant.zero

@@ -25,6 +25,8 @@ package struct ShardReport: Equatable, Sendable {
   /// The key at which the shard should be split; empty if it should not be. For a shared shard, this is the row prefix of
   /// the table that should be detached.
   var splitKey: [UInt8] = []
+  /// Whether a transaction holds locks for long, or recently did. It is set only at cluster version 2.
+  var hasLongTransaction = false
 
   /// Whether the configuration is committed and no membership change is in progress.
   var isSettled: Bool { isCommitted && configuration.isSettled }
@@ -58,7 +60,8 @@ extension NodeReport {
         report.shard.rawValue, report.term.rawValue, report.configurationIndex.rawValue, report.bytes, report.load,
         report.retainedBytes, report.epoch,
       ] { writer.writeVarint(number) }
-      for flag in [report.isCommitted, report.hasHotKey] { writer.write(flag) }
+      writer.write(report.isCommitted)
+      writer.write(UInt8(report.hasHotKey ? 1 : 0) | UInt8(report.hasLongTransaction ? 2 : 0))
       writer.writeSized(report.splitKey)
       writer.writeSized(report.configuration == last ? [] : report.configuration.encoded())
       last = report.configuration
@@ -79,11 +82,14 @@ extension NodeReport {
       let (bytes, load, retained) = (try reader.readVarint(), try reader.readVarint(), try reader.readVarint())
       let epoch = try reader.readVarint()
       guard max(bytes, load, retained) < 1 << 44 else { throw .invalid("shard size or load out of range") }
+      let isCommitted = try reader.readFlag()
+      let shardFlags = try reader.read(UInt8.self)
+      guard shardFlags < 4 else { throw .invalid("unknown flags in shard report") }
       var report = ShardReport(
         shard: shard, term: term, configuration: shards.last?.configuration ?? .unknown, configurationIndex: index,
-        isCommitted: try reader.readFlag(), bytes: bytes, load: load, retainedBytes: retained, epoch: epoch,
-        hasHotKey: try reader.readFlag(),
-        splitKey: try reader.readOwned(limit: ShardSpan.keyBytesMax))
+        isCommitted: isCommitted, bytes: bytes, load: load, retainedBytes: retained, epoch: epoch,
+        hasHotKey: shardFlags & 1 != 0, splitKey: try reader.readOwned(limit: ShardSpan.keyBytesMax),
+        hasLongTransaction: shardFlags & 2 != 0)
       let members = try reader.readOwned(limit: Configuration.encodedBytesMax)
       if !members.isEmpty { report.configuration = try Configuration(decoding: members) }
       guard report.configuration.isKnown else { throw .invalid("shard report has no voters") }

@@ -27,6 +27,8 @@ final class RowLocks {
     /// Whether the locks stay until the transaction's intents are resolved.
     var isPrepared = false
     var silentChecks = 0
+    /// When a sweep first saw the holder.
+    var noticedAt = Instant.never
     fileprivate var newestGrant: Index?
 
     init(_ id: TransactionID) { self.id = id }

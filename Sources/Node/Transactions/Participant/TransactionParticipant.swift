@@ -29,6 +29,10 @@ final class TransactionParticipant {
   private static let drainTime = Nanoseconds.milliseconds(600)
   private static let drainPause = Nanoseconds.seconds(2)
   private static let resolutionRetryTime = Nanoseconds.milliseconds(10)
+  /// A transaction is long once it has held locks for this time.
+  private static let longTransactionTime = Nanoseconds.seconds(1)
+  /// How long the leader stays afterwards. In a restore or a migration, the next long statement follows at once.
+  private static let longTransactionGrace = Nanoseconds.seconds(5)
   /// The holders of a shared lock that a wait names. A deadlock with a later one is found when these have ended.
   private static let holdersMax = 6
 
@@ -288,6 +292,7 @@ final class TransactionParticipant {
       let locks = locks(of: replica)
       for id in locks.sortedHolders {
         guard let holder = locks.holders[id] else { continue }
+        noteAge(of: holder, in: replica)
         holder.silentChecks = isActive(id) ? 0 : holder.silentChecks + 1
         if holder.silentChecks > silentChecksMax { releaseEarly(id, in: replica) }
       }
@@ -301,6 +306,13 @@ final class TransactionParticipant {
         lostLeadership(replica)
       }
     }
+  }
+
+  /// Makes the scheduler keep the shard's leader while a transaction holds locks for long, because a new leader would abort it.
+  private func noteAge(of holder: LockTable.Holder, in replica: Replica) {
+    holder.noticedAt = min(holder.noticedAt, lane.now)
+    guard lane.now - holder.noticedAt >= Self.longTransactionTime else { return }
+    replica.place.longTransactionUntil = lane.now + Self.longTransactionGrace
   }
 
   // MARK: - Waits
