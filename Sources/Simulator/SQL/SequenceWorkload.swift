@@ -8,7 +8,7 @@ final class SequenceLog {
   /// The number of times that `setval` was started, and whether the last one may still take effect.
   fileprivate var jumps = 0
   fileprivate var isJumping = false
-  /// The first rule that was broken. Only the end of a run shows whether a promotion explains it.
+  /// The first rule that was broken. With a standby, only the end of a run shows whether a promotion explains it.
   fileprivate var violation: (rule: String, detail: String)?
 }
 
@@ -44,7 +44,9 @@ final class SequenceWorkload {
   }
 
   private func require(_ holds: Bool, _ rule: String, _ detail: @autoclosure () -> String) {
-    if !holds, log.violation == nil { log.violation = (rule, "at \(clients.world.now): " + detail()) }
+    guard !holds, log.violation == nil else { return }
+    log.violation = (rule, "at \(clients.world.now): " + detail())
+    if clients.world.site == nil { checkAtTheEnd(mayHaveLosses: false) }
   }
 
   private func numbers(_ query: String, _ connection: SQLConnection) throws(SQLError) -> [Int] {
