@@ -58,7 +58,8 @@ final class SQLClients: ScriptedClient {
   }
 
   private func createSchema(_ connection: SQLConnection) throws(SQLError) {
-    try access.enableAuditing(connection)
+    // This stores an access policy. After a pause, a statement would renew its lease on that policy before it reads anything.
+    if focus != .pauses || !isActive { try access.enableAuditing(connection) }
     try workload.createSchema(connection)
   }
 
@@ -124,9 +125,9 @@ final class SQLClients: ScriptedClient {
     coroutine.suspend()
   }
 
-  /// Runs `body` concurrently, in a new session on any node.
-  func inAnotherSession(_ body: @escaping (SQLConnection) throws(SQLError) -> Void) {
-    spawn(after: .zero) { [self] coroutine in _ = connected(coroutine, body) }
+  /// Runs `body` concurrently, in a new session. Nil means any node.
+  func inAnotherSession(on machine: Machine? = nil, _ body: @escaping (SQLConnection) throws(SQLError) -> Void) {
+    spawn(after: .zero) { [self] coroutine in _ = connected(coroutine, to: machine, body) }
   }
 
   private func spawn(after pause: Nanoseconds, _ body: @escaping (Coroutine) -> Void) {
@@ -174,6 +175,10 @@ final class SQLClients: ScriptedClient {
     guard focus != .mixed else { return nil }
     // Only a lane that does not lead the catalog's shard has a lease.
     if number % 2 == 0, focus != .leases { return shards.someLeader() }
+    return someRunningMachine()
+  }
+
+  func someRunningMachine() -> Machine? {
     let running = world.machines.filter { $0.node?.isReady == true && !world.isPaused($0) }
     return running.isEmpty ? nil : pick(running)
   }

@@ -36,6 +36,7 @@ final class SQLConnection {
   private var isTerminated = false
   private var directory = TableDirectory(generation: 0, tables: [], isStandby: false)
   private var rows: [[String]] = []
+  private var afterFirstRows: (() -> Void)?
 
   init(_ id: SessionID, to machine: Machine, engine: SQLEngine, _ clients: SQLClients, _ coroutine: Coroutine) {
     self.id = id
@@ -79,6 +80,16 @@ final class SQLConnection {
       throw error
     }
   }
+
+  /// Like `query`, for a client that is slow to receive. The statement waits for `pause` after its first rows.
+  func query(_ text: String, afterFirstRows pause: @escaping () -> Void) throws(SQLError) -> [[String]] {
+    afterFirstRows = pause
+    defer { afterFirstRows = nil }
+    return try query(text)
+  }
+
+  /// Runs a query whose last statement returns an integer. The result is 0 if there is no row.
+  func number(_ text: String) throws(SQLError) -> Int { try query(text).first.flatMap { Int($0[0]) } ?? 0 }
 
   /// Disconnects, which rolls back an open transaction.
   func close() {
@@ -158,8 +169,7 @@ extension SQLConnection: SessionHost {
   var lane: (any SessionLane)? { self }
 
   func execute(_ request: SessionRequest) -> SessionReply {
-    // A thread can stall after it has checked a lease, for as long as a schema change takes.
-    if clients.focus == .leases, clients.random.chance(1, outOf: 16) { sleep(.milliseconds(clients.random.below(100))) }
+    if clients.focus == .leases { stallSometimes(before: request) }
     onLane {
       guard !isLost else { return }
       reply = local?.start(request)
@@ -169,6 +179,12 @@ extension SQLConnection: SessionHost {
     }
     let lost = SessionFailure.problem(Problem(.outcomeUnknown, "The process has ended."))
     return reply.take() ?? SessionReply(results: [], failure: lost, directory: directory, oldestTransaction: nil)
+  }
+
+  /// A thread can stall after it has checked a lease, for as long as a schema change takes, and also after it has revoked one.
+  private func stallSometimes(before request: SessionRequest) {
+    let period: UInt64 = if case .commit? = request.calls.last { 4 } else { 16 }
+    if clients.random.chance(1, outOf: period) { sleep(.milliseconds(clients.random.below(100))) }
   }
 
   func rollBack(_ slot: SessionRequest.Slot) { onLane { local?.rollBack(slot) } }
@@ -246,6 +262,9 @@ extension SQLConnection: SessionClient {
       rows.append(
         try batch.columns.indices.map { String(decoding: try batch.json(row: row, column: $0), as: UTF8.self) })
     }
+    guard let pause = afterFirstRows.take() else { return }
+    leaveLane()
+    pause()
   }
 
   func complete(tag: CommandTag?) {}

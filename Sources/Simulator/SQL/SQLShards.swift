@@ -17,7 +17,8 @@ final class SQLShards {
 
   func start() {
     if world.traits.hasPlacement { splitTables() }
-    if focus != .mixed { clients.after(.seconds(3), disturb) }
+    // `SnapshotWorkload` pauses the leaders itself.
+    if focus != .mixed, focus != .pauses { clients.after(.seconds(3), disturb) }
   }
 
   /// Returns the leader of the first shard of one of the tables.
@@ -62,7 +63,6 @@ final class SQLShards {
     let gap: UInt64 =
       switch focus {
       case .leases, .sequences: 200 + below(2_000)
-      case .pauses: 2_000 + below(1_500)
       case .snapshots: 3_000 + below(5_000)
       default: 1_000 + below(3_000)
       }
@@ -71,7 +71,6 @@ final class SQLShards {
     if below(2) == 0 { world.targetedCrashesLeft = 1 }
     guard let shard = someShard(), let leader = world.leader(of: shard) else { return }
     let victim = Victim.node(leader.index)
-    guard focus != .pauses else { return world.inject(.pause(victim, .milliseconds(1_000 + below(1_000)))) }
     switch below(10) {
     case 0: world.inject(.crash(victim, .atOnce, restartAfter: .milliseconds(100 + below(900))))
     case 1: world.inject(.isolate(victim, .milliseconds(400 + below(1_000))))

@@ -62,10 +62,10 @@ final class SQLWorkload {
       create table if not exists notes (id integer primary key, item integer references items on update cascade on delete cascade);
       \(SequenceWorkload.schema);
       \(EpochWorkload.schema);
-      \(SnapshotWorkload.schema);
       \(LargeValueWorkload.schema);
       insert into accounts select id, 0 from generate_series(0, \(Self.accounts - 1)) id on conflict do nothing
       """)
+    try snapshots.createSchema(connection)
   }
 
   func act(_ connection: SQLConnection) throws(SQLError) {
@@ -306,7 +306,7 @@ final class SQLWorkload {
     )
     require(wrong.isEmpty, "the balances equal the ledger", "\(wrong)")
     log.finalRows = try allRows(connection)
-    snapshots.checkAtTheEnd(mayHaveLosses: log.mayHaveLosses)
+    log.snapshots.checkAtTheEnd(of: world, mayHaveLosses: log.mayHaveLosses)
     sequences.checkAtTheEnd(mayHaveLosses: log.mayHaveLosses)
     try runs.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     try conversions.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
