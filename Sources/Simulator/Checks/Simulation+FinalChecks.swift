@@ -48,7 +48,11 @@ extension Simulation {
     var requests = Array(repeating: UInt64(0), count: machines.count)
     probes = Array(repeating: false, count: machines.count)
     let healedAt = now
-    while violation == nil, now < (takesWrites ? healedAt + catchUpTime : end), !isSettled {
+    var unblockedAt = now
+    while violation == nil, now < (takesWrites ? unblockedAt + catchUpTime : end), !isSettled {
+      // A message that was lost on an open link is not sent again. Its SQL session waits for the timeout of 30 seconds, and its
+      // intents delay a split until then.
+      if now < healedAt + .seconds(35), sql?.hasRequest(sentBy: healedAt) == true { unblockedAt = now }
       if hasChurn, now + .seconds(10) > end { cancelPendingChange() }
       for index in members.map(\.index) where !probes[index] {
         requestNumber += 1

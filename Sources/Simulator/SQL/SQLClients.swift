@@ -70,6 +70,9 @@ final class SQLClients: ScriptedClient {
     }
   }
 
+  /// Whether a session still waits for the reply to a request that it had sent by this time.
+  func hasRequest(sentBy time: Instant) -> Bool { connections.contains { $0.waitingSince <= time } }
+
   func waitForClients() {
     wait(for: "all SQL sessions have ended", within: .seconds(90)) { coroutines.allSatisfy(\.isFinished) }
   }

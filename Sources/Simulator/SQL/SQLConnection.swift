@@ -33,6 +33,8 @@ final class SQLConnection {
   private var areHelpersReady: (() -> Bool)?
   private var reply: SessionReply?
   private var isWaiting = false
+  /// When the request in progress was sent. Never if there is none.
+  private(set) var waitingSince = Instant.never
   private var isTerminated = false
   private var directory = TableDirectory(generation: 0, tables: [], isStandby: false)
   private var rows: [[String]] = []
@@ -155,6 +157,8 @@ final class SQLConnection {
   }
 
   private func waitForReply() {
+    waitingSince = clients.world.now
+    defer { waitingSince = .never }
     var hasCancelled = false
     while reply == nil, !isLost {
       if isTerminated, !exchange(&hasCancelled, with: true) { local?.cancel() }
