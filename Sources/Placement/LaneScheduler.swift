@@ -59,6 +59,7 @@ package struct LaneScheduler {
       var shard = shard
       (shard.sinceJob, shard.splitKey, shard.plannedKey, shard.mayMerge) = (settings.coolDown, [], [], false)
       shard.hasLongTransaction = false
+      shard.busyFor = settings.coolDown
       return shard
     }
     // A swap takes two decisions.
@@ -187,6 +188,7 @@ package struct LaneScheduler {
   private func movable(from lane: Member) -> [Int] {
     shards.indices.filter { i in
       shards[i].voters.contains(lane) && isFree(i) && !shards[i].isUnsettled && shards[i].sinceJob >= settings.coolDown
+        && (!isBusy(shards[i]) || shards[i].busyFor >= settings.coolDown)
         && (!shards[i].hasLongTransaction || shards[i].leader != lane.node)
         && shards[i].voters.allSatisfy { nodes.host(of: $0)?.state ?? .dead < .down }
     }

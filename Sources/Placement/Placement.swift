@@ -42,9 +42,10 @@ package struct PlacementSettings: Sendable {
   package var mergeBytes: UInt64 = 4 << 20
   /// The requests per second at which a shard counts as busy.
   package var busyLoad: UInt64 = 500
-  /// The minimum time since a shard's last job before it is split or rebalanced, and since it last had a job or was
-  /// busy before it is merged.
+  /// The minimum time since a shard's last job before it is split or rebalanced, and for which it must have been busy before
+  /// it is moved because of its load. By then a transaction that causes the load has been reported as long.
   package var coolDown = Nanoseconds.seconds(3)
+  /// The minimum time since a shard last had a job or was busy before it is merged.
   package var mergeAfter = Nanoseconds.seconds(300)
   /// The maximum number of concurrent moves of small shards to one node. Every 4 MiB counts as an additional move.
   package var movesPerNode = 48
@@ -204,6 +205,8 @@ package struct ShardView: Equatable, Sendable {
   package var hasLongTransaction = false
   package var sinceJob = Nanoseconds(.max)
   package var sinceBusy = Nanoseconds(.max)
+  /// The time since the shard last became busy.
+  package var busyFor = Nanoseconds(.max)
   /// The split key that the leader proposes; empty if none.
   package var splitKey: [UInt8] = []
   /// Whether colocated tables share the shard. `splitKey` then identifies a table to detach.

@@ -109,7 +109,9 @@ extension Scheduler {
 
   private mutating func moveLoad(from: Share, to: Share) -> Bool {
     let loads = settings.busyLoad...UInt64(from.load - to.load) * 2 / 3
-    let busy = shards.indices.filter { loads.contains(shards[$0].load) && mayLead($0, from: from, to: to) }
+    let busy = shards.indices.filter { i in
+      loads.contains(shards[i].load) && shards[i].busyFor >= settings.coolDown && mayLead(i, from: from, to: to)
+    }
     guard let i = busy.max(by: { shards[$0].load < shards[$1].load }) else { return false }
     decide(i, .lead(to.member), "\(from.member) gets \(from.load) requests per second, \(to.member) gets \(to.load)")
     return true

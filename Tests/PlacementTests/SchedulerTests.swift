@@ -234,6 +234,19 @@ private struct World {
     #expect(Set(world.shards.map(\.leader)).count == 3)
   }
 
+  @Test func aLeaderMovesOnlyForALoadThatHasLasted() {
+    var world = World(nodes: 3, shards: 3)
+    for i in world.shards.indices {
+      world.shards[i].load = 9000
+      world.shards[i].busyFor = .seconds(1)
+    }
+    world.converge()
+    #expect(world.shards.allSatisfy { $0.leader == NodeID(1) })
+    for i in world.shards.indices { world.shards[i].busyFor = world.settings.coolDown }
+    world.converge()
+    #expect(Set(world.shards.map(\.leader)).count == 3)
+  }
+
   @Test func onlyADrainMovesTheLeaderOfALongTransaction() {
     var world = World(nodes: 4, shards: 40)
     for i in world.shards.indices {

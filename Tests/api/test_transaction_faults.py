@@ -552,3 +552,38 @@ class WithBalancing(Case):
         time.sleep(5)
         transaction.commit()
         self.cluster.wait(lambda: leaders() != {"n1"}, "the leaders are balanced")
+
+
+class WithBalancingByLoad(Case):
+    settings = WithBalancing.settings
+
+    def test_a_transaction_that_makes_its_shard_busy_keeps_the_leader(self):
+        # A shard with most of its node's load is not worth moving, so the scheduler can only choose the others.
+        steady, *others = (self.database.create(f"busy{number}") for number in range(5))
+        for table in (steady, *others):
+            table.write({A: 1}, MIB // 2)
+        done = threading.Event()
+
+        def scan(table):
+            """Adds 512 to the load, which counts each KiB of a scan as a request."""
+            table.call("GET", f"/v1/tables/{table.table}/rows")
+
+        def read():
+            while not done.wait(0.02):
+                scan(steady)
+
+        reader = threading.Thread(target=read)
+        reader.start()
+        self.addCleanup(reader.join)
+        self.addCleanup(done.set)
+        # The cool-downs end.
+        time.sleep(4)
+        # Loads are measured once a second. Most transactions are measured before they count as long.
+        for table in others:
+            transaction = table.begin(READ_COMMITTED)
+            transaction.put(B, 1)
+            for pause in [0] * 3 + [0.25] * 9:
+                scan(table)
+                time.sleep(pause)
+            self.assertEqual(self.database.shards(table.table)[0]["leader"], "n1")
+            transaction.commit()

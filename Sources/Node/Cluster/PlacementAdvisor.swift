@@ -241,6 +241,7 @@ final class PlacementAdvisor {
       report.retainedBytes, !report.configuration.isSettled, job != nil
     )
     view.hasLongTransaction = report.hasLongTransaction
+    view.busyFor = lane.now - replica.place.busySince
     (view.sinceJob, view.sinceBusy) = (
       lane.now - replica.place.jobAt, lane.now - max(replica.place.busyAt, leadingSince)
     )

@@ -329,7 +329,10 @@ final class ShardLifecycle {
       replica.place.report?.configuration = replica.raft.configuration
     }
     replica.place.isElsewhere = !report.configuration.contains(lane.settings.me)
-    if report.load >= lane.settings.placement.busyLoad { replica.place.busyAt = lane.now }
+    if report.load >= lane.settings.placement.busyLoad {
+      replica.place.busyAt = lane.now
+      if old?.load ?? 0 < lane.settings.placement.busyLoad { replica.place.busySince = lane.now }
+    }
     // If this node becomes the leader, it continues from its predecessor's measurement.
     if node != lane.settings.me.node { replica.place.load = UInt32(clamping: report.load) }
     jobRunner.noteNewReport()

@@ -29,9 +29,10 @@ struct ShardPlace {
   /// Until when the shard is reported as having a long transaction.
   var longTransactionUntil = Instant.zero
 
-  // Used by the scheduler: when the shard's last job ended, and when the shard was last busy.
+  // Used by the scheduler: when the shard's last job ended, when the shard was last busy, and when it last became busy.
   var jobAt = Instant.zero
   var busyAt = Instant.zero
+  var busySince = Instant.zero
 }
 
 /// Measures the load of the shards that this node leads, and lists the shards that need a new report.
