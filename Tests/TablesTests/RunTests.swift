@@ -218,6 +218,22 @@ import Testing
     #expect(try shard.send(reader, .lock(lock)) == .blocked(by: id, key: last))
   }
 
+  @Test(arguments: [1, 2, 5, 6, 20, 30]) func aScanFillsItsPageWhileALoadIsResolved(limit: Int) throws {
+    let loaded = names(0..<30)
+    let id = shard.begin()
+    let reader = shard.begin()
+    try stage(.insert, loaded, in: id)
+    let timestamp = try prepare(id)
+    decide(id, at: timestamp)
+    let response = try shard.send(reader, .scan(wholeTable, limit: limit, at: timestamp))
+    guard case .page(let rows, _) = response else {
+      Issue.record("the scan has returned no page")
+      return
+    }
+    let expected = loaded.prefix(max(limit, rows.count)).map { shard.key($0) }
+    #expect(rows.map { $0.key } == expected)
+  }
+
   // MARK: Formats
 
   @Test func aRunIsDividedAtItsLimits() {

@@ -221,12 +221,19 @@ struct TransactionReader {
         authors.append(Author(participant))
       }
     }
-    let written = authors.isEmpty ? (writes: [], covered: here) : try writes(of: authors, in: here, limit: limit)
-    var rows: [KeyedRow] = []
-    let covered = try applied.snapshot(at: timestamp).visitRows(
-      in: written.covered, limit: limit, bytesMax: TransactionLimits.responseBytes
-    ) { rows.append(KeyedRow(key: Array($0), row: Array(StoredValue.row($1)))) }
-    return .page(covered.overlay(rows, with: written.writes), covered: covered)
+    // The first intent can be far ahead of the scan, as while a load is resolved. The rows before it then fill the page. Reading
+    // a page of intents as well would start again after each missing leaf, and never catch up with the resolution.
+    var intentsMax = 1
+    while true {
+      let written = authors.isEmpty ? (writes: [], covered: here) : try writes(of: authors, in: here, limit: intentsMax)
+      var rows: [KeyedRow] = []
+      let covered = try applied.snapshot(at: timestamp).visitRows(
+        in: written.covered, limit: limit, bytesMax: TransactionLimits.responseBytes
+      ) { rows.append(KeyedRow(key: Array($0), row: Array(StoredValue.row($1)))) }
+      let needsMoreIntents = intentsMax < limit && covered == written.covered && covered != here
+      guard needsMoreIntents else { return .page(covered.overlay(rows, with: written.writes), covered: covered) }
+      intentsMax = limit
+    }
   }
 
   // MARK: Validation
