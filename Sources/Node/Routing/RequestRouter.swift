@@ -124,6 +124,8 @@ final class RequestRouter {
       deliver(request.origin, Reply(.overloaded))
       return nil
     }
+    // The wheel stands still while no request waits. Its elapsed buckets would now cause a turn with nothing to do.
+    if requests.count == 1 { _ = wheel.expire(at: lane.now) }
     wheel.add(handle, deadline: request.deadline)
     if tracer.isActive { tracer.enqueued(request.origin, as: handle) }
     return handle
