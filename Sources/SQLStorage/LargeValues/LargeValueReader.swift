@@ -29,8 +29,8 @@ package final class LargeValueReader {
   /// Stops paying for the values that have been returned.
   package func release() { if memory != nil { memory = nil } }
 
-  /// Returns the value of each pointer, which must belong to a column of the table. Throws 53200, or XX001 if a chunk is
-  /// missing or invalid.
+  /// Returns the value of each pointer, which must belong to a column of the table. Throws 53200, 40001 if a locked
+  /// row's value has been replaced after the lock was lost, or XX001 if a chunk is missing or invalid.
   package func values(
     _ pointers: [ValuePointer], of layout: TableLayout, from source: Source, _ environment: any StorageEnvironment
   ) throws -> [Datum] {
@@ -40,7 +40,14 @@ package final class LargeValueReader {
       #endif
       switch source {
       case .snapshot: return try environment.storage.get(keys)
-      case .lockedRow: return try environment.storage.getLatest(keys)
+      case .lockedRow:
+        let chunks = try environment.storage.getLatest(keys)
+        // Locks end with their leader, and the holder learns that only when it commits. Until then another transaction can
+        // replace the value. A read at a snapshot still reports a chunk that is really lost.
+        guard !chunks.contains(nil) else {
+          throw SQLError(.serializationFailure, "could not serialize access due to concurrent update")
+        }
+        return chunks
       }
     }
   }
