@@ -32,6 +32,9 @@ class Problem(AssertionError):
 class Connections:
     """HTTP/1.1 connections for any number of threads. A connection is reused only while its node's process runs."""
 
+    # A node closes idle connections, so one that was unused for longer is replaced.
+    IDLE_SECONDS_MAX = 30
+
     def __init__(self, cluster):
         self.cluster = cluster
         self._context = ssl.create_default_context(cafile=f"{cluster.path}/ca/nodes.pem")
@@ -44,7 +47,10 @@ class Connections:
             raise ConnectionError(f"n{node} is not running")
         idle = self._idle[process.pid]
         try:
-            connection = idle.pop()
+            connection, used_at = idle.pop()
+            if time.monotonic() - used_at > self.IDLE_SECONDS_MAX:
+                # The next request connects again.
+                connection.close()
         except IndexError:
             connection = http.client.HTTPSConnection("127.0.0.1", self.cluster.ports[node - 1], context=self._context, timeout=150)
         try:
@@ -54,12 +60,12 @@ class Connections:
         except (OSError, http.client.HTTPException) as error:
             connection.close()
             raise ConnectionError(f"{method} {path} at n{node}: {error!r}") from error
-        idle.append(connection)
+        idle.append((connection, time.monotonic()))
         return response
 
     def close(self):
         for idle in self._idle.values():
-            for connection in idle:
+            for connection, _ in idle:
                 connection.close()
 
 
