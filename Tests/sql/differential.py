@@ -37,6 +37,11 @@ def outcome(connection, form, statement, binary):
     return result, left and sorted(left.rows)
 
 
+def is_data_error(result):
+    """Returns whether a value has caused the error. PostgreSQL gives 0A000 for a numeric NaN or infinity cast to an integer."""
+    return result.state[:2] == "22" or re.match(r"cannot convert (NaN|infinity) to ", result.message) is not None
+
+
 def difference(statement, form, ours, theirs):
     """Returns how two outcomes differ, or None."""
     (ours, our_rows), (theirs, their_rows) = ours, theirs
@@ -46,8 +51,10 @@ def difference(statement, form, ours, theirs):
         states = [state for state in (ours.state, theirs.state) if state]
         if ours.state == theirs.state:
             return None
+        if len(states) == 2 and form != "expression" and is_data_error(ours) and is_data_error(theirs):
+            return "order of evaluation"
         is_conditional = re.search(r"\b(case|coalesce|and|or|in|between)\b", statement)
-        if all(state[:2] == "22" for state in states) and form != "expression" and (len(states) == 2 or is_conditional or form != "nested"):
+        if len(states) == 1 and states[0][:2] == "22" and form != "expression" and (is_conditional or form != "nested"):
             return "order of evaluation"
         return "SQLSTATE"
     if (ours.types, ours.names, ours.tag) != (theirs.types, theirs.names, theirs.tag):
