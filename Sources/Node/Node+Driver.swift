@@ -70,7 +70,7 @@ extension Node {
   package var lockWaiters: Int { transactions.participant.waits.count }
 
   /// Replaces `TransactionSettings.silentChecksMax` while the node runs. For tests.
-  package func setSilentChecksMax(_ count: Int) { transactions.monitor.silentChecksMax = count }
+  package func setSilentChecksMax(_ count: Int) { transactions.monitor.setSilentChecksMax(count) }
 
   /// Adds the node's members to the body of `GET /v1/diagnostics`, and keeps keys being sampled for the next call.
   package func addDiagnostics(to json: inout JSONObjectWriter, includesKeys: Bool) {

@@ -25,7 +25,7 @@ final class TransactionMonitor {
   private let heldSnapshots: HeldSnapshots
 
   /// See `TransactionSettings.silentChecksMax`.
-  var silentChecksMax: Int
+  private var silentChecksMax: Int
   private var reports: [PeerReport] = []
   private var isRunning = false
   private var hasReported = false
@@ -47,6 +47,8 @@ final class TransactionMonitor {
     self.heldSnapshots = heldSnapshots
     silentChecksMax = lane.settings.transactions.silentChecksMax
   }
+
+  func setSilentChecksMax(_ count: Int) { silentChecksMax = count }
 
   func start() {
     guard !isRunning else { return }
