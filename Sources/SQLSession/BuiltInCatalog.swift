@@ -8,7 +8,11 @@ package protocol BuiltInCatalog: Sendable {
   var systemTables: SystemTableSet { get }
 
   /// Returns one vector for each of the columns at these positions. Throws 42501 for a restricted table.
-  func read(_ table: SystemTableDescriptor, positions: [Int], _ session: SessionState) throws -> (
+  ///
+  /// With `keys`, the result has each row that has any of their values once, and may lack the other rows.
+  func read(
+    _ table: SystemTableDescriptor, positions: [Int], keys: [SystemTableDescriptor.KeyValues]?, _ session: SessionState
+  ) throws -> (
     vectors: [[Datum]], count: Int
   )
   /// Converts between the name and the OID of an object, as `TypeContext` describes.

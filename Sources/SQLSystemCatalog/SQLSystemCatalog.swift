@@ -11,6 +11,7 @@
 // from the protocol `BuiltInCatalog`, which `SystemCatalog` implements, and which the creator of an `SQLEngine` passes in.
 //
 // - Tables/: the rows of each family of system tables.
+// - Lookups/: how the value of a key column leads to the few objects whose rows must be computed (Docs/Decisions/0107).
 // - Functions/: the system functions.
 // - Builtins/: which of PostgreSQL's built-in objects FileStore implements, and types such as `regprocedure`.
 //
@@ -19,3 +20,4 @@
 // 1. A table of PostgreSQL has all of its columns in their order, or does not exist here.
 // 2. The OID of a system table never changes, because stored views refer to it.
 // 3. `pg_proc`, `pg_operator` and `pg_cast` are derived from the tables that the binder uses, so they list what works.
+// 4. A lookup returns every row of a full scan that has the value, and no row that the scan lacks.

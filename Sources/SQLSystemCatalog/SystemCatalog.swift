@@ -10,10 +10,12 @@ package struct SystemCatalog: BuiltInCatalog {
   package var functions: FunctionTable { .builtIn }
   package var systemTables: SystemTableSet { SystemTable.descriptors }
 
-  package func read(_ table: SystemTableDescriptor, positions: [Int], _ session: SessionState) throws -> (
+  package func read(
+    _ table: SystemTableDescriptor, positions: [Int], keys: [SystemTableDescriptor.KeyValues]?, _ session: SessionState
+  ) throws -> (
     vectors: [[Datum]], count: Int
   ) {
-    try SystemTable.described(by: table).read(positions, session)
+    try SystemTable.described(by: table).read(positions, keys: keys, session)
   }
 
   package func oid(named name: String, as type: SQLType, _ session: SessionState) throws -> OID {

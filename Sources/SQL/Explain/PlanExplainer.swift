@@ -140,7 +140,7 @@ struct PlanExplainer {
     case .values(_, let rows):
       return (rows.count > 1 ? "Values Scan" : "Result", rows.isEmpty ? ["One-Time Filter: false"] : [])
     case .scan(let scan): return try describe(scan)
-    case .catalogScan(let relation, _, _): return ("Catalog Scan on \(relation.identity.name)", [])
+    case .catalogScan(let scan): return try describe(scan)
     case .functions(let calls, _): return ("Function Scan on \(calls[0].call.function?.name ?? "expression")", [])
     case .filter, .project: return ("Result", [])
     case .projectSet: return ("ProjectSet", [])
@@ -183,6 +183,16 @@ struct PlanExplainer {
         conflict ?? []
       )
     }
+  }
+
+  private func describe(_ scan: CatalogScan) throws -> (title: String, details: [String]) {
+    let table = scan.relation.identity.name
+    guard !scan.lookups.isEmpty else { return ("Catalog Scan on \(table)", []) }
+    let conditions = try scan.lookups.map { lookup in
+      let value = try deparser.text(lookup.value)
+      return "(\(deparser.name(of: lookup.column)) = \(lookup.isList ? "ANY (\(value))" : value))"
+    }
+    return ("Catalog Lookup on \(table)", ["Lookup Cond: " + conditions.joined(separator: " OR ")])
   }
 
   private func describe(_ scan: Scan) throws -> (title: String, details: [String]) {

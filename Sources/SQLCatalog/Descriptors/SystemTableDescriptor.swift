@@ -4,16 +4,49 @@ import FSSQLTypes
 ///
 /// Stored views refer to a system table by its OID, so an OID must never change.
 package final class SystemTableDescriptor: Sendable {
+  /// A column by whose values rows can be found without computing the other rows (Docs/Decisions/0107).
+  package struct Key: Sendable {
+    /// How many rows usually have one value.
+    package enum Reach: Comparable, Sendable {
+      case one
+      /// Such as the columns of a table.
+      case few
+      /// A number that grows with the catalog, such as the relations of a schema.
+      case many
+    }
+
+    package let position: Int
+    package let reach: Reach
+
+    package init(position: Int, reach: Reach) {
+      self.position = position
+      self.reach = reach
+    }
+  }
+
+  /// The values to find in the key column at a position. They have the column's representation, are not null, and may repeat.
+  package struct KeyValues: Equatable {
+    package let position: Int
+    package let values: [Datum]
+
+    package init(position: Int, values: [Datum]) {
+      self.position = position
+      self.values = values
+    }
+  }
+
   package let oid: OID
   package let schema: OID
   package let name: String
   package let columns: [Field]
+  package let keys: [Key]
 
-  package init(oid: OID, schema: OID, name: String, columns: [Field]) {
+  package init(oid: OID, schema: OID, name: String, columns: [Field], keys: [Key]) {
     self.oid = oid
     self.schema = schema
     self.name = name
     self.columns = columns
+    self.keys = keys
   }
 
   /// Whether PostgreSQL implements it as a view.

@@ -32,7 +32,11 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   /// Like the other `get`, for one row. Returns false if there is none. `StorageTransaction` says what a visitor may do.
   func get(_ key: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) throws -> Void) throws -> Bool
   /// Returns one vector for each of the columns at these positions. Throws 42501 for a restricted table.
-  func read(_ table: SystemTableDescriptor, positions: [Int]) throws -> (vectors: [[Datum]], count: Int)
+  ///
+  /// With `keys`, the result has each row that has any of their values once, and may lack the other rows.
+  func read(_ table: SystemTableDescriptor, positions: [Int], keys: [SystemTableDescriptor.KeyValues]?) throws -> (
+    vectors: [[Datum]], count: Int
+  )
   /// Returns a sequence's only row, with the columns `SequenceDescriptor.fields`.
   func read(_ sequence: SequenceDescriptor) throws -> [Datum]
 

@@ -84,8 +84,7 @@ final class PlanCompiler {
     switch plan.operation {
     case .values(let columns, let rows): return try ValuesOperator(columns, rows: rows, expressions(for: VectorSet([])))
     case .scan(let scan): return try TableScanOperator(scan, expressions(for: VectorSet([])))
-    case .catalogScan(let relation, let columns, let positions):
-      return CatalogScanOperator(relation, columns, positions: positions, context)
+    case .catalogScan(let scan): return try CatalogScanOperator(scan, expressions(for: VectorSet([])))
     case .functions(let calls, let ordinality):
       return try FunctionScanOperator(calls, ordinality: ordinality, expressions(for: VectorSet([])))
     case .workTable(let id, let columns): return WorkTableScanOperator(id, columns: columns, context)

@@ -117,7 +117,8 @@ extension Binder {
       if case .system = relation { readsSystemTables = true }
       let ids = relation.columns.map { newColumn($0.name, of: name, type: $0.type, depth: scope.depth) }
       let tableOID = newColumn("tableoid", of: name, type: .oid, depth: scope.depth)
-      let scan = Plan(.catalogScan(relation, ids + [tableOID], positions: Array(ids.indices)))
+      let scan = Plan(
+        .catalogScan(CatalogScan(relation: relation, columns: ids + [tableOID], positions: Array(ids.indices))))
       var source = BoundSource(scan, try range(ids, named: name, nil))
       source.ranges[0].tableOID = tableOID
       return source

@@ -10,6 +10,8 @@ struct Estimator {
     let statistics: ColumnStatistics?
     let tableRows: Double
     let isUnique: Bool
+    /// Set for a key of a system table.
+    var reach: SystemTableDescriptor.Key.Reach?
   }
 
   /// An array in which a batch of rows passes its values of one key (`KeyLookup`).
@@ -55,6 +57,11 @@ struct Estimator {
           statistics: scan.statistics?.columns.first { $0.id == column.id }, tableRows: rows(of: scan),
           isUnique: isUnique)
       }
+    case .catalogScan(let scan):
+      for id in scan.columns {
+        guard let key = scan.key(of: id) else { continue }
+        sources[id] = Source(statistics: nil, tableRows: Self.tableRows, isUnique: false, reach: key.reach)
+      }
     case .project(let projections):
       for projection in projections { sources[projection.column] = source(of: projection.value) }
     default: break
@@ -78,6 +85,25 @@ struct Estimator {
 
   func rows(of scan: Scan) -> Double { scan.statistics.map { max(1, $0.rows) } ?? Self.tableRows }
 
+  /// System tables have no statistics. One that has keys is taken to be large, so that a plan stays good as the catalog grows.
+  private func rows(of scan: CatalogScan) -> Double {
+    guard !scan.lookups.isEmpty else { return scan.keys.isEmpty ? 100 : Self.tableRows }
+    var rows = 0.0
+    for lookup in scan.lookups {
+      rows += Self.rows(of: lookup.key.reach) * (lookup.isList ? length(of: lookup.value) : 1)
+    }
+    return min(rows, Self.tableRows)
+  }
+
+  /// The rows of a system table that have one value of a key.
+  static func rows(of reach: SystemTableDescriptor.Key.Reach) -> Double {
+    switch reach {
+    case .one: 1
+    case .few: 4
+    case .many: tableRows / 4
+    }
+  }
+
   func length(of list: Expression) -> Double {
     literals?.pinLength(of: list)
     if case .array(let array)? = value(of: list, isRelevant: false) { return Double(max(1, array.elements.count)) }
@@ -88,7 +114,9 @@ struct Estimator {
 
   /// The number of different values, before any condition is applied. Nil if nothing is known.
   func distinctValues(of value: Expression) -> Double? {
-    source(of: value).flatMap { $0.isUnique ? $0.tableRows : $0.statistics.map { max(1, $0.distinctValues) } }
+    guard let source = source(of: value) else { return nil }
+    if let reach = source.reach { return source.tableRows / Self.rows(of: reach) }
+    return source.isUnique ? source.tableRows : source.statistics.map { max(1, $0.distinctValues) }
   }
 
   /// The number of rows of a table that have one combination of these values, before any condition is applied.
@@ -232,8 +260,12 @@ struct Estimator {
     case .scan(let scan):
       let rows = self.rows(of: scan) * selectivity(of: scan.access.conditions)
       return scan.access.isPoint && !scan.access.prefix.contains(where: \.isList) ? 1 : max(1, rows)
-    case .catalogScan, .functions, .workTable, .commonTable: return 100
+    case .catalogScan(let scan): return rows(of: scan)
+    case .functions, .workTable, .commonTable: return 100
     case .filter(let conditions):
+      if case .catalogScan(let scan) = plan.inputs[0].operation, !scan.lookups.isEmpty {
+        return max(1, min(input, Self.tableRows * selectivity(of: conditions)))
+      }
       guard case .scan(let scan) = plan.inputs[0].operation else { return max(1, input * selectivity(of: conditions)) }
       return max(1, min(input, rows(of: scan) * selectivity(of: conditions)))
     case .aggregate(let keys, _), .distinct(let keys, _):

@@ -135,10 +135,11 @@ package final class Optimizer {
         scan.positions.filter { used.contains(scan.columns[$0]) }, used.contains(scan.keyColumn)
       )
       plan.operation = .scan(scan)
-    case .catalogScan(let relation, let columns, let positions):
-      let kept = positions.indices.filter { used.contains(columns[$0]) }
-      plan.operation = .catalogScan(
-        relation, kept.map { columns[$0] } + columns.suffix(1), positions: kept.map { positions[$0] })
+    case .catalogScan(var scan):
+      let kept = scan.positions.indices.filter { used.contains(scan.columns[$0]) }
+      scan.columns = kept.map { scan.columns[$0] } + scan.columns.suffix(1)
+      scan.positions = kept.map { scan.positions[$0] }
+      plan.operation = .catalogScan(scan)
     case .commonTable(let table, let outputs):
       guard table.references > 1 || table.plan.isVolatile else {
         return try prune(
@@ -239,8 +240,15 @@ package final class Optimizer {
       }
       scan = AccessChooser(scan, conditions: conditions, estimator).choose(order: order, isLimited: isLimited).scan
       return Plan(.scan(scan)).filtered(by: conditions.cheapestFirst)
-    case .join(let join):
+    case .catalogScan(var scan):
+      scan.lookups = try scan.bestLookups(for: conditions)
+      return Plan(.catalogScan(scan)).filtered(by: conditions.cheapestFirst)
+    case .join(var join):
       estimator.literals?.noteChoice()
+      if try plan.isLeftJoinWithLookup(by: conditions) {
+        join.kind = .inner
+        plan.operation = .join(join)
+      }
       return join.kind == .inner
         ? try optimizeInnerJoins(plan, conditions)
         : try optimizeOuterJoin(join, plan, conditions, isLimited: isLimited && order.isEmpty)
@@ -381,7 +389,7 @@ package final class Optimizer {
         Expression(.arrayComparison(key.equals, isAll: false), [key.inner, reference(list)], type: .bool))
     }
     let source = try optimize(filter.input, conditions)
-    let usesIndex = source.accesses.contains { $0.prefix.contains { estimator.batchList($0.value)?.batch == batch } }
+    let usesIndex = source.keyValues.contains { estimator.batchList($0)?.batch == batch }
     return usesIndex ? Plan(.hashedRows(node), direct, source) : direct
   }
 }

@@ -10,8 +10,7 @@ package struct Plan {
   package enum Operation {
     case values([ColumnID], rows: [[Expression]])
     indirect case scan(Scan)
-    /// Reads a system table or a sequence. The columns are those at `positions` in the relation, and then `tableoid`.
-    case catalogScan(Relation, [ColumnID], positions: [Int])
+    indirect case catalogScan(CatalogScan)
     /// Calls functions side by side. Each has one or more columns.
     case functions([(call: Expression, columns: [ColumnID])], ordinality: ColumnID?)
     case filter([Expression])
@@ -65,9 +64,8 @@ package struct Plan {
   /// The columns that this node introduces.
   var newColumns: [ColumnID] {
     switch operation {
-    case .values(let columns, _), .catalogScan(_, let columns, _), .workTable(_, let columns),
-      .commonTable(_, let columns):
-      columns
+    case .values(let columns, _), .workTable(_, let columns), .commonTable(_, let columns): columns
+    case .catalogScan(let scan): scan.columns
     case .scan(let scan): scan.outputColumns
     case .functions(let calls, let ordinality): calls.flatMap(\.columns) + (ordinality.map { [$0] } ?? [])
     case .project(let projections), .projectSet(let projections): projections.map(\.column)

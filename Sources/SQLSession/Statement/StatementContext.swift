@@ -144,8 +144,10 @@ extension StatementContext: ExecutionEnvironment {
     try session.transaction.get(key, readMode, visit: visit)
   }
 
-  package func read(_ table: SystemTableDescriptor, positions: [Int]) throws -> (vectors: [[Datum]], count: Int) {
-    try session.engine.builtIns.read(table, positions: positions, session)
+  package func read(_ table: SystemTableDescriptor, positions: [Int], keys: [SystemTableDescriptor.KeyValues]?) throws
+    -> (vectors: [[Datum]], count: Int)
+  {
+    try session.engine.builtIns.read(table, positions: positions, keys: keys, session)
   }
 
   package func read(_ sequence: SequenceDescriptor) throws -> [Datum] {

@@ -94,7 +94,8 @@ extension Securable {
       found = try session.databases().first { matches($0.oid, $0.name) }.map(Securable.init)
       state = .invalidCatalogName
     case .schema:
-      found = names.catalog.stored.schemas.first { matches($0.oid, $0.name) }.map(session.securable)
+      let schema = type == .oid ? names.catalog.schema(OID(value.int)) : names.catalog.schema(named: value.string)
+      found = schema.map(session.securable)
       state = .invalidSchemaName
     case .table, .view, .sequence:
       let relation =

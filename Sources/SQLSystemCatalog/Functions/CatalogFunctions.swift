@@ -57,7 +57,9 @@ extension FunctionTable {
     addDefinitions()
     add("obj_description shobj_description", [.oid, .name], .text, .stable, optional: 1) { call in
       let list = call.optional(1).map { name in SystemTable.descriptors.named(name.string)?.oid ?? 0 }
-      let comment = try call.view().comments.first {
+      var view = try call.view()
+      view.sources = RowSources(view.catalog, only: Set(view.catalog.sources(ofPart: call.oid)))
+      let comment = view.comments.first {
         $0.object == call.oid && $0.column == 0 && $0.list == list ?? $0.list
       }
       return comment.map { .text($0.text) } ?? .null
@@ -187,7 +189,7 @@ extension FunctionTable {
       let table = try names.table(Syntax.Name(text: call[0].string))
       let owner = SequenceDescriptor.Owner(
         table: table.oid, column: table.columns[try table.position(of: Syntax.Name(name: call[1].string))].id)
-      return names.catalog.sequences.first { $0.column == owner }.map {
+      return names.catalog.sequences(ownedBy: table.oid).first { $0.column == owner }.map {
         .text(names.displayName(.sequence($0), isQualified: true))
       } ?? .null
     }

@@ -31,22 +31,28 @@ struct Dependencies {
     static func schema(_ oid: OID) -> Address { Address(list: SystemOID.namespace, oid: oid) }
   }
 
+  /// The system tables that list the objects on either side of a dependency.
+  static let classes = [
+    SystemOID.type, SystemOID.relation, SystemOID.defaultValue, SystemOID.constraint, SystemOID.namespace,
+    SystemOID.rule,
+  ]
+
   private let catalog: CatalogSnapshot
   private(set) var rows: [SystemTable.Row] = []
 
   init(_ view: SystemView) {
     catalog = view.catalog
-    for type in catalog.stored.enums.map(\.descriptor) {
+    for type in view.sources.enums.map(\.descriptor) {
       add(.type(type.oid), on: .schema(type.schema))
       add(.type(type.oid + 1), on: .type(type.oid), .internal)
     }
-    for sequence in catalog.sequences { add(sequence) }
-    for table in catalog.tables { add(table) }
-    for stored in catalog.views { add(stored) }
-    for (oid, table, column, value) in view.defaults {
-      let address = Address(list: SystemOID.defaultValue, oid: oid)
-      add(address, on: .relation(table, column: column), .automatic)
-      add(address, onObjects: value.objects)
+    for sequence in view.sources.sequences { add(sequence) }
+    for table in view.sources.tables { add(table) }
+    for stored in view.sources.views { add(stored) }
+    for entry in view.defaults {
+      let address = Address(list: SystemOID.defaultValue, oid: entry.oid)
+      add(address, on: .relation(entry.table, column: entry.column), .automatic)
+      add(address, onObjects: entry.value.objects)
     }
   }
 

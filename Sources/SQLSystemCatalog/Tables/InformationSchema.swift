@@ -9,37 +9,54 @@ import FSSQLTypes
 extension SystemTable {
   static let informationSchema: [SystemTable] = [
     standard("information_schema_catalog_name") { [["catalog_name": .text($0.view.names.database)]] },
-    standard("schemata", oid: 13_004) { $0.schemata() },
-    standard("tables", oid: 13_001) { $0.tables() },
+    standard("schemata", oid: 13_004, keys: ["schema_name": .schemaName]) { $0.schemata() },
+    standard("tables", oid: 13_001, keys: tableKeys) { $0.tables() },
     SystemTable(
-      "columns", oid: 13_002, builtInRows: { try InformationSchema($0).systemColumns() },
+      "columns", oid: 13_002, keys: tableKeys, builtInRows: { try InformationSchema($0).systemColumns() },
       rows: { try InformationSchema($0).columns() }),
-    standard("column_udt_usage") { try $0.columnTypes() },
-    standard("views", oid: 13_003) { try $0.views() },
-    standard("view_table_usage") { $0.viewTables() },
-    standard("sequences", oid: 13_005) { $0.sequences() },
+    standard("column_udt_usage", keys: tableKeys) { try $0.columnTypes() },
+    standard("views", oid: 13_003, keys: tableKeys) { try $0.views() },
+    standard("view_table_usage", keys: ["view_schema": .containingSchemaName, "view_name": .relationName]) {
+      $0.viewTables()
+    },
+    standard(
+      "sequences", oid: 13_005, keys: ["sequence_schema": .containingSchemaName, "sequence_name": .relationName]
+    ) { $0.sequences() },
     standard("character_sets") { $0.characterSets() },
     standard("collations") { $0.collations() },
     standard("collation_character_set_applicability") { $0.collations() },
-    standard("table_constraints", oid: 13_006) { $0.tableConstraints() },
-    standard("check_constraints") { try $0.checkConstraints() },
-    standard("key_column_usage", oid: 13_007) { $0.keyColumns() },
-    standard("constraint_column_usage", oid: 13_008) { $0.constraintColumns() },
-    standard("constraint_table_usage") { $0.constraintTables() },
-    standard("referential_constraints", oid: 13_009) { $0.referentialConstraints() },
-    standard("table_privileges", oid: 13_050) { $0.tablePrivileges(includesPublic: true) },
-    standard("role_table_grants", oid: 13_051) { $0.tablePrivileges(includesPublic: false) },
-    standard("column_privileges") { $0.columnPrivileges(includesPublic: true) },
-    standard("role_column_grants") { $0.columnPrivileges(includesPublic: false) },
+    standard("table_constraints", oid: 13_006, keys: tableConstraintKeys) { $0.tableConstraints() },
+    standard("check_constraints", keys: constraintKeys) { try $0.checkConstraints() },
+    standard("key_column_usage", oid: 13_007, keys: tableConstraintKeys) { $0.keyColumns() },
+    standard("constraint_column_usage", oid: 13_008, keys: usageKeys) { $0.constraintColumns() },
+    standard("constraint_table_usage", keys: usageKeys) { $0.constraintTables() },
+    standard("referential_constraints", oid: 13_009, keys: constraintKeys) { $0.referentialConstraints() },
+    standard("table_privileges", oid: 13_050, keys: tableKeys) { $0.tablePrivileges(includesPublic: true) },
+    standard("role_table_grants", oid: 13_051, keys: tableKeys) { $0.tablePrivileges(includesPublic: false) },
+    standard("column_privileges", keys: tableKeys) { $0.columnPrivileges(includesPublic: true) },
+    standard("role_column_grants", keys: tableKeys) { $0.columnPrivileges(includesPublic: false) },
     standard("enabled_roles") { $0.enabledRoles() },
     standard("applicable_roles") { $0.memberships(onlyGrantable: false) },
     standard("administrable_role_authorizations") { $0.memberships(onlyGrantable: true) },
   ]
 
+  private static let tableKeys: Keys = ["table_schema": .containingSchemaName, "table_name": .relationName]
+  private static let constraintKeys: Keys = [
+    "constraint_schema": .containingSchemaName, "constraint_name": .constraintName,
+  ]
+  private static let tableConstraintKeys: Keys = [
+    "constraint_schema": .containingSchemaName, "constraint_name": .constraintName,
+    "table_schema": .containingSchemaName, "table_name": .relationName,
+  ]
+  /// The table that a foreign key uses is its parent, which can be in another schema.
+  private static let usageKeys: Keys = [
+    "constraint_schema": .containingSchemaName, "constraint_name": .constraintName, "table_name": .referencedName,
+  ]
+
   private static func standard(
-    _ name: String, oid: OID? = nil, _ rows: @escaping @Sendable (InformationSchema) throws -> [Row]
+    _ name: String, oid: OID? = nil, keys: Keys = [:], _ rows: @escaping @Sendable (InformationSchema) throws -> [Row]
   ) -> SystemTable {
-    SystemTable(name, oid: oid) { try rows(InformationSchema($0)) }
+    SystemTable(name, oid: oid, keys: keys) { try rows(InformationSchema($0)) }
   }
 }
 
@@ -50,6 +67,7 @@ private struct InformationSchema {
   let view: SystemView
   private let principal: Principal
   private var catalog: CatalogSnapshot { view.catalog }
+  private var sources: RowSources { view.sources }
 
   init(_ view: SystemView) throws {
     self.view = view
@@ -77,13 +95,13 @@ private struct InformationSchema {
   /// The privileges that also apply to single columns.
   private static let columnPrivileges: Privileges = [.select, .insert, .update, .references]
 
-  private var userRelations: [Relation] { catalog.tables.map(Relation.table) + catalog.views.map(Relation.view) }
-  private var allRelations: [Relation] { SystemTable.descriptors.all.map(Relation.system) + userRelations }
+  private var userRelations: [Relation] { sources.tables.map(Relation.table) + sources.views.map(Relation.view) }
+  private var allRelations: [Relation] { sources.systemTables.map(Relation.system) + userRelations }
 
   // MARK: - Schemas and relations
 
   func schemata() -> [Row] {
-    catalog.stored.schemas.filter { schema in
+    sources.schemas.filter { schema in
       let object = view.session.securable(schema)
       return principal.owns(object) || !principal.privileges(on: object).isEmpty
     }.map {
@@ -116,7 +134,7 @@ private struct InformationSchema {
   }
 
   func viewTables() -> [Row] {
-    catalog.views.flatMap { stored in
+    sources.views.flatMap { stored in
       Set(stored.dependencies).sorted().compactMap(catalog.relation).filter {
         $0.kind != .sequence && $0.kind != .index
       }
@@ -126,7 +144,7 @@ private struct InformationSchema {
 
   /// The sequence of an identity column is described with the column instead.
   func sequences() -> [Row] {
-    catalog.sequences.filter { sequence in
+    sources.sequences.filter { sequence in
       sequence.column.flatMap { catalog.table($0.table)?.column($0.column).identity } == nil
         && sees(.sequence(sequence), with: SecurableKind.sequence.privileges)
     }.map { sequence in
@@ -162,7 +180,7 @@ private struct InformationSchema {
   }
 
   func columns() throws -> [Row] {
-    let relations = SystemTable.descriptors.all.filter(\.isRestricted).map(Relation.system) + userRelations
+    let relations = sources.systemTables.filter(\.isRestricted).map(Relation.system) + userRelations
     return try columns(of: relations.filter { sees($0, with: Self.columnPrivileges) })
   }
 
@@ -267,7 +285,7 @@ private struct InformationSchema {
     }
     return found
       + table.columns.filter(\.isNotNull).map {
-        Constraint(table: table, name: "\(table.schema)_\(table.oid)_\($0.id)_not_null", kind: .notNull($0))
+        Constraint(table: table, name: NotNullName.make(table, column: $0.id), kind: .notNull($0))
       }
   }
 
@@ -278,7 +296,7 @@ private struct InformationSchema {
   /// The constraints of the tables on which the user may do more than SELECT.
   private var constraintsOfWritableTables: [Constraint] {
     let privileges = SecurableKind.table.privileges.subtracting(.select)
-    return catalog.tables.filter { sees(.table($0), with: privileges) }.flatMap(constraints)
+    return sources.tables.filter { sees(.table($0), with: privileges) }.flatMap(constraints)
   }
 
   func tableConstraints() -> [Row] {
@@ -303,7 +321,7 @@ private struct InformationSchema {
   }
 
   func checkConstraints() throws -> [Row] {
-    try catalog.tables.filter { owns(.table($0)) }.flatMap(constraints).compactMap { constraint in
+    try sources.tables.filter { owns(.table($0)) }.flatMap(constraints).compactMap { constraint in
       let clause: String
       switch constraint.kind {
       case .check(let check):
@@ -316,7 +334,7 @@ private struct InformationSchema {
   }
 
   func keyColumns() -> [Row] {
-    let tables = catalog.tables.filter { sees(.table($0), with: Self.columnPrivileges) }
+    let tables = sources.tables.filter { sees(.table($0), with: Self.columnPrivileges) }
     return tables.flatMap(constraints).flatMap { constraint -> [Row] in
       let columns: [(id: UInt16, inParentKey: Int?)] =
         switch constraint.kind {
@@ -348,7 +366,7 @@ private struct InformationSchema {
   }
 
   func constraintColumns() -> [Row] {
-    catalog.tables.flatMap(constraints).flatMap { constraint -> [Row] in
+    sources.tables.flatMap(constraints).flatMap { constraint -> [Row] in
       guard let (table, columns) = used(by: constraint) else { return [] }
       return columns.map {
         merged(naming(constraint), naming(.table(table)), ["column_name": .text(table.column($0).name)])
@@ -357,7 +375,7 @@ private struct InformationSchema {
   }
 
   func constraintTables() -> [Row] {
-    catalog.tables.flatMap(constraints).compactMap { constraint in
+    sources.tables.flatMap(constraints).compactMap { constraint in
       if case .check = constraint.kind { return nil }
       return used(by: constraint).map { merged(naming(constraint), naming(.table($0.table))) }
     }

@@ -6,34 +6,47 @@ import FSSQLTypes
 
 extension SystemTable {
   static let relationTables: [SystemTable] = [
-    SystemTable("pg_namespace") { view in
-      try view.catalog.stored.schemas.map { schema -> Row in
+    SystemTable("pg_namespace", keys: ["oid": .source, "nspname": .schemaName]) { view in
+      try view.sources.schemas.map { schema -> Row in
         [
           "oid": .integer(schema.oid), "nspname": .text(schema.name), "nspowner": SystemView.roleOID(schema.owner),
           "nspacl": try view.accessList(of: view.session.securable(schema)),
         ]
       }
     },
-    SystemTable("pg_class", builtInRows: { view in try descriptors.all.map { try classRow(.system($0), view) } }) {
+    SystemTable(
+      "pg_class", keys: ["oid": .source, "relname": .relationName, "relnamespace": .containingSchema],
+      builtInRows: { view in try descriptors.all.map { try classRow(.system($0), view) } }
+    ) {
       view in
-      try view.catalog.userRelations.map { try classRow($0, view) }
+      try view.sources.userRelations.map { try classRow($0, view) }
     },
     SystemTable(
-      "pg_attribute", builtInRows: { view in try descriptors.all.flatMap { try attributeRows(.system($0), view) } }
+      "pg_attribute", keys: ["attrelid": .parent],
+      builtInRows: { view in try descriptors.all.flatMap { try attributeRows(.system($0), view) } }
     ) {
-      view in try view.catalog.userRelations.flatMap { try attributeRows($0, view) }
+      view in try view.sources.userRelations.flatMap { try attributeRows($0, view) }
     },
-    SystemTable("pg_attrdef") { view in
-      view.defaults.map { oid, table, column, value in
-        ["oid": .integer(oid), "adrelid": .integer(table), "adnum": .integer(column), "adbin": .text(value.text)]
+    SystemTable("pg_attrdef", keys: ["oid": .part, "adrelid": .parent]) { view in
+      view.defaults.map { entry -> Row in
+        [
+          "oid": .integer(entry.oid), "adrelid": .integer(entry.table), "adnum": .integer(entry.column),
+          "adbin": .text(entry.value.text),
+        ]
       }
     },
-    SystemTable("pg_index") { view in
-      try view.catalog.tables.flatMap { table in try table.allIndexes.map { try indexRow($0, of: table, view) } }
+    SystemTable("pg_index", keys: ["indexrelid": .part, "indrelid": .parent]) { view in
+      try view.sources.tables.flatMap { table in try table.allIndexes.map { try indexRow($0, of: table, view) } }
     },
-    SystemTable("pg_constraint") { view in view.catalog.tables.flatMap { constraintRows($0, view) } },
-    SystemTable("pg_sequence") { view in
-      view.catalog.sequences.map { sequence -> Row in
+    SystemTable(
+      "pg_constraint",
+      keys: [
+        "oid": .part, "conname": .constraintName, "connamespace": .containingSchema, "conrelid": .parent,
+        "conindid": .referenced, "confrelid": .referenced,
+      ]
+    ) { view in view.sources.tables.flatMap { constraintRows($0, view) } },
+    SystemTable("pg_sequence", keys: ["seqrelid": .source]) { view in
+      view.sources.sequences.map { sequence -> Row in
         [
           "seqrelid": .integer(sequence.oid), "seqtypid": .integer(sequence.type.oid), "seqstart": .int(sequence.start),
           "seqincrement": .int(sequence.increment), "seqmax": .int(sequence.maximum), "seqmin": .int(sequence.minimum),
@@ -42,8 +55,8 @@ extension SystemTable {
       }
     },
     // The rule of a view has the view's OID. Its action is the query as it was written, and "<>" is no condition.
-    SystemTable("pg_rewrite") { view in
-      view.catalog.views.map { view -> Row in
+    SystemTable("pg_rewrite", keys: ["oid": .source, "ev_class": .source]) { view in
+      view.sources.views.map { view -> Row in
         [
           "oid": .integer(view.oid), "rulename": .text("_RETURN"), "ev_class": .integer(view.oid),
           "ev_type": .text("1"),
@@ -51,8 +64,10 @@ extension SystemTable {
         ]
       }
     },
-    SystemTable("pg_depend") { Dependencies($0).rows },
-    SystemTable("pg_description") { view in
+    SystemTable(
+      "pg_depend", keys: ["classid": .objectClass, "objid": .part, "refclassid": .objectClass, "refobjid": .dependency]
+    ) { Dependencies($0).rows },
+    SystemTable("pg_description", keys: ["objoid": .part]) { view in
       view.comments.map { comment -> Row in
         [
           "objoid": .integer(comment.object), "classoid": .integer(comment.list), "objsubid": .integer(comment.column),

@@ -27,7 +27,7 @@ extension SystemTable {
   ]
 
   /// Defines a table whose rows never change, and so are computed once.
-  private static func builtIn(_ name: String, rows: @escaping RowSource) -> SystemTable {
+  private static func builtIn(_ name: String, rows: @escaping MakeRows) -> SystemTable {
     SystemTable(name, builtInRows: rows) { _ in [] }
   }
 

@@ -55,13 +55,11 @@ extension SystemTable {
       typdelim:char typrelid typsubscript:regproc typelem typarray typinput:regproc typoutput:regproc typreceive:regproc
       typsend:regproc typmodin:regproc typmodout:regproc typanalyze:regproc typalign:char typstorage:char typnotnull:bool
       typbasetype typtypmod:int4 typndims:int4 typcollation typdefaultbin:text typdefault:text typacl:_text
-      """
-    ) { view in
-      let enums = view.catalog.stored.enums.flatMap { [SQLType($0), SQLType($0, isArray: true)] }
-      return ImplementedBuiltins.nameOnlyTypes.map { typeRow($0) }
-        + (SQLType.all.map(\.type) + enums).map { typeRow($0) }
-    },
-    // Labels have no stored OID, so they are numbered.
+      """,
+      keys: ["oid": .part, "typname": .typeName],
+      builtInRows: { _ in ImplementedBuiltins.nameOnlyTypes.map { typeRow($0) } + SQLType.all.map { typeRow($0.type) }
+      },
+      rows: { view in view.sources.enums.flatMap { [typeRow(SQLType($0)), typeRow(SQLType($0, isArray: true))] } }),
     SystemTable("pg_enum", rows: enumLabels),
   ]
 

@@ -6,9 +6,14 @@ import FSSQLTypes
 
 extension SystemTable {
   static let views: [SystemTable] = [
-    SystemTable("pg_tables", oid: 12_002, rows: tableRows),
-    SystemTable("pg_indexes", oid: 12_003) { view in
-      try view.catalog.tables.flatMap { table in
+    SystemTable(
+      "pg_tables", oid: 12_002, keys: ["schemaname": .containingSchemaName, "tablename": .relationName], rows: tableRows
+    ),
+    SystemTable(
+      "pg_indexes", oid: 12_003,
+      keys: ["schemaname": .containingSchemaName, "tablename": .relationName, "indexname": .indexName]
+    ) { view in
+      try view.sources.tables.flatMap { table in
         try table.allIndexes.map { index -> Row in
           [
             "schemaname": view.schemaName(table.schema), "tablename": .text(table.name), "indexname": .text(index.name),
@@ -17,19 +22,21 @@ extension SystemTable {
         }
       }
     },
-    SystemTable("pg_views", oid: 12_004, rows: viewRows),
-    SystemTable("pg_sequences", rows: sequenceRows),
+    SystemTable(
+      "pg_views", oid: 12_004, keys: ["schemaname": .containingSchemaName, "viewname": .relationName], rows: viewRows),
+    SystemTable(
+      "pg_sequences", keys: ["schemaname": .containingSchemaName, "sequencename": .relationName], rows: sequenceRows),
   ]
 
   @Sendable private static func tableRows(_ view: SystemView) throws -> [Row] {
-    let system = descriptors.all.filter { !$0.isView }.map { table -> Row in
+    let system = view.sources.systemTables.filter { !$0.isView }.map { table -> Row in
       [
         "schemaname": view.schemaName(table.schema), "tablename": .text(table.name),
         "tableowner": .text(Role.administratorName),
       ]
     }
     return try system
-      + view.catalog.tables.map { table -> Row in
+      + view.sources.tables.map { table -> Row in
         [
           "schemaname": view.schemaName(table.schema), "tablename": .text(table.name),
           "tableowner": .text(try view.owner(of: .table(table))), "hasindexes": .bool(!table.allIndexes.isEmpty),
@@ -40,14 +47,14 @@ extension SystemTable {
 
   /// The built-in views are not defined by a query.
   @Sendable private static func viewRows(_ view: SystemView) throws -> [Row] {
-    let system = descriptors.all.filter(\.isView).map { table -> Row in
+    let system = view.sources.systemTables.filter(\.isView).map { table -> Row in
       [
         "schemaname": view.schemaName(table.schema), "viewname": .text(table.name),
         "viewowner": .text(Role.administratorName),
       ]
     }
     return try system
-      + view.catalog.views.map { stored -> Row in
+      + view.sources.views.map { stored -> Row in
         [
           "schemaname": view.schemaName(stored.schema), "viewname": .text(stored.name),
           "viewowner": .text(stored.owner), "definition": .text(try view.definition(stored)),
@@ -58,7 +65,7 @@ extension SystemTable {
   /// The last value is null if the sequence is unused, or if the user may not read it.
   @Sendable private static func sequenceRows(_ view: SystemView) throws -> [Row] {
     let principal = try view.principal
-    return try view.catalog.sequences.map { sequence -> Row in
+    return try view.sources.sequences.map { sequence -> Row in
       try view.session.checkInterrupt()
       let privileges = principal.privileges(on: view.session.securable(.sequence(sequence)))
       let counter = privileges.isDisjoint(with: [.select, .usage]) ? nil : try Sequences.read(sequence, view.session)

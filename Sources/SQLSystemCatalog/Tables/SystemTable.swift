@@ -10,14 +10,18 @@ package final class SystemTable: Sendable {
   /// The values by column name. A missing value is null in `information_schema`, and false, zero or null elsewhere.
   /// In `information_schema`, a column `X_catalog` has the database's name wherever `X_schema` has a value.
   package typealias Row = [String: Datum]
-  typealias RowSource = @Sendable (SystemView) throws -> [Row]
+  typealias MakeRows = @Sendable (SystemView) throws -> [Row]
+  /// The key columns by name. A table that has any must compute its rows from `SystemView.sources`.
+  typealias Keys = KeyValuePairs<String, SystemKey>
 
   let descriptor: SystemTableDescriptor
-  private let makeRows: RowSource
-  /// Returns the rows that describe the system tables, which are the same in every database and for every user.
-  private let makeBuiltInRows: RowSource?
-  /// Those rows as one vector for each column, once they have been read.
-  private let builtInVectors = SessionMutex<[[Datum]]?>(nil)
+  /// For each column, its meaning if it is a key.
+  private let keys: [SystemKey?]
+  private let makeRows: MakeRows
+  /// Returns the rows that describe built-in objects, which are the same in every database and for every user.
+  private let makeBuiltInRows: MakeRows?
+  /// Those rows, once they have been read.
+  private let builtInRows = SessionMutex<BuiltInRows?>(nil)
 
   static let all: [SystemTable] = [
     relationTables, typeTables, indexingTables, clusterTables, accessTables, emptyTables, views, informationSchema,
@@ -39,46 +43,83 @@ package final class SystemTable: Sendable {
   }
 
   /// Defines a table with the schema and the columns that it has in PostgreSQL. The OID defaults to the generated one.
-  init(_ name: String, oid: OID? = nil, builtInRows: RowSource? = nil, rows: @escaping RowSource) {
+  convenience init(
+    _ name: String, oid: OID? = nil, keys: Keys = [:], builtInRows: MakeRows? = nil, rows: @escaping MakeRows
+  ) {
     guard let table = PostgresTables.table(named: name) else { preconditionFailure("PostgreSQL has the table \(name)") }
-    descriptor = SystemTableDescriptor(
-      oid: oid ?? table.oid, schema: table.schema.oid, name: name, columns: table.columns.map(PostgresTables.field))
+    self.init(oid ?? table.oid, name, in: table.schema, table.columns, keys: keys, builtInRows: builtInRows, rows: rows)
+  }
+
+  /// Defines a table of `pg_catalog` with columns of its own, as `name:type` pairs. The type defaults to `oid`.
+  convenience init(
+    _ oid: OID, _ name: String, _ columns: String, keys: Keys = [:], builtInRows: MakeRows? = nil,
+    rows: @escaping MakeRows
+  ) {
+    let columns = columns.split(whereSeparator: \.isWhitespace)
+    self.init(oid, name, in: .system, columns, keys: keys, builtInRows: builtInRows, rows: rows)
+  }
+
+  private init(
+    _ oid: OID, _ name: String, in schema: SchemaDescriptor, _ columns: [Substring], keys named: Keys,
+    builtInRows: MakeRows?, rows: @escaping MakeRows
+  ) {
+    let fields = columns.map(PostgresTables.field)
+    keys = fields.map { field in named.first { $0.key == field.name }?.value }
+    let described = keys.enumerated().compactMap { position, key in
+      key.map { SystemTableDescriptor.Key(position: position, reach: $0.reach) }
+    }
+    precondition(described.count == named.count, "each key of \(name) is one of its columns")
+    descriptor = SystemTableDescriptor(oid: oid, schema: schema.oid, name: name, columns: fields, keys: described)
     makeRows = rows
     makeBuiltInRows = builtInRows
   }
 
-  /// Defines a table of `pg_catalog` with columns of its own, as `name:type` pairs. The type defaults to `oid`.
-  init(_ oid: OID, _ name: String, _ columns: String, rows: @escaping RowSource) {
-    let fields = columns.split(whereSeparator: \.isWhitespace).map(PostgresTables.field)
-    descriptor = SystemTableDescriptor(oid: oid, schema: SchemaDescriptor.system.oid, name: name, columns: fields)
-    makeRows = rows
-    makeBuiltInRows = nil
-  }
-
   private var columns: [Field] { descriptor.columns }
 
-  /// Returns one vector for each of the columns at these positions. Throws 42501 for a restricted table.
-  func read(_ positions: [Int], _ session: SessionState) throws -> (vectors: [[Datum]], count: Int) {
+  /// Implements `BuiltInCatalog.read`.
+  func read(_ positions: [Int], keys: [SystemTableDescriptor.KeyValues]?, _ session: SessionState) throws -> (
+    vectors: [[Datum]], count: Int
+  ) {
     if descriptor.isRestricted {
       try session.access.require("permission denied for table \(descriptor.name)") { $0.isSuperuser }
     }
-    let view = SystemView(session: session, names: try session.names())
-    let builtIn = try builtInColumns(view)
+    var view = SystemView(session: session, names: try session.names())
+    let builtIn = try loadBuiltInRows(view)
+    let wanted = keys?.map { $0.withoutDuplicates }
+    if let wanted { view.sources = try sources(of: wanted, view) }
+    let builtInMatches = wanted.map(builtIn.rows)
     let rows = try makeRows(view)
+    func values(at position: Int) -> [Datum] {
+      builtIn.vector(position, rows: builtInMatches) + vector(position, of: rows)
+    }
     let database = Datum.text(view.names.database)
     let vectors = positions.map { position in
-      guard namesDatabase(position) else { return builtIn[position] + vector(position, of: rows) }
-      return (builtIn[position + 1] + vector(position + 1, of: rows)).map { $0.isNull ? .null : database }
+      guard namesDatabase(position) else { return values(at: position) }
+      return values(at: position + 1).map { $0.isNull ? .null : database }
     }
-    return (vectors, builtIn[0].count + rows.count)
+    return (vectors, (builtInMatches?.count ?? builtIn.count) + rows.count)
   }
 
-  private func builtInColumns(_ view: SystemView) throws -> [[Datum]] {
-    if let vectors = builtInVectors.withLock({ $0 }) { return vectors }
+  /// Returns the objects whose rows can have any of the values.
+  private func sources(of wanted: [SystemTableDescriptor.KeyValues], _ view: SystemView) throws -> RowSources {
+    var oids: Set<OID> = []
+    for column in wanted {
+      guard let key = keys[column.position] else { preconditionFailure("only a key column is looked up") }
+      for value in column.values {
+        try view.session.checkInterrupt()
+        guard let found = key.sources(of: value, in: view.catalog) else { return RowSources(view.catalog) }
+        oids.formUnion(found)
+      }
+    }
+    return RowSources(view.catalog, only: oids)
+  }
+
+  private func loadBuiltInRows(_ view: SystemView) throws -> BuiltInRows {
+    if let known = builtInRows.withLock({ $0 }) { return known }
     let rows = try makeBuiltInRows?(view) ?? []
-    let vectors = columns.indices.map { vector($0, of: rows) }
-    builtInVectors.withLock { $0 = vectors }
-    return vectors
+    let loaded = BuiltInRows(vectors: columns.indices.map { vector($0, of: rows) }, keys: descriptor.keys)
+    builtInRows.withLock { $0 = loaded }
+    return loaded
   }
 
   private func vector(_ position: Int, of rows: [Row]) -> [Datum] {
@@ -97,6 +138,13 @@ package final class SystemTable: Sendable {
   private func namesDatabase(_ position: Int) -> Bool {
     descriptor.schema == SchemaDescriptor.information.oid && position + 1 < columns.count
       && columns[position].name.hasSuffix("_catalog") && columns[position + 1].name.hasSuffix("_schema")
+  }
+}
+
+extension SystemTableDescriptor.KeyValues {
+  fileprivate var withoutDuplicates: Self {
+    var seen = Set<Datum>()
+    return Self(position: position, values: values.filter { seen.insert($0).inserted })
   }
 }
 

@@ -8,10 +8,13 @@ import FSSQLTypes
 package struct SystemView {
   package let session: SessionState
   package let names: NameResolver
+  /// The objects that are to be described.
+  var sources: RowSources
 
   package init(session: SessionState, names: NameResolver) {
     self.session = session
     self.names = names
+    sources = RowSources(names.catalog)
   }
 
   var catalog: CatalogSnapshot { names.catalog }
@@ -19,36 +22,28 @@ package struct SystemView {
 
   func schemaName(_ oid: OID) -> Datum { catalog.schema(oid).map { .text($0.name) } ?? .null }
 
-  /// Every comment, with the OID of the system table that lists its object.
+  /// The comments on the sources and their parts, each with the OID of the system table that lists its object.
   var comments: [(object: OID, list: OID, column: UInt16, text: String)] {
     var comments: [(OID, OID, UInt16, String)] = []
     func add(_ text: String?, _ object: OID, _ list: OID, column: UInt16 = 0) {
       if let text { comments.append((object, list, column, text)) }
     }
-    for schema in catalog.stored.schemas { add(schema.comment, schema.oid, SystemOID.namespace) }
-    for type in catalog.stored.enums { add(type.descriptor.comment, type.descriptor.oid, SystemOID.type) }
-    for relation in catalog.stored.relations {
+    for schema in sources.schemas { add(schema.comment, schema.oid, SystemOID.namespace) }
+    for type in sources.enums { add(type.descriptor.comment, type.descriptor.oid, SystemOID.type) }
+    for relation in sources.userRelations {
       add(relation.comment, relation.identity.oid, SystemOID.relation)
       for column in relation.columns {
         add(column.comment, relation.identity.oid, SystemOID.relation, column: column.id)
       }
-      if case .index(let index, _) = relation {
-        add(index.constraintComment, index.constraint ?? 0, SystemOID.constraint)
-      }
       guard case .table(let table) = relation else { continue }
+      for index in table.allIndexes { add(index.constraintComment, index.constraint ?? 0, SystemOID.constraint) }
       for check in table.checks { add(check.comment, check.oid, SystemOID.constraint) }
       for key in table.foreignKeys { add(key.comment, key.oid, SystemOID.constraint) }
     }
     return comments
   }
 
-  /// Defaults have no stored OID. They are numbered, so an OID is only stable while the catalog does not change.
-  var defaults: [(oid: OID, table: OID, column: UInt16, value: StoredExpression)] {
-    catalog.tables.flatMap { table in
-      table.columns.compactMap { column in column.shownDefault.map { (table.oid, column.id, $0) } }
-    }
-    .enumerated().map { (0x5000_0000 + OID($0), $1.0, $1.1, $1.2) }
-  }
+  var defaults: [ColumnDefaults.Entry] { sources.tables.flatMap(ColumnDefaults(catalog).entries) }
 
   // MARK: - Indexes and constraints
 
@@ -113,16 +108,14 @@ package struct SystemView {
   }
 
   func constraintDefinition(_ oid: OID, isPretty: Bool) throws -> String? {
-    for table in catalog.tables {
-      if let check = table.checks.first(where: { $0.oid == oid }) {
-        return try definition(check, of: table, isPretty: isPretty)
-      }
-      if let key = table.foreignKeys.first(where: { $0.oid == oid }) { return definition(key, of: table) }
-      guard let index = table.allIndexes.first(where: { $0.constraint == oid }) else { continue }
-      let kind = index.storage == nil ? "PRIMARY KEY" : index.nullsAreDistinct ? "UNIQUE" : "UNIQUE NULLS NOT DISTINCT"
-      return "\(kind) \(list(index.columns.map(\.id), of: table))" + includeClause(index, of: table)
+    guard let table = catalog.table(withConstraint: oid) else { return nil }
+    if let check = table.checks.first(where: { $0.oid == oid }) {
+      return try definition(check, of: table, isPretty: isPretty)
     }
-    return nil
+    if let key = table.foreignKeys.first(where: { $0.oid == oid }) { return definition(key, of: table) }
+    guard let index = table.allIndexes.first(where: { $0.constraint == oid }) else { return nil }
+    let kind = index.storage == nil ? "PRIMARY KEY" : index.nullsAreDistinct ? "UNIQUE" : "UNIQUE NULLS NOT DISTINCT"
+    return "\(kind) \(list(index.columns.map(\.id), of: table))" + includeClause(index, of: table)
   }
 
   func definition(_ check: CheckDescriptor, of table: TableDescriptor, isPretty: Bool) throws -> String {

@@ -1,3 +1,4 @@
+import FSSQLCatalog
 import FSSQLFunctions
 import FSSQLSyntax
 import FSSQLTypes
@@ -27,6 +28,9 @@ struct JoinPlanner {
     /// The keys that the index uses.
     let lookups: [KeyLookup]
     let costPerKey: Double
+    /// Whether each key finds a few rows of a system table. Computing them costs the same as in a scan, so a join within the
+    /// catalog uses the lookup whatever the estimates are. It then also profits if an enclosing join restricts its left input.
+    var findsFewCatalogRows = false
   }
 
   /// It must know the columns of the inputs.
@@ -103,7 +107,9 @@ struct JoinPlanner {
 
   /// The cost of running an input once.
   private func cost(of input: JoinInput) -> Double {
-    guard let (scan, conditions, _) = input.plan.tableScan else { return input.rows }
+    guard let (scan, conditions, _) = input.plan.tableScan else {
+      return max(input.rows, input.plan.computedCatalogRows)
+    }
     return AccessChooser(scan, conditions: conditions, estimator).choose(order: [], isLimited: false).cost
   }
 
@@ -131,10 +137,11 @@ struct JoinPlanner {
     let leftRows = isLimited ? min(left.rows, Self.limitedRows) : left.rows
     let matches = rows * leftRows / max(1, left.rows)
     if kind != .full, !join.isLateral, let lookup = lookup(in: right, by: join.keys.map(\.right)),
-      Cost.indexJoin(left: leftRows, result: matches, perKey: lookup.costPerKey)
-        <= Cost.hashJoin(
-          hashed: exchangesInputs ? leftRows : right.rows, probing: exchangesInputs ? right.rows : leftRows,
-          result: matches, reading: cost(of: right))
+      lookup.findsFewCatalogRows && left.plan.readsOnlyCatalog
+        || Cost.indexJoin(left: leftRows, result: matches, perKey: lookup.costPerKey)
+          <= Cost.hashJoin(
+            hashed: exchangesInputs ? leftRows : right.rows, probing: exchangesInputs ? right.rows : leftRows,
+            result: matches, reading: cost(of: right))
     {
       join.lookups = lookup.lookups
       inputs = [left.plan, adopt(lookup, batchRows: leftRows)]
@@ -149,9 +156,9 @@ struct JoinPlanner {
   /// Returns a plan that reads only the rows of a table whose `keys` have the values of some row of a batch. Returns nil if no index
   /// finds them. The result is valid until a column is added to the statement.
   private func lookup(in input: JoinInput, by keys: [Expression]) -> IndexLookup? {
-    guard !keys.isEmpty, let (scan, conditions, projections) = input.plan.tableScan, !scan.access.isPoint,
-      let equals = FunctionTable.standard.named("=").first
-    else { return nil }
+    guard !keys.isEmpty else { return nil }
+    guard let (scan, conditions, projections) = input.plan.tableScan else { return catalogLookup(in: input, by: keys) }
+    guard !scan.access.isPoint, let equals = FunctionTable.standard.named("=").first else { return nil }
     context.charge(work: Self.accessWork)
     let batch = columns.all.count
     var estimator = estimator
@@ -178,6 +185,24 @@ struct JoinPlanner {
     return IndexLookup(
       plan: plan, listTypes: listTypes, lookups: lookups, costPerKey: chosen.access.isPoint ? cost : cost - Cost.request
     )
+  }
+
+  /// Like `lookup`, for an input that reads system tables. It uses the one key that finds the fewest rows.
+  private func catalogLookup(in input: JoinInput, by keys: [Expression]) -> IndexLookup? {
+    guard input.plan.readsOnlyCatalog, !input.plan.isVolatile else { return nil }
+    context.charge(work: Self.accessWork)
+    let column = columns.all.count
+    var best: IndexLookup?
+    for (position, key) in keys.enumerated() {
+      guard let type = key.type.array,
+        let (plan, reach) = input.plan.lookingUp(key, in: Expression(.column(column), type: type)),
+        Estimator.rows(of: reach) < best?.costPerKey ?? .infinity
+      else { continue }
+      best = IndexLookup(
+        plan: plan, listTypes: [type], lookups: [KeyLookup(key: position, column: column)],
+        costPerKey: Estimator.rows(of: reach), findsFewCatalogRows: reach != .many)
+    }
+    return best
   }
 
   /// Adds the columns of a lookup to the statement, and returns its plan with the estimates for one batch.

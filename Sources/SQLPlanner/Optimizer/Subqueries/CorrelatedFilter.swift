@@ -77,7 +77,7 @@ struct CorrelatedFilter {
 
   /// Returns the positions of the keys that a scan of the direct plan finds in an index.
   func indexedKeys(in direct: Plan) -> [Int] {
-    let values = direct.accesses.flatMap { $0.prefix.map(\.value) }
+    let values = direct.keyValues
     return keys.indices.filter { values.contains(keys[$0].outer) }
   }
 
@@ -96,6 +96,13 @@ struct CorrelatedFilter {
 }
 
 extension Plan {
+  /// The values that all scans find in an index or by a key of a system table, apart from subqueries and common tables.
+  var keyValues: [Expression] {
+    var found = accesses.flatMap { $0.prefix.map(\.value) }
+    forEach { if case .catalogScan(let scan) = $0.operation { found += scan.lookups.map { $0.value } } }
+    return found
+  }
+
   /// The accesses of all scans, apart from those of subqueries and common tables.
   var accesses: [Access] {
     var found: [Access] = []

@@ -160,6 +160,9 @@ struct Decorrelator {
       {
         isIndexed = true
       }
+      if case .catalogScan(let scan) = node.operation, value.underlyingColumn.flatMap(scan.key) != nil {
+        isIndexed = true
+      }
     }
     return isIndexed
   }
