@@ -44,6 +44,13 @@ struct ConstraintEditor {
     SQLError(.duplicateObject, "constraint \"\(name)\" for relation \"\(table.name)\" already exists")
   }
 
+  static func checkHasNoPrimaryKey(_ table: TableDescriptor, at location: Int) throws {
+    guard table.primaryKey == nil else {
+      throw SQLError(
+        .invalidTableDefinition, "multiple primary keys for table \"\(table.name)\" are not allowed", at: location)
+    }
+  }
+
   static func missing(_ name: String, in table: TableDescriptor) -> SQLError {
     SQLError(.undefinedObject, "constraint \"\(name)\" of relation \"\(table.name)\" does not exist")
   }
@@ -82,15 +89,11 @@ struct ConstraintEditor {
   private func addPrimaryKey(_ syntax: Syntax.Index, to table: inout TableDescriptor, isEmpty: Bool, at location: Int)
     throws
   {
-    guard table.primaryKey == nil else {
-      throw SQLError(
-        .invalidTableDefinition, "multiple primary keys for table \"\(table.name)\" are not allowed", at: location)
-    }
+    try Self.checkHasNoPrimaryKey(table, at: location)
     let old = table
     var index = try IndexEditor(editor).define(syntax, on: table, label: "pkey")
     index.constraint = try editor.allocateOID()
-    table.primaryKey = index
-    for column in index.columns { table.columns[table.position(ofColumn: column.id)].isNotNull = true }
+    table.setPrimaryKey(index)
     if !isEmpty { try TableEditor(editor).rewrite(old, as: &table) }
   }
 
@@ -200,5 +203,11 @@ struct ConstraintEditor {
 }
 
 extension TableDescriptor {
+  /// Also makes the key's columns NOT NULL.
+  mutating func setPrimaryKey(_ index: IndexDescriptor) {
+    primaryKey = index
+    for column in index.columns { columns[position(ofColumn: column.id)].isNotNull = true }
+  }
+
   mutating func sortChecks() { checks.sort { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) } }
 }

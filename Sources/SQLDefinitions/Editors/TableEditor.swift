@@ -110,6 +110,7 @@ struct TableEditor {
         try ObjectDropper(editor, cascades: cascades).dropColumn(name, of: oid, ifExists: ifExists)
       case .alterColumn(let name, let change): try columns.alter(name, of: oid, change)
       case .addConstraint(let constraint): try constraints.add(constraint, to: oid, isEmpty: false)
+      case .addIndexConstraint(let constraint): try IndexPromotion(constraint, editor).run(on: oid)
       case .dropConstraint(let name, let ifExists, let cascades):
         try ObjectDropper(editor, cascades: cascades).dropConstraint(name, of: oid, ifExists: ifExists)
       case .validateConstraint(let name): try constraints.validate(name, of: oid)
@@ -196,7 +197,7 @@ extension Syntax.Constraint {
 extension Syntax.TableChange {
   fileprivate var changesDefault: Bool { if case .alterColumn(_, .setDefault) = self { true } else { false } }
 
-  /// As in PostgreSQL, one statement first drops, then changes types, then adds columns, and finally does the rest.
+  /// As in PostgreSQL, one statement first drops, then changes types, then adds columns, then promotes indexes, and finally does the rest.
   fileprivate var pass: Int {
     switch self {
     case .dropColumn, .dropConstraint, .alterColumn(_, .setDefault(nil)), .alterColumn(_, .setNotNull(false)),
@@ -204,7 +205,8 @@ extension Syntax.TableChange {
       0
     case .alterColumn(_, .setType): 1
     case .addColumn: 2
-    default: 3
+    case .addIndexConstraint: 3
+    default: 4
     }
   }
 }

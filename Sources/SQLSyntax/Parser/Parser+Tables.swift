@@ -102,11 +102,26 @@ extension Parser {
     return column
   }
 
-  private static func constraint(_ item: PgQuery__Constraint, on column: Syntax.Name?) throws -> Syntax.Constraint {
+  private static func checkTiming(of item: PgQuery__Constraint) throws {
     guard item.deferrable == 0 || item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN else {
       throw unsupported("a deferrable constraint other than a foreign key", item.location)
     }
-    guard string(item.indexname) == nil else { throw unsupported("USING INDEX", item.location) }
+  }
+
+  private static func addedConstraint(_ item: PgQuery__Constraint) throws -> Syntax.TableChange {
+    guard let index = string(item.indexname) else { return .addConstraint(try constraint(item, on: nil)) }
+    try checkTiming(of: item)
+    return .addIndexConstraint(
+      Syntax.IndexConstraint(
+        name: string(item.conname), index: index, isPrimaryKey: item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY,
+        location: Int(item.location)))
+  }
+
+  private static func constraint(_ item: PgQuery__Constraint, on column: Syntax.Name?) throws -> Syntax.Constraint {
+    try checkTiming(of: item)
+    guard string(item.indexname) == nil else {
+      throw SQLError(.featureNotSupported, "cannot use an existing index in CREATE TABLE", at: Int(item.location))
+    }
     try checkStorageParameters(item.n_options, item.options, tablespace: item.indexspace)
     func names(_ count: Int, _ items: NodeList) throws -> [Syntax.Name] {
       try words(count, items).map { Syntax.Name(name: $0, location: Int(item.location)) }
@@ -200,7 +215,7 @@ extension Parser {
       return .addColumn(column, constraints, ifNotExists: isOptional)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropColumn: return .dropColumn(name, ifExists: isOptional, cascades: cascades)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_AddConstraint:
-      return .addConstraint(try constraint(change.def.pointee.constraint.pointee, on: nil))
+      return try addedConstraint(change.def.pointee.constraint.pointee)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropConstraint:
       return .dropConstraint(name, ifExists: isOptional, cascades: cascades)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_ValidateConstraint: return .validateConstraint(name)

@@ -105,11 +105,21 @@ extension Syntax {
     package var location: Int
   }
 
+  /// UNIQUE or PRIMARY KEY with USING INDEX.
+  package struct IndexConstraint: Sendable {
+    /// Nil to keep the name of the index.
+    package var name: String?
+    package var index: String
+    package var isPrimaryKey: Bool
+    package var location: Int
+  }
+
   package enum TableChange: Sendable {
     case addColumn(Column, [Constraint], ifNotExists: Bool)
     case dropColumn(String, ifExists: Bool, cascades: Bool)
     case alterColumn(String, ColumnChange)
     case addConstraint(Constraint)
+    case addIndexConstraint(IndexConstraint)
     case dropConstraint(String, ifExists: Bool, cascades: Bool)
     case validateConstraint(String)
     case alterConstraint(String, isDeferrable: Bool, isInitiallyDeferred: Bool)
