@@ -46,7 +46,9 @@ package struct AccessPolicy: Sendable {
   /// Whether a restore may still be writing the rows of this version.
   var isProvisional = false
   /// Each entry with its stored form. Iterated only if followed by a sort.
-  var entries: [Name: (json: [UInt8], entry: Entry)] = [:]
+  private(set) var entries: [Name: (json: [UInt8], entry: Entry)] = [:]
+  /// The keys of the roles, so that listing them does not visit the access list of every table. Iterated only after a sort.
+  private var roleKeys: Set<Name> = []
 
   package init() {}
 
@@ -56,10 +58,16 @@ package struct AccessPolicy: Sendable {
       if key == Self.versionKey {
         version = json
       } else {
-        entries[Name(key)] =
-          try previous.entries[Name(key)].flatMap { $0.json == json ? $0 : nil } ?? (json, Entry(json: json))
+        let known = previous.entries[Name(key)].flatMap { $0.json == json ? $0 : nil }
+        set(Name(key), to: try known ?? (json, Entry(json: json)))
       }
     }
+  }
+
+  /// Nil removes the entry.
+  mutating func set(_ key: Name, to stored: (json: [UInt8], entry: Entry)?) {
+    entries[key] = stored
+    if stored?.entry.role != nil { roleKeys.insert(key) } else { roleKeys.remove(key) }
   }
 
   package static func key(ofRole name: String) -> String { "role/" + name }
@@ -87,7 +95,7 @@ package struct AccessPolicy: Sendable {
   package func token(_ text: some Sequence<UInt8>) -> IssuedToken? { self[Self.key(ofToken: text)]?.token }
 
   package var roles: [Role] {
-    let stored = sorted(\.role).map(\.value)
+    let stored = roleKeys.sorted().compactMap { entries[$0]?.entry.role }
     return (stored.contains { $0.name == Role.administratorName } ? [] : [.administrator]) + stored
       + PredefinedRole.allCases.map(\.role)
   }

@@ -21,7 +21,7 @@ struct PolicyChange {
     guard let edited, !keys.isEmpty else { return committed }
     guard committed.version != base.version else { return edited }
     var policy = committed
-    for key in keys { policy.entries[key] = edited.entries[key] }
+    for key in keys { policy.set(key, to: edited.entries[key]) }
     policy.version = (committed.version ?? []) + (edited.version ?? [])
     return policy
   }
@@ -97,7 +97,7 @@ package struct PolicyEditor {
       throw SQLError(.programLimitExceeded, "the role or the access list is too large")
     }
     transaction.policyChange.keys.insert(Name(key))
-    transaction.policyChange.edited?.entries[Name(key)] = entry.map { (json ?? [], $0) }
+    transaction.policyChange.edited?.set(Name(key), to: entry.map { (json ?? [], $0) })
     transaction.policyChange.edited?.version = Array("\(session.host.random())".utf8)
   }
 
