@@ -37,7 +37,7 @@ package struct TableLocker {
 
   /// Checks all privileges before it takes any lock. Throws 42501, 42809, or 55P03 unless it `waits`.
   package func lock(_ names: [Syntax.Name], waits: Bool) throws {
-    try session.perform(.refreshDirectory)
+    if try !names.allSatisfy(isStoredTable) { try session.perform(.refreshDirectory) }
     let named = try names.map(session.names().relation)
     for relation in named {
       guard relation.kind == .table || relation.kind == .view else {
@@ -54,6 +54,12 @@ package struct TableLocker {
       throw SQLError.unsupported("locking a table that was created through the row API")
     }
     try SchemaEditor(session).lock(relations.map { .object($0.identity.oid) }, SessionLock(lock, waits: waits))
+  }
+
+  /// Whether a name means a table of the SQL catalog, whichever tables the row API has just created or dropped.
+  private func isStoredTable(_ name: Syntax.Name) throws -> Bool {
+    guard name.schema != nil, case .table(let table)? = try session.names().find(name) else { return false }
+    return table.native == nil
   }
 
   /// Returns the relations, followed by those that their views read, also indirectly.
