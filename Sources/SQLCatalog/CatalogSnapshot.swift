@@ -1,4 +1,5 @@
 import FSAPI
+import FSPrimitives
 import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
@@ -55,86 +56,8 @@ package indirect enum Relation: Sendable {
     }
   }
 
-  fileprivate static func all(of table: TableDescriptor) -> [Relation] {
+  static func all(of table: TableDescriptor) -> [Relation] {
     [.table(table)] + table.allIndexes.map { .index($0, of: table) }
-  }
-}
-
-/// The decoded objects of one version of a database's catalog. It is immutable, and shared by the sessions of a node.
-package final class StoredCatalog: Sendable {
-  package typealias DecodedRow = (row: [UInt8], entry: CatalogEntry)
-
-  private struct QualifiedName: Hashable {
-    var schema: OID
-    var name: Name
-  }
-
-  /// The row `CatalogKey.version`.
-  package let version: [UInt8]?
-  /// These are sorted by OID.
-  package let databases: [DatabaseDescriptor]
-  package let schemas: [SchemaDescriptor]
-  package let relations: [Relation]
-  package let enums: [EnumType]
-  // These are never iterated.
-  private let entries: [CatalogKey: DecodedRow]
-  private let byName: [QualifiedName: Relation]
-  private let byOID: [OID: Relation]
-
-  package static let empty = StoredCatalog(version: nil, [])
-
-  package init(version: [UInt8]?, _ list: [DecodedRow]) {
-    let sorted = list.map(\.entry).sorted { $0.oid < $1.oid }
-    var databases = [DatabaseDescriptor.standard]
-    var relations = [Relation]()
-    var enums = [EnumType]()
-    var schemas = [SchemaDescriptor.system, .standard, .information]
-    for case .schema(let schema) in sorted {
-      schemas = schemas.filter { $0.oid != schema.oid } + (schema.isDropped ? [] : [schema])
-    }
-    for case .enumeration(let type) in sorted {
-      enums.append(EnumType(type, schemaName: schemas.first { $0.oid == type.schema }?.name ?? ""))
-    }
-    func enumeration(_ oid: OID) -> EnumType? { enums.first { $0.descriptor.oid == oid } }
-    for entry in sorted {
-      switch entry {
-      case .database(let database): databases.append(database)
-      case .table(let table): relations += Relation.all(of: table.resolvingTypes(enumeration))
-      case .sequence(let sequence): relations.append(.sequence(sequence))
-      case .view(var view):
-        view.columns = view.columns.map { $0.resolvingType(enumeration) }
-        relations.append(.view(view))
-      case .schema, .enumeration, .statistics: break
-      }
-    }
-    self.enums = enums
-    self.version = version
-    self.databases = databases
-    self.schemas = schemas
-    self.relations = relations
-    entries = Dictionary(list.map { ($0.entry.key, $0) }) { first, _ in first }
-    byName = Dictionary(relations.map { (QualifiedName(schema: $0.identity.schema, name: Name($0.identity.name)), $0) })
-    { first, _ in first }
-    byOID = Dictionary(relations.map { ($0.identity.oid, $0) }) { first, _ in first }
-  }
-
-  /// Decodes a row of `table.objects` for a newer catalog, unless this catalog has the same row. Throws XX001.
-  package func decode(_ row: KeyedRow, of table: CatalogTable) throws -> DecodedRow {
-    guard let (key, value) = table.decode(row) else { throw SQLError.invalidCatalog }
-    if let known = entries[key], known.row == row.row { return known }
-    return (row.row, try CatalogEntry(json: value))
-  }
-
-  /// The stored row of an object.
-  package func row(of oid: OID) -> [UInt8]? { entries[.object(oid)]?.row }
-
-  package func statistics(of table: OID) -> TableStatistics? {
-    if case .statistics(let statistics)? = entries[.statistics(table)]?.entry { statistics } else { nil }
-  }
-
-  package func relation(_ oid: OID) -> Relation? { byOID[oid] }
-  fileprivate func relation(named name: String, in schema: OID) -> Relation? {
-    byName[QualifiedName(schema: schema, name: Name(name))]
   }
 }
 
@@ -160,28 +83,91 @@ package struct CatalogSnapshot {
     self.context = context
   }
 
-  package func schema(_ oid: OID) -> SchemaDescriptor? { stored.schemas.first { $0.oid == oid } }
-  package func schema(named name: String) -> SchemaDescriptor? { stored.schemas.first { $0.name == name } }
+  package func schema(_ oid: OID) -> SchemaDescriptor? { stored.index[oid]?.schema }
+  package func schema(named name: String) -> SchemaDescriptor? { stored.schema(named: name) }
 
   private func isVisible(_ native: Table) -> Bool {
     !StorageName.isStored(native.name) && !Name(native.name).isReserved
       && !hidden.contains(native.name) && stored.relation(named: native.name, in: SchemaDescriptor.standard.oid) == nil
   }
 
-  private var nativeRelations: [Relation] {
-    (directory?.tables ?? []).filter(isVisible).flatMap { Relation.all(of: TableDescriptor(native: $0, context)) }
+  private var nativeTables: [TableDescriptor] {
+    (directory?.nativeTables ?? []).filter(isVisible).map { TableDescriptor(native: $0, context) }
   }
 
-  package var userRelations: [Relation] { stored.relations + nativeRelations }
+  /// Returns the native table to which an OID belongs.
+  private func nativeTable(withPart oid: OID) -> TableDescriptor? {
+    guard let native = directory?.table(TableID((oid - TableDescriptor.firstNativeOID) / 3)), isVisible(native) else {
+      return nil
+    }
+    return TableDescriptor(native: native, context)
+  }
+
+  // MARK: - Lists, which take O(n) for each call
+
+  package var userRelations: [Relation] { stored.relations + nativeTables.flatMap(Relation.all) }
   package var relations: [Relation] { context.systemTables.all.map(Relation.system) + userRelations }
-  package var tables: [TableDescriptor] {
-    userRelations.compactMap { if case .table(let table) = $0 { table } else { nil } }
+  package var tables: [TableDescriptor] { stored.index.all.compactMap(\.table) + nativeTables }
+  package var views: [ViewDescriptor] { stored.index.all.compactMap(\.view) }
+  package var sequences: [SequenceDescriptor] { stored.index.all.compactMap(\.sequence) }
+
+  // MARK: - Searches, whose cost follows their result. They keep the order of the lists.
+
+  /// Returns the user relations of a schema.
+  package func relations(in schema: OID) -> [Relation] {
+    let native = schema == SchemaDescriptor.standard.oid ? nativeTables : []
+    return stored.index.members(of: .relations(in: schema)).flatMap(\.relations) + native.flatMap(Relation.all)
   }
-  package var views: [ViewDescriptor] {
-    stored.relations.compactMap { if case .view(let view) = $0 { view } else { nil } }
+
+  /// Returns the user relations with this name in any schema.
+  package func relations(named name: String) -> [Relation] {
+    let candidates =
+      stored.index.members(of: .named(name)).flatMap(\.relations) + nativeCandidates(for: name).flatMap(Relation.all)
+    return candidates.filter { Name($0.identity.name) == Name(name) }
   }
-  package var sequences: [SequenceDescriptor] {
-    stored.relations.compactMap { if case .sequence(let sequence) = $0 { sequence } else { nil } }
+
+  /// Returns the tables of any schema that have a constraint with this name.
+  package func tables(withConstraintNamed name: String) -> [TableDescriptor] {
+    let candidates = stored.index.members(of: .named(name)).compactMap(\.table) + nativeCandidates(for: name)
+    return candidates.filter { $0.constraintNames.contains(name) }
+  }
+
+  /// Returns the native tables that may have this name, or a primary key with it.
+  private func nativeCandidates(for name: String) -> [TableDescriptor] {
+    guard let directory else { return [] }
+    let suffix = "_pkey"
+    var found = [directory.table(named: name)]
+    if name.hasSuffix(suffix) {
+      let stem = String(name.dropLast(suffix.count))
+      // The name of a primary key is shortened by whole characters, which have up to four bytes.
+      let mayBeShortened = name.utf8.count > TableLimits.nameBytesMax - 4
+      found = mayBeShortened ? directory.tables(withPrefix: stem) : [directory.table(named: stem)] + found
+    }
+    return found.compactMap(\.self).filter(isVisible).map { TableDescriptor(native: $0, context) }
+  }
+
+  /// Returns the sequences that belong to a table's columns.
+  package func sequences(ownedBy table: OID) -> [SequenceDescriptor] {
+    stored.index.members(of: .dependents(of: table)).compactMap(\.sequence)
+  }
+
+  /// Returns the views that use a relation, an enum type or a primary key constraint.
+  package func views(using oid: OID) -> [ViewDescriptor] {
+    stored.index.members(of: .dependents(of: oid)).compactMap(\.view)
+  }
+
+  /// Returns the tables whose column types, expressions or foreign keys refer to an object.
+  package func tables(using oid: OID) -> [TableDescriptor] {
+    stored.index.members(of: .dependents(of: oid)).compactMap(\.table)
+  }
+
+  // MARK: - Lookups
+
+  /// Returns the table that has the check, foreign key, primary key or unique constraint with this OID.
+  package func table(withConstraint oid: OID) -> TableDescriptor? {
+    let table =
+      oid < TableDescriptor.firstNativeOID ? stored.index.table(withPart: oid)?.table : nativeTable(withPart: oid)
+    return table?.constraintOIDs.contains(oid) == true ? table : nil
   }
 
   package func table(_ oid: OID) -> TableDescriptor? {
@@ -190,18 +176,20 @@ package struct CatalogSnapshot {
 
   package func type(_ oid: OID) -> SQLType? {
     SQLType(oid: oid)
-      ?? stored.enums.first { $0.descriptor.oid == oid || $0.descriptor.oid + 1 == oid }.map {
+      ?? (stored.enumeration(oid) ?? stored.enumeration(oid &- 1)).map {
         SQLType($0, isArray: $0.descriptor.oid != oid)
       }
   }
 
   package func enumeration(named name: String, in schema: OID) -> EnumType? {
-    stored.enums.first { $0.descriptor.schema == schema && $0.descriptor.name == name }
+    stored.index.candidates(for: ObjectName(name, in: schema)).lazy.compactMap(\.enumeration).first {
+      $0.descriptor.schema == schema && $0.descriptor.name == name
+    }
   }
 
   /// The foreign keys that refer to a table, each with the table that has it.
   package func references(to table: TableDescriptor) -> [(child: TableDescriptor, key: ForeignKeyDescriptor)] {
-    table.referencedBy.compactMap(self.table).flatMap { child in
+    table.referencedBy.compactMap(self.table(_:)).flatMap { child in
       child.foreignKeys.filter { $0.parent == table.oid }.map { (child, $0) }
     }
   }
@@ -210,10 +198,7 @@ package struct CatalogSnapshot {
     guard oid >= TableDescriptor.firstNativeOID else {
       return stored.relation(oid) ?? context.systemTables.withOID(oid).map(Relation.system)
     }
-    let native = directory?.tables.first {
-      $0.id.rawValue == (oid - TableDescriptor.firstNativeOID) / 3 && isVisible($0)
-    }
-    return native.flatMap { Relation.all(of: TableDescriptor(native: $0, context)).first { $0.identity.oid == oid } }
+    return nativeTable(withPart: oid).flatMap { Relation.all(of: $0).first { $0.identity.oid == oid } }
   }
 
   package func relation(named name: String, in schema: OID) -> Relation? {

@@ -4,9 +4,11 @@ import FSSchema
 import FSTables
 
 /// The key of a row in a database's catalog table. Each is stored as text.
-package enum CatalogKey: Hashable {
+package enum CatalogKey: Hashable, Sendable {
   /// Rewritten by every transaction that changes an object, so one read shows whether a cached catalog is current.
   case version
+  /// A `CatalogLogEntry`. Needs cluster version 2.
+  case log(slot: Int)
   case allocator
   /// A `CatalogEntry`. Writers of a table hold a shared lock on its entry, and schema changes an exclusive one.
   case object(OID)
@@ -33,6 +35,7 @@ package enum CatalogKey: Hashable {
   fileprivate var text: String {
     switch self {
     case .version: "version"
+    case .log(let slot): "log/\(slot)"
     case .allocator: "allocator"
     case .object(let oid): "object/\(oid)"
     case .statistics(let oid): "object/\(oid)/statistics"
@@ -77,10 +80,11 @@ package struct CatalogTable: Equatable {
     prefix = StateKey.rowPrefix(table.id)
   }
 
-  package var wholeRange: KeyRange { KeyRange(lower: prefix, upper: prefixEnd(prefix)) }
   package var objects: KeyRange { range("object/") }
   package var retired: KeyRange { range("retired/") }
   package var droppedDatabases: KeyRange { range("dropped/") }
+  package var claims: KeyRange { range("claim/") }
+  package var counters: KeyRange { range("counter/") }
   package var builds: KeyRange { range("build/") }
 
   private func range(_ start: String) -> KeyRange {

@@ -11,6 +11,8 @@
 // This module only describes objects. SQLSession reads and locks the rows, and SQLDefinitions changes them.
 //
 // - Descriptors/: the stored form of each kind of object (Docs/Formats-sql.md), and statistics.
+// - Versions/: `StoredCatalog` and its indexes, the log from which a version is brought up to date, and conflicts between
+//   versions (Docs/Decisions/0106).
 // - Access/: roles, password verifiers, and the privileges on one object.
 // - Builtins/: everything that PostgreSQL 15 has built in, generated from a real server. It lets an error distinguish a name that
 //   FileStore does not implement from one that does not exist (Docs/Decisions/0075).

@@ -19,6 +19,7 @@
 // statement is planned again.
 //
 // - State/: the engine, the session, the transaction, settings, cursors and advisory locks.
+// - Catalog/: loading a catalog, committing changes of it, and what they leave for the sweeper.
 // - Statement/: prepared statements, portals, contexts and the timer.
 // - PlanCache/: the plans that the sessions of a lane share, and the scopes in which they are valid.
 // - Access/: the access policy, and the checks of privileges.

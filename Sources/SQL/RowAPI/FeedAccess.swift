@@ -61,7 +61,7 @@ struct FeedAccess {
   private func requirements(ofConversionOf lineage: Timestamp?) throws -> [Requirement]? {
     guard let lineage else { return nil }
     return try sources.reading(.standard) { transaction in
-      let table = transaction.catalog.tables.first { $0.conversion?.lineage == lineage.rawValue }
+      let table = transaction.stored.convertedTables.first { $0.conversion?.lineage == lineage.rawValue }
       return table.map { call.requirements(.select, on: $0) }
     }
   }

@@ -174,7 +174,7 @@ struct FeedOpener {
   }
 
   private func successor(of source: FeedSource) throws -> TableDescriptor? {
-    guard let database = try session.databases().first(where: { $0.name == source.database.name }) else { return nil }
+    guard let database = try session.catalogOfDatabases().database(named: source.database.name) else { return nil }
     let old = source.table.descriptor
     return try sources.reading(database) { transaction in
       let same = database == source.database ? transaction.catalog.table(old.oid) : nil
@@ -197,7 +197,7 @@ extension FeedOpener {
   static func storedTable(_ id: TableID, _ session: SessionState) throws -> Table {
     func find() -> Table? {
       let directory = session.engine.directory
-      return directory.tables.first { $0.id == id } ?? directory.retained.first { $0.id == id }
+      return directory.table(id) ?? directory.retained.first { $0.id == id }
     }
     if let table = find() { return table }
     try session.perform(.refreshDirectory)

@@ -107,7 +107,7 @@ final class FeedSources {
     else { return nil }
     let source: FeedSource? = try reading(database) { transaction in
       let catalog = transaction.catalog
-      guard let table = catalog.tables.first(where: { $0.storage == storage }) else {
+      guard let table = catalog.stored.table(storedIn: storage) else {
         return try retiredSource(storage, id: id, transaction)
       }
       guard !table.columns.isEmpty else { return nil }

@@ -29,14 +29,14 @@ final class RowCall {
 
   private static func database(named name: String?, _ session: SessionState) throws -> DatabaseDescriptor {
     guard let name, name != DatabaseDescriptor.standard.name else { return .standard }
-    func find(in list: [DatabaseDescriptor]) -> DatabaseDescriptor? {
-      list.first { $0.name == name && CatalogTable($0, in: session.directory) != nil }
+    func find(in catalog: StoredCatalog) -> DatabaseDescriptor? {
+      catalog.database(named: name).flatMap { CatalogTable($0, in: session.directory) == nil ? nil : $0 }
     }
-    var found = find(in: session.engine.catalog(of: .standard).databases)
+    var found = find(in: session.engine.catalog(of: .standard))
     // The storage of a dropped database can be kept for hours, so its existence does not show that the list is current.
     if try found.map(session.isDropped) ?? true {
       try session.perform(.refreshDirectory)
-      found = find(in: try session.databases())
+      found = find(in: try session.catalogOfDatabases())
     }
     guard let found else { throw Problem(.notFound, "There is no database \(name). Create it with CREATE DATABASE.") }
     return found

@@ -370,6 +370,11 @@ package enum StorageName {
     "\(prefix)\(token).\(id).\(nonce).\(name)".truncated(toBytes: 63)
   }
 
+  /// Returns the start of the names of a database's stored tables, or of those with one id.
+  package static func start(token: String, id: OID? = nil) -> String {
+    "\(prefix)\(token)." + (id.map { "\($0)." } ?? "")
+  }
+
   package static func isStored(_ name: String) -> Bool { name.utf8.starts(with: prefix.utf8) }
 
   /// The id is nil for a catalog.

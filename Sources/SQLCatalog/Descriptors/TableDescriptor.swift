@@ -124,6 +124,10 @@ package struct TableDescriptor: Codable, Sendable {
   package var constraintNames: [String] {
     allIndexes.filter { $0.constraint != nil }.map(\.name) + checks.map(\.name) + foreignKeys.map(\.name)
   }
+  var constraintOIDs: [OID] { allIndexes.compactMap(\.constraint) + checks.map(\.oid) + foreignKeys.map(\.oid) }
+  package var storedExpressions: [StoredExpression] {
+    columns.compactMap(\.defaultValue) + checks.map(\.expression) + indexes.flatMap(\.expressions)
+  }
 
   package func position(ofColumn id: UInt16) -> Int {
     guard let position = columns.firstIndex(where: { $0.id == id }) else {

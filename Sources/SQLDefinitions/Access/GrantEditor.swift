@@ -102,7 +102,7 @@ struct GrantEditor {
     case .contents(let schemas, let areSequences):
       let oids = try schemas.map { try schema($0).oid }
       let kinds = areSequences ? [Syntax.ObjectKind.sequence] : [.table, .view]
-      return names.catalog.relations.filter { oids.contains($0.identity.schema) && kinds.contains($0.kind) }.map {
+      return Set(oids).sorted().flatMap(names.catalog.relations(in:)).filter { kinds.contains($0.kind) }.map {
         ($0.identity.oid, session.securable($0))
       }
     case .schemas(let list): return try list.map(schema).map { ($0.oid, session.securable($0)) }
@@ -211,6 +211,9 @@ extension Syntax.AccessChange {
     case .setAuditing(let isOn):
       try session.access.require("permission denied to set parameter \"audit_log\"") { $0.isSuperuser }
       try PolicyEditor(session).setAuditing(isOn)
+    case .setAuditOption(let name, let value):
+      try session.access.require("permission denied to set parameter \"\(name)\"") { $0.isSuperuser }
+      try PolicyEditor(session).setAuditOption(name, to: value)
     }
   }
 }

@@ -74,14 +74,14 @@ struct TableConverter {
   private func redirectDependents(of old: TableDescriptor, to table: TableDescriptor) throws {
     let oids = old.oid..<old.oid + 3
     func redirected(_ oid: OID) -> OID { oids.contains(oid) ? table.oid + (oid - old.oid) : oid }
-    for other in editor.names.catalog.tables
+    for other in oids.flatMap(editor.names.catalog.tables(using:))
     where other.storedExpressions.contains(where: { $0.objects.contains(where: oids.contains) }) {
       throw SQLError(
         .dependentObjectsStillExist, "cannot convert table \"\(old.name)\" to a table of SQL",
         detail: "An expression of table \"\(other.name)\" refers to it as a regclass.",
         hint: "Drop that default, check or index, and add it again afterwards.")
     }
-    let views = editor.names.catalog.views.filter { $0.dependencies.contains(where: oids.contains) }.map(\.oid)
+    let views = Set(oids.flatMap(editor.names.catalog.views(using:)).map(\.oid)).sorted()
     guard !views.isEmpty else { return }
     try editor.lock(views.map { .object($0) })
     for case .view(var view)? in views.map(editor.names.catalog.relation) {

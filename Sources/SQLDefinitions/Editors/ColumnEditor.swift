@@ -264,7 +264,7 @@ struct ColumnEditor {
     -> Expression
   {
     try check([column])
-    if let view = editor.names.catalog.views.first(where: { $0.uses(column: column.id, of: table) }) {
+    if let view = editor.names.catalog.views(using: table).first(where: { $0.uses(column: column.id, of: table) }) {
       throw SQLError(
         .featureNotSupported, "cannot alter type of a column used by a view or rule",
         detail: "View \(view.name) depends on column \"\(column.name)\".")

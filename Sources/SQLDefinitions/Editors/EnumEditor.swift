@@ -54,7 +54,7 @@ struct EnumEditor {
     case .rename(let old, let new):
       let position = try position(of: old)
       try check(new, in: type)
-      if let view = editor.names.catalog.views.first(where: { $0.text.contains(old) && uses(type.oid, $0) }) {
+      if let view = views(near: type.oid).first(where: { $0.text.contains(old) && uses(type.oid, $0) }) {
         throw SQLError.unsupported(
           "renaming an enum label that view \"\(view.name)\" may use",
           hint: "Drop the view and create it again afterwards.")
@@ -63,7 +63,7 @@ struct EnumEditor {
     }
     try editor.save(.enumeration(type))
     // A new descriptor makes the writers of these tables notice the change.
-    for table in editor.names.catalog.tables
+    for table in editor.names.catalog.tables(using: type.oid)
     where table.columns.contains(where: { $0.type.enumeration?.descriptor.oid == type.oid }) {
       try editor.updateTable(table.oid) { $0.revision &+= 1 }
     }
@@ -78,6 +78,14 @@ struct EnumEditor {
       throw SQLError(.invalidName, "invalid enum label \"\(label)\"", detail: "Labels must be 63 bytes or less.")
     }
     guard !type.labels.contains(where: { $0.name.utf8.elementsEqual(label.utf8) }) else { throw Self.exists(label) }
+  }
+
+  /// Returns the views that use a type, or a relation that does.
+  private func views(near type: OID) -> [ViewDescriptor] {
+    let catalog = editor.names.catalog
+    let direct = catalog.views(using: type)
+    let relations = catalog.tables(using: type).map(\.oid) + direct.map(\.oid)
+    return direct + relations.flatMap(catalog.views(using:))
   }
 
   private func uses(_ type: OID, _ view: ViewDescriptor) -> Bool {

@@ -59,25 +59,26 @@ struct ObjectDropper {
   /// Removes tables, views, sequences and types.
   func remove(_ roots: [OID]) throws {
     var oids = roots
+    var dropped = Set(roots)
     var position = 0
     while position < oids.count {
       let oid = oids[position]
       try editor.lock([.object(oid)])
-      oids += catalog.sequences.filter { $0.column?.table == oid && !oids.contains($0.oid) }.map(\.oid)
-      for view in catalog.views where !oids.contains(view.oid) && view.dependencies.contains(oid) {
+      oids += catalog.sequences(ownedBy: oid).map(\.oid).filter { dropped.insert($0).inserted }
+      for view in catalog.views(using: oid) where dropped.insert(view.oid).inserted {
         try cascade(to: describe(view.oid), from: describe(oid))
         oids.append(view.oid)
       }
       position += 1
     }
-    for oid in oids { try removeUses(of: oid, outside: oids) }
+    for oid in oids { try removeUses(of: oid, outside: dropped) }
     for oid in oids {
       try catalog.relation(oid).map { try ObjectAccess(editor.session).dropped(editor.session.securable($0)) }
       switch catalog.relation(oid) {
       case .table(let table)? where table.native != nil:
         editor.transaction.droppedNative.append(table.name)
       case .table(let table)?:
-        for key in table.foreignKeys where !oids.contains(key.parent) {
+        for key in table.foreignKeys where !dropped.contains(key.parent) {
           try editor.updateTable(key.parent) { $0.referencedBy.removeAll { $0 == oid } }
         }
         try editor.retireStorage(of: table)
@@ -85,17 +86,19 @@ struct ObjectDropper {
       default: break
       }
     }
+    // A table may have been analyzed since an old snapshot.
+    let hasOldSnapshot = editor.transaction.storage.isolation != .readCommitted
     for oid in oids {
-      if catalog.stored.statistics(of: oid) != nil { try editor.write(.statistics(oid), nil) }
+      if hasOldSnapshot || catalog.stored.statistics(of: oid) != nil { try editor.write(.statistics(oid), nil) }
       if oid < TableDescriptor.firstNativeOID { try editor.write(.object(oid), nil) }
     }
     try editor.refresh()
   }
 
   /// Removes the parts of other tables that use an object.
-  private func removeUses(of oid: OID, outside dropped: [OID]) throws {
+  private func removeUses(of oid: OID, outside dropped: Set<OID>) throws {
     let object = describe(oid)
-    for table in catalog.tables where !dropped.contains(table.oid) {
+    for table in catalog.tables(using: oid) where !dropped.contains(table.oid) {
       for key in table.foreignKeys where key.parent == oid {
         try cascade(to: "constraint \(key.name) on table \(table.name)", from: object)
         try dropForeignKey(key.oid, of: table.oid)
@@ -134,9 +137,8 @@ struct ObjectDropper {
   }
 
   private func dropSchema(_ dropped: SchemaDescriptor) throws {
-    let relations = catalog.relations.filter { $0.identity.schema == dropped.oid && $0.kind != .index }.map(
-      \.identity.oid)
-    let contents = relations + catalog.stored.enums.map(\.descriptor).filter { $0.schema == dropped.oid }.map(\.oid)
+    let relations = catalog.relations(in: dropped.oid).filter { $0.kind != .index }.map(\.identity.oid)
+    let contents = relations + catalog.stored.enums(in: dropped.oid).map(\.descriptor.oid)
     if !contents.isEmpty {
       try cascade(
         to: contents.count == 1 ? describe(contents[0]) : "\(contents.count) other objects",
@@ -163,14 +165,14 @@ struct ObjectDropper {
     try dropDependents(ofColumn: name, of: oid)
     try editor.updateTable(oid) { $0.columns.removeAll { $0.id == id } }
     try editor.refresh()
-    try remove(catalog.sequences.filter { $0.column == SequenceDescriptor.Owner(table: oid, column: id) }.map(\.oid))
+    try remove(catalog.sequences(ownedBy: oid).filter { $0.column?.column == id }.map(\.oid))
   }
 
   /// Drops the views, constraints and indexes that use a column.
   func dropDependents(ofColumn name: String, of oid: OID) throws {
     let table = try editor.lockTable(oid)
     let id = table.columns[try table.position(of: Syntax.Name(name: name))].id
-    let views = catalog.views.filter { $0.uses(column: id, of: oid) }.map(\.oid)
+    let views = catalog.views(using: oid).filter { $0.uses(column: id, of: oid) }.map(\.oid)
     for view in views { try cascade(to: describe(view), from: "column \(name) of table \(table.name)") }
     try remove(views)
     for key in table.foreignKeys where key.columns.contains(id) { try dropForeignKey(key.oid, of: oid) }
@@ -208,7 +210,7 @@ struct ObjectDropper {
       try cascade(to: "constraint \(key.name) on table \(child.name)", from: object)
       try dropForeignKey(key.oid, of: child.oid)
     }
-    let views = catalog.views.filter { $0.primaryKeys.contains(index.constraint ?? 0) }.map(\.oid)
+    let views = index.constraint.map { catalog.views(using: $0).map(\.oid) } ?? []
     for view in views { try cascade(to: describe(view), from: object) }
     try remove(views)
     try editor.updateTable(oid) { table in
@@ -229,11 +231,5 @@ struct ObjectDropper {
     try editor.save(.table(table))
     guard !table.foreignKeys.contains(where: { $0.parent == parent }) else { return }
     try editor.updateTable(parent) { $0.referencedBy.removeAll { $0 == oid } }
-  }
-}
-
-extension TableDescriptor {
-  var storedExpressions: [StoredExpression] {
-    columns.compactMap(\.defaultValue) + checks.map(\.expression) + indexes.flatMap(\.expressions)
   }
 }

@@ -58,7 +58,7 @@ struct ObjectEditor {
       try requireCreation(in: relation.identity.schema, by: owner)
       try access.transfer(session.securable(relation), to: owner)
       if case .table(let table) = relation, table.native != nil { return }
-      for var sequence in editor.names.catalog.sequences where sequence.column?.table == relation.identity.oid {
+      for var sequence in editor.names.catalog.sequences(ownedBy: relation.identity.oid) {
         try access.transfer(session.securable(.sequence(sequence)), to: owner)
         sequence.owner = owner
         try editor.save(.sequence(sequence))
@@ -108,7 +108,8 @@ struct ObjectEditor {
       for name in [label.name] + (table?.allIndexes.map(\.name) ?? []) { try claim(name, in: schema, kind: kind) }
       label.schema = schema
     }
-    for sequence in editor.names.catalog.sequences where table != nil && sequence.column?.table == table?.oid {
+    guard let table else { return }
+    for sequence in editor.names.catalog.sequences(ownedBy: table.oid) {
       try moveWithSequences(Syntax.Object(kind: .sequence, name: editor.qualifiedName(.sequence(sequence))), to: name)
     }
   }

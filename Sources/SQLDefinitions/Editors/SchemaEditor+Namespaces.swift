@@ -50,7 +50,7 @@ extension SchemaEditor {
 
   private func lockDatabase(_ name: String) throws -> DatabaseDescriptor? {
     try lock([.databaseName(name)])
-    return names.catalog.stored.databases.first { $0.name == name }
+    return names.catalog.stored.database(named: name)
   }
 
   func createDatabase(_ name: String, owner: String, locale: DatabaseLocale) throws {
@@ -71,7 +71,7 @@ extension SchemaEditor {
   }
 
   func dropDatabase(_ name: String, ifExists: Bool, forces: Bool) throws {
-    if let known = names.catalog.stored.databases.first(where: { $0.name == name }) {
+    if let known = names.catalog.stored.database(named: name) {
       try session.access.requireOwnership(of: Securable(known))
     }
     guard let database = try lockDatabase(name) else {

@@ -72,7 +72,7 @@ package struct SchemaEditor {
   /// Locks rows of the catalog, and updates `names` with everything that has happened until then.
   func lock(_ keys: [CatalogKey], _ mode: SessionLock = SessionLock(.update)) throws {
     let table = try transaction.catalogTable()
-    try transaction.lockCatalogRows(keys.map(table.key), mode, in: table)
+    try transaction.lockCatalogRows(keys.map(table.key), mode)
     try refresh()
   }
 
@@ -157,9 +157,12 @@ package struct SchemaEditor {
     Syntax.Name(schema: names.catalog.schema(relation.identity.schema)?.name, name: relation.identity.name)
   }
 
-  func write(_ key: CatalogKey, _ value: [UInt8]?) throws {
-    let table = try transaction.catalogTable()
-    try transaction.lockCatalogRows([table.key(key)], SessionLock(.update), in: table)
+  /// Unless it `waits`, throws 55P03 if another transaction has locked the row.
+  func write(_ key: CatalogKey, _ value: [UInt8]?, waits: Bool = true) throws {
+    // Statistics are only estimates, so replacing newer ones is no conflict.
+    let ignoresSnapshot = if case .statistics = key { true } else { false }
+    let lock = SessionLock(.update, waits: waits, ignoresSnapshot: ignoresSnapshot)
+    try transaction.lockCatalogRows([transaction.catalogTable().key(key)], lock)
     try transaction.writeCatalog(key, value)
   }
 

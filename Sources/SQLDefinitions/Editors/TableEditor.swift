@@ -137,7 +137,7 @@ struct TableEditor {
     var position = 0
     while position < oids.count {
       let table = try editor.lockTable(oids[position])
-      for child in table.referencedBy.compactMap(editor.names.catalog.table) where !oids.contains(child.oid) {
+      for child in table.referencedBy.compactMap(editor.names.catalog.table(_:)) where !oids.contains(child.oid) {
         guard cascades else {
           throw SQLError(
             .featureNotSupported, "cannot truncate a table referenced in a foreign key constraint",
@@ -156,7 +156,7 @@ struct TableEditor {
 
   private func empty(_ oid: OID, restartsIdentity: Bool) throws {
     try editor.updateTable(oid) { try replaceStorage(of: &$0, retiring: $0) }
-    for sequence in editor.names.catalog.sequences where restartsIdentity && sequence.column?.table == oid {
+    for sequence in editor.names.catalog.sequences(ownedBy: oid) where restartsIdentity {
       try editor.alterSequence(
         editor.qualifiedName(.sequence(sequence)), [Syntax.Option(name: "restart", values: [], location: -1)],
         ifExists: false)

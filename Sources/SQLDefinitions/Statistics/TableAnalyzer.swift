@@ -53,13 +53,16 @@ package struct TableAnalyzer {
   }
 
   /// Does nothing if the table has been dropped.
-  package func analyze(_ oid: OID) throws {
+  ///
+  /// Unless it `waits`, throws 55P03 if another transaction has written the table's statistics. Waiting would make that
+  /// transaction deadlock if it then changed the table.
+  package func analyze(_ oid: OID, waits: Bool = true) throws {
     let editor = SchemaEditor(session)
     guard let table = try session.names().catalog.table(oid) else { return }
     let statistics = try statistics(of: table)
     try editor.lock([.object(oid)], SessionLock(.share))
     guard editor.names.catalog.table(oid) != nil else { return }
-    try editor.save(.statistics(statistics))
+    try editor.write(.statistics(oid), CatalogEntry.statistics(statistics).json, waits: waits)
     try editor.refresh()
   }
 

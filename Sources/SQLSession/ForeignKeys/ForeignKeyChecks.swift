@@ -312,9 +312,7 @@ package final class ForeignKeyChecks {
       let schemas =
         (name.schema.map { [resolver.catalog.schema(named: $0)].compactMap(\.self) } ?? resolver.existingSchemas).map(
           \.oid)
-      let tables = resolver.catalog.tables.filter {
-        schemas.contains($0.schema) && $0.constraintNames.contains(name.name)
-      }
+      let tables = resolver.catalog.tables(withConstraintNamed: name.name).filter { schemas.contains($0.schema) }
       guard !tables.isEmpty else { throw SQLError(.undefinedObject, "constraint \"\(name.name)\" does not exist") }
       let keys = tables.flatMap(\.foreignKeys).filter { $0.name == name.name && $0.options.isDeferrable }
       guard !isDeferred || !keys.isEmpty else {

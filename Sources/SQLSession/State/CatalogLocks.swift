@@ -32,7 +32,7 @@ final class CatalogLocks {
 
   /// `catalog` may be out of date.
   func lock(
-    _ keys: [[UInt8]], _ lock: SessionLock, in table: CatalogTable, as catalog: StoredCatalog,
+    _ keys: [[UInt8]], _ lock: SessionLock, as catalog: StoredCatalog,
     _ storage: StorageTransaction, _ session: SessionState
   ) throws {
     isUsed = true
@@ -47,9 +47,9 @@ final class CatalogLocks {
       try storage.lockSchemaKey(of: stored, waits: lock.waits)
     }
     let rows = try storage.lock(keys, lock)
-    let names = try objects.compactMap { index, _ -> String? in
+    let names = try objects.compactMap { index, oid -> String? in
       guard let row = rows[index],
-        case .table(let current) = try catalog.decode(KeyedRow(key: keys[index], row: row), of: table).entry
+        case .table(let current) = try catalog.decode(row, of: oid)
       else { return nil }
       return current.storage
     }

@@ -38,8 +38,7 @@ package struct DatabaseOccupancy {
         _ = try storage.lock([table.key(.databaseName(name))], SessionLock(.share))
         storage.beginStatement()
       }
-      let catalog = try storage.loadCatalog(table, reusing: session.engine.catalog(of: .standard))
-      let database = catalog.databases.first { $0.name == name }
+      let database = try CatalogLoader(table, in: storage, session).loadCommitted(.standard).database(named: name)
       database.map(register)
       storage.abandonLocks()
       return database != nil
@@ -90,9 +89,9 @@ package struct DatabaseOccupancy {
     storage.beginStatement()
     // Descriptors are locked before the version, as in every schema change.
     try storage.scan(table.objects, .never) { rows in
-      try session.transaction.lockCatalogRows(rows.map(\.key), SessionLock(.update), in: table)
+      try session.transaction.lockCatalogRows(rows.map(\.key), SessionLock(.update))
     }
-    _ = try session.transaction.lockVersion(of: table)
+    _ = try CatalogCommit(table, in: session.transaction, session).lockVersion()
     try storage.write([(table.key(.version), Self.sealedVersion)])
   }
 }

@@ -69,6 +69,7 @@ package final class SQLEngine: Sendable {
   let resultCache: ResultCache
   let plans: PlanCache
   package let staleStatistics: StaleStatistics
+  package let sweeps = SweepQueue()
   let policies = PolicyCache()
   let audit: AuditSink
   package let monitor: StatementMonitor
@@ -130,7 +131,11 @@ package final class SQLEngine: Sendable {
   /// Returns the cached catalog instead if it has the same version, so that sessions keep their plans.
   func publish(_ catalog: StoredCatalog, of database: DatabaseDescriptor) -> StoredCatalog {
     let published = state.withLock { state in
-      if let cached = state.catalogs[database], cached.version == catalog.version { return cached }
+      if let cached = state.catalogs[database], cached.version == catalog.version,
+        !cached.isProvisional || catalog.isProvisional
+      {
+        return cached
+      }
       state.catalogs[database] = catalog
       generation.add(1, ordering: .releasing)
       return catalog

@@ -19,6 +19,7 @@ package final class SQLTransaction {
     let convertedNative: [Table]
     let foreignKeys: ForeignKeyChecks.State
     let policyChange: PolicyChange
+    let catalogWriteCount: Int
     let number: Cursors.SavepointNumber
     /// Pays for the copies above, which stop sharing storage with the originals when those change.
     let memory: MemoryReservation
@@ -52,6 +53,7 @@ package final class SQLTransaction {
   /// Whether the transaction has written to the catalog, and whether `stored` lacks such writes.
   private(set) var changesCatalog = false
   private var needsReload = false
+  private var catalogWrites = CatalogWrites()
   /// Whether the catalog is read even if the database has been dropped, as change feeds require.
   var readsDroppedDatabase = false
   /// The native tables that are dropped after the commit.
@@ -330,13 +332,14 @@ package final class SQLTransaction {
   }
 
   private func loadCatalog() throws {
-    let loaded =
-      try existingCatalogTable().map { try storage.loadCatalog($0, reusing: stored) } ?? .empty
+    let loader = try existingCatalogTable().map { CatalogLoader($0, in: storage, session) }
+    let loaded = try loader?.load(from: stored, ownKeys: catalogWrites.unloaded) ?? .empty
     let isSealed = loaded.version == DatabaseOccupancy.sealedVersion
     guard !isSealed || readsDroppedDatabase else { throw SQLError.dropped(database) }
     // Other sessions would take a sealed catalog in the cache for a current one.
     let isPublished = try !changesCatalog && !isSealed && mayBeLatest(loaded)
     stored = isPublished ? session.engine.publish(loaded, of: database) : loaded
+    catalogWrites.noteLoaded()
     isCatalogChecked = true
     needsReload = false
   }
@@ -374,8 +377,8 @@ package final class SQLTransaction {
   }
 
   /// Locks rows of a catalog. An update lock on a table's descriptor also excludes all writers of the table.
-  package func lockCatalogRows(_ keys: [[UInt8]], _ lock: SessionLock, in table: CatalogTable) throws {
-    try catalogLocks.lock(keys, lock, in: table, as: stored, storage, session)
+  package func lockCatalogRows(_ keys: [[UInt8]], _ lock: SessionLock) throws {
+    try catalogLocks.lock(keys, lock, as: stored, storage, session)
   }
 
   /// Writes rows of the catalog that are locked. They become visible in `catalog` with the next snapshot.
@@ -385,6 +388,7 @@ package final class SQLTransaction {
     }
     changesCatalog = true
     needsReload = true
+    catalogWrites.add(key, isDeletion: value == nil)
     try storage.write([(try catalogTable().key(key), value.map(KeyValueTable.row))])
   }
 
@@ -484,7 +488,7 @@ package final class SQLTransaction {
       Savepoint(
         name: name, settings: session.settings, isReadOnly: isReadOnly, droppedNative: droppedNative,
         convertedNative: convertedNative, foreignKeys: foreignKeys.state, policyChange: policyChange,
-        number: session.cursors.savepointAdded(), memory: memory))
+        catalogWriteCount: catalogWrites.keys.count, number: session.cursors.savepointAdded(), memory: memory))
     try storage.addDeferred(.savepoint(name))
   }
 
@@ -519,6 +523,7 @@ package final class SQLTransaction {
     descriptorLocks.forgetLocks()
     catalogLocks.forgetExclusive()
     needsReload = changesCatalog
+    if changesCatalog { catalogWrites.rollBack(toCount: savepoints[position].catalogWriteCount) }
     policyChange = savepoints[position].policyChange
     foreignKeys.restore(savepoints[position].foreignKeys)
     session.cursors.rollBack(to: savepoints[position].number)
@@ -543,11 +548,7 @@ package final class SQLTransaction {
     try session.advisoryLocks.verify()
     if changesPolicy { try policyChange.write(session) }
     if changesCatalog {
-      storage.beginStatement()
-      let version = try lockVersion(of: catalogTable())
-      guard version != DatabaseOccupancy.sealedVersion else { throw SQLError.dropped(database) }
-      // The timestamp alone could recur in a cluster that was restored from a backup.
-      try writeCatalog(.version, Array("\(storage.beginTimestamp ?? .zero)/\(session.host.random())".utf8))
+      try CatalogCommit(catalogTable(), in: self, session).writeVersion(changing: catalogWrites.keys)
     }
     try end(storage)
     finish(with: session.settings.committed, hasCommitted: true)
@@ -568,15 +569,6 @@ package final class SQLTransaction {
     if session.engine.staleStatistics.note(rows, in: database, stored) { session.host.requestSweep() }
   }
 
-  /// Locks a catalog's version so that it can be written, and returns its row. No lane has a lease on it afterwards.
-  func lockVersion(of table: CatalogTable) throws -> [UInt8]? {
-    let key = table.key(.version)
-    let version = try storage.lock([key], SessionLock(.update))[0]
-    // The lock prevents new leases, so there are none if the cluster is still at version 1 now.
-    if try session.isFinalized(at: .second) { try storage.execute([.revokeLeases(key)]) }
-    return version
-  }
-
   package func rollBack() {
     storage.rollBack()
     finish(with: initialSettings, hasCommitted: false)
@@ -588,6 +580,7 @@ package final class SQLTransaction {
     catalogLocks.transactionEnded()
     session.cursors.transactionEnded(hasCommitted: hasCommitted)
     session.advisoryLocks.transactionEnded()
+    if changesCatalog { session.engine.sweeps.add(catalogWrites.finish(hasCommitted: hasCommitted), in: database) }
     if changesCatalog || auditRecordCount > 0 { session.host.requestSweep() }
     if session.settings.current !== settings || session.settings.committed !== settings {
       session.settings = (settings, settings)
@@ -617,8 +610,8 @@ package final class SQLTransaction {
     guard database == .standard, let table = CatalogTable(database, in: session.directory),
       case let known = catalog.stored, try session.perform(.getLatest([table.key(.version)])).rows[0] != known.version
     else { return }
-    let latest = try session.autonomously { try $0.loadCatalog(table, reusing: known) }
-    for case .table(let new) in latest.relations where new.conversion != nil && known.row(of: new.oid) == nil {
+    let latest = try session.autonomously { try CatalogLoader(table, in: $0, session).loadCommitted(database) }
+    for new in latest.convertedTables where known.row(of: new.oid) == nil {
       throw SQLError(
         .serializationFailure, "could not serialize access due to concurrent update",
         detail: "Table \"\(new.name)\" was converted to a table of SQL after the transaction's snapshot.")

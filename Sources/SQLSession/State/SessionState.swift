@@ -330,15 +330,17 @@ package final class SessionState: CatalogContext, StorageSession {
     return cachedNames
   }
 
-  package func databases() throws -> [DatabaseDescriptor] {
-    guard let table = CatalogTable(.standard, in: directory) else { return [.standard] }
-    return try autonomously { try $0.loadCatalog(table, reusing: engine.catalog(of: .standard)) }
-      .databases
+  /// Returns the latest committed catalog of the default database, which lists all databases.
+  package func catalogOfDatabases() throws -> StoredCatalog {
+    guard let table = CatalogTable(.standard, in: directory) else { return .empty }
+    return try autonomously { try CatalogLoader(table, in: $0, self).loadCommitted(.standard) }
   }
+
+  package func databases() throws -> [DatabaseDescriptor] { try catalogOfDatabases().databases }
 
   /// Throws 3D000.
   package func database(named name: String) throws -> DatabaseDescriptor {
-    guard let database = try databases().first(where: { $0.name == name }) else {
+    guard let database = try catalogOfDatabases().database(named: name) else {
       throw SQLError(.invalidCatalogName, "database \"\(name)\" does not exist")
     }
     return database
@@ -384,6 +386,8 @@ package final class SessionState: CatalogContext, StorageSession {
     case "session_authorization": return (key, loginUser)
     case "is_superuser": return (key, access.isKnownSuperuser ? "on" : "off")
     case "audit_log": return (key, try access.currentPolicy().isAuditing ? "on" : "off")
+    case "audit_fail_closed": return (key, try access.currentPolicy().auditOptions.failsClosed ? "on" : "off")
+    case "audit_retention": return (key, try access.currentPolicy().auditOptions.retentionText)
     case "transaction_isolation": return (key, transaction.storage.isolation.sql)
     case "transaction_read_only": return (key, transaction.isReadOnly || isStandby ? "on" : "off")
     case "transaction_deferrable": return (key, try transaction.isDeferrable() ? "on" : "off")

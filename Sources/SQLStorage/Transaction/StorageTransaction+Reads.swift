@@ -234,15 +234,6 @@ extension StorageTransaction {
     return true
   }
 
-  /// Reads a catalog at the transaction's snapshot. Entries that `previous` has already decoded are reused.
-  package func loadCatalog(_ table: CatalogTable, reusing previous: StoredCatalog) throws -> StoredCatalog {
-    session.leaveLane()
-    let version = try execute([.scan(KeyRange(only: table.key(.version)), limit: 1, .never)])[0].page.rows.first?.row
-    var decoded: [StoredCatalog.DecodedRow] = []
-    try scan(table.objects, .never) { page in decoded += try page.map { try previous.decode($0, of: table) } }
-    return StoredCatalog(version: version, decoded)
-  }
-
   // MARK: - Accounting
 
   @inline(__always) func noteRead(_ range: @autoclosure () -> KeyRange, at timestamp: Timestamp) {

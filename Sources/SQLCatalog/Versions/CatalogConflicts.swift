@@ -1,0 +1,93 @@
+import FSSQLTypes
+import FSSchema
+
+/// Decides whether schema changes that were made at an old snapshot can be applied to the latest catalog.
+///
+/// Row locks already ensure that no other transaction has changed the objects that this one has written or depends on. They
+/// cannot detect *phantoms*, which are the objects that a search would have found at a newer snapshot. Schema changes search in
+/// three ways, and each is repeated here: by name, for dependents, and for the contents of a schema.
+package struct CatalogConflicts {
+  private let own: StoredCatalog
+  private let latest: CatalogSnapshot
+  private let keys: [CatalogKey]
+  /// Never iterated.
+  private let written: Set<CatalogKey>
+
+  /// `own` is the catalog at the transaction's snapshot with its writes, which have these keys. `latest` lacks those writes.
+  package init(own: StoredCatalog, keys: [CatalogKey], latest: CatalogSnapshot) {
+    self.own = own
+    self.latest = latest
+    self.keys = keys
+    written = Set(keys)
+  }
+
+  /// Throws 40001 if there is a conflict.
+  package func check() throws {
+    var changed: [OID] = []
+    for case .object(let oid) in keys {
+      changed.append(oid)
+      if let object = own.index[oid] {
+        try checkNames(of: object)
+        try checkNativeDependencies(of: object)
+      }
+      if own.index[oid]?.schema == nil, let schema = latest.schema(oid) { try checkIsEmpty(schema) }
+    }
+    // A native table has no descriptor. Dropping or converting it deletes only its statistics.
+    for case .statistics(let oid) in keys where oid >= TableDescriptor.firstNativeOID && own.statistics(of: oid) == nil
+    {
+      changed += oid..<oid + 3
+    }
+    try checkDependents(of: changed)
+  }
+
+  /// Leaves out the objects that the commit replaces.
+  private func remaining(_ objects: [CatalogObject]) -> [CatalogObject] {
+    objects.filter { !written.contains(.object($0.oid)) }
+  }
+
+  private func checkNames(of object: CatalogObject) throws {
+    for name in object.names {
+      let taken = remaining(latest.stored.index.candidates(for: name)).flatMap(\.names)
+      if taken.contains(where: { $0.namespace == name.namespace && Name($0.text) == Name(name.text) }) {
+        throw Self.conflict("Another transaction has taken the name \"\(name.text)\".")
+      }
+    }
+  }
+
+  private func checkNativeDependencies(of object: CatalogObject) throws {
+    for oid in object.dependencies where oid >= TableDescriptor.firstNativeOID {
+      guard latest.relation(oid) == nil, latest.table(withConstraint: oid) == nil else { continue }
+      throw Self.conflict("A table on which \(Self.describe(object)) depends has been dropped or converted.")
+    }
+  }
+
+  private func checkIsEmpty(_ schema: SchemaDescriptor) throws {
+    let groups: [ObjectGroup] = [.relations(in: schema.oid), .enums(in: schema.oid)]
+    guard let added = remaining(groups.flatMap(latest.stored.index.members)).first else { return }
+    throw Self.conflict("Another transaction has added \(Self.describe(added)) to schema \"\(schema.name)\".")
+  }
+
+  /// The search continues through views, because replacing a view could otherwise close a cycle.
+  private func checkDependents(of changed: [OID]) throws {
+    var waiting = changed
+    var seen = Set(changed)
+    while let oid = waiting.popLast() {
+      for dependent in latest.stored.index.members(of: .dependents(of: oid)) where seen.insert(dependent.oid).inserted {
+        guard dependent.row == own.row(of: dependent.oid) else {
+          throw Self.conflict(
+            "Another transaction has created or changed \(Self.describe(dependent)), which depends on a changed object."
+          )
+        }
+        if dependent.view != nil { waiting.append(dependent.oid) }
+      }
+    }
+  }
+
+  private static func describe(_ object: CatalogObject) -> String { "\"\(object.names.first?.text ?? "")\"" }
+
+  private static func conflict(_ detail: String) -> SQLError {
+    SQLError(
+      .serializationFailure, "could not serialize access due to a concurrent schema change", detail: detail,
+      hint: "Run the transaction again.")
+  }
+}

@@ -1,0 +1,138 @@
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// The decoded objects of one version of a database's catalog. It is immutable, and shared by the sessions of a lane.
+///
+/// A version is derived from another one by `applying` the rows that may differ. The two share everything else, so the cost
+/// follows the change. A lookup takes O(log n) for each object that it returns.
+package final class StoredCatalog: Sendable {
+  /// The stored row of an object or of statistics. A nil row does not exist.
+  package typealias RowUpdate = (key: CatalogKey, row: [UInt8]?)
+
+  /// The row `CatalogKey.version`.
+  package let version: [UInt8]?
+  /// Whether it was read during a restore, which writes rows in any order. Its objects may then not be those of `version`.
+  package let isProvisional: Bool
+  let index: CatalogIndex
+  private let statisticsByTable: SortedMap<OID, CatalogObject>
+
+  package static let empty: StoredCatalog = {
+    var index = CatalogIndex()
+    for entry in CatalogObject.builtIn { index.set(CatalogObject(row: nil, entry, among: index), for: entry.oid) }
+    return StoredCatalog(version: nil, isProvisional: false, index, SortedMap())
+  }()
+
+  private init(
+    version: [UInt8]?, isProvisional: Bool, _ index: CatalogIndex, _ statistics: SortedMap<OID, CatalogObject>
+  ) {
+    self.version = version
+    self.isProvisional = isProvisional
+    self.index = index
+    statisticsByTable = statistics
+  }
+
+  // MARK: - Deriving a version
+
+  /// Returns the catalog that has these rows, and is otherwise the same. Their order does not matter. Throws XX001.
+  package func applying(_ updates: [RowUpdate], version: [UInt8]?, isProvisional: Bool = false) throws -> StoredCatalog
+  {
+    var index = self.index
+    var statistics = statisticsByTable
+    var renamedSchemas: [OID] = []
+    var changedEnums: [OID] = []
+    for (key, row) in updates {
+      switch key {
+      case .statistics(let oid) where statistics[oid]?.row != row:
+        statistics[oid] = try row.map { CatalogObject(row: $0, try Self.decode($0, at: key), among: index) }
+      case .object(let oid) where index[oid]?.row != row:
+        let old = index[oid]
+        let new =
+          try row.map { CatalogObject(row: $0, try Self.decode($0, at: key), among: index) } ?? Self.empty.index[oid]
+        index.set(new, for: oid)
+        if old?.schema?.name != new?.schema?.name { renamedSchemas.append(oid) }
+        if old?.enumeration != nil || new?.enumeration != nil { changedEnums.append(oid) }
+      default: break
+      }
+    }
+    // An enum type includes the name of its schema, and a column includes its enum type. These copies are renewed in that order.
+    func renew(_ objects: [CatalogObject]) {
+      for old in objects { index.set(CatalogObject(row: old.row, old.entry, among: index), for: old.oid) }
+    }
+    for schema in renamedSchemas {
+      let enums = index.members(of: .enums(in: schema))
+      renew(enums)
+      changedEnums += enums.map(\.oid)
+    }
+    for type in changedEnums { renew(index.members(of: .dependents(of: type))) }
+    return StoredCatalog(version: version, isProvisional: isProvisional, index, statistics)
+  }
+
+  private static func decode(_ row: [UInt8], at key: CatalogKey) throws -> CatalogEntry {
+    let entry = try CatalogEntry(json: Array(KeyValueTable.value(in: row)))
+    guard entry.key == key else { throw SQLError.invalidCatalog }
+    return entry
+  }
+
+  /// Decodes an object's row of any version, unless this catalog has the same row. Throws XX001.
+  package func decode(_ row: [UInt8], of oid: OID) throws -> CatalogEntry {
+    if let known = index[oid], known.row == row { return known.entry }
+    return try Self.decode(row, at: .object(oid))
+  }
+
+  // MARK: - Lists, which are sorted by OID and built for each call
+
+  /// The keys of all objects, and then of all statistics.
+  package var keys: [CatalogKey] { (index.all + statisticsByTable.values).map(\.entry.key) }
+  package var databases: [DatabaseDescriptor] { index.members(of: .databases).compactMap(\.database) }
+  package var schemas: [SchemaDescriptor] { index.members(of: .schemas).compactMap(\.schema) }
+  /// A table is followed by its indexes.
+  package var relations: [Relation] { index.all.flatMap(\.relations) }
+  package var enums: [EnumType] { index.members(of: .enums).compactMap(\.enumeration) }
+  /// The tables that were created through the row API, and have been converted.
+  package var convertedTables: [TableDescriptor] { index.members(of: .convertedTables).compactMap(\.table) }
+
+  package func enums(in schema: OID) -> [EnumType] { index.members(of: .enums(in: schema)).compactMap(\.enumeration) }
+
+  // MARK: - Lookups
+
+  /// The stored row of an object.
+  package func row(of oid: OID) -> [UInt8]? { index[oid]?.row }
+
+  package func statistics(of table: OID) -> TableStatistics? {
+    if case .statistics(let statistics)? = statisticsByTable[table]?.entry { statistics } else { nil }
+  }
+
+  package func relation(_ oid: OID) -> Relation? {
+    if let object = index[oid] { return object.relations.first }
+    return index.table(withPart: oid)?.relations.first { $0.identity.oid == oid }
+  }
+
+  func relation(named name: String, in schema: OID) -> Relation? {
+    for object in index.candidates(for: ObjectName(name, in: schema)) {
+      for relation in object.relations {
+        let identity = relation.identity
+        if identity.schema == schema, Name(identity.name) == Name(name) { return relation }
+      }
+    }
+    return nil
+  }
+
+  func schema(named name: String) -> SchemaDescriptor? {
+    for object in index.candidates(for: ObjectName(schema: name)) {
+      if let schema = object.schema, schema.name == name { return schema }
+    }
+    return nil
+  }
+
+  package func enumeration(_ oid: OID) -> EnumType? { index[oid]?.enumeration }
+
+  package func database(named name: String) -> DatabaseDescriptor? {
+    index.candidates(for: ObjectName(database: name)).lazy.compactMap(\.database).first { $0.name == name }
+  }
+
+  /// Returns the table whose rows are in the stored table with this name.
+  package func table(storedIn storage: String) -> TableDescriptor? {
+    index.members(of: .named(storage)).lazy.compactMap(\.table).first { $0.storage == storage }
+  }
+}

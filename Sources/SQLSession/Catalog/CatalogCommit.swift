@@ -1,0 +1,67 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+
+/// Gives a catalog its next version, as the last step of a transaction that has changed it (Docs/Decisions/0106).
+///
+/// The lock on the version puts these commits in order. A version that is newer than the transaction's snapshot is no conflict in
+/// itself.
+struct CatalogCommit {
+  private let table: CatalogTable
+  private let transaction: SQLTransaction
+  private let session: SessionState
+  private var storage: StorageTransaction { transaction.storage }
+
+  private static let lock = SessionLock(.update, ignoresSnapshot: true)
+
+  init(_ table: CatalogTable, in transaction: SQLTransaction, _ session: SessionState) {
+    self.table = table
+    self.transaction = transaction
+    self.session = session
+  }
+
+  /// `keys` are those that the transaction has written. Throws 40001, or 3D000 if the database has been dropped.
+  func writeVersion(changing keys: [CatalogKey]) throws {
+    let entries = keys.distinctEntries
+    // At read committed, each change has taken a new snapshot after its locks, and so has missed nothing.
+    let needsValidation = storage.isolation != .readCommitted
+    if needsValidation { try transaction.reloadCatalog() }
+    storage.beginStatement()
+    let row = try lockVersion()
+    guard row != DatabaseOccupancy.sealedVersion else { throw SQLError.dropped(transaction.database) }
+    if needsValidation, row != transaction.stored.version { try checkForConflicts(entries) }
+
+    let previous = CatalogVersion(row: row)
+    let number = session.directory.clusterVersion >= .second ? (previous.number ?? 0) + 1 : nil
+    // The timestamp alone could recur in a cluster that was restored from a backup.
+    let version = CatalogVersion(unique: "\(storage.beginTimestamp ?? .zero)/\(session.host.random())", number: number)
+    if let number, let entry = CatalogLogEntry(from: previous, to: version, keys: entries) {
+      let key = table.key(CatalogLogEntry.key(ofVersion: number))
+      _ = try storage.lock([key], Self.lock)
+      try storage.write([(key, KeyValueTable.row(entry.json))])
+    }
+    try storage.write([(table.key(.version), KeyValueTable.row(Array(version.text.utf8)))])
+  }
+
+  /// Locks the version so that it can be written, and returns its row. No lane has a lease on it afterwards.
+  func lockVersion() throws -> [UInt8]? {
+    let key = table.key(.version)
+    let version = try storage.lock([key], Self.lock)[0]
+    // The lock prevents new leases, so there are none if the cluster is still at version 1 now.
+    if try session.isFinalized(at: .second) { try storage.execute([.revokeLeases(key)]) }
+    return version
+  }
+
+  /// The version is locked, so the latest catalog remains the latest until the commit.
+  private func checkForConflicts(_ keys: [CatalogKey]) throws {
+    let committed = try session.autonomously {
+      try CatalogLoader(table, in: $0, session).loadCommitted(transaction.database)
+    }
+    let latest = CatalogSnapshot(
+      stored: committed, directory: transaction.catalog.directory, hidden: [], context: session)
+    try CatalogConflicts(own: transaction.stored, keys: keys, latest: latest).check()
+  }
+}

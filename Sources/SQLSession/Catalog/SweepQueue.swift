@@ -1,0 +1,38 @@
+import FSSQLCatalog
+
+/// Tells a lane's `StorageSweeper` where its sessions may have left something to remove.
+///
+/// The queue is only in memory. Whatever it loses is found by the next *survey*, which reads all catalogs.
+package final class SweepQueue: Sendable {
+  /// A row of a catalog that the sweeper has to examine: a claim, a dropped database or an index build. It need not exist.
+  package struct Candidate: Hashable, Sendable {
+    package let database: DatabaseDescriptor
+    package let key: CatalogKey
+  }
+
+  package struct Contents: Sendable {
+    package var candidates: [Candidate] = []
+    package var needsSurvey = false
+  }
+
+  private let contents = SessionMutex(Contents())
+
+  /// A survey replaces any further candidates.
+  private static let candidatesMax = 10_000
+
+  package func add(_ keys: [CatalogKey], in database: DatabaseDescriptor) {
+    let added = keys.map { Candidate(database: database, key: $0) }
+    contents.withLock { contents in
+      if contents.candidates.count + added.count <= Self.candidatesMax {
+        contents.candidates += added
+      } else {
+        contents.needsSurvey = true
+      }
+    }
+  }
+
+  package func requestSurvey() { contents.withLock { $0.needsSurvey = true } }
+
+  /// Empties the queue.
+  package func take() -> Contents { contents.withLock { exchange(&$0, with: Contents()) } }
+}

@@ -1,0 +1,84 @@
+"""Tests which concurrent work conflicts with a schema change at repeatable read or serializable, on two of three nodes."""
+
+import itertools
+import unittest
+
+import psycopg
+
+import postgres
+from client import Database
+
+LEVELS = ("repeatable read", "serializable")
+# {s} is a schema with these objects, and {s}_empty is another one.
+OBJECTS = """
+    create schema {s}; create schema {s}_empty; set search_path = {s};
+    create table t (a int, b int); create type e as enum ('x'); create sequence q;
+    create view v as select 1 as a; create view w as select 2 as a"""
+# Pairs of what another session commits after the snapshot, and what the transaction then does.
+UNRELATED = [
+    ("analyze t", "create table u (a int); alter table t add c int; analyze t"),
+    ("analyze t", "drop table t"),
+    ("create table other (a e); drop view v", "create table u (a e); create index on t (a)"),
+    ("create view other as select a from t", "create view u as select a from t; alter table w rename to x; create view w as select 3"),
+    ("create view u as select 1", "savepoint p; create view u as select 2; rollback to p; drop view v"),
+]
+RELATED = [
+    ("create view u as select 1", "create table u (a int)"),
+    ("create index u on t (a)", "create type u as enum ()"),
+    ("alter view v rename to u", "alter view w rename to u"),
+    ("create schema {s}_new", "create schema {s}_new"),
+    ("alter table t add c int", "alter table t add d int"),
+    ("create view u as select b from t", "alter table t drop b"),
+    ("create view u as select a from t", "drop table t cascade"),
+    ("alter sequence q owned by t.a", "drop table t"),
+    ("alter table t add c e", "drop type e"),
+    ("alter table t alter a set default nextval('q')", "drop sequence q"),
+    ("create sequence {s}_empty.u", "drop schema {s}_empty"),
+    ("drop schema {s}_empty", "create sequence {s}_empty.u"),
+    ("drop table t", "create view u as select a from t"),
+    ("drop view v", "alter view v rename to u"),
+    ("create or replace view v as select a from w", "create or replace view w as select a from v"),
+]
+
+
+class SchemaConflicts(unittest.TestCase):
+    numbers = itertools.count()
+
+    @classmethod
+    def setUpClass(cls):
+        cluster = Database(cls.addClassCleanup).cluster
+        cls.own, cls.other = (postgres.connect(cluster, node=node) for node in (1, 2))
+        cls.addClassCleanup(cls.own.close)
+        cls.addClassCleanup(cls.other.close)
+
+    def race(self, level, concurrent, change):
+        """Returns the name of the schema."""
+        schema = f"s{next(self.numbers)}"
+        self.other.execute(OBJECTS.format(s=schema))
+        self.own.execute(f"set search_path = {schema}")
+        with self.own.transaction():
+            self.own.execute(f"set transaction isolation level {level}")
+            self.own.execute("select count(*) from t")
+            self.other.execute(concurrent.format(s=schema))
+            self.own.execute(change.format(s=schema))
+        return schema
+
+    def test_statistics_and_unrelated_objects_are_no_conflict(self):
+        for level, (concurrent, change) in itertools.product(LEVELS, UNRELATED):
+            with self.subTest(level=level, concurrent=concurrent, change=change):
+                self.race(level, concurrent, change)
+
+    def test_both_nodes_see_both_changes(self):
+        schema = self.race("serializable", "alter view v rename to theirs", "alter view w rename to ours")
+        for connection in (self.own, self.other):
+            views = connection.execute("select viewname from pg_views where schemaname = %s order by 1", [schema]).fetchall()
+            self.assertEqual(views, [("ours",), ("theirs",)])
+
+    def test_the_same_name_or_a_dependent_object_is_a_conflict(self):
+        for level, (concurrent, change) in zip(itertools.cycle(LEVELS), RELATED):
+            with self.subTest(level=level, concurrent=concurrent, change=change), self.assertRaises(psycopg.errors.SerializationFailure):
+                self.race(level, concurrent, change)
+
+
+if __name__ == "__main__":
+    unittest.main()
