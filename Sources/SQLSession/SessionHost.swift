@@ -10,7 +10,7 @@ package protocol SessionHost: AnyObject {
   /// Returns early if the session is interrupted.
   func sleep(_ duration: Nanoseconds)
   func random() -> UInt64
-  /// Asks for `StorageSweeper` to run soon.
+  /// Asks for `StorageSweeper` to run soon. `SweepQueue` says what it examines.
   func requestSweep()
   /// Counts units of work, and leaves the lane once the session has done too many without waiting (`WorkCounter`).
   func charge(work: Int)

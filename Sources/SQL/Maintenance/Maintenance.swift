@@ -3,7 +3,7 @@ import FSSQLCatalog
 import FSSQLDefinitions
 import FSSQLSession
 
-/// A node's background work for SQL: it removes unused storage, and refreshes stale statistics.
+/// A node's background work for SQL: it removes unused storage and expired audit records, and refreshes stale statistics.
 package final class Maintenance {
   private let sweeper: StorageSweeper
   private let session: SessionState
@@ -28,12 +28,13 @@ package final class Maintenance {
       restingUntil[table] = session.host.now + max(Self.restTime, Nanoseconds(10 * (session.host.now - start).rawValue))
     }
     let isChained = (try? AuditLog(session).append()) != nil || session.isStandby
-    return sweeper.sweep() || !isChained || !session.engine.staleStatistics.tables.isEmpty
+    let hasExpiredRecords = (try? AuditLog(session).prune()) ?? true
+    return sweeper.sweep() || !isChained || hasExpiredRecords || !session.engine.staleStatistics.tables.isEmpty
   }
 
   /// A table of the row API is analyzed only in a cluster that has a catalog anyway.
   private func analyze(_ table: StaleStatistics.Table) throws {
     guard CatalogTable(table.database, in: session.engine.directory) != nil else { return }
-    try session.inOwnTransaction(on: table.database) { try TableAnalyzer(session).analyze(table.oid) }
+    try session.inOwnTransaction(on: table.database) { try TableAnalyzer(session).analyze(table.oid, waits: false) }
   }
 }

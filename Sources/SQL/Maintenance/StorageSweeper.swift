@@ -16,6 +16,14 @@ import FSTables
 ///
 /// Unused storage is kept while an older transaction or a pinned snapshot can read it (Docs/Decisions/0078), and while a
 /// change feed may need its large values (Docs/Decisions/0104).
+///
+/// A sweep examines only *candidates*, so its cost follows the changes (Docs/Decisions/0106):
+///
+///     the lane's transactions ─► SweepQueue ─┐
+///                                            ├─► candidates ─► in use, removed, or examined again by the next sweep
+///     a survey of all catalogs ──────────────┘
+///
+/// A candidate is only a hint. Each decision is made from the catalog's rows.
 package final class StorageSweeper {
   /// A stored table that no catalog refers to.
   private struct Garbage {
@@ -25,7 +33,19 @@ package final class StorageSweeper {
     var lastPin: Timestamp?
   }
 
+  /// What remains to be done in one database.
+  private struct Work {
+    let database: DatabaseDescriptor
+    var needsSurvey = false
+    /// Claims, dropped databases and index builds. Some may be repeated.
+    var candidates: [CatalogKey] = []
+  }
+
   private let session: SessionState
+  /// By the name of the database's catalog.
+  private var work = SortedMap<String, Work>()
+  /// A new sweeper does not know what an earlier process has left.
+  private var needsSurvey = true
   /// The garbage of the previous sweep, and that of the current one, by name. Never iterated.
   private var garbage: [String: Garbage] = [:]
   private var stillGarbage: [String: Garbage] = [:]
@@ -36,6 +56,7 @@ package final class StorageSweeper {
   private var stillBuilding: [OID: (progress: [UInt8], since: Instant)] = [:]
 
   private static let abandonedBuildTime = Nanoseconds.seconds(60)
+  private static let deletionsPerTransaction = 1_000
 
   package init(engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
@@ -47,89 +68,168 @@ package final class StorageSweeper {
       garbage = exchange(&stillGarbage, with: [:])
       stalledBuilds = exchange(&stillBuilding, with: [:])
     }
+    let requested = session.engine.sweeps.take()
+    needsSurvey = needsSurvey || requested.needsSurvey
+    for candidate in requested.candidates { updateWork(in: candidate.database) { $0.candidates.append(candidate.key) } }
+    guard needsSurvey || !work.isEmpty else { return false }
     do {
       retention = try session.readRetention()
       let directory = session.engine.directory
       oldestTransaction = session.oldestTransaction
-      guard !directory.isStandby, directory.table(named: StorageName.restoreMarker) == nil else { return false }
-      for database in try sweep(.standard) { _ = try sweep(database) }
-      return !stillGarbage.isEmpty || !stillBuilding.isEmpty
+      guard !directory.isStandby, directory.table(named: StorageName.restoreMarker) == nil else {
+        needsSurvey = true
+        return false
+      }
+      if needsSurvey {
+        for database in try session.databases() { updateWork(in: database) { $0.needsSurvey = true } }
+        needsSurvey = false
+      }
     } catch { return true }
+    var hasFailed = false
+    for item in work.values {
+      do {
+        let remaining = try sweep(item)
+        work[item.database.catalogName] = remaining.isEmpty ? nil : Work(database: item.database, candidates: remaining)
+      } catch { hasFailed = true }
+    }
+    return hasFailed || !stillGarbage.isEmpty || !stillBuilding.isEmpty
   }
 
-  /// Returns the databases that this one's catalog lists.
-  private func sweep(_ database: DatabaseDescriptor) throws -> [DatabaseDescriptor] {
-    guard let table = CatalogTable(database, in: session.engine.directory) else { return [] }
-    let directory = session.engine.directory
-    let (rows, now) = try session.autonomously { storage in
-      var rows: [(key: CatalogKey, value: [UInt8])] = []
-      try storage.scan(table.wholeRange, .never) { rows += $0.compactMap(table.decode) }
-      return (rows, storage.beginTimestamp ?? .zero)
-    }
-    guard let token = try rows.first(where: { $0.key == .allocator }).map({ try Allocator(json: $0.value).token })
+  private func updateWork(in database: DatabaseDescriptor, _ change: (inout Work) -> Void) {
+    var item = work[database.catalogName].take() ?? Work(database: database)
+    change(&item)
+    work[database.catalogName] = item
+  }
+
+  /// Returns the candidates that the next sweep has to examine again.
+  private func sweep(_ item: Work) throws -> [CatalogKey] {
+    guard let table = CatalogTable(item.database, in: session.engine.directory),
+      let allocator = try state(of: .allocator, in: table).row
     else { return [] }
-    let keys = Set(rows.map(\.key))
-    try removeFinishedSubscriptions(keys, token: token, in: table)
-    for stored in directory.tables {
-      guard let (owner, id) = StorageName.parse(stored.name) else { continue }
-      if keys.contains(.droppedDatabase(owner)) {
-        guard try id != nil || !hasUnreadChanges(droppedDatabase: owner, in: table) else { continue }
-        stillGarbage[stored.name] = garbage[stored.name] ?? Garbage(since: now)
-        if !isPinned(stored), try !hasValuesForFeeds(stored) { try drop(stored) }
-      } else if owner == token, let id, !keys.contains(.claim(id)) {
-        stillGarbage[stored.name] = garbage[stored.name] ?? Garbage(since: now)
-        if isUnread(stored.name, now: now), !isPinned(stored), try !hasValuesForFeeds(stored), try remove(id, in: table)
-        {
-          try drop(stored)
+    let token = try Allocator(json: Array(KeyValueTable.value(in: allocator))).token
+    let surveyed = try item.needsSurvey ? survey(table, token: token) : []
+    var distinct: Set<CatalogKey> = []
+    let keys = (item.candidates + surveyed).filter { distinct.insert($0).inserted }
+    guard !keys.isEmpty else { return [] }
+    let (rows, now) = try session.autonomously { storage in
+      (try CatalogLoader(table, in: storage, session).rows(keys), storage.beginTimestamp ?? .zero)
+    }
+    try removeFinishedSubscriptions(among: distinct, token: token, in: table)
+    var remaining: [CatalogKey] = []
+    var removed: [OID] = []
+    for (key, row) in zip(keys, rows) {
+      switch (key, row.map { Array(KeyValueTable.value(in: $0)) }) {
+      case (.claim(let id), nil):
+        if try removeStorage(id, token: token, in: table, now: now) {
+          removed.append(id)
+        } else {
+          remaining.append(key)
+        }
+      case (.claim, let expiry?) where hasPassed(expiry):
+        try delete([key], in: table)
+        remaining.append(key)
+        session.host.requestSweep()
+      case (.droppedDatabase(let owner), _?):
+        if try !removeStorage(ofDatabase: owner, in: table, now: now) { remaining.append(key) }
+      case (.build(let oid), let progress?):
+        try removeIfAbandoned(index: oid, progress: progress, of: item.database)
+        remaining.append(key)
+      default: break
+      }
+    }
+    return try remaining + removeRetired(removed, token: token, in: table).map(CatalogKey.claim)
+  }
+
+  /// Returns all candidates of a database. It reads no descriptor of an existing object.
+  private func survey(_ table: CatalogTable, token: String) throws -> [CatalogKey] {
+    let stored = storedTables(token: token).compactMap { StorageName.parse($0.name)?.id }
+    return try session.autonomously { storage in
+      var candidates = stored.map(CatalogKey.claim)
+      var inUse: Set<CatalogKey> = []
+      for range in [table.builds, table.claims, table.counters, table.droppedDatabases, table.retired] {
+        try storage.scan(range, .never) { page in
+          for (key, value) in page.compactMap(table.decode) {
+            switch key {
+            case .claim where !hasPassed(value): inUse.insert(key)
+            case .counter(let id), .retired(let id): candidates.append(.claim(id))
+            default: candidates.append(key)
+            }
+          }
         }
       }
-    }
-    for case .counter(let id) in rows.map(\.key) where !keys.contains(.claim(id)) { _ = try remove(id, in: table) }
-    try removeExpiredClaims(rows, in: table)
-    try removeRetired(rows.map(\.key), token: token, in: table)
-    try removeAbandonedIndexes(rows, of: database)
-    return try rows.compactMap { row in
-      guard case .object = row.key, case .database(let database) = try CatalogEntry(json: row.value) else { return nil }
-      return database
+      return candidates.filter { !inUse.contains($0) }
     }
   }
 
-  /// A later sweep drops their stored tables.
-  private func removeExpiredClaims(_ rows: [(key: CatalogKey, value: [UInt8])], in table: CatalogTable) throws {
-    for case (.claim(let id), let value) in rows where Int64(String(utf8: value)) ?? .max < session.host.wallTime {
-      try session.autonomously { storage in
-        _ = try storage.lock([table.key(.claim(id))], SessionLock(.update))
-        try storage.write([(table.key(.claim(id)), nil)])
+  private func storedTables(token: String, id: OID? = nil) -> [Table] {
+    session.engine.directory.tables(withPrefix: StorageName.start(token: token, id: id))
+  }
+
+  /// Whether the value of a claim is a time in the past.
+  private func hasPassed(_ expiry: [UInt8]) -> Bool { Int64(String(utf8: expiry)) ?? .max < session.host.wallTime }
+
+  // MARK: - Removal
+
+  /// Removes the stored table or the counter of an id that had no claim at `now`. Returns false if that has to wait.
+  private func removeStorage(_ id: OID, token: String, in table: CatalogTable, now: Timestamp) throws -> Bool {
+    let tables = storedTables(token: token, id: id)
+    guard !tables.isEmpty else { return try state(of: .counter(id), in: table).row == nil || remove(id, in: table) }
+    for stored in tables {
+      stillGarbage[stored.name] = garbage[stored.name] ?? Garbage(since: now)
+      if isUnread(stored.name, now: now), !isPinned(stored), try !hasValuesForFeeds(stored), try remove(id, in: table) {
+        try drop(stored)
       }
-      session.host.requestSweep()
+    }
+    return tables.allSatisfy { stillGarbage[$0.name] == nil }
+  }
+
+  /// Removes the stored tables of a dropped database. Returns false if some have to wait.
+  private func removeStorage(ofDatabase token: String, in table: CatalogTable, now: Timestamp) throws -> Bool {
+    for stored in storedTables(token: token) {
+      let isCatalog = StorageName.parse(stored.name)?.id == nil
+      guard try !isCatalog || !hasUnreadChanges(droppedDatabase: token, in: table) else { continue }
+      stillGarbage[stored.name] = garbage[stored.name] ?? Garbage(since: now)
+      if !isPinned(stored), try !hasValuesForFeeds(stored) { try drop(stored) }
+    }
+    return storedTables(token: token).isEmpty
+  }
+
+  /// Removes the retired descriptors of storage that is gone. A change feed needs one for as long as the stored table exists, or
+  /// has changes to read, so those are left to a survey. Returns the ids that a subscription still names.
+  private func removeRetired(_ ids: [OID], token: String, in table: CatalogTable) throws -> [OID] {
+    guard !ids.isEmpty else { return [] }
+    // A descriptor that is read before the refresh belongs to a stored table that the directory has had.
+    let rows = try session.autonomously { try CatalogLoader(table, in: $0, session).rows(ids.map(CatalogKey.retired)) }
+    let retired = zip(ids, rows).filter { $1 != nil }.map(\.0)
+    retention = try session.readRetention()
+    let directory = session.engine.directory
+    let retained = Set(
+      directory.retained.compactMap { StorageName.parse($0.name) }.filter { $0.token == token }.map(\.id))
+    let unused = retired.filter { id in
+      !retained.contains(id) && directory.tables(withPrefix: StorageName.start(token: token, id: id)).isEmpty
+    }
+    try delete(unused.map(CatalogKey.retired), in: table)
+    let followed = Set(retention.subscriptions.compactMap(storage).filter { $0.token == token }.map(\.id))
+    return retired.filter { followed.contains($0) }
+  }
+
+  private func delete(_ keys: [CatalogKey], in table: CatalogTable) throws {
+    for start in stride(from: 0, to: keys.count, by: Self.deletionsPerTransaction) {
+      let part = keys[start...].prefix(Self.deletionsPerTransaction).map(table.key)
+      try session.autonomously { storage in
+        _ = try storage.lock(part, SessionLock(.update))
+        try storage.write(part.map { ($0, nil) })
+      }
     }
   }
 
-  /// A change feed needs a retired descriptor for as long as the stored table exists, or has changes to read.
-  private func removeRetired(_ keys: [CatalogKey], token: String, in table: CatalogTable) throws {
-    guard keys.contains(where: { if case .retired = $0 { true } else { false } }) else { return }
-    try session.perform(.refreshDirectory)
-    let names = (session.engine.directory.tables + session.engine.directory.retained).map(\.name)
-    let inUse = Set(names.compactMap(StorageName.parse).filter { $0.token == token }.compactMap(\.id))
-    let unused = keys.filter { if case .retired(let id) = $0 { !inUse.contains(id) } else { false } }.prefix(1_000).map(
-      table.key)
-    try session.autonomously { storage in
-      _ = try storage.lock(unused, SessionLock(.update))
-      try storage.write(unused.map { ($0, nil) })
-    }
-  }
-
-  /// Removes the indexes whose concurrent build has made no progress for a while, because its node has stopped. If the build is
+  /// Removes an index whose concurrent build has made no progress for a while, because its node has stopped. If the build is
   /// only slow, it fails.
-  private func removeAbandonedIndexes(_ rows: [(key: CatalogKey, value: [UInt8])], of database: DatabaseDescriptor)
-    throws
-  {
-    for case (.build(let oid), let progress) in rows {
-      let since = stalledBuilds[oid].flatMap { $0.progress == progress ? $0.since : nil } ?? session.host.now
-      stillBuilding[oid] = (progress, since)
-      guard session.host.now - since > Self.abandonedBuildTime else { continue }
-      try ConcurrentIndexBuild(session, database: database).remove(oid, waits: false)
-    }
+  private func removeIfAbandoned(index oid: OID, progress: [UInt8], of database: DatabaseDescriptor) throws {
+    let since = stalledBuilds[oid].flatMap { $0.progress == progress ? $0.since : nil } ?? session.host.now
+    stillBuilding[oid] = (progress, since)
+    guard session.host.now - since > Self.abandonedBuildTime else { return }
+    try ConcurrentIndexBuild(session, database: database).remove(oid, waits: false)
   }
 
   // MARK: - Readers
@@ -182,16 +282,19 @@ package final class StorageSweeper {
 
   /// Removes the subscriptions that have acknowledged the drop of their table. Their feeds end at SQL's drop, which is earlier
   /// than that of the stored table, so the node would retain that table for them for ever.
-  private func removeFinishedSubscriptions(_ keys: Set<CatalogKey>, token: String, in table: CatalogTable) throws {
+  private func removeFinishedSubscriptions(among candidates: Set<CatalogKey>, token: String, in table: CatalogTable)
+    throws
+  {
     for subscription in retention.subscriptions where !subscription.isTemporary {
       guard case (let owner, let id?)? = storage(of: subscription) else { continue }
       let key: CatalogKey = owner == token ? .retired(id) : .droppedDatabase(owner)
-      guard keys.contains(key), case let end = try state(of: key, in: table), let row = end.row,
+      guard candidates.contains(owner == token ? .claim(id) : key), case let end = try state(of: key, in: table),
+        let row = end.row,
         let endedAt = end.version, subscription.cursor >= endedAt
       else { continue }
       if case .retired = key {
         let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
-        if retired.isReplaced ?? keys.contains(.object(retired.table.oid)) { continue }
+        if try retired.isReplaced ?? (state(of: .object(retired.table.oid), in: table).row != nil) { continue }
       }
       // If it fails, the next sweep tries again.
       try session.perform(.perform(.subscription(.drop(name: subscription.name))))

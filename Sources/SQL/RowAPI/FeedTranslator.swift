@@ -75,7 +75,10 @@ final class FeedTranslator {
     else { return FeedPage(events, cursor: page.cursor, isLast: page.isLast) }
     // A consumer that resumes by name at the drop gets all changes of the next table with that name.
     let end = page.cursor.subscription == nil ? drop.mark : checkpoint
-    if page.cursor.subscription != nil { session.host.requestSweep() }
+    if page.cursor.subscription != nil {
+      session.engine.sweeps.requestSurvey()
+      session.host.requestSweep()
+    }
     return FeedPage(events.dropLast() + [.sql(drop), .checkpoint(end)], cursor: page.cursor, isLast: true)
   }
 
@@ -208,10 +211,9 @@ final class FeedTranslator {
     guard versions.contains(where: { $0 != nil }) else { return [] }
     return try sources.reading(database) { transaction in
       let view = SystemView(session: session, names: session.cachedNames)
-      let enums = transaction.catalog.stored.enums
       let described = versions.map { version in
         version.map { stored -> (table: TableDescriptor, scope: TableScope, json: [UInt8]) in
-          let table = stored.resolvingTypes { oid in enums.first { $0.descriptor.oid == oid } }
+          let table = stored.resolvingTypes(transaction.stored.enumeration)
           return (
             table, TableScope(database, schema: transaction.catalog.schema(table.schema)?.name ?? ""),
             TableDefinitions.describe(table, view)

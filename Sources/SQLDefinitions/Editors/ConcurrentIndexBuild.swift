@@ -97,7 +97,10 @@ package struct ConcurrentIndexBuild {
     } catch {
       session.timer.stop()
       session.host.clearCancellation()
-      try? remove(oid, waits: true)
+      do { try remove(oid, waits: true) } catch {
+        session.engine.sweeps.add([.build(oid)], in: database)
+        session.host.requestSweep()
+      }
       throw error
     }
   }

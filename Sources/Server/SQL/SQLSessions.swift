@@ -64,8 +64,9 @@ final class SQLSessions {
     self.shared = shared
     self.tracing = tracing
     let audit = AuditSink(node: "\(me.host)") { [auditQueue = shared.auditQueue] in
-      auditQueue.add($0)
+      let number = auditQueue.add($0)
       auditQueue.flush()
+      return auditQueue.durability(of: number) == .durable
     }
     processIDCount = Self.processIDsPerNode / Int32(limits.laneCount)
     firstProcessID =
@@ -162,6 +163,11 @@ final class SQLSessions {
     }
   }
 
+  /// Makes the session of each connection end once it is between two transactions.
+  func stopAfterTransactions() {
+    for entry in entries.values where entry.kind == .connection { entry.fiber.stopAfterTransaction() }
+  }
+
   func terminateAll() { for entry in entries.values { entry.fiber.terminate(isDisconnected: false) } }
 
   // MARK: - Sweeping
@@ -170,6 +176,7 @@ final class SQLSessions {
   func sweepIfDue(at now: Instant) {
     guard now >= nextSweep else { return }
     nextSweep = now + Self.sweepInterval
+    engine.sweeps.requestSurvey()
     sweep()
   }
 

@@ -197,8 +197,12 @@ final class SQLClients: ScriptedClient {
     var isComplete = false
     _ = connected(coroutine) { connection in
       let sweeper = StorageSweeper(engine: connection.engine, host: connection)
+      var rounds = 0
       repeat {
         sleep(.milliseconds(700), coroutine)
+        // Only a survey finds the storage that the sessions of other nodes have left.
+        rounds += 1
+        if rounds.isMultiple(of: 2) { connection.engine.sweeps.requestSurvey() }
         isComplete = !sweeper.sweep()
         if isActive, phase == .primary { access.drainQueue(connection) }
       } while connection.isUsable && (continues() || !isComplete)
