@@ -1321,6 +1321,7 @@ paths:
                 properties:
                   enabled: {type: boolean}
                   head: {type: object, required: [sequence, hash], properties: {sequence: *count, hash: *text}}
+                  pruned: {type: object, required: [sequence, hash], properties: {sequence: *count, hash: *text}}
                   records:
                     type: array
                     items: {type: object, required: [sequence, record, hash], properties: {sequence: *count, record: *text, hash: *text}}
@@ -1396,6 +1397,7 @@ paths:
                              certificates: &diagnosticList {type: array, items: {type: object}}, members: *diagnosticList,
                              shards: *diagnosticList, load: {type: object}, transactions: *diagnosticList, lock_waits: *diagnosticList,
                              snapshots: *diagnosticList, retained_bytes: *count, standby: {type: object}, history: *diagnosticList,
+                             table_limit: {type: string},
                              stalls: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
                              settings: *text, log: *diagnosticLines}

@@ -229,7 +229,7 @@ extension FeedCursor {
     let end = try TimeMark(from: &reader)
     var round = Round(through: end.timestamp, marks: [end])
     round.isSnapshot = try reader.readFlag()
-    round.created = try reader.readList(0...TableLimits.tablesMax) { (reader) throws(DecodeError) in
+    round.created = try reader.readList(0...TableCapacity.storedTablesMax) { (reader) throws(DecodeError) in
       TableID(try reader.read())
     }
     round.parts = try reader.readList(0...reader.remaining) { (reader) throws(DecodeError) in

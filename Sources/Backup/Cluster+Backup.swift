@@ -36,6 +36,17 @@ extension Cluster {
     return tables.filter { !$0.name.isReserved }
   }
 
+  /// Returns `{"tables":[…]}` with the stored tables. If there are too many for one response, it reads them page by page.
+  package func storedTableListing() throws(CommandError) -> [UInt8] {
+    var request = ClientRequest(.get, "/v1/tables")
+    request.headers = [.storageSchema]
+    let listing = try response(to: request)
+    guard let problem = listing.problem else { return listing.body }
+    guard problem.code == "too-large" else { throw Cluster.error(problem) }
+    let descriptions = try catalogTables().filter { $0.state == "ready" }.map(\.description)
+    return Array(#"{"tables":[\#(descriptions.joined(separator: ","))]}"#.utf8)
+  }
+
   /// Returns the id of the table that has this name now.
   func tableID(_ name: String) throws(CommandError) -> UInt64? {
     let path = "/v1/tables/fs_tables/row?key=" + Percent.encode(BackupArchive.json(name))

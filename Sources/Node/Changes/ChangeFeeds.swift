@@ -300,6 +300,7 @@ final class ChangeFeeds {
         round.dropped = nil
       }
       run.cursor.pollAt = nextPoll(after: round, isEmpty: isEmpty, shards: spans.count, begunAt: begunAt)
+      if isEmpty { run.cursor.pollAt = max(run.cursor.pollAt, lane.now + Self.pause(forTables: tables.count)) }
       if isEmpty, run.cursor.follows, run.cursor.pollAt < run.cursor.checkpointAt {
         run.cursor.after = round.through
       } else {
@@ -308,6 +309,9 @@ final class ChangeFeeds {
       proceed(run)
     }
   }
+
+  /// Returns the least pause after an empty round over this many tables. It bounds an idle feed's share of the lane's time.
+  static func pause(forTables count: Int) -> Nanoseconds { Nanoseconds(50_000 * UInt64(count)) }
 
   private func nextPoll(after round: FeedCursor.Round, isEmpty: Bool, shards: Int, begunAt: Instant) -> Instant {
     // A time mark after the round's end shows that the feed is behind.

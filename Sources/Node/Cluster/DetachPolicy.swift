@@ -87,12 +87,14 @@ final class DetachPolicy {
   /// Continues the survey. Returns its result once it is complete, if that table is large enough to be split.
   private func largestTable(of replica: Replica) -> TableID? {
     let catalog = replica.machine.catalog
-    var survey =
-      replica.sizeSurvey
-      ?? SizeSurvey(unmeasured: catalog.allTables.dropFirst().filter(\.description.autoSplits).map(\.id))
+    var survey = replica.sizeSurvey ?? SizeSurvey()
+    for table in catalog.tableIndex.tables(from: survey.next, limit: Self.measuredMax - survey.unmeasured.count) {
+      if table.description.autoSplits, !table.description.isParent { survey.unmeasured.append(table.id) }
+      survey.next = TableID(table.id.rawValue + 1)
+    }
     measure(&survey, in: replica.shard)
     replica.sizeSurvey = survey
-    guard survey.unmeasured.isEmpty else { return nil }
+    guard survey.unmeasured.isEmpty, catalog.tableIndex.tables(from: survey.next, limit: 1).isEmpty else { return nil }
     guard let largest = survey.largest, largest.bytes >= lane.settings.placement.splitBytes,
       catalog.table(largest.table) != nil
     else {
@@ -104,7 +106,7 @@ final class DetachPolicy {
 
   private func measure(_ survey: inout SizeSurvey, in shard: ShardID) {
     var waitingForPages: [TableID] = []
-    for table in survey.unmeasured.prefix(Self.measuredMax) {
+    for table in survey.unmeasured {
       do throws(PageMissing) {
         let bytes = try estimatedBytes(of: table, in: shard)
         if bytes > survey.largest?.bytes ?? 0 { survey.largest = (table, bytes) }
@@ -113,7 +115,7 @@ final class DetachPolicy {
         waitingForPages.append(table)
       }
     }
-    survey.unmeasured = waitingForPages + survey.unmeasured.dropFirst(Self.measuredMax)
+    survey.unmeasured = waitingForPages
   }
 
   private func estimatedBytes(of table: TableID, in shard: ShardID) throws(PageMissing) -> UInt64 {

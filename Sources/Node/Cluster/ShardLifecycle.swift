@@ -48,6 +48,8 @@ final class ShardLifecycle {
   private var logs: [ShardID: RecoveredShard]
   /// Reports for shards that are not in this node's catalog yet. Never iterated.
   private var early: [ShardID: (report: ShardReport, leader: NodeID)] = [:]
+  /// The `Catalog.shardsGeneration` that the replicas match. Valid only while `ReplicaSet.catalogSeen` is set.
+  private var shardsSeen: UInt64 = 0
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, router: RequestRouter, raftDriver: RaftDriver,
@@ -77,25 +79,31 @@ final class ShardLifecycle {
 
     guard replicaSet.catalogSeen != lane.catalog.generation else { return }
     let catalog = lane.catalog
-    for replica in replicaSet.replicas where replica !== system && catalog.shard(replica.shard) == nil {
-      forget(replica)
-    }
+    let haveShardsChanged = replicaSet.catalogSeen == nil || shardsSeen != catalog.shardsGeneration
     var made: [Replica] = []
-    for shardRecord in catalog.shards(where: { replicaSet.replica($0) == nil }) {
-      guard let table = catalog.table(shardRecord.table), let replica = make(shardRecord, table) else {
-        return begin(made)
-      }
-      made.append(replica)
-    }
+    if haveShardsChanged, !matchReplicas(to: catalog, made: &made) { return begin(made) }
     for shard in logs.keys.sorted() where shard.rawValue < UInt64(catalog.nextTable.rawValue) {
       checkpointer.noteGone(shard)
       logs[shard] = nil
     }
     replicaSet.noteCatalogFollowed(catalog.generation)
     begin(made)
-    sharedShards.followCatalog()
+    sharedShards.followCatalog(haveShardsChanged: haveShardsChanged)
     applier.retryStalled { $0 == .catalog }
     router.awaitRoutes()
+  }
+
+  /// Removes and creates replicas, and appends the new ones to `made`. Returns false if it has to be continued later.
+  private func matchReplicas(to catalog: Catalog, made: inout [Replica]) -> Bool {
+    for replica in replicaSet.replicas where replica !== system && catalog.shard(replica.shard) == nil {
+      forget(replica)
+    }
+    for shardRecord in catalog.shards(where: { replicaSet.replica($0) == nil }) {
+      guard let table = catalog.table(shardRecord.table), let replica = make(shardRecord, table) else { return false }
+      made.append(replica)
+    }
+    shardsSeen = catalog.shardsGeneration
+    return true
   }
 
   /// Starts new replicas. A group needs a majority to start, so the other nodes must learn of the table promptly.

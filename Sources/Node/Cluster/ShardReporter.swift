@@ -86,7 +86,7 @@ final class ShardReporter {
       load: UInt64(replica.place.load), retainedBytes: size.rest,
       epoch: replica.machine.span.epoch)
     report.hasLongTransaction = lane.now < replica.place.longTransactionUntil && lane.catalog.clusterVersion >= .second
-    guard !replica.lacksState, let table = replica.machine.catalog.allTables.first, table.description.autoSplits
+    guard !replica.lacksState, let table = replica.machine.catalog.ownTable, table.description.autoSplits
     else { return report }
     if replica.machine.isShared {
       let departing = detachPolicy.tableToDetach(from: replica, of: table, bytes: report.bytes)

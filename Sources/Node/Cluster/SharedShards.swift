@@ -30,6 +30,7 @@ final class SharedShards {
   private var firstUnseen: TableID
 
   private static let retryInterval = Nanoseconds.milliseconds(200)
+  private static let searchedPerTurn = 1_000
 
   init(lane: Lane, replicaSet: ReplicaSet, router: RequestRouter, raftDriver: RaftDriver) {
     self.lane = lane
@@ -40,14 +41,14 @@ final class SharedShards {
   }
 
   /// Handles a change of the catalog, once the replicas match it.
-  func followCatalog() {
+  func followCatalog(haveShardsChanged: Bool) {
     let catalog = lane.catalog
-    let created = catalog.allTables.reversed().prefix { $0.id >= firstUnseen }
-    let joined = created.compactMap { catalog.sharedShard(of: $0.id) }
+    let joined = Set(catalog.tableIndex.tables(from: firstUnseen).compactMap { catalog.sharedShard(of: $0.id) })
     firstUnseen = catalog.nextTable
     // The shard's leader may be on another node, and cannot define a table before it has learned of it.
     if !joined.isEmpty, lane.system.isLeader { raftDriver.stepRaft(lane.system, .commitUrgent) }
-    for case let replica? in catalog.sharedShards.map(replicaSet.replica) {
+    for case let replica? in (haveShardsChanged ? catalog.sharedShards : joined.sorted()).map(replicaSet.replica) {
+      if haveShardsChanged { replica.sharing.orphanSearch.next = TableID(0) }
       replica.sharing.needsCheck = true
       if replica.isLeader { replicaSet.touch(replica) }
       if joined.contains(replica.shard), replica.leader != nil { router.tableGotLeader(replica) }
@@ -63,7 +64,12 @@ final class SharedShards {
       replica.isLeader, !replica.lacksState, !replica.machine.isClosed,
       let committed = replica.raft.committedInTerm, replica.appliedIndex >= committed
     else { return }
-    guard let command = nextCommand(for: replica.machine) else { return replica.sharing.needsCheck = false }
+    let orphan = findOrphan(in: replica)
+    if orphan == .unfinished {
+      replica.sharing.isBusy = true
+      return resume(replica.shard, after: .milliseconds(1))
+    }
+    guard let command = nextCommand(for: replica.machine, orphan) else { return replica.sharing.needsCheck = false }
     replica.sharing.isBusy = true
     router.admit(
       PendingRequest(
@@ -71,21 +77,43 @@ final class SharedShards {
         operation: .shardAdmin(replica.shard, .sharedTable(command)), stage: .waitingForLeader))
   }
 
-  private func nextCommand(for machine: ShardMachine) -> SharedTableCommand? {
-    let catalog = lane.catalog
-    // A recovery from quorum loss can lose the command that closed a table. Its name may be needed again.
-    if let orphan = machine.catalog.userTables.first(where: { catalog.table($0.id) == nil }) {
-      return .close(orphan.id)
+  private enum OrphanSearch: Equatable {
+    case found(TableID)
+    case unfinished
+    case finished
+  }
+
+  /// Continues the search for a table that the shard serves and the catalog lacks. Its name may be needed again.
+  ///
+  /// Only a recovery from quorum loss leaves such a table, by losing the command that closed or detached it. The shard then has
+  /// a new term, or the catalog later removes the table together with a shard. Both restart the search.
+  private func findOrphan(in replica: Replica) -> OrphanSearch {
+    guard lane.appliedGeneration > .zero else { return .finished }
+    if replica.sharing.orphanSearch.term != replica.raft.term {
+      replica.sharing.orphanSearch = (replica.raft.term, TableID(0))
     }
-    if let new = catalog.tables(sharing: machine.shard).first(where: { !machine.hasDefined($0) }).flatMap(catalog.table)
-    {
-      return .define(new.description)
+    let tables = replica.machine.catalog.tableIndex.tables(
+      from: replica.sharing.orphanSearch.next, limit: Self.searchedPerTurn)
+    for table in tables {
+      guard table.description.isParent || lane.catalog.hasTable(table.id) else { return .found(table.id) }
+      replica.sharing.orphanSearch.next = TableID(table.id.rawValue + 1)
     }
+    return tables.count < Self.searchedPerTurn ? .finished : .unfinished
+  }
+
+  private func nextCommand(for machine: ShardMachine, _ orphan: OrphanSearch) -> SharedTableCommand? {
+    if case .found(let table) = orphan { return .close(table) }
+    let undefined = lane.catalog.tables(sharing: machine.shard, after: machine.totals.tables.lastDefined, limit: 1)
+    if let new = undefined.first.flatMap(lane.catalog.table) { return .define(new.description) }
     return machine.catalog.dropping.isEmpty ? nil : .purge
   }
 
   func handleReply(_ shard: ShardID, _ reply: Reply) {
-    lane.tasks.at(lane.now + (reply.problem == nil ? .zero : Self.retryInterval)) { [self] in
+    resume(shard, after: reply.problem == nil ? .zero : Self.retryInterval)
+  }
+
+  private func resume(_ shard: ShardID, after pause: Nanoseconds) {
+    lane.tasks.at(lane.now + pause) { [self] in
       guard let replica = replicaSet.replica(shard) else { return }
       replica.sharing.isBusy = false
       replicaSet.touch(replica)

@@ -157,11 +157,15 @@ struct ReplicaSharing {
   var needsCheck = true
   /// Whether a command is in flight or waits to be retried.
   var isBusy = false
+  /// The search for tables that the catalog lacks, which a leader repeats in each term. `next` is the first unexamined ID.
+  var orphanSearch = (term: Term.zero, next: TableID(0))
 }
 
 /// The search for the largest table of a shared shard. It takes several reports if the shard has many tables, or if pages
 /// have to be loaded.
 struct SizeSurvey {
-  var unmeasured: [TableID]
+  /// The lowest ID that the survey has not reached, and the lower ones that are still to be measured.
+  var next = TableID(0)
+  var unmeasured: [TableID] = []
   var largest: (table: TableID, bytes: UInt64)?
 }

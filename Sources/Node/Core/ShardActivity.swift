@@ -118,7 +118,7 @@ final class ShardActivity {
   }
 
   private func holdsDatabase(_ machine: ShardMachine) -> Bool {
-    machine.isShared && machine.catalog.allTables.first?.description.isInSQLDatabase == true
+    machine.isShared && machine.catalog.ownTable?.description.isInSQLDatabase == true
   }
 
   /// Returns a row's key. A shared shard is divided by table, so there it returns the table's row prefix, or

@@ -26,7 +26,7 @@ final class LinkSession {
   static let stepTime = Nanoseconds.seconds(10)
   /// How often an idle standby records its position, and a primary contacts the other cluster.
   private static let heartbeatInterval = Nanoseconds.seconds(1)
-  private static let idlePausePerTable = Nanoseconds.milliseconds(2)
+  private static let idlePausePerShardOwner = Nanoseconds.milliseconds(2)
 
   init(_ runner: LinkRunner, _ record: LinkRecord, term: Term, switchingSince: Instant) {
     (self.runner, lane, self.record, self.term, self.switchingSince) = (
@@ -200,15 +200,19 @@ final class LinkSession {
     return start < events.count ? steps + [events[start...]] : steps
   }
 
+  /// An empty round costs the primary a request for each shard, and a lookup for each table.
+  private var idlePause: Nanoseconds {
+    Nanoseconds(Self.idlePausePerShardOwner.rawValue * UInt64(lane.catalog.shardOwners.count))
+      + ChangeFeeds.pause(forTables: lane.catalog.capacity.stored)
+  }
+
   private func finish(_ round: LinkProgress, fence: Timestamp?, pause: Nanoseconds) {
     guard let checkpoint = round.position?.timestamp else { return fail(.unexpectedResponse) }
     let isDrained = isDrained(checkpoint, fence: fence)
     let isEmpty = transaction == nil && round.published.isEmpty && round.dropped.isEmpty
     let proceed = { [self] in
       if isDrained { return takeOver(isPlanned: true) }
-      let idle = max(
-        lane.settings.changes.pollInterval,
-        Nanoseconds(Self.idlePausePerTable.rawValue * UInt64(lane.catalog.placements.count)))
+      let idle = max(lane.settings.changes.pollInterval, idlePause)
       after(isEmpty && record.phase != .switching ? idle : pause) {
         self.pull(.after(checkpoint), LinkProgress(session: self.record.session, position: nil))
       }

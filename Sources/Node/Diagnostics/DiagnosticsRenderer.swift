@@ -30,6 +30,7 @@ struct DiagnosticsRenderer {
     json.add("lock_waits", waits.map(self.json))
     json.add("snapshots", lane.catalog.pins.prefix(isFirstLane ? Self.listMax : 0).map(self.json))
     json.add("retained_bytes", replicaSet.retained.versionBytes)
+    if isFirstLane, let warning = lane.catalog.capacity.warning { json.add("table_limit", warning) }
     if isFirstLane, let record = lane.catalog.link, record.phase.isStandby {
       json.add("standby", json: standbyJSON(record))
     }

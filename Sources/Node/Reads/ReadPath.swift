@@ -233,6 +233,10 @@ final class ReadPath {
     do throws(Rejection) {
       switch operation {
       case .listTables:
+        guard !replica.machine.catalog.capacity.exceedsListing else {
+          throw Rejection(
+            .tooLarge, "There are too many stored tables to list: scan /v1/tables/fs_tables/rows instead.")
+        }
         var reply = Reply(outcome: .result)
         replica.machine.catalog.appendJSON(to: &reply.body)
         return reply

@@ -27,7 +27,7 @@ final class ReplyRenderer {
 
   /// Lists the shards of one table, or of all, from this node's local knowledge. The table need not exist.
   func knownShardsJSON(table name: String?) -> [UInt8] {
-    guard let name else { return shardsJSON(of: lane.catalog.userTables) }
+    guard let name else { return shardsJSON(of: lane.catalog.listedTables) }
     return shardsJSON(of: lane.catalog.table(named: name).map { [$0] } ?? [])
   }
 
@@ -37,7 +37,7 @@ final class ReplyRenderer {
   /// Lists the shards of one table, or of all. While their replicas are about to become known, the request is retried.
   func listShards(of table: Table?) -> Reply {
     let catalog = lane.catalog
-    let listed = table.map { [$0] } ?? catalog.userTables
+    let listed = table.map { [$0] } ?? catalog.listedTables
     if replicaSet.catalogSeen != catalog.generation || lane.now < replicaSet.replicaAddedAt + Self.membersTimeout {
       let shards = listed.lazy.filter { !$0.id.isSystem }.flatMap { catalog.servingShards(of: $0.id) }
       if shards.contains(where: { self.knownMembers(of: $0.id) == nil }) { return .staleRoute }
@@ -141,7 +141,9 @@ final class ReplyRenderer {
     case .tableDropping:
       return rejectedReply(.conflict, "A table of this name is being dropped. Retry shortly.", operation)
     case .tableNotFound: return rejectedReply(.tableNotFound, "The table was dropped concurrently.", operation)
-    case .tooManyTables: return Reply(Problem(.tooLarge, "The maximum number of tables is reached. Drop one first."))
+    case .tooManyTables:
+      let remedy = lane.catalog.capacity.warning ?? "drop one first"
+      return Reply(Problem(.tooLarge, "The maximum number of tables is reached: \(remedy)."))
     case .tooManyNodes:
       return Reply(Problem(.tooLarge, "The node directory is full. Reuse the number of a removed node."))
     case .advanced, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied, .malformed,

@@ -30,7 +30,10 @@ struct IncomingSnapshot {
   var bytes: UInt64 = 0
   /// Set if this node is rebuilding the state itself.
   var salvage: Salvage?
+  /// Set once the tree is complete and its catalog is being loaded.
+  var catalogLoader: CatalogLoader?
 
+  var hasCatalog: Bool { catalogLoader?.isFinished == true }
   var position: LogPosition { LogPosition(index: offer.record.appliedIndex, term: offer.record.appliedTerm) }
 }
 

@@ -174,11 +174,7 @@ final class Salvager {
   private func collected(_ replica: Replica, _ all: IncomingSnapshot, _ salvage: Salvage) {
     if all.audit.differences(from: replica.machine.totals).isEmpty {
       // The table definitions may have been unreadable at startup.
-      if replica !== lane.system {
-        do throws(PageMissing) { try replica.machine.restore(lane.store, from: replica.shard.incoming) } catch {
-          return installer.stall(replica, by: .missing(error))
-        }
-      }
+      guard replica === lane.system || installer.loadCatalog(of: replica, into: replica.machine) else { return }
       if installer.replaceTree(replica, replica.record) { salvaged(replica, .matched) }
       return
     }
@@ -194,7 +190,7 @@ final class Salvager {
     (record.totals.stateHash, record.totals.rows) = (all.audit.stateHash, all.audit.rows)
     record.totals.idempotency.bytes = all.audit.idempotency.bytes
     let machine = ShardMachine(
-      replica.machine.catalog.allTables.first, shard: replica.shard.incoming, totals: record.totals, span: record.span,
+      replica.machine.catalog.ownTable, shard: replica.shard.incoming, totals: record.totals, span: record.span,
       beside: lane.system.machine)
     machine.replay = Replay()
     salvage.replay = SalvageReplay(machine, record)

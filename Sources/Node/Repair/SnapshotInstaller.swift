@@ -38,6 +38,7 @@ final class SnapshotInstaller {
   }
 
   private static let retryInterval = Nanoseconds.milliseconds(20)
+  private static let catalogEntriesPerTurn = 256
 
   /// Returns an audit for the entries of the shard's state, or nil if its table is gone. A closed shard keeps its rows
   /// until then.
@@ -86,10 +87,7 @@ final class SnapshotInstaller {
       if PlantedBug.snapshotLosesIntents.isPlanted { record.totals.transactions.participants = 0 }
     #endif
     let machine = replicaSet.machine(of: replica.shard, record)
-    do throws(PageMissing) { try machine.restore(lane.store, from: replica.shard.incoming) } catch {
-      return stall(replica, by: .missing(error))
-    }
-    guard replaceTree(replica, record) else { return }
+    guard loadCatalog(of: replica, into: machine), replaceTree(replica, record) else { return }
     let keepsLog = canRestore(replica, from: ready.position)
     if keepsLog, replica.isPlaceholder { replica.checkpoints.checkpointsToKeep = 2 }
     replica.replaceState(record, machine, keepsLog: keepsLog)
@@ -100,6 +98,24 @@ final class SnapshotInstaller {
     if !ready.offer.isEmpty { lane.statistics.snapshotsInstalled += 1 }
     lane.routesGeneration += 1
     resumeAfterInstall(replica, after: keepsLog ? nil : SnapshotMark(record))
+  }
+
+  /// Loads a bounded part of the catalog of a snapshot that is settling. Returns true once `install` has nothing left to load.
+  func preloadCatalog(of replica: Replica, _ incoming: IncomingSnapshot) -> Bool {
+    if incoming.hasCatalog { return true }
+    let machine = replicaSet.machine(of: replica.shard, incoming.offer.record)
+    return loadCatalog(of: replica, into: machine, entriesMax: Self.catalogEntriesPerTurn)
+  }
+
+  /// Continues to load the catalog of the complete incoming tree. Returns true once `machine` has it.
+  func loadCatalog(of replica: Replica, into machine: ShardMachine, entriesMax: Int = .max) -> Bool {
+    let loader = replica.receiving.incoming?.catalogLoader ?? machine.makeCatalogLoader(from: replica.shard.incoming)
+    replica.receiving.incoming?.catalogLoader = loader
+    do throws(PageMissing) { try loader.load(lane.store, entriesMax: entriesMax) } catch {
+      stall(replica, by: .missing(error))
+    }
+    if loader.isFinished { machine.restore(from: loader) }
+    return loader.isFinished
   }
 
   /// Replaces the shard's tree with the incoming tree. Returns false if it has to be retried.

@@ -71,6 +71,7 @@ final class SnapshotReceiver {
     case .clearing: return lane.now
     case .receiving: return incoming.payload.isEmpty ? incoming.retryAt : lane.now
     case .settling(_, let finished):
+      guard incoming.hasCatalog else { return lane.now }
       let isReady = isSettled(replica, incoming, finished) && replica.apply.awaitedPage == nil
       return isReady && !lane.store.isCheckpointing ? lane.now : .never
     }
@@ -84,6 +85,10 @@ final class SnapshotReceiver {
     guard installer.wantsSnapshot(replica, endingAt: position) else {
       return raftDriver.stepRaft(replica, .knownCommitted(position))
     }
+    beginReceiving(replica, offer, from: node)
+  }
+
+  private func beginReceiving(_ replica: Replica, _ offer: SnapshotOffer, from node: NodeID) {
     if replica.receiving.isReceiving(offer.id, from: node) { return }
     if let rejected = replica.receiving.rejected, rejected == (node, offer.id) {
       return peerSet.send(.snapshot(replica.shard, .gone(id: offer.id)), to: node)
@@ -185,7 +190,7 @@ final class SnapshotReceiver {
       }
     case .receiving: storeRows(replica)
     case .settling(_, let finished):
-      guard let incoming = replica.receiving.incoming else { break }
+      guard let incoming = replica.receiving.incoming, installer.preloadCatalog(of: replica, incoming) else { break }
       if isSettled(replica, incoming, finished), !lane.store.isCheckpointing { installer.install(replica) }
     case nil: break
     }

@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// Builds the sessions' list of tables from the catalog, once for each change.
+/// Takes the sessions' view of the catalog, once for each change.
 final class DirectoryCache {
   /// The state of the catalog from which a directory was built. A snapshot can repeat a generation.
   private struct Source: Equatable {
@@ -29,13 +29,7 @@ final class DirectoryCache {
   }
 
   @inline(never) private func rebuild(from current: Source) {
-    let catalog = lane.catalog
-    let tables = catalog.userTables
-    let detached = tables.filter { $0.description.colocation != nil && catalog.sharedShard(of: $0.id) == nil }
-    directory = TableDirectory(
-      generation: directory.generation + 1, tables: tables, isStandby: current.isStandby,
-      retained: (catalog.dropping + catalog.retained).compactMap { catalog.table($0) },
-      clusterVersion: current.clusterVersion, detached: Set(detached.map(\.id)))
+    directory = TableDirectory(generation: directory.generation + 1, of: lane.catalog)
     source = current
   }
 }

@@ -202,7 +202,7 @@ enum Startup {
       record.appliedIndex == position.index, record.appliedTerm == position.term
     else { throw .record("the log records an installed snapshot of shard \(shard), but the snapshot is missing") }
     let machine = machine(of: shard, record, beside: system)
-    try loading(store, files) { () throws(PageMissing) in try machine.restore(store, from: shard.incoming) }
+    try loadCatalog(of: machine, from: shard.incoming, store, files)
     try preparing(store, files) { () throws(PrepareFailure) in
       try store.prepareReplace(shard, by: shard.incoming, isOpening: true)
       store.replace(shard, by: shard.incoming, metadata: record.encoded())
@@ -273,7 +273,7 @@ private struct StoredShards {
     }
     guard let record = records[ShardID.system] else { throw .record("shard \(ShardID.system) is missing") }
     let machine = ShardMachine(shard: ShardID.system, totals: record.totals, newestVersion: newestVersion)
-    try loading(store, files) { () throws(PageMissing) in try machine.restore(store) }
+    try loadCatalog(of: machine, from: ShardID.system, store, files)
     system = EarlyShard(machine, record)
     shards[ShardID.system] = system
     for shard in records.keys.sorted() where shard != ShardID.system {
@@ -284,11 +284,19 @@ private struct StoredShards {
     for (shard, record) in records.sorted(by: { $0.key < $1.key }) where shard != ShardID.system {
       let found = EarlyShard(Startup.machine(of: shard, record, beside: machine), record)
       do throws(OpenError) {
-        try loading(store, files) { () throws(PageMissing) in try found.machine.restore(store) }
+        try loadCatalog(of: found.machine, from: shard, store, files)
       } catch { found.damage = "the table definitions of shard \(shard.rawValue) are unreadable (\(error))" }
       shards[shard] = found
     }
   }
+}
+
+private func loadCatalog(of machine: ShardMachine, from tree: ShardID, _ store: Store, _ files: some LaneFiles)
+  throws(OpenError)
+{
+  let loader = machine.makeCatalogLoader(from: tree)
+  try loading(store, files) { () throws(PageMissing) in try loader.load(store) }
+  machine.restore(from: loader)
 }
 
 /// Runs `body` until it succeeds, loading each page that it misses.

@@ -72,6 +72,7 @@ struct ClusterView {
       limits.append("\(node) at \(address) is not responding\(repair(of: node))")
     }
     if leader == nil { limits.append("no leader is recognized by a majority of the nodes") }
+    if let warning = catalog.capacity.warning { limits.append(warning) }
     return limits + tablesWithoutLeader
   }
 
@@ -93,11 +94,13 @@ struct ClusterView {
   /// A problem that names the first few tables without a leader; empty if there are none.
   private var tablesWithoutLeader: [String] {
     let led = Set(heard.flatMap(\.replicas).filter { $0.role == "leader" }.map(\.shard))
-    let names = catalog.userTables.filter { table in
+    guard catalog.servingShards.contains(where: { !led.contains($0.id) }) else { return [] }
+    let names = catalog.listedTables.filter { table in
       catalog.servingShards(of: table.id).contains { !led.contains($0.id) }
     }.map(\.name)
     if names.isEmpty { return [] }
-    let more = names.count > 3 ? " and \(names.count - 3) more" : ""
+    var more = names.count > 3 ? " and \(names.count - 3) more" : ""
+    if catalog.capacity.exceedsListing { more += ", and any others in the same shards" }
     return ["no leader for \(names.count == 1 ? "table" : "tables") \(names.prefix(3).joined(separator: ", "))\(more)"]
   }
 

@@ -2,45 +2,88 @@ import FSPrimitives
 import FSSchema
 import FSStore
 
-// Loads the catalog from the tree at startup. The result must equal the catalog that applying commands built
-// incrementally.
+/// Loads a shard's catalog from a tree, at startup or from a snapshot. The result must equal the catalog that applying
+/// commands built incrementally.
+///
+/// It continues where a missing page has stopped it, so it reads each entry once, and the entries need not fit in the page
+/// cache together. The tree must not change in the meantime.
+package final class CatalogLoader {
+  private enum Section {
+    case rows(of: Table)
+    /// The definitions in a user shard.
+    case definitions
 
-func loadCatalog(_ shard: ShardID, _ store: Store) throws(PageMissing) -> Catalog {
-  // Every missing page restarts this function, so parse nothing until all rows have been read.
-  var stored: [(table: Table, key: [UInt8], value: [UInt8])] = []
-  for table in SystemTables.all {
-    try forEachRow(table, shard, store) { stored.append((table, $0, $1)) }
+    var prefix: [UInt8] { if case .rows(let table) = self { StateKey.rowPrefix(table.id) } else { [TableKey.kind] } }
   }
-  var catalog = Catalog()
-  for (table, key, value) in stored {
-    catalog.take(
-      table, key.withBytes { table.values(key: $0.rest(StateKey.rowPrefixBytes)) },
-      value.withBytes { table.values(row: StoredValue.row($0)) })
-  }
-  return catalog
-}
 
-/// Calls `body` with the stored key and value of every row of `table`.
-private func forEachRow(
-  _ table: Table, _ shard: ShardID, _ store: Store, _ body: ([UInt8], [UInt8]) -> Void
-) throws(PageMissing) {
-  let prefix = StateKey.rowPrefix(table.id)
-  let cursor = try store.cursor(shard)
-  var isOnRow = try prefix.withBytes { (prefix) throws(PageMissing) in try cursor.seek(atOrAfter: prefix) }
-  while isOnRow {
-    let key = Array(try cursor.key())
-    guard key.starts(with: prefix) else { return }
-    body(key, Array(try cursor.value()))
-    isOnRow = try cursor.next()
+  private let tree: ShardID
+  private(set) var catalog: Catalog
+  private var unread: ArraySlice<Section>
+  /// The last key that was loaded from the first of `unread`.
+  private var lastKey: [UInt8]?
+  /// The table that was loaded last. The next one usually shares its layout.
+  private var lastTable: Table?
+
+  init(_ state: AppliedState, from tree: ShardID) {
+    self.tree = tree
+    if state.catalog.isSystemCatalog {
+      catalog = Catalog()
+      unread = SystemTables.all.map { Section.rows(of: $0) }[...]
+    } else {
+      catalog = state.catalog
+      unread = state.totals.tables.entries > 0 && !state.isClosed ? [.definitions] : []
+    }
+  }
+
+  package var isFinished: Bool { unread.isEmpty }
+
+  /// Loads up to `entriesMax` further entries. Throws if a page is missing; load the page and call again.
+  package func load(_ store: Store, entriesMax: Int = .max) throws(PageMissing) {
+    var remaining = entriesMax
+    while let section = unread.first {
+      let prefix = section.prefix
+      let cursor = try TreeCursor(tree, store)
+      var isOnEntry = try cursor.seek(atOrAfter: lastKey.map { $0 + [0] } ?? prefix)
+      while isOnEntry, try cursor.key().starts(with: prefix) {
+        guard remaining > 0 else { return }
+        let (key, value) = try cursor.row()
+        take(key, value, in: section)
+        lastKey = Array(key)
+        remaining -= 1
+        isOnEntry = try cursor.next()
+      }
+      unread.removeFirst()
+      lastKey = nil
+    }
+  }
+
+  private func take(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, in section: Section) {
+    if case .rows(let table) = section {
+      let row = table.values(row: StoredValue.row(value))
+      return catalog.take(table, table.values(key: key.rest(StateKey.rowPrefixBytes)), row, makeTable)
+    }
+    switch TableEntry(key, value) {
+    case .definition(let description): catalog.define(makeTable(description))
+    case .closed(let id): catalog.close(id)
+    case nil: preconditionFailure("a stored table definition must be valid")
+    }
+  }
+
+  private func makeTable(_ description: TableDescription) -> Table {
+    let table = Table(description, like: lastTable)
+    lastTable = table
+    return table
   }
 }
 
 extension Catalog {
   /// Adds one row of a system table to the catalog.
-  fileprivate mutating func take(_ table: Table, _ key: [Value], _ row: [Value]) {
+  fileprivate mutating func take(
+    _ table: Table, _ key: [Value], _ row: [Value], _ makeTable: (TableDescription) -> Table
+  ) {
     switch table.id {
     case SystemTables.tables.id:
-      guard case .bytes(let definition) = row[3], case let table = Table(described(definition), like: allTables.last),
+      guard case .bytes(let definition) = row[3], case let table = makeTable(described(definition)),
         let placement = InitialPlacement(table: table.id, columns: row[4...])
       else { break }
       return add(table, placement)

@@ -90,17 +90,21 @@ import FSStore
     if let cached { prefetch(cached.table.toOpaque(), bytes: 192) }
   }
 
-  /// Loads the catalog from the tree. Throws if a page is missing; load the page and retry.
-  package func restore(_ store: Store) throws(PageMissing) { try restore(store, from: shard) }
+  /// Loads a small catalog from the tree. Throws if a page is missing; load the page and retry, which starts again.
+  package func restore(_ store: Store) throws(PageMissing) {
+    let loader = makeCatalogLoader(from: shard)
+    try loader.load(store)
+    restore(from: loader)
+  }
 
-  /// Loads the catalog from the tree of `source`, which is about to replace this shard's tree.
-  package func restore(_ store: Store, from source: ShardID) throws(PageMissing) {
+  /// Returns a loader for the catalog in the tree of `source`, which is this shard's tree or is about to replace it.
+  package func makeCatalogLoader(from source: ShardID) -> CatalogLoader { CatalogLoader(state, from: source) }
+
+  /// Takes the catalog of a loader that has finished.
+  package func restore(from loader: CatalogLoader) {
+    precondition(loader.isFinished, "only a complete catalog is used")
     changeTimes = nil
-    if state.catalog.isSystemCatalog {
-      state.catalog = try loadCatalog(source, store)
-    } else if state.totals.tables.entries > 0, !isClosed {
-      try state.catalog.loadDefinitions(source, store)
-    }
+    state.catalog = loader.catalog
   }
 
   /// Applies one command. `version` is the command's timestamp and must exceed all earlier ones. `ahead` is where

@@ -5,17 +5,14 @@ import FSStore
 
 /// The in-memory catalog. In the system shard it mirrors the system tables and describes the whole cluster; in a user
 /// shard it contains only that shard's tables. It is a value type: `ShardMachine` updates it while applying commands,
-/// and other components take copies.
+/// and other components take copies. Changing a table takes O(log n), even while copies exist (Docs/Decisions/0108).
 @usableFromInline package struct Catalog: Sendable {
   /// Copy-on-write storage, so that copying a catalog costs one reference. It is mutated only when uniquely referenced.
   private final class Parts: @unchecked Sendable {
-    @exclusivity(unchecked) var byID: [Table]
-    /// The IDs of `byID`, so that a search touches no table.
-    var ids: [TableID]
-    @exclusivity(unchecked) var byName: [Table]
-    /// The tables of `byName`, sorted by name hash. Empty in a shard of one table, of which there can be thousands.
-    @exclusivity(unchecked) var byHash: [HashedTable]
-    var placements: [InitialPlacement] = []
+    @exclusivity(unchecked) var tables: TableIndex
+    var placements = SortedMap<TableID, InitialPlacement>()
+    /// The tables in the states `ready` and `pending`, other than parents.
+    var byLineage = SortedMap<LineageKey, TableID>()
     @exclusivity(unchecked) var dropping: [TableID] = []
     @exclusivity(unchecked) var revoked: [Revocation] = []
     var nodes: [NodeRecord] = []
@@ -34,20 +31,11 @@ import FSStore
     var firstTables: [(generation: Generation, id: TableID)] = []
     @exclusivity(unchecked) var generation: UInt64 = 0
 
-    init(_ tables: [Table]) {
-      byID = tables
-      ids = tables.map { $0.id }
-      // A single table needs no sorting, so both lists share one array.
-      byName = tables.count < 2 ? tables : tables.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
-      if tables.first?.description.isParent == true { byName = [] }
-      byHash =
-        tables.count < 2
-        ? [] : tables.map { HashedTable(hash: Catalog.hash($0), table: $0) }.sorted { $0.hash < $1.hash }
-    }
+    init(_ tables: [Table]) { self.tables = TableIndex(tables) }
 
     init(_ other: Parts) {
-      (byID, byName, byHash) = (other.byID, other.byName, other.byHash)
-      ids = other.ids
+      tables = other.tables
+      byLineage = other.byLineage
       (placements, dropping, revoked) = (other.placements, other.dropping, other.revoked)
       (directory, joins, firstTables) = (other.directory, other.joins, other.firstTables)
       (subscriptions, retained, changeHorizon) = (other.subscriptions, other.retained, other.changeHorizon)
@@ -57,9 +45,11 @@ import FSStore
     }
   }
 
-  private struct HashedTable {
-    let hash: UInt64
-    let table: Table
+  private struct LineageKey: Comparable, Sendable {
+    let lineage: Timestamp
+    let table: TableID
+
+    static func < (a: Self, b: Self) -> Bool { (a.lineage, a.table) < (b.lineage, b.table) }
   }
 
   /// The name of a table that exists while a restore is incomplete.
@@ -71,20 +61,16 @@ import FSStore
 
   private mutating func ensureUnique() { if !isKnownUniquelyReferenced(&parts) { parts = Parts(parts) } }
 
-  /// All tables, sorted by id.
-  private var byID: [Table] {
-    get { parts.byID }
-    _modify { ensureUnique(); yield &parts.byID }
+  /// All tables. The parents of colocation groups, and the tables that are not `ready`, are hidden.
+  package private(set) var tableIndex: TableIndex {
+    _read { yield parts.tables }
+    _modify { ensureUnique(); yield &parts.tables }
   }
-  /// The tables sorted by name, excluding the parents of colocation groups and those that are being dropped.
-  private var byName: [Table] {
-    get { parts.byName }
-    _modify { ensureUnique(); yield &parts.byName }
-  }
-  /// The initial placements of user tables, sorted by table id.
-  package private(set) var placements: [InitialPlacement] {
-    get { parts.placements }
-    _modify { ensureUnique(); yield &parts.placements }
+  /// The initial placements of user tables, sorted by table id. It takes O(n).
+  package var placements: [InitialPlacement] { parts.placements.values }
+  package var capacity: TableCapacity {
+    TableCapacity(
+      stored: parts.placements.count, inDatabases: directory.sqlStorageCount, clusterVersion: clusterVersion)
   }
   /// Tables that are being dropped, sorted. In a shared shard, these are the closed tables that still have rows.
   package private(set) var dropping: [TableID] {
@@ -170,48 +156,12 @@ import FSStore
     isSystemCatalog = false
   }
 
-  package func table(_ id: TableID) -> Table? {
-    guard let index = index(of: id) else { return nil }
-    return parts.byID[index]
-  }
+  package func table(_ id: TableID) -> Table? { parts.tables[id] }
 
   /// A cheap form of `table(id) != nil`.
-  package func hasTable(_ id: TableID) -> Bool { index(of: id) != nil }
+  package func hasTable(_ id: TableID) -> Bool { parts.tables.contains(id) }
 
-  @inline(__always) private func index(of id: TableID) -> Int? {
-    let index = position(id)
-    return index < parts.ids.count && parts.ids[index] == id ? index : nil
-  }
-
-  package func table(named name: UnsafeRawBufferPointer) -> Table? {
-    guard !parts.byHash.isEmpty else { return parts.byName.first { $0.isNamed(name) } }
-    let hash = stableHash(name, seed: 0)
-    var index = position(hash)
-    while index < parts.byHash.count, parts.byHash[index].hash == hash {
-      let table = parts.byHash[index].table
-      if table.isNamed(name) { return table }
-      index += 1
-    }
-    return nil
-  }
-
-  /// Returns the index of the first table whose name hash is at least `hash`.
-  private func position(_ hash: UInt64) -> Int {
-    // Hashes are uniformly distributed, so start at the interpolated position. A plain binary search over thousands of
-    // tables would cause many cache misses.
-    let count = parts.byHash.count
-    let guess = Int(hash.multipliedFullWidth(by: UInt64(count)).high)
-    var (low, high, step) = (guess, guess, 8)
-    while low > 0, parts.byHash[low - 1].hash >= hash { (high, low, step) = (low - 1, max(0, low - step), 2 * step) }
-    while high < count, parts.byHash[high].hash < hash {
-      (low, high, step) = (high + 1, min(count, high + step), 2 * step)
-    }
-    while low < high {
-      let middle = (low + high) / 2
-      if parts.byHash[middle].hash >= hash { high = middle } else { low = middle + 1 }
-    }
-    return low
-  }
+  package func table(named name: UnsafeRawBufferPointer) -> Table? { parts.tables.table(named: name) }
 
   package func table(named name: String) -> Table? { withText(name) { table(named: $0) } }
 
@@ -223,23 +173,30 @@ import FSStore
       .tableNotFound, "There is no table \(text): create it with POST /v1/tables, or correct the name.", table: text)
   }
 
-  /// The user tables, sorted by name.
-  package var userTables: [Table] { byName.filter { !$0.id.isSystem } }
-  /// All tables, by id.
-  package var allTables: [Table] { byID }
-  package var hasNoTables: Bool { byID.isEmpty }
+  /// The user tables, sorted by name. It takes O(n).
+  package var userTables: [Table] { parts.tables.userTables }
+  /// All tables, sorted by id. It takes O(n).
+  package var allTables: [Table] { parts.tables.tables(from: TableID(0)) }
+  /// In a user shard, the table with which the shard was created. Nil if the shard is closed.
+  package var ownTable: Table? { parts.tables.first }
+  package var hasNoTables: Bool { parts.tables.isEmpty }
 
-  @inline(__always) mutating func prefetchParts() { prefetch(object: parts, bytes: 192) }
+  @inline(__always) mutating func prefetchParts() { prefetch(object: parts, bytes: 256) }
 
   /// Returns the initial placement of a user table, even while the table is being dropped.
-  package func placement(_ id: TableID) -> InitialPlacement? {
-    let index = placements.partition { $0.table >= id }
-    return index < placements.count && placements[index].table == id ? placements[index] : nil
+  package func placement(_ id: TableID) -> InitialPlacement? { parts.placements[id] }
+
+  /// Returns the placement of the table that copies, or is copied by, the tables of this lineage in other clusters.
+  package func placement(lineage: Timestamp) -> InitialPlacement? {
+    let tables = parts.byLineage.values(from: LineageKey(lineage: lineage, table: TableID(0))) { $0.lineage == lineage }
+    return tables.last.flatMap { placement($0) }
   }
 
   /// Whether a table that is being dropped still has this name.
   package func isDroppingTable(_ name: [UInt8]) -> Bool {
-    (dropping + retained).contains { table($0)?.nameBytes == name && placement($0)?.droppedAt == nil }
+    name.withBytes { name in
+      (dropping + retained).contains { table($0)?.isNamed(name) == true && placement($0)?.droppedAt == nil }
+    }
   }
 
   /// Appends `{"tables":[…]}` with the user tables sorted by name.
@@ -273,37 +230,31 @@ import FSStore
 
   mutating func add(_ table: Table, _ placement: InitialPlacement) {
     precondition(isSystemCatalog, "tables can be added only to the system catalog")
-    insert(table)
-    if table.description.colocation != nil { directory.addColocated(table) }
+    tableIndex.insert(table)
+    directory.add(table)
     var placement = placement
     // Consecutive tables usually have the same voters, so share one array.
-    if let last = placements.last, last.initialVoters == placement.initialVoters {
+    if let last = parts.placements.last, last.initialVoters == placement.initialVoters {
       placement.initialVoters = last.initialVoters
     }
-    placements.insert(placement, at: placements.partition { $0.table >= placement.table })
+    store(placement)
     nextTable = max(nextTable, TableID(table.id.rawValue + 1))
     if placement.state != .ready { setState(placement) }
     generation += 1
   }
 
-  private mutating func insert(_ table: Table) {
-    let index = position(table.id)
-    byID.insert(table, at: index)
-    parts.ids.insert(table.id, at: index)
-    addName(of: table)
-  }
-
-  private mutating func addName(of table: Table) {
-    guard !table.description.isParent else { return }
-    byName.insert(table, at: withText(table.name) { position($0) })
-    let hash = Self.hash(table)
-    parts.byHash.insert(HashedTable(hash: hash, table: table), at: position(hash))
+  private mutating func store(_ placement: InitialPlacement) {
+    ensureUnique()
+    let id = placement.table
+    let isLive = (placement.state == .ready || placement.state == .pending) && table(id)?.description.isParent == false
+    parts.placements[id] = placement
+    parts.byLineage[LineageKey(lineage: placement.lineage, table: id)] = isLive ? id : nil
   }
 
   /// Adds a table to a user shard's catalog, in place of any with the same id.
   mutating func define(_ table: Table) {
     if hasTable(table.id) { remove(table.id) }
-    insert(table)
+    tableIndex.insert(table)
     generation += 1
   }
 
@@ -313,23 +264,15 @@ import FSStore
     dropping.insert(id, at: dropping.partition { $0 >= id })
   }
 
-  private static func hash(_ table: Table) -> UInt64 { withText(table.name) { stableHash($0, seed: 0) } }
-
-  private mutating func forgetName(of id: TableID) {
-    ensureUnique()
-    parts.byHash.removeAll { $0.table.id == id }
-  }
-
   mutating func setState(_ placement: InitialPlacement) {
     let id = placement.table
-    forgetName(of: id)
-    byName.removeAll { $0.id == id }
-    placements[placements.partition { $0.table >= id }] = placement
+    tableIndex.hide(id)
+    store(placement)
     retained.removeAll { $0 == id }
     if placement.isDropping {
       dropping.insert(id, at: dropping.partition { $0 >= id })
-    } else if placement.state == .ready, let table = table(id) {
-      addName(of: table)
+    } else if placement.state == .ready {
+      tableIndex.reveal(id)
     } else if placement.state != .pending {
       retained.insert(id, at: retained.partition { $0 >= id })
     }
@@ -344,14 +287,12 @@ import FSStore
 
   mutating func removeSubscription(named name: String) { subscriptions.removeAll { Name($0.name) == Name(name) } }
 
-  /// Removes a table completely.
+  /// Removes a table completely. In the system catalog, it must be in the state `leaving`.
   mutating func remove(_ id: TableID) {
-    if table(id)?.description.colocation != nil { directory.removeColocated(id) }
-    forgetName(of: id)
-    byID.removeAll { $0.id == id }
-    parts.ids.removeAll { $0 == id }
-    byName.removeAll { $0.id == id }
-    placements.removeAll { $0.table == id }
+    if isSystemCatalog, let table = table(id) { directory.remove(table) }
+    ensureUnique()
+    parts.tables.remove(id)
+    parts.placements[id] = nil
     dropping.removeAll { $0 == id }
     generation += 1
   }
@@ -412,12 +353,6 @@ import FSStore
   }
 
   func hasAllocatedIDs(in generation: Generation) -> Bool { parts.firstTables.contains { $0.generation == generation } }
-
-  @inline(__always) private func position(_ id: TableID) -> Int { parts.ids.partition { $0.rawValue >= id.rawValue } }
-
-  private func position(_ name: UnsafeRawBufferPointer) -> Int {
-    byName.partition { withText($0.name) { $0.order(name) } >= 0 }
-  }
 }
 
 extension Array {

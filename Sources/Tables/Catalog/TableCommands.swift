@@ -40,11 +40,11 @@ struct TableCommands {
     }
     description.id = TableID(area.catalog.nextTable.rawValue + UInt32(new.count))
     new.append(description)
-    guard area.catalog.placements.count + new.count <= TableLimits.tablesMax else { return .tooManyTables }
+    guard area.catalog.capacity.hasSpace(for: new) else { return .tooManyTables }
     let voters = parent.flatMap { area.catalog.placement($0.id) }?.initialVoters ?? initialVoters
     // Only the user's description can be rejected, so it is staged first.
     for description in new.reversed() {
-      let table = Table(description, like: area.catalog.allTables.last)
+      let table = Table(description, like: area.catalog.tableIndex.last)
       var placement = InitialPlacement(table: table.id, initialVoters: voters)
       placement.createdAt = version
       placement.isCaptured = area.catalog.subscriptions.contains { $0.table == nil }
@@ -113,7 +113,7 @@ struct TableCommands {
     _ shared: ShardID, without table: TableID, after ended: Job? = nil, _ version: Timestamp
   ) throws(PrepareFailure) {
     guard let parent = area.catalog.shard(shared)?.table,
-      area.catalog.tables(sharing: shared).allSatisfy({ $0 == table }),
+      area.catalog.firstTable(sharing: shared, where: { $0 != table }) == nil,
       !area.catalog.jobs.contains(where: {
         $0.kind == .detach && $0.shard == shared && !$0.isOver && $0.id != ended?.id
       })
@@ -164,7 +164,7 @@ struct TableCommands {
     } else {
       guard let shared = area.catalog.sharedShard(of: id) else { return .tableNotFound }
       // Only a detach that has yet to begin is certain to copy the records of this table's transactions.
-      if area.catalog.tables(sharing: shared).allSatisfy({ $0 == id || area.catalog.isDetaching($0) }) {
+      if area.catalog.firstTable(sharing: shared, where: { $0 != id && !area.catalog.isDetaching($0) }) == nil {
         try transactionEntries.raiseRecordHorizon(to: version)
       }
       try dropGroupIfEmpty(shared, without: id, version)
@@ -181,7 +181,7 @@ struct TableCommands {
     guard try staging({ () throws(PageMissing) in try transactions.participants() }).isEmpty else {
       return .transactionsPending
     }
-    if let table = area.catalog.allTables.first, try !lockCommands.closeTableLock(of: table.id) {
+    if let table = area.catalog.ownTable, try !lockCommands.closeTableLock(of: table.id) {
       return .transactionsPending
     }
     for table in area.catalog.allTables { area.stage(.removed(table.id)) }

@@ -123,7 +123,8 @@ extension ChangeSpan {
   }
 
   package init(from reader: inout ByteReader) throws(DecodeError) {
-    tables = try reader.readList(0...TableLimits.tablesMax) { (reader) throws(DecodeError) in TableID(try reader.read())
+    tables = try reader.readList(0...TableCapacity.storedTablesMax) { (reader) throws(DecodeError) in
+      TableID(try reader.read())
     }
     start = Array(try reader.readSized(limit: TableLimits.keyBytesMax + 1))
     end = Array(try reader.readSized(limit: TableLimits.keyBytesMax + 1))

@@ -178,7 +178,10 @@ extension Catalog {
   }
 
   /// Whether the table has been dropped, or is being dropped, and is kept for its changes.
-  package func isRetained(_ table: TableID) -> Bool { retained.contains(table) }
+  package func isRetained(_ table: TableID) -> Bool {
+    let index = retained.partition { $0 >= table }
+    return index < retained.count && retained[index] == table
+  }
 
   /// Whether an unfinished job may still change which shards have the table's rows.
   package func isResharding(_ table: TableID) -> Bool {

@@ -9,7 +9,15 @@ extension Catalog {
   package func isShared(_ shard: ShardID) -> Bool { table(of: shard)?.description.isParent == true }
 
   /// The shards of all colocation groups.
-  package var sharedShards: [ShardID] { directory.groups.map(\.id.shard) }
+  package var sharedShards: [ShardID] {
+    directory.owners.values.filter { table($0)?.description.isParent == true }.map(\.shard)
+  }
+
+  /// The tables that have shards of their own, including the parents of groups, sorted by id.
+  package var shardOwners: [TableID] { directory.owners.values }
+
+  /// The tables that have left their group's shard. The set must not be iterated.
+  package var detachedTables: Set<TableID> { directory.detached }
 
   /// Returns the shared shard that has the table's rows, or nil if the table has shards of its own.
   package func sharedShard(of table: TableID) -> ShardID? {
@@ -19,10 +27,34 @@ extension Catalog {
     return parent.shard
   }
 
-  /// Returns the tables in a shared shard, sorted by id, including those that are being dropped.
-  package func tables(sharing shard: ShardID) -> [TableID] {
-    let children = UInt32(exactly: shard.rawValue).flatMap { directory.children[TableID($0)] } ?? []
-    return children.filter { sharedShard(of: $0) != nil }
+  /// Returns up to `limit` tables of a shared shard whose ids exceed `last`, sorted by id. It includes those that are being
+  /// dropped. The cost follows the result.
+  package func tables(sharing shard: ShardID, after last: TableID? = nil, limit: Int = .max) -> [TableID] {
+    guard let parent = UInt32(exactly: shard.rawValue) else { return [] }
+    return directory.tables(sharing: TableID(parent), after: last ?? TableID(0), limit: limit)
+  }
+
+  /// Returns the first table of a shared shard that satisfies `isWanted`, and examines no later ones.
+  package func firstTable(sharing shard: ShardID, where isWanted: (TableID) -> Bool = { _ in true }) -> TableID? {
+    var last: TableID?
+    while let table = tables(sharing: shard, after: last, limit: 1).first {
+      if isWanted(table) { return table }
+      last = table
+    }
+    return nil
+  }
+
+  /// The tables by which listings describe the shards, sorted by name. These are all user tables, unless there are too many
+  /// (`TableCapacity.exceedsListing`). The shard of an SQL database is then represented by its first table alone.
+  package var listedTables: [Table] {
+    guard capacity.exceedsListing else { return userTables }
+    func isReady(_ id: TableID) -> Bool { placement(id)?.state == .ready }
+    let ids = shardOwners.flatMap { id -> [TableID] in
+      guard let owner = table(id)?.description, owner.isParent else { return sharedShard(of: id) == nil ? [id] : [] }
+      guard owner.isInSQLDatabase else { return tables(sharing: id.shard) }
+      return firstTable(sharing: id.shard, where: isReady).map { [$0] } ?? []
+    }
+    return TableIndex(ids.filter(isReady).compactMap { table($0) }).userTables
   }
 
   /// Whether the table with this row prefix is in the shared shard and is not being dropped.
@@ -39,9 +71,7 @@ extension Catalog {
   /// Returns the parents that have this group name and are not being dropped. There are several only if tables with
   /// different numbers of replicas were created concurrently.
   private func parents(of group: String) -> [Table] {
-    directory.groups.filter {
-      $0.description.colocation.map { Name($0.group) } == Name(group) && !dropping.contains($0.id)
-    }
+    (directory.groups[Name(group)] ?? []).filter { !dropping.contains($0.id) }
   }
 
   /// Returns the parent whose shard a new table joins, or nil if the table is not colocated or starts its group.
@@ -64,6 +94,9 @@ extension Catalog {
 extension TableDescription {
   /// Whether the table's colocation group is an SQL database.
   package var isInSQLDatabase: Bool { colocation?.group.utf8.starts(with: KeyValueTable.namePrefix.utf8) ?? false }
+
+  /// Whether the table stores a table, an index or the catalog of an SQL database.
+  var isSQLStorage: Bool { isInSQLDatabase && !isParent }
 
   /// Returns the description of a group's parent. It never has rows, but every table needs a key.
   static func parent(_ id: TableID, of group: String, replicas: UInt32) -> TableDescription {

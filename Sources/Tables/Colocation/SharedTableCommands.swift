@@ -19,10 +19,9 @@ struct SharedTableCommands {
     guard area.state.isShared, let command = try? SharedTableCommand(from: &reader), reader.isAtEnd else {
       return .malformed
     }
-    guard !area.state.isClosed else { return .closed }
+    guard let parent = area.catalog.ownTable?.id else { return .closed }
     switch command {
     case .define(let description):
-      let parent = area.catalog.allTables[0].id
       let isChild = description.colocation?.parent == parent && description.id > parent
       return isChild ? .definitionPending(description.id) : .malformed
     case .close(let id): return try closeTable(id)
@@ -36,7 +35,7 @@ struct SharedTableCommands {
     var next = area.totals.tables
     next.entries += 1
     next.lastDefined = description.id
-    area.stage(contentsOf: [.defined(Table(description, like: area.catalog.allTables.last)), .tableTotalsSet(next)])
+    area.stage(contentsOf: [.defined(Table(description, like: area.catalog.tableIndex.last)), .tableTotalsSet(next)])
   }
 
   /// Whether a transaction has intents in the table, or depends on its keys to be resolved.

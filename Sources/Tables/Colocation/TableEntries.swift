@@ -1,7 +1,6 @@
 import FSEncoding
 import FSPrimitives
 import FSSchema
-import FSStore
 
 // The table definitions that a user shard stores (Docs/Decisions/0049). They are in the same tree as the rows, so
 // checkpoints, snapshots and the state hash include them.
@@ -68,26 +67,5 @@ package struct TableTotals: Equatable, Sendable {
     entries = try reader.read()
     let (table, child) = (try reader.read(UInt32.self), try reader.read(UInt64.self))
     (lastDefined, lastChild) = (table == 0 ? nil : TableID(table), child == 0 ? nil : ShardID(child))
-  }
-}
-
-extension Catalog {
-  /// Adds the definitions in a user shard's tree. Throws, and changes nothing, if a page has to be loaded first.
-  mutating func loadDefinitions(_ shard: ShardID, _ store: Store) throws(PageMissing) {
-    // Every missing page restarts this function, so parse nothing until all entries have been read.
-    var stored: [TreeEntry] = []
-    let cursor = try TreeCursor(shard, store)
-    var isOn = try cursor.seek(atOrAfter: [TableKey.kind])
-    while isOn, try cursor.key()[0] == TableKey.kind {
-      stored.append(.init(key: Array(try cursor.key()), value: Array(try cursor.value())))
-      isOn = try cursor.next()
-    }
-    for entry in stored {
-      switch withBytes(entry.key, entry.value, { TableEntry($0, $1) }) {
-      case .definition(let description): define(Table(description, like: allTables.last))
-      case .closed(let id): close(id)
-      case nil: preconditionFailure("a stored table definition must be valid")
-      }
-    }
   }
 }

@@ -219,9 +219,7 @@ package enum CommandResult: Hashable, Sendable {
       Rejection(.conflict, "A table with this name is being dropped: retry shortly.", table: table)
     case .tableNotFound: RowOutcome.tableNotFound.rejection(table: table)
     case .tooManyTables:
-      Rejection(
-        .tooLarge, "The limit of \(TableLimits.tablesMax) tables is reached: drop one first.", table: table,
-        limit: TableLimits.tablesMax)
+      Rejection(.tooLarge, "The maximum number of tables is reached: drop one first.", table: table)
     case .tooManyNodes:
       Rejection(
         .tooLarge,

@@ -182,12 +182,3 @@ package enum LinkCommand: Equatable, Sendable {
     }
   }
 }
-
-extension Catalog {
-  /// Returns the placement of the table that copies, or is copied by, the tables of this lineage in other clusters.
-  package func placement(lineage: Timestamp) -> InitialPlacement? {
-    placements.last { $0.lineage == lineage && ($0.state == .ready || $0.state == .pending) && !isGroup($0.table) }
-  }
-
-  private func isGroup(_ table: TableID) -> Bool { self.table(table)?.description.isParent == true }
-}

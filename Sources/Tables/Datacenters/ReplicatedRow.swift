@@ -150,7 +150,7 @@ package struct LinkProgress: Equatable, Sendable {
     guard case .bytes(let bytes)? = row.withBytes({ table.values(row: $0) }).first else { throw .truncated }
     self = try decode(bytes) { (reader) throws(DecodeError) in
       func lineages() throws(DecodeError) -> [Timestamp] {
-        try reader.readList(0...TableLimits.tablesMax) { (reader) throws(DecodeError) in
+        try reader.readList(0...TableCapacity.storedTablesMax) { (reader) throws(DecodeError) in
           try reader.readTimestamp() ?? .zero
         }
       }

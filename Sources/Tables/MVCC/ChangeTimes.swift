@@ -17,7 +17,7 @@ final class ChangeTimes {
   init(since start: Timestamp) { self.start = start }
 
   /// Whether dropped tables have left so many entries that it is time to start again.
-  var isOverfull: Bool { others.count > 2 * TableLimits.tablesMax }
+  var isOverfull: Bool { others.count > 2 * TableCapacity.storedTablesMax }
 
   subscript(table: TableID) -> Timestamp {
     max(start, latest.flatMap { $0.table == table ? $0.timestamp : nil } ?? others[table] ?? start)

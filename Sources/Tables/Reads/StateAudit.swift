@@ -31,6 +31,7 @@ package struct StateAudit {
   package private(set) var changeBytes: UInt64 = 0
   /// The tables that those entries define. They sort before all rows. Never iterated.
   private var defined: [TableID: Table] = [:]
+  private var lastTable: Table?
 
   /// Creates an audit. Pass the `catalog` of a user shard; the system shard's catalog is built from its rows.
   package init(_ catalog: Catalog = Catalog()) { self.catalog = catalog }
@@ -41,7 +42,7 @@ package struct StateAudit {
     if kind == StateKey.rowKind { return row(key, value) }
     if kind == TableKey.kind {
       guard let entry = TableEntry(key, value) else { return .wrong("an invalid table definition") }
-      if case .definition(let description) = entry { defined[description.id] = Table(description) }
+      if case .definition(let description) = entry { defined[description.id] = makeTable(description) }
       tableEntries += 1
       return .history
     }
@@ -135,10 +136,17 @@ package struct StateAudit {
     }
   }
 
+  /// Consecutive tables usually have the same columns, and then share their layout.
+  private mutating func makeTable(_ description: TableDescription) -> Table {
+    let table = Table(description, like: lastTable)
+    lastTable = table
+    return table
+  }
+
   private mutating func learnTable(_ row: [Value]) -> String? {
     guard row.count == 10, case .bytes(let definition) = row[3] else { return "a table without a definition" }
     do throws(DecodeError) {
-      let table = Table(
+      let table = makeTable(
         try decode(definition) { (reader) throws(DecodeError) in try TableDescription(from: &reader) })
       guard let placement = InitialPlacement(table: table.id, columns: row[4...]) else {
         return "a table with an invalid initial placement"

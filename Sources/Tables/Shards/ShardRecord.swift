@@ -47,55 +47,6 @@ extension Value {
   var stringValue: String? { if case .text(let text) = self { String(decoding: text, as: UTF8.self) } else { nil } }
 }
 
-/// The in-memory form of `fs_shards` and `fs_jobs`, and the colocation groups. The dictionaries are never iterated.
-struct ShardDirectory {
-  private(set) var records: [ShardID: ShardRecord] = [:]
-  /// Each table's shards sorted by start key, including pending ones.
-  private(set) var byTable: [TableID: [ShardRecord]] = [:]
-  /// Sorted by id.
-  private(set) var jobs: [Job] = []
-  /// The parent of each colocation group, sorted by id.
-  private(set) var groups: [Table] = []
-  /// The parent of each table that was created in a group, and the tables of each parent, sorted by id. Both include
-  /// the tables that have since been detached.
-  private(set) var parents: [TableID: TableID] = [:]
-  private(set) var children: [TableID: [TableID]] = [:]
-
-  mutating func addColocated(_ table: Table) {
-    guard let parent = table.description.colocation?.parent else { return }
-    guard parent != table.id else { return groups.insert(table, at: groups.partition { $0.id >= parent }) }
-    parents[table.id] = parent
-    let place = children[parent]?.partition { $0 >= table.id }
-    children[parent, default: []].insert(table.id, at: place ?? 0)
-  }
-
-  mutating func removeColocated(_ id: TableID) {
-    guard let parent = parents.removeValue(forKey: id) else { return groups.removeAll { $0.id == id } }
-    children[parent]?.removeAll { $0 == id }
-    if children[parent]?.isEmpty == true { children[parent] = nil }
-  }
-
-  mutating func set(_ record: ShardRecord) {
-    remove(record.id)
-    records[record.id] = record
-    let place = byTable[record.table]?.partition { record.span.start.lexicographicallyPrecedes($0.span.start) }
-    byTable[record.table, default: []].insert(record, at: place ?? 0)
-  }
-
-  mutating func remove(_ id: ShardID) {
-    guard let old = records.removeValue(forKey: id) else { return }
-    byTable[old.table]?.removeAll { $0.id == id }
-    if byTable[old.table]?.isEmpty == true { byTable[old.table] = nil }
-  }
-
-  mutating func set(_ job: Job) {
-    let place = jobs.partition { $0.id >= job.id }
-    if place < jobs.count, jobs[place].id == job.id { jobs[place] = job } else { jobs.insert(job, at: place) }
-  }
-
-  mutating func removeJob(_ id: UInt64) { jobs.removeAll { $0.id == id } }
-}
-
 extension Catalog {
   /// Returns a shard's record, or nil for the system shard and for shards that do not exist.
   package func shard(_ id: ShardID) -> ShardRecord? {
@@ -113,17 +64,19 @@ extension Catalog {
     directory.byTable[table] ?? shard(table.shard).map { [$0] } ?? []
   }
 
+  /// Changes whenever `shards` does. Creating or dropping a table in a shared shard leaves it unchanged.
+  package var shardsGeneration: UInt64 { directory.generation }
+
   /// All user shards, sorted by table and then by key.
   package var shards: [ShardRecord] { shards { _ in true } }
 
   package func shards(where isWanted: (ShardID) -> Bool) -> [ShardRecord] {
     var found: [ShardRecord] = []
-    for placement in placements {
-      if let records = directory.byTable[placement.table] {
+    for table in directory.owners.values {
+      if let records = directory.byTable[table] {
         found += records.filter { isWanted($0.id) }
-      } else if directory.parents[placement.table] == nil, isWanted(placement.table.shard) {
-        found.append(
-          ShardRecord(id: placement.table.shard, table: placement.table, initialVoters: placement.initialVoters))
+      } else if isWanted(table.shard), let placement = placement(table) {
+        found.append(ShardRecord(id: table.shard, table: table, initialVoters: placement.initialVoters))
       }
     }
     return found

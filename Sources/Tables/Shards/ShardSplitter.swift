@@ -64,7 +64,7 @@ package final class ShardSplitter {
   /// Creates a splitter for a command to which `parent` replied `.splitPending`.
   init(_ command: UnsafeRawBufferPointer, of parent: AppliedState) {
     var reader = ByteReader(command, offset: 2)
-    switch ((try? SplitMergeCommand(from: &reader))?.step, parent.catalog.allTables.first) {
+    switch ((try? SplitMergeCommand(from: &reader))?.step, parent.catalog.ownTable) {
     case (.split(let key, let child)?, let table?):
       (self.table, self.child, spans) = (table, child, parent.span.split(at: key))
       range = (StateKey.rowPrefix(table.id) + key, StateKey.rowsEnd(of: table.id))

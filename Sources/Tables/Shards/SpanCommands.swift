@@ -24,7 +24,7 @@ struct SpanCommands {
     guard !area.catalog.isSystemCatalog, let request = try? SplitMergeCommand(from: &reader), reader.isAtEnd else {
       return .malformed
     }
-    guard request.epoch == area.span.epoch, !area.span.isFrozen, let table = area.catalog.allTables.first else {
+    guard request.epoch == area.span.epoch, !area.span.isFrozen, let table = area.catalog.ownTable else {
       return .splitMergeApplied
     }
     var next = area.span.fenced

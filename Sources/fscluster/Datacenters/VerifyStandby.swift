@@ -1,5 +1,6 @@
 import ArgumentParser
 import FSAdmin
+import FSBackup
 import FSSchema
 import FileStoreClient
 
@@ -90,18 +91,17 @@ struct VerifyStandby: ParsableCommand {
   }
 }
 
+private struct TableListing<Description: Decodable>: Decodable { var tables: [Description] }
+
 extension Cluster {
-  /// Decodes the list of tables, in which SQL's tables and indexes appear as they are stored.
-  func storedTables<Listing: Decodable>(_ type: Listing.Type) throws(CommandError) -> Listing {
-    var request = ClientRequest(.get, "/v1/tables")
-    request.headers = [.storageSchema]
-    return try Cluster.decode(type, send(request).body, of: request.path)
+  /// Decodes the descriptions of all tables, in which SQL's tables and indexes appear as they are stored.
+  func storedTables<Description: Decodable>(_ type: Description.Type) throws(CommandError) -> [Description] {
+    try Cluster.decode(TableListing<Description>.self, storedTableListing(), of: "/v1/tables").tables
   }
 
   /// Returns the names of the users' tables.
   func tableNames() throws(CommandError) -> [String] {
     struct Table: Decodable { var name: String }
-    struct Listing: Decodable { var tables: [Table] }
-    return try storedTables(Listing.self).tables.map(\.name).filter { !$0.hasPrefix("fs_") }
+    return try storedTables(Table.self).map(\.name).filter { !$0.hasPrefix("fs_") }
   }
 }

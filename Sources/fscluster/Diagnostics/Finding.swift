@@ -14,6 +14,7 @@ struct Finding: Encodable, Equatable {
     case lockContention = "lock-contention"
     case oldSnapshot = "old-snapshot"
     case hotKey = "hot-key"
+    case tableLimit = "table-limit"
     case latency
     case stall
     case nodeProblem = "node-problem"

@@ -124,6 +124,8 @@ struct NodeDiagnostics: Decodable {
   var lockWaits: [LockWait]
   var snapshots: [Snapshot]
   var retainedBytes: UInt64
+  /// Set if the number of tables is near a limit.
+  var tableLimit: String?
   var standby: Standby?
   var keys: Keys?
   /// The stalls of 100 ms or more in the last minute. Nil if the node is too old to report them.

@@ -1,6 +1,6 @@
 import FSAdmin
 
-/// Finds the problems that applications cause: lock contention, old snapshots and hot keys.
+/// Finds the problems that applications cause: lock contention, old snapshots, hot keys and too many tables.
 struct WorkloadRules {
   private typealias Wait = (node: String, wait: NodeDiagnostics.LockWait, key: String?)
 
@@ -14,7 +14,7 @@ struct WorkloadRules {
   let thresholds: Diagnosis.Thresholds
 
   var findings: [Finding] {
-    [lockContention, oldTransactions, oldPins, hotKeys].flatMap { $0.prefix(Self.findingsPerKindMax) }
+    [lockContention, oldTransactions, oldPins, hotKeys, tableLimit].flatMap { $0.prefix(Self.findingsPerKindMax) }
   }
 
   // MARK: Locks
@@ -115,6 +115,18 @@ struct WorkloadRules {
         cause: "Snapshot \($0.snapshot) of user \($0.owner) has been pinned for \(Pretty.milliseconds($0.ageMs)). "
           + retention,
         remedy: "Unless a backup or an export is still reading it, run `fscluster snapshots release \($0.snapshot)`.")
+    }
+  }
+
+  // MARK: Tables
+
+  /// All nodes count the same tables, so one report is enough.
+  private var tableLimit: [Finding] {
+    survey.reports.compactMap(\.tableLimit).prefix(1).map {
+      Finding(
+        kind: .tableLimit, nodes: [], cause: "The number of tables is near its limit: \($0).",
+        remedy: "Drop tables, indexes or databases. Dropped ones count until no transaction, pinned snapshot or "
+          + "subscription can read them.")
     }
   }
 

@@ -18,10 +18,9 @@ struct ShardLine: Encodable {
 
   /// Returns the shards of `table`, or all shards except the system shard.
   static func all(_ cluster: Cluster, of table: String? = nil) throws(CommandError) -> [ShardLine] {
-    struct TableList: Decodable { var tables: [TableShape] }
     let query = table.map { "?table=" + URLText.encoded($0) } ?? ""
     let shards = try cluster.decode(ShardList.self, "/v1/shards" + query).shards
-    let shapes = Dictionary(grouping: try cluster.storedTables(TableList.self).tables) { Name($0.name) }
+    let shapes = Dictionary(grouping: try cluster.storedTables(TableShape.self)) { Name($0.name) }
     let replicas = try cluster.decode(NodeList.self, "/v1/nodes").nodes.flatMap(\.replicas)
     let leaders = Dictionary(grouping: replicas.filter { $0.role == "leader" }, by: \.shard)
     return shards.map { shard in

@@ -46,7 +46,11 @@ async function loadStorage(database, schema, name) {
   const headers = { "fs-database": byteString(database), "fs-schema": byteString(schema) };
   try {
     const table = await get(`/v1/tables/${encodeURIComponent(name)}`, { headers });
-    return { stored: table.storage ?? table.name, list: await get("/v1/shards") };
+    const stored = table.storage ?? table.name;
+    const list = await get("/v1/shards");
+    if (list.shards.some((shard) => shard.table === stored)) return { stored, list };
+    // With very many tables, the whole list names only one for each database.
+    return { stored, list: await get(`/v1/shards?table=${encodeURIComponent(stored)}`) };
   } catch (error) {
     if (error.status >= 400 && error.status < 500) return false;
     throw error;

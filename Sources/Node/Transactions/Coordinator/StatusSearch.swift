@@ -37,15 +37,14 @@ final class StatusSearch {
       client.refreshCatalog(until: deadline) { [self] problem in
         findings.failure = findings.failure ?? problem
         let catalog = lane.catalog
-        let colocated = catalog.sharedShards.flatMap(catalog.tables(sharing:)).filter { !catalog.isRetained($0) }
         // A dropped table may be kept for its changes.
         let shards = catalog.shards.filter {
           !$0.isPending && catalog.placement($0.table)?.droppedAt ?? id.begin >= id.begin
-            && !(catalog.isShared($0.id) && catalog.tables(sharing: $0.id).isEmpty)
+            && !(catalog.isShared($0.id) && catalog.firstTable(sharing: $0.id) == nil)
         }
         findings.parents = catalog.shards.filter { catalog.isShared($0.id) }.map(\.table)
         abort(id, in: shards.map { ($0.table, $0.span) }, findings, until: deadline) { [self] in
-          followDetached(id, colocated, findings, until: deadline) { [self] in
+          followDetached(id, since: catalog, findings, until: deadline) { [self] in
             if let committed = findings.committed { return done(.success(committed)) }
             // A table may have been removed between the first request and the reading of the catalog.
             abort(id, from: StateKey.systemShardKey, before: [], findings, until: deadline) {
@@ -57,18 +56,28 @@ final class StatusSearch {
     }
   }
 
-  /// Asks about those of `tables` that may have left their shared shard before it was asked. A table that leaves later
-  /// takes a copy of the shard's record with it.
+  /// Asks about the colocated tables of an `earlier` catalog that may have left their shared shard before it was asked.
+  /// A table that leaves later takes a copy of the shard's record with it.
   private func followDetached(
-    _ id: TransactionID, _ tables: [TableID], _ findings: Findings, until deadline: Instant,
+    _ id: TransactionID, since earlier: Catalog, _ findings: Findings, until deadline: Instant,
     then done: @escaping () -> Void
   ) {
-    guard findings.committed == nil, !tables.isEmpty else { return done() }
+    let shared = earlier.sharedShards
+    let wasColocated = { (table: TableID) in earlier.sharedShard(of: table) != nil && !earlier.isRetained(table) }
+    guard findings.committed == nil,
+      shared.contains(where: { earlier.firstTable(sharing: $0, where: wasColocated) != nil })
+    else { return done() }
     client.refreshCatalog(until: deadline) { [self] problem in
       findings.failure = findings.failure ?? problem
       let catalog = lane.catalog
-      if tables.contains(where: { catalog.table($0) == nil }) { findings.isForgotten = true }
-      let detached = tables.filter { !catalog.shards(of: $0).isEmpty }
+      // Counting shows whether any table was removed, which is rare. Only then are all tables compared.
+      let created = catalog.tableIndex.tables(from: earlier.nextTable).count
+      if catalog.capacity.stored - created < earlier.capacity.stored,
+        shared.flatMap({ earlier.tables(sharing: $0) }).contains(where: { !catalog.hasTable($0) && wasColocated($0) })
+      {
+        findings.isForgotten = true
+      }
+      let detached = catalog.shardOwners.filter(wasColocated)
       abort(id, in: detached.map { ($0, ShardSpan()) }, findings, until: deadline, then: done)
     }
   }

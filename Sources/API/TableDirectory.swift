@@ -1,0 +1,77 @@
+import FSEncoding
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// An immutable view of the user tables that a node knows. It shares the structure of the node's catalog, so the cost of making
+/// one does not depend on the number of tables.
+package final class TableDirectory: Sendable {
+  /// Increases with each new directory of a node.
+  package let generation: UInt64
+  /// Whether the cluster rejects clients' writes.
+  package let isStandby: Bool
+  /// The version at which the cluster is known to be finalized.
+  package let clusterVersion: ClusterVersion
+  private let index: TableIndex
+  private let retainedIDs: [TableID]
+  /// The tables that have left their colocation group's shard. Empty at cluster version 1. Never iterated.
+  private let detached: Set<TableID>
+
+  /// The lowest name after all those that start with `KeyValueTable.namePrefix`.
+  private static let afterSQLNames = "sql/"
+
+  package init(generation: UInt64, of catalog: Catalog) {
+    self.generation = generation
+    isStandby = catalog.isFenced
+    clusterVersion = catalog.clusterVersion
+    index = catalog.tableIndex
+    retainedIDs = catalog.dropping + catalog.retained
+    detached = catalog.clusterVersion >= .second ? catalog.detachedTables : []
+  }
+
+  /// Creates a directory without a node's catalog.
+  package init(generation: UInt64, tables: [Table], isStandby: Bool, clusterVersion: ClusterVersion = .first) {
+    self.generation = generation
+    self.isStandby = isStandby
+    self.clusterVersion = clusterVersion
+    index = TableIndex(tables)
+    retainedIDs = []
+    detached = []
+  }
+
+  /// All tables, sorted by name. It takes O(n).
+  package var tables: [Table] { index.userTables }
+
+  /// Returns the tables whose names start with `prefix`, sorted by name. The cost follows the result.
+  package func tables(withPrefix prefix: String) -> [Table] {
+    index.userTables(from: prefix) { $0.utf8.starts(with: prefix.utf8) }
+  }
+
+  /// The tables that do not belong to SQL, sorted by name. The cost follows the result.
+  package var nativeTables: [Table] {
+    let before = index.userTables(from: "") { Name($0) < Name(KeyValueTable.namePrefix) }
+    return before + index.userTables(from: Self.afterSQLNames) { _ in true }
+  }
+
+  /// The dropped tables whose changes are still retained for a feed. The cost follows the result.
+  package var retained: [Table] { retainedIDs.compactMap { index[$0] } }
+
+  package func table(named name: String) -> Table? {
+    guard let table = withText(name, { index.table(named: $0) }), !table.id.isSystem else { return nil }
+    return table
+  }
+
+  /// Returns the one of `tables` that has this id.
+  package func table(_ id: TableID) -> Table? {
+    guard let found = index[id], table(named: found.name) === found else { return nil }
+    return found
+  }
+
+  package var hasDetachedTables: Bool { !detached.isEmpty }
+
+  /// Returns a table if it has left its colocation group's shard, and so has a `SchemaEpoch`. A table never returns there.
+  package func detachedTable(named name: String) -> TableID? {
+    guard hasDetachedTables, let id = table(named: name)?.id, detached.contains(id) else { return nil }
+    return id
+  }
+}
