@@ -128,6 +128,40 @@ import Testing
     #expect(cluster.replica.appliedIndex >= last && cluster.replica.totals.rows == 10)
   }
 
+  /// The former member wins the election, but has released the entries that the other survivor lacks.
+  @Test func aRecoveryContinuesFromTheSurvivorThatHasTheRows() throws {
+    let cluster = try Cluster(victimLeads: false)
+    let harness = cluster.harness
+    let former = cluster.victim.identity.node
+    let voters = cluster.replica.members.voters.map(\.node)
+    let lagging = try #require(voters.first { $0 != former && $0 != cluster.other })
+    let survivors = [former, lagging].map { Int($0.rawValue) - 1 }
+    harness.interceptor = { _, payload in
+      try Harness.dropping(from: payload) { $0.shard == Harness.rows && [$0.from.node, $0.to.node].contains(lagging) }
+    }
+    try #require(try cluster.world.execute(ShardTests.World.batch([10]), at: survivors[0]).problem == nil)
+    try cluster.move(from: former, to: cluster.spare)
+    harness.pass(.seconds(2))
+    for _ in 0..<45 { try cluster.writeElsewhere(bytes: 100_000) }
+    harness.pass(.seconds(1))
+    try harness.restart(survivors[0])
+    harness.pass(.seconds(1))
+    try #require(cluster.replica.isPlaceholder)
+
+    harness.isolated = [cluster.other.rawValue, cluster.spare.rawValue]
+    harness.interceptor = nil
+    harness.pass(.seconds(2))
+    try #require(
+      try cluster.world.execute(.recover(lost: [cluster.other, cluster.spare]), at: survivors[1]).status == 202)
+    harness.pass(.seconds(5))
+    #expect(try cluster.world.execute(ShardTests.World.batch([11, 12]), at: survivors[1]).problem == nil)
+    for survivor in survivors { try harness.restart(survivor) }
+    harness.pass(.seconds(3))
+    // Row 10 is lost.
+    let totals = survivors.map { harness.machines[$0].node.rows.totals }
+    #expect(totals.map(\.rows) == [12, 12] && totals[0].stateHash == totals[1].stateHash)
+  }
+
   @Test func checkpointsAreNotRepeatedWhileTheyCannotFreeTheOldestSegment() throws {
     let cluster = try Cluster(victimLeads: true)
     let journal = cluster.victim.node.lane.journal

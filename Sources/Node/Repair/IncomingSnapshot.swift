@@ -30,6 +30,8 @@ struct IncomingSnapshot {
   var bytes: UInt64 = 0
   /// Set if this node is rebuilding the state itself.
   var salvage: Salvage?
+  /// The term in which this node, as the leader, accepted the snapshot from a follower (Donation.swift).
+  var donatedIn: Term?
   /// Set once the tree is complete and its catalog is being loaded.
   var catalogLoader: CatalogLoader?
 
@@ -53,6 +55,7 @@ struct SnapshotReceiving {
   /// Whether the page file may contain a snapshot that was not installed.
   var hasLeftover = false
   var stall: SnapshotStall?
+  var donorOffers: [DonorOffer] = []
 
   mutating func abort() { (incoming, hasLeftover, stall) = (nil, true, nil) }
 

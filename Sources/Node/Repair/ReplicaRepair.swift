@@ -151,7 +151,12 @@ final class ReplicaRepair {
   }
 
   func requestSnapshotFromLeader(_ replica: Replica) {
-    if replica.isLeader { return leadership.offerLeadership(replica, because: .corruptReplica) }
+    if replica.isLeader {
+      let donors = Donation.donors(for: replica)
+      for donor in donors { peerSet.send(.snapshot(replica.shard, .needed(replica.position)), to: donor) }
+      if donors.isEmpty { leadership.offerLeadership(replica, because: .corruptReplica) }
+      return
+    }
     guard let leader = replica.raft.leader?.node else { return }
     peerSet.send(.snapshot(replica.shard, .needed(installer.neededPosition(of: replica))), to: leader)
   }

@@ -168,7 +168,7 @@ final class SnapshotInstaller {
 
   /// Returns whether the replica lacks its state and its log can continue after `position`.
   func canRestore(_ replica: Replica, from position: LogPosition) -> Bool {
-    guard replica.lacksState, !replica.isLeader else { return false }
+    guard replica.lacksState, !replica.isLeader || replica.receiving.incoming?.donatedIn != nil else { return false }
     return position.index >= neededPosition(of: replica).index && position.index <= replica.raft.commitIndex
       && replica.raft.term(at: position.index) == position.term
   }

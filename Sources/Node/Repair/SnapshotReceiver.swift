@@ -81,6 +81,11 @@ final class SnapshotReceiver {
     let position = LogPosition(index: offer.record.appliedIndex, term: offer.record.appliedTerm)
     guard !lane.isClosing, !lane.isDraining, offer.isWellFormed else { return }
     guard !offer.isEmpty else { return emptySnapshotOffered(replica, offer, by: node) }
+    if replica.isLeader, let donated = Donation.accept(offer, from: node, for: replica) {
+      beginReceiving(replica, donated, from: node)
+      replica.receiving.incoming?.donatedIn = replica.raft.term
+      return
+    }
     guard replica.raft.leader?.node == node else { return }
     guard installer.wantsSnapshot(replica, endingAt: position) else {
       return raftDriver.stepRaft(replica, .knownCommitted(position))
@@ -178,6 +183,12 @@ final class SnapshotReceiver {
     default: replica.receiving.stall = nil
     }
     guard let position = replica.receiving.incoming?.position else { return clearLeftover(replica) }
+    // Donated rows are not the state at their position, so nothing may have changed since they were accepted.
+    if let term = replica.receiving.incoming?.donatedIn,
+      term != replica.raft.term || Donation.donors(for: replica).isEmpty
+    {
+      return replica.receiving.abort()
+    }
     let isSalvage = replica.receiving.incoming?.salvage != nil
     let isWanted =
       replica.receiving.incoming?.offer.isEmpty == true

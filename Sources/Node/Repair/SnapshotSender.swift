@@ -62,6 +62,8 @@ struct SnapshotNeed: Equatable {
   /// A snapshot that ends before this position is of no use.
   let position: LogPosition
   var until: Instant
+  /// If `node` is the leader and needs a donation, its applied position (Donation.swift).
+  var leaderPosition: LogPosition?
 }
 
 /// Sends snapshots, at a limited rate, to followers that the log can no longer bring up to date.
@@ -118,7 +120,7 @@ final class SnapshotSender {
     guard hasFollowerAwaitingSnapshot(of: replica) || replica.sending.hasOutgoing || replica.sending.wantsCheckpoint
     else { return }
     if !replica.sending.needs.isEmpty { replica.sending.needs.removeAll { lane.now >= $0.until } }
-    guard replica.isLeader, !replica.lacksState, !lane.isDraining, canReachReceiver(of: replica),
+    guard replica.isLeader || isDonating(replica), !replica.lacksState, !lane.isDraining, canReachReceiver(of: replica),
       isStateTrusted(replica)
     else {
       return endSending(replica)
@@ -134,6 +136,11 @@ final class SnapshotSender {
     }
     offerSnapshot(replica)
     sendRows(replica)
+  }
+
+  private func isDonating(_ replica: Replica) -> Bool {
+    guard let need = replica.sending.needs.first, let position = need.leaderPosition else { return false }
+    return Donation.mayDonate(replica, to: need.node, at: position)
   }
 
   /// Returns whether the replica needs a checkpoint now in order to pin its tree.
@@ -222,14 +229,16 @@ final class SnapshotSender {
   func endSending(_ replica: Replica) {
     replica.sending.wantsCheckpoint = false
     guard let outgoing = replica.sending.outgoing else { return }
-    if hasFollowerAwaitingSnapshot(of: replica) {
+    let wasDonation = replica.sending.needs.contains { $0.leaderPosition != nil }
+    if hasFollowerAwaitingSnapshot(of: replica), !wasDonation {
       lane.effects.notices.append(.snapshotAbandoned(replica.shard, outgoing.record.appliedIndex))
     }
     lane.store.releaseTree(outgoing.tree)
     replica.sending.outgoing = nil
     replica.sending.catchingUpUntil = lane.now + Self.catchingUpTime
     applier.spaceFreed()
-    for receiver in outgoing.receivers {
+    // The leader would mistake the message for the rejection of its own snapshot, which can have the same ID.
+    for receiver in outgoing.receivers where !wasDonation {
       peerSet.send(.snapshot(replica.shard, .gone(id: outgoing.id)), to: receiver.node)
     }
   }
@@ -374,6 +383,12 @@ final class SnapshotSender {
   private static let needInterval = Nanoseconds.seconds(5)
 
   func snapshotNeeded(_ replica: Replica, _ position: LogPosition, by node: NodeID) {
+    if Donation.mayDonate(replica, to: node, at: position) {
+      let until = lane.now + Self.needInterval
+      replica.sending.needs = [
+        SnapshotNeed(node: node, position: replica.position, until: until, leaderPosition: position)
+      ]
+    }
     guard replica.isLeader else { return }
     guard replica.raft.getsSnapshots(node) else { return offerEmptySnapshot(replica, covering: position, to: node) }
     // A leader without a state cannot send one, but it has to know which followers lack theirs too.
