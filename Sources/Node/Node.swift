@@ -18,7 +18,7 @@
 //     Datacenters, Upgrades                the link to a primary or a standby, the cluster version
 //     Sessions, TableLocks, Changes        the requests of SQL sessions, change feeds
 //     Transactions                         coordinators, row locks, the resolution of intents, sequences
-//     Replication, Reads, MVCC             the data path
+//     Replication, Reads, MVCC, LockDrain  the data path, leadership transfers
 //     Routing, Peers, Rendering            pending requests, links, reply bodies
 //     Core, Tracing, Wire                  the lane, its replicas, page reads, free space, spans, codecs
 //
@@ -83,6 +83,7 @@ package final class Node {
   let renderer: ReplyRenderer
   let router: RequestRouter
   let raftDriver: RaftDriver
+  let lockDrain: LockDrain
   let leadership: LeadershipTransfer
   let timestamps: TimestampClient
   let readPath: ReadPath
@@ -147,9 +148,10 @@ package final class Node {
     raftDriver = RaftDriver(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet,
       catalogCommitted: opened.shards.catalogCommitted)
+    lockDrain = LockDrain(lane: lane, router: router)
     leadership = LeadershipTransfer(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
-      raftDriver: raftDriver)
+      raftDriver: raftDriver, lockDrain: lockDrain)
     timestamps = TimestampClient(lane: lane, replicaSet: replicaSet, router: router)
     readPath = ReadPath(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, activity: activity, renderer: renderer,
@@ -535,6 +537,7 @@ package final class Node {
       applier.checkInvariants(of: replica)
       historyGC.checkInvariants(of: replica)
       transactions.participant.checkInvariants(of: replica)
+      lockDrain.checkInvariants(of: replica)
       snapshotSender.checkInvariants(of: replica)
       checkpointer.checkInvariants(of: replica)
       installer.checkInvariants(of: replica)
@@ -722,6 +725,7 @@ extension Node: NodeHooks {
     replica.forgetClock()
     replica.forgetClosing()
     transactions.participant.lostLeadership(replica)
+    lockDrain.cancel(replica)
     proposer.rerouteBatched(of: replica)
     router.rerouteStuck(at: replica)
   }

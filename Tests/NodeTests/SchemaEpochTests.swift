@@ -28,8 +28,7 @@ import Testing
 
     func moveFirstLeader(to node: Int) throws {
       let shard = shards.catalog.shard(of: table.id, .at([]))
-      #expect(try shards.execute(.transferLeadership(shard, to: harness.machines[node].identity.node)).problem == nil)
-      harness.pass(.milliseconds(300))
+      try shards.forceLeader(of: shard, to: node)
     }
 
     @discardableResult func run(_ calls: [SessionCall], by session: UInt64) throws -> SessionReply {

@@ -174,9 +174,10 @@ final class JobRunner {
       : lane.now + (job.createsShard && progress.step == .first ? .milliseconds(20) : JobWork.scheduleInterval)
     jobs.progress[job.id] = progress
     if let command {
+      let timeout = job.kind == .leader ? LeadershipTransfer.plannedTime : .seconds(2)
       router.admit(
         PendingRequest(
-          origin: .job(job.id, lane.system.raft.term), deadline: lane.now + .seconds(2),
+          origin: .job(job.id, lane.system.raft.term), deadline: lane.now + timeout,
           shard: replicaSet.shard(of: command),
           operation: command, stage: .waitingForLeader))
     } else if case .end(let state, let why) = progress.step {

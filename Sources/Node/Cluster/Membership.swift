@@ -133,6 +133,7 @@ final class Membership {
       replica.membership.move?.hasOffered = true
       leadership.offerLeadership(replica, because: .leaving, among: move.voters)
     }
+    guard !leadership.isPending(replica) else { return }
     let isOnTheWay = !own.isSettled && (own.outgoing.isEmpty ? own.goal : own.voters) == move.voters
     guard !isOnTheWay, !own.isSettled || keepsState(replica, on: move.voters) else { return }
     // A rejected change is retried at the next interval.

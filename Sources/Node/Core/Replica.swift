@@ -48,6 +48,8 @@ final class Replica {
   var receiving = SnapshotReceiving()
   /// Set while transactions use the shard through this leader.
   var locks: LockTable?
+  /// Set while `LockDrain` holds back new lock holders.
+  var lockGate: LockGate?
   /// Set while the replica is corrupt. Its tree is then neither read nor modified.
   @Boxed var corruption: ReplicaCorruption?
 

@@ -6,6 +6,9 @@ import FSRaft
 
 /// Transfers leadership: on request, when this node is degraded, and when it drains before a stop.
 ///
+/// A planned transfer first waits for the shard's lock holders (`LockDrain`). If they take too long, it is cancelled, unless the
+/// node is stopping or leaving the shard. A failing leader transfers at once.
+///
 /// Invariant: the end of a drain is reported once, and only by a node that is draining.
 final class LeadershipTransfer {
   private let lane: Lane
@@ -14,16 +17,22 @@ final class LeadershipTransfer {
   private let peerSet: PeerSet
   private let router: RequestRouter
   private let raftDriver: RaftDriver
+  private let lockDrain: LockDrain
 
   private var drainReported = false
+  /// When a stopping node no longer waits for lock holders.
+  private var stopDeadline = Instant.zero
   /// How often each shard has elected this node during the drain.
   private var electionsWhileDraining: [ShardID: Int] = [:]
   /// After transferring leadership because of a slow disk, the node reports itself as degraded until this time.
   private var degradedUntil = Instant.zero
 
+  /// The time for a transfer that the cluster has decided on itself, including the wait for lock holders.
+  static let plannedTime = Nanoseconds.seconds(5)
+
   init(
     lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, router: RequestRouter,
-    raftDriver: RaftDriver
+    raftDriver: RaftDriver, lockDrain: LockDrain
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -31,6 +40,7 @@ final class LeadershipTransfer {
     self.peerSet = peerSet
     self.router = router
     self.raftDriver = raftDriver
+    self.lockDrain = lockDrain
   }
 
   /// Handles `POST /v1/shards/1/leader`. Replies when the transfer has succeeded or failed.
@@ -45,14 +55,39 @@ final class LeadershipTransfer {
       return router.finish(
         handle, Reply(Problem(.conflict, "\(node) is still restoring its replica of this shard. Retry shortly.")))
     }
+    guard let deadline = router.requests[handle]?.deadline else { return }
     router.setStage(.transferring, of: handle)
-    raftDriver.stepRaft(replica, .transferRequested(target))
+    // The last quarter of the request's time is left for the transfer and the reply.
+    let waitingTime = Nanoseconds((deadline - lane.now).rawValue / 4 * 3)
+    afterLockHolders(of: replica, until: lane.now + waitingTime, isMandatory: false) { [router, raftDriver] outcome in
+      guard router.requests[handle]?.stage == .transferring else { return }
+      guard outcome == .timedOut else { return raftDriver.stepRaft(replica, .transferRequested(target)) }
+      let text =
+        "Transactions still hold locks in shard \(replica.shard.rawValue), and a transfer would abort them. "
+        + "Retry when they have ended. `fscluster transactions` lists them."
+      router.finish(handle, Reply(Problem(.conflict, text)))
+    }
   }
+
+  /// Calls `transfer` when the shard has no locks, or at the deadline. Unless that starts a transfer, locks are granted again.
+  private func afterLockHolders(
+    of replica: Replica, until deadline: Instant, isMandatory: Bool, _ transfer: @escaping (LockDrain.Outcome) -> Void
+  ) {
+    guard lane.settings.transactions.drainsLocks else { return transfer(.closed) }
+    lockDrain.drain(replica, until: deadline, isMandatory: isMandatory) { [unowned lockDrain] outcome in
+      transfer(outcome)
+      if !replica.raft.isTransferring { lockDrain.reopen(replica) }
+    }
+  }
+
+  /// Whether a planned transfer is waiting for the shard's lock holders.
+  func isPending(_ replica: Replica) -> Bool { lockDrain.isWaiting(for: replica) }
 
   func transferAbandoned(_ replica: Replica, _ target: Member) {
     let text = "\(target.node) did not take over in time. Check that it is running and has caught up, then retry."
     let handles = router.requests.handles { $0.shard == replica.shard && $0.stage == .transferring }
     for handle in handles { router.finish(handle, Reply(Problem(.conflict, text))) }
+    lockDrain.reopen(replica)
     if lane.isDraining { transferToNext(replica, after: target.node) }
     router.routeWaiting(replica)
   }
@@ -60,6 +95,7 @@ final class LeadershipTransfer {
   func drain() {
     guard !lane.isDraining else { return }
     lane.beginDraining()
+    stopDeadline = lane.now + TransactionSettings.stopTime
     for replica in replicaSet.replicas { transferToNext(replica, after: lane.settings.me.node) }
   }
 
@@ -71,15 +107,20 @@ final class LeadershipTransfer {
     if isWorthTransferring(replica) { transferToNext(replica, after: lane.settings.me.node) }
   }
 
-  /// Transfers leadership to the next voter after `node`. Rotating ensures that one unsuitable voter cannot block the
-  /// drain.
+  /// Transfers the leadership of a stopping node, at the latest at `stopDeadline`.
   private func transferToNext(_ replica: Replica, after node: NodeID) {
-    guard lane.fault == nil, replica.isLeader else { return }
+    guard lane.fault == nil, replica.isLeader, nextVoter(of: replica, after: node) != nil else { return }
+    afterLockHolders(of: replica, until: stopDeadline, isMandatory: true) { [unowned self] _ in
+      if let target = nextVoter(of: replica, after: node) { raftDriver.stepRaft(replica, .transferRequested(target)) }
+    }
+  }
+
+  /// Rotating through the voters ensures that an unsuitable one cannot block the drain.
+  private func nextVoter(of replica: Replica, after node: NodeID) -> Member? {
     let linked = replica.raft.configuration.voters.filter(isLinkedOnOtherNode)
     let current = linked.filter { !replica.raft.isCatchingUp($0) && $0.node != node }
     let others = current.isEmpty ? linked : current
-    guard let target = others.first(where: { $0.node > node }) ?? others.first else { return }
-    raftDriver.stepRaft(replica, .transferRequested(target))
+    return others.first(where: { $0.node > node }) ?? others.first
   }
 
   /// Returns whether a draining node should wait for another node to take over the shard. That does not help if the
@@ -107,7 +148,10 @@ final class LeadershipTransfer {
 
   /// Transfers leadership to the most up-to-date suitable follower, at most once per second.
   func offerLeadership(_ replica: Replica, because reason: TransferReason, among wanted: [Member]? = nil) {
-    guard lane.now >= replica.voterSpace.nextTransferAt, !replica.raft.isTransferring, !lane.isDraining else { return }
+    guard lane.now >= replica.voterSpace.nextTransferAt, !replica.raft.isTransferring else { return }
+    let isPlanned = reason == .leaving || reason == .mostWrites
+    // Only a failure overtakes a pending transfer. Otherwise, a stopping node has already tried to transfer.
+    guard isPending(replica) ? !isPlanned : !lane.isDraining else { return }
     let voters = replica.raft.configuration.voters.filter { wanted?.contains($0) ?? true }
     let others = replica.raft.followers.filter {
       let hasCapacity =
@@ -119,8 +163,16 @@ final class LeadershipTransfer {
     guard let target = others.max(by: { $0.match < $1.match }) else { return }
     replica.voterSpace.nextTransferAt = lane.now + .seconds(1)
     if reason == .slowDisk { degradedUntil = lane.now + .seconds(60) }
-    lane.effects.notices.append(.transferringLeadership(replica.shard, to: target.member.node, reason))
-    raftDriver.stepRaft(replica, .transferRequested(target.member))
+    guard isPlanned else { return startTransfer(replica, to: target.member, because: reason) }
+    afterLockHolders(of: replica, until: lane.now + Self.plannedTime, isMandatory: reason == .leaving) {
+      [unowned self] outcome in
+      if outcome == .closed { startTransfer(replica, to: target.member, because: reason) }
+    }
+  }
+
+  private func startTransfer(_ replica: Replica, to target: Member, because reason: TransferReason) {
+    lane.effects.notices.append(.transferringLeadership(replica.shard, to: target.node, reason))
+    raftDriver.stepRaft(replica, .transferRequested(target))
   }
 
   var isDegraded: Bool { lane.isDraining || spaceBudget.shortage != nil || lane.now < degradedUntil }

@@ -157,7 +157,7 @@ final class RequestRouter {
     if system.isRemovedWithoutLeader, !request.operation.isNodeLevel, !isServedAfterRemoval(request) {
       return .removed
     }
-    if lane.isDraining, case .client = request.origin, !request.operation.isNodeLevel {
+    if lane.isDraining, case .client = request.origin, !request.operation.isServedWhileStopping {
       return .draining(leader: leader)
     }
     guard lane.catalog.wasLinked else { return nil }

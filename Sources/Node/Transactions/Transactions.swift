@@ -105,6 +105,11 @@ package struct TransactionSettings: Sendable {
   package var silentChecksMax = 20
   /// How long a shard can tell whether a transaction has committed.
   package var statusRetention = Nanoseconds.seconds(660)
+  /// Whether a planned leadership transfer waits for lock holders. The simulator turns it off in order to lose locks often.
+  package var drainsLocks = true
+
+  /// How long a stopping node waits for transactions.
+  package static let stopTime = Nanoseconds.seconds(28)
 
   package init() {}
 

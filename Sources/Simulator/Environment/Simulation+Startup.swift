@@ -228,6 +228,8 @@ extension Simulation {
     var settings = TransactionSettings()
     let variant = options.seed % 59
     settings.idleTimeout = .milliseconds(1500)
+    // The workload of epochs loses locks on purpose, by transfers.
+    settings.drainsLocks = traits.focus != .epochs && variant % 4 != 1
     if variant % 3 == 0 { settings.bufferBytes = variant % 2 == 0 ? 0 : 500 }
     if traits.focus == .locks, options.seed % 2 == 1 { settings.bufferBytes = 0 }
     if variant % 4 == 1 { (settings.commandRows, settings.readSetMax) = (1, 2) }

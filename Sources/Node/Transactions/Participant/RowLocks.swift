@@ -26,12 +26,16 @@ final class RowLocks {
     var hasProposed = false
     /// Whether the locks stay until the transaction's intents are resolved.
     var isPrepared = false
+    /// Whether the transaction has kept its locks throughout an attempt of `LockDrain`.
+    var hasOutlastedDrain = false
     var silentChecks = 0
     /// When a sweep first saw the holder.
     var noticedAt = Instant.never
     fileprivate var newestGrant: Index?
 
     init(_ id: TransactionID) { self.id = id }
+
+    var hasLocks: Bool { newestGrant != nil }
   }
 
   private struct Lock {

@@ -122,6 +122,7 @@ final class TransactionParticipant {
     if let lost = rows.first(where: { $0.isHeld && !locks.isHeld($0.key, by: id) }) {
       return router.finish(handle, Reply(.conflict(Conflict(.lockLost, key: lost.key))))
     }
+    if replica.lockGate?.holds(handle, of: id, locks) == true { return router.setStage(.waitingForLock, of: handle) }
     guard locks.isHeld(lock.rows[0].key, by: id) || lockCount + rows.count <= lane.settings.transactions.locksMax else {
       lane.statistics.overloaded += 1
       return router.finish(handle, Reply(.overloaded))
@@ -142,7 +143,7 @@ final class TransactionParticipant {
   /// Whether a lock can be granted without a request, in a shard that can serve reads. The applied state must have all earlier
   /// writes that took no locks.
   func canLockDirectly(in replica: Replica) -> Bool {
-    guard lockCount < lane.settings.transactions.locksMax else { return false }
+    guard lockCount < lane.settings.transactions.locksMax, replica.lockGate == nil else { return false }
     #if PLANTED_BUGS
       if PlantedBug.directLockSkipsBarrier.isPlanted { return true }
     #endif
@@ -308,7 +309,7 @@ final class TransactionParticipant {
     }
   }
 
-  /// Makes the scheduler keep the shard's leader while a transaction holds locks for long, because a new leader would abort it.
+  /// Makes the scheduler keep the shard's leader while a transaction holds locks for long, because a transfer would have to wait.
   private func noteAge(of holder: LockTable.Holder, in replica: Replica) {
     holder.noticedAt = min(holder.noticedAt, lane.now)
     guard lane.now - holder.noticedAt >= Self.longTransactionTime else { return }

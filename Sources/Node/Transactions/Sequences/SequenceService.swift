@@ -57,6 +57,9 @@ final class SequenceService {
   private static let invalidRow = Problem(
     .internalError, "The counter of a sequence is invalid. Repair it with setval.")
 
+  /// The user of the transactions that write counters. No role has this name.
+  static let user = ""
+
   init(
     lane: Lane, replicaSet: ReplicaSet, router: RequestRouter, readPath: ReadPath, client: ShardClient,
     coordinator: TransactionCoordinator, statements: StatementRunner
@@ -172,7 +175,7 @@ final class SequenceService {
 
   private func lockRow(of entry: Entry, _ leadership: Leadership) {
     let deadline = lane.now + Self.stepTime
-    coordinator.begin(user: "", .readCommitted, isReadOnly: false, until: deadline) { [self] result in
+    coordinator.begin(user: Self.user, .readCommitted, isReadOnly: false, until: deadline) { [self] result in
       switch result {
       case .failure(let problem): endAll(of: entry, with: Reply(problem))
       case .success(let transaction):
