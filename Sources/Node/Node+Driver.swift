@@ -244,6 +244,23 @@ extension Node {
   /// Increases whenever `nodeDirectory` changes. Cheap enough to compare in every turn.
   package var directoryGeneration: UInt64 { peerSet.nodeDirectory.generation }
 
+  /// Whether this lane coordinates a transaction of the row API that is running a request, or has had one within `time`.
+  package func hasInteractiveTransactions(usedWithin time: Nanoseconds) -> Bool {
+    lane.fault == nil && transactions.coordinator.hasInteractive(usedWithin: time)
+  }
+
+  /// Whether a call of a row API transaction is pending. A stopping node accepts them even after it has reported `drained`.
+  package var hasTransactionCalls: Bool { !router.requests.handles { $0.operation.isTransactionCall }.isEmpty }
+
+  /// The cluster version. Unlike the catalog's, it does not fall back while the node replays its log.
+  package var finalizedVersion: ClusterVersion { versionGuard.claim.finalized }
+
+  /// Whether this node and the nodes that it hears are a majority of the system shard's voters.
+  package var hearsQuorum: Bool {
+    let voters = lane.system.raft.configuration.voters
+    return voters.count { $0.node == lane.settings.me.node || peerSet.isHeard($0.node) } > voters.count / 2
+  }
+
   /// Whether a write of the `peers` file is in flight. A stopping process waits for it.
   package var isWritingPeerMemory: Bool { fencing.state.isWriting }
 

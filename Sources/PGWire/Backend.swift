@@ -26,6 +26,12 @@ package final class Backend {
   private var skipsToSync = false
   /// When the session ends unless a whole message has arrived. Set only while it is ready for a query.
   private var idleDeadline: Instant?
+  /// Whether the session is ready for a query outside a transaction block, and no message has arrived since.
+  private var isBetweenTransactions = false
+  /// Whether the client has just connected, or checked the connection with an empty query, as pools do before they hand it out.
+  private var expectsTransaction = true
+  /// Set once the node is stopping: until then, the session waits for a transaction that it expects.
+  private var stopDeadline: Instant?
 
   /// As in PostgreSQL, a longer message is taken for a violation of the protocol.
   private static let lengthMax = 1 << 30
@@ -38,6 +44,10 @@ package final class Backend {
   /// The work that a message counts as, apart from its length (`WorkCounter`).
   private static let workOfMessage = 32
   private static let closed = SQLError(.connectionFailure, "connection to client lost").with(severity: .fatal)
+  private static let stopGrace = Nanoseconds.seconds(1)
+  private static let stopped = SQLError(
+    .adminShutdown, "terminating connection because the node is shutting down",
+    detail: "The session had no open transaction.", hint: "Connect to another node.")
 
   package init(_ stream: any WireStream, host: any SessionHost) {
     self.stream = stream
@@ -80,10 +90,19 @@ package final class Backend {
 
   private func flushIfFull() throws { if output.bytes.count >= Self.flushBytes { try flush() } }
 
+  /// When a stopping node closes the session unless input arrives. Nil if the session has work to finish.
+  private var closingTime: Instant? {
+    guard let stopDeadline, isBetweenTransactions, input.count == 0 else { return nil }
+    return expectsTransaction ? stopDeadline : host.now
+  }
+
   private func fill(to count: Int) throws {
     while input.count < count {
-      switch stream.read(into: input.prepareSpace(for: count), until: idleDeadline) {
+      let closingTime = closingTime
+      switch stream.read(into: input.prepareSpace(for: count), until: closingTime ?? idleDeadline) {
       case .received(let added): input.didRead(added)
+      case .stopping: stopDeadline = host.now + Self.stopGrace
+      case .timedOut where closingTime != nil: throw Self.stopped
       case .timedOut: throw session?.idleTimeoutError ?? Self.closed
       case .closed: throw Self.closed
       }
@@ -94,6 +113,7 @@ package final class Backend {
   private func nextMessage() throws -> Message {
     releaseMessage()
     if input.count < 5 { try fill(to: 5) }
+    isBetweenTransactions = false
     let length = Int(UInt32(bigEndian: input.bytes.loadUnaligned(fromByteOffset: 1, as: UInt32.self)))
     if length < 4 || length > Self.flushBytes, try !admitMessage(ofUnusualLength: length) {
       return (try discardMessage(ofLength: length), UnsafeRawBufferPointer(start: nil, count: 0))
@@ -150,9 +170,9 @@ package final class Backend {
         out.append(terminated: value)
       }
     }
-    output.message("Z") {
-      $0.append(UInt8(ascii: session.status == .idle ? "I" : session.status == .inBlock ? "T" : "E"))
-    }
+    let status = session.status
+    output.message("Z") { $0.append(UInt8(ascii: status == .idle ? "I" : status == .inBlock ? "T" : "E")) }
+    isBetweenTransactions = status == .idle
     try flush()
     if output.bytes.capacity > Self.idleOutputBytesMax { output.bytes = [] }
     if input.count == 0 { input.shrink(isIdle: true) }
@@ -179,6 +199,7 @@ package final class Backend {
       let error = session.abort(because: error)
       guard error.severity != .fatal else { throw error }
       output.report(error)
+      expectsTransaction = false
       skipsToSync = !endsCycle
       if !endsCycle { try flush() }
     }
@@ -290,6 +311,7 @@ extension Backend: SessionClient {
   }
 
   package func complete(tag: CommandTag?) {
+    expectsTransaction = tag == nil
     if let tag { output.complete(tag) } else { output.message("I") }
   }
 

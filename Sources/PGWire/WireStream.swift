@@ -14,6 +14,8 @@ package enum WireInput {
   /// At least one byte.
   case received(count: Int)
   case timedOut
+  /// The node has begun to stop, and the session should end after its transaction. It is reported once.
+  case stopping
   /// The connection is closed, or the session has to end.
   case closed
 }

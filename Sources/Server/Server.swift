@@ -152,8 +152,8 @@ package final class Server {
     limitMonitor = LimitMonitor(limits: parts.clients.limits)
     links = parts.links
     lifecycle = Lifecycle(
-      node: parts.node, inbox: parts.inbox, clients: parts.clients, links: parts.links, lanes: parts.lanes,
-      log: parts.log)
+      node: parts.node, inbox: parts.inbox, clients: parts.clients, sql: parts.sql, links: parts.links,
+      lanes: parts.lanes, log: parts.log)
     publisher = AddressPublisher(
       address: parts.configuration.advertise, node: parts.node, inbox: parts.inbox, log: parts.log)
     process = parts.process
@@ -171,7 +171,9 @@ package final class Server {
       node: parts.node, inbox: parts.inbox, lanes: parts.lanes, sql: parts.sql, log: parts.log.recording(nil))
     directory = parts.directory
     encryption = parts.encryption
-    keys = KeyRotator(parts.encryption, node: parts.node, ring: parts.ring, log: parts.log)
+    keys = KeyRotator(
+      parts.encryption, auditQueue: parts.lanes.isFirst ? parts.sql.auditQueue : nil, node: parts.node,
+      ring: parts.ring, log: parts.log)
     certificates = parts.certificates
     stalls = StallMonitor(log: parts.log.recording(.stall))
     diagnostics = Diagnostics(
@@ -369,7 +371,8 @@ package final class Server {
     clients.tableCalls.releaseIdleWorkers()
     fibers.releaseUnused(at: now)
     if phase == .serving {
-      clients.access.auditor.tick(at: now, isWritable: lanes.isFirst && node.isReady && !node.catalog.isFenced)
+      clients.access.auditor.tick(
+        at: now, isFirstLane: lanes.isFirst, isWritable: node.isReady && !node.catalog.isFenced)
     }
     observeHealth()
     let problems =
@@ -413,7 +416,9 @@ package final class Server {
       reached: clients.takeLimitsReached(), rejections: rejections, at: now, log: log.recording(.limit))
     guard phase != .opening, lanes.isFirst else { return }
     if node.failure == nil, !hasLoggedRemoval {
-      quorumMonitor.observe(leader: node.leader, at: now, log: log.recording(.quorum))
+      quorumMonitor.observe(leader: node.leader, hearsQuorum: node.hearsQuorum, at: now, log: log.recording(.quorum))
+      let state = quorumMonitor.state
+      if state != clients.availability.quorum { lanes.runInAll { $0.clients.follow(state) } }
     }
     serviceManager?.report(status: serviceStatus)
   }
@@ -578,7 +583,7 @@ package final class Server {
     }
     let drained = effects.drained
     effects.clear()
-    if drained { lifecycle.nodeDrained(at: now) }
+    if drained { lifecycle.nodeDrained() }
   }
 
   private func report(_ notice: Notice) {

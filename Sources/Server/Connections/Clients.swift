@@ -305,8 +305,14 @@ package final class Clients {
   /// notified with their first response.
   func drain() {
     availability.beginDraining()
-    sql.terminateAll()
+    sql.stopAfterTransactions()
     http.drain()
+  }
+
+  /// Takes lane 0's view of the quorum. A node that is cut off closes its SQL sessions.
+  func follow(_ quorum: QuorumMonitor.State) {
+    availability.quorum = quorum
+    if quorum == .cutOff { postgreSQL.closeSessionsWithoutQuorum() }
   }
 
   /// Closes a connection whose output has all been sent, or lingers first if the client may still be sending.

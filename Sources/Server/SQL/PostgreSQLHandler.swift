@@ -189,6 +189,7 @@ final class PostgreSQLHandler {
         .invalidAuthorization, "the server accepts only connections with TLS", hint: "Connect with sslmode=verify-full."
       )
     }
+    try checkAvailability()
     let isAdministrator = request.user == Role.administratorName
     guard
       isAdministrator && (!access.lease.isStored || access.lease.isCutOff(at: now))
@@ -249,6 +250,11 @@ final class PostgreSQLHandler {
       _ = rejectLogin(request, message, state, connection)
       throw SQLError(.invalidAuthorization, message)
     }
+    if access.failsClosed(for: request.user), !access.auditor.queue.isHealthy {
+      throw SQLError(
+        .cannotConnectNow, "the node cannot write audit records", detail: "The parameter audit_fail_closed is on.",
+        hint: "Connect to another node.")
+    }
     state.user = request.user
     state.incarnation = role.incarnation
     try startSession(request, isSuperuser: role.isSuperuser, state, connection)
@@ -258,12 +264,16 @@ final class PostgreSQLHandler {
     return true
   }
 
+  /// Throws 57P03, which is the only error after which libpq tries its next host.
+  private func checkAvailability() throws {
+    guard let obstacle = availability.obstacleToSessions else { return }
+    throw SQLError(.cannotConnectNow, obstacle, hint: "Connect to another node.")
+  }
+
   private func startSession(
     _ request: StartupRequest, isSuperuser: Bool, _ state: PostgreSQLConnection, _ connection: Connection
   ) throws {
-    guard !availability.isDraining else {
-      throw SQLError(.cannotConnectNow, "the node is shutting down", hint: "Connect to another node.")
-    }
+    try checkAvailability()
     guard connections.admit(connection) || isSuperuser && connections.reserve.admitsSuperuserSession,
       let handshake = state.handshake
     else {
@@ -308,7 +318,7 @@ final class PostgreSQLHandler {
       connection.transport.send(bytes)
       state.unacknowledgedBytes += bytes.count
     case .resumedInput: state.isInputFull = false
-    case .finished: close(state, connection)
+    case .finished: if state.fiber != nil { close(state, connection) }
     case .completed, .replied: preconditionFailure("these messages are not for the client")
     }
     connections.markDirty(connection)
@@ -332,6 +342,23 @@ final class PostgreSQLHandler {
         || role?.incarnation != state.incarnation
     else { return }
     fiber.terminate(isDisconnected: false)
+  }
+
+  /// Closes all sessions with 08006, so that pools reconnect elsewhere. The handler sends the error itself, because a session
+  /// that waits for a commit cannot be interrupted.
+  func closeSessionsWithoutQuorum() {
+    let error = SQLError(
+      .connectionFailure, "terminating connection because the node cannot reach a quorum",
+      detail: "The outcome of a commit in progress is unknown. Any other open transaction is rolled back.",
+      hint: "Connect to another node.")
+    var message = MessageWriter()
+    message.report(error.with(severity: .fatal))
+    for case let connection? in connections.slots where !connection.isEnding {
+      guard let state = connection.postgreSQL, let fiber = state.fiber else { continue }
+      fiber.terminate(isDisconnected: true)
+      if !fiber.isInsideMessage { connection.transport.send(message.bytes) }
+      close(state, connection)
+    }
   }
 
   /// Checks all sessions at once. Called after a change of the access policy.

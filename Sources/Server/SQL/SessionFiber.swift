@@ -46,6 +46,10 @@ final class SessionFiber: @unchecked Sendable {
   private var isSignalled = false
   private var unsentBytes = 0
   private var isDisconnected = false
+  /// Whether the session has yet to learn that the node is stopping.
+  private var hasStopNotice = false
+  /// Whether the output so far may end inside a message.
+  private(set) var isInsideMessage = false
   /// What the session is waiting for while its helpers work.
   private var areHelpersReady: (() -> Bool)?
 
@@ -159,6 +163,12 @@ final class SessionFiber: @unchecked Sendable {
     fiber.wake()
   }
 
+  /// Makes the session of a connection end once it is between two transactions.
+  func stopAfterTransaction() {
+    hasStopNotice = true
+    fiber.wake()
+  }
+
   /// Makes the session end. Unless the client is gone, it can still send its last messages.
   func terminate(isDisconnected: Bool) {
     interruptionLevel.store(2, ordering: .relaxed)
@@ -250,6 +260,7 @@ extension SessionFiber: WireStream {
   func read(into buffer: UnsafeMutableRawBufferPointer, until deadline: Instant?) -> WireInput {
     fiber.onLane {
       while input.isEmpty, !isTerminated {
+        if exchange(&hasStopNotice, with: false) { return .stopping }
         guard let deadline else {
           fiber.wait()
           continue
@@ -282,6 +293,7 @@ extension SessionFiber: WireStream {
   }
 
   private func writeInPieces(_ bytes: [UInt8]) -> Bool {
+    isInsideMessage = true
     for start in stride(from: 0, to: bytes.count, by: Self.pieceBytesMax) {
       guard writePiece(Array(bytes[start...].prefix(Self.pieceBytesMax))) else {
         // The client could not find the start of another message.
@@ -290,6 +302,7 @@ extension SessionFiber: WireStream {
       }
       fiber.yieldIfDue(afterWork: ScheduledFiber.sliceWork)
     }
+    isInsideMessage = false
     return true
   }
 

@@ -6,6 +6,7 @@ final class Availability {
   private let node: Node
   private let lanes: Lanes
   private(set) var isDraining = false
+  var quorum = QuorumMonitor.State.available
 
   init(node: Node, lanes: Lanes) {
     self.node = node
@@ -19,6 +20,14 @@ final class Availability {
   var endOfService: Problem? {
     if let failure = node.failure { return Problem(.notReady, "The node has failed: \(failure.text).") }
     return isDraining ? Problem(.draining, "The node is stopping.") : nil
+  }
+
+  /// Why a client of PostgreSQL's protocol should connect to another node, or nil.
+  var obstacleToSessions: String? {
+    if node.failure != nil { return "the node has failed" }
+    if isDraining { return "the node is shutting down" }
+    // `quorum` is up to a second old.
+    return quorum == .available || node.knowsSystemLeader ? nil : "the node cannot reach a quorum"
   }
 
   /// Why `/readyz` fails, or nil.

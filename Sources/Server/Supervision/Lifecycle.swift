@@ -14,7 +14,7 @@ final class Lifecycle {
     /// The log's start block is being written.
     case opening
     case serving
-    /// After SIGTERM: transferring leadership and finishing pending requests.
+    /// After SIGTERM: transferring leadership and finishing transactions and requests.
     case draining(until: Instant)
     /// No requests are pending, and the log is being sealed.
     case closing(until: Instant)
@@ -23,20 +23,35 @@ final class Lifecycle {
     case stopped
   }
 
+  /// How far the drain of this lane's clients has come.
+  private enum ClientDrain {
+    case finishingTransactions(until: Instant)
+    /// The remaining sessions have been terminated.
+    case finishingRequests
+    case finished
+  }
+
+  /// No connection shows whether the client of a row API transaction is still there. After this pause, it is taken to be gone.
+  private static let clientPauseMax = Nanoseconds.seconds(5)
+
   private let node: Node
   private let inbox: Inbox
   private let clients: Clients
+  private let sql: SQLSessions
   private let links: LinkTable
   private let lanes: Lanes
   private let log: Logger
+  private var clientDrain = ClientDrain.finishingTransactions(until: .never)
+  private var isNodeDrained = false
   private var drainedLanes = 0
   private(set) var phase = Phase.opening
 
-  init(node: Node, inbox: Inbox, clients: Clients, links: LinkTable, lanes: Lanes, log: Logger) {
+  init(node: Node, inbox: Inbox, clients: Clients, sql: SQLSessions, links: LinkTable, lanes: Lanes, log: Logger) {
     self.lanes = lanes
     self.node = node
     self.inbox = inbox
     self.clients = clients
+    self.sql = sql
     self.links = links
     self.log = log
   }
@@ -44,7 +59,8 @@ final class Lifecycle {
   /// When the current step of the shutdown times out.
   var nextDeadline: Instant {
     switch phase {
-    case .draining(let until), .closing(let until), .leaving(let until): until
+    case .draining(let until): if case .finishingTransactions(let earlier) = clientDrain { earlier } else { until }
+    case .closing(let until), .leaving(let until): until
     case .opening, .serving, .stopped: Instant.never
     }
   }
@@ -69,13 +85,32 @@ final class Lifecycle {
 
   private func beginDraining(at now: Instant) {
     phase = .draining(until: lanes.isFirst ? now + .seconds(30) : .never)
+    clientDrain = .finishingTransactions(until: now + TransactionSettings.stopTime)
     clients.drain()
     inbox.put(.drainRequested)
   }
 
-  /// Handles a lane's report that its drain has finished.
-  func nodeDrained(at now: Instant) {
-    guard lanes.isFirst else { return lanes.run(in: LaneID(0)) { $0.lifecycle.nodeDrained(at: now) } }
+  /// Notes that this lane has transferred its leaderships and finished the requests that it had.
+  func nodeDrained() { isNodeDrained = true }
+
+  private func continueDraining(at now: Instant) {
+    if case .finishingTransactions(let until) = clientDrain {
+      if sql.count > 0 || node.hasInteractiveTransactions(usedWithin: Self.clientPauseMax) {
+        guard now >= until || node.failure != nil else { return }
+        log.warning("ending the transactions that are still open", metadata: ["sessions": "\(sql.count)"])
+      }
+      sql.terminateAll()
+      clientDrain = .finishingRequests
+    }
+    guard case .finishingRequests = clientDrain, isNodeDrained, sql.count == 0, !node.hasTransactionCalls else {
+      return
+    }
+    clientDrain = .finished
+    laneDrained(at: now)
+  }
+
+  private func laneDrained(at now: Instant) {
+    guard lanes.isFirst else { return lanes.run(in: LaneID(0)) { $0.lifecycle.laneDrained(at: now) } }
     drainedLanes += 1
     if drainedLanes == lanes.count, case .draining = phase { beginClosing(at: now) }
   }
@@ -89,6 +124,7 @@ final class Lifecycle {
     case .draining where lanes.isFirst && isQuorumLost && node.leader == nil:
       log.warning("ending the drain: requests cannot finish without a quorum")
       beginClosing(at: now)
+    case .draining: continueDraining(at: now)
     case .closing(let until) where (node.isClosed || node.failure != nil) && !node.isWritingPeerMemory || now >= until:
       phase = .leaving(until: now + .milliseconds(500))
       clients.finishAll()
@@ -101,6 +137,7 @@ final class Lifecycle {
   private func beginClosing(at now: Instant) {
     lanes.runInAll { server in
       server.lifecycle.phase = .closing(until: now + .seconds(5))
+      server.sql.terminateAll()
       server.inbox.put(.closeRequested)
     }
   }

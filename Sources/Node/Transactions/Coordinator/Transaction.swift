@@ -33,6 +33,8 @@ final class Transaction {
   /// Whether a statement is running.
   var isBusy = false
   var isCommitting = false
+  /// Whether a client of the row API began the transaction, so that it belongs to no session or request.
+  var isInteractive = false
   /// Whether the transaction applies another datacenter's changes. It takes no locks and has no timeouts.
   var isReplicated = false
   /// See `ShardRequest.freesSpace`.

@@ -44,6 +44,7 @@ final class TransactionCalls {
         switch result {
         case .failure(let problem): router.finish(handle, Reply(problem))
         case .success(let transaction):
+          transaction.isInteractive = true
           if router.requests[handle] == nil { coordinator.rollBack(transaction) }
           router.finish(handle, began(transaction, at: now))
         }

@@ -47,6 +47,11 @@ final class TransactionCoordinator {
   func transaction(_ id: TransactionID) -> Transaction? { active[id] }
   func end(of id: TransactionID) -> TransactionEnd? { ended[id] }
 
+  /// See `Node.hasInteractiveTransactions`.
+  func hasInteractive(usedWithin time: Nanoseconds) -> Bool {
+    active.values.contains { $0.isInteractive && ($0.isBusy || $0.isCommitting || lane.now - $0.usedAt < time) }
+  }
+
   /// Begins a transaction with a new timestamp, which can serve as its snapshot.
   func begin(
     user: String, _ isolation: Isolation, isReadOnly: Bool, until deadline: Instant,
