@@ -12,6 +12,8 @@ package struct FileKey {
 
   package init(_ master: MasterKey, salt: [UInt8]) { key = master.wrapping.derived(salt: salt, "filestore/1 file") }
 
+  init(dataKey: SecretKey, salt: [UInt8]) { key = dataKey.derived(salt: salt, "filestore/1 record") }
+
   /// Returns the AES-256-GCM ciphertext followed by its 16-byte tag, which also covers `associated`.
   package func seal(_ plain: [UInt8], associated: [UInt8]) -> [UInt8] {
     var sealed = [UInt8](repeating: 0, count: plain.count)

@@ -75,6 +75,34 @@ import Testing
     #expect(!showsRow())
   }
 
+  /// Prunes the audit log when its first records are this many days old.
+  private func prune(afterDays days: Int64) throws {
+    try onSessionThread { [node] in
+      Result {
+        let host = MemoryHost(node)
+        let session = SessionState(engine: node.engine, host: host, user: Role.administratorName, processID: 0)
+        defer { withExtendedLifetime(host) {} }
+        host.wallTime += days * 86_400_000_000
+        try AuditLog(session).append()
+        while try AuditLog(session).prune() {}
+      }
+    }.get()
+  }
+
+  @Test func expiredAuditRecordsArePrunedExceptForTheLast() throws {
+    #expect(MemoryNode(isFinalized: false).run("alter system set audit_retention = '2d'") == ["ERROR 55000"])
+    #expect(node.run("alter system set audit_retention = 90") == ["ERROR 22023"])
+    node.run(["alter system set audit_log = on", "create role ann"])
+    try prune(afterDays: 1_000)
+    node.run("alter system set audit_retention = '48h'")
+    #expect(node.run("show audit_retention").contains("2d"))
+    try prune(afterDays: 1)
+    #expect(try auditLog().map(\.sequence) == [1, 2, 3])
+    try prune(afterDays: 3)
+    node.run("drop role ann")
+    #expect(try auditLog().map(\.sequence) == [3, 4])
+  }
+
   @Test func onlyCommittedChangesAreAuditedAndWithoutPasswords() throws {
     node.run([
       "create table before (id integer)", "alter system set audit_log = on",

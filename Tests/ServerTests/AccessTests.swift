@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLSession
+import FSSealing
 import Foundation
 import Testing
 
@@ -38,11 +39,52 @@ import Testing
     return records
   }
 
-  @Test func flushedRecordsSurviveARestartAndATornLine() throws {
-    let directory = FileManager.default.temporaryDirectory.appending(path: "audit-\(UUID())")
+  private let directory = FileManager.default.temporaryDirectory.appending(path: "audit-\(UUID())")
+  private var file: URL { directory.appending(path: AuditQueueFile.name) }
+
+  @Test func aFailedWriteIsReportedUntilTheFileIsRepaired() throws {
+    let queue = AuditQueue(directory: directory.path)
+    let number = queue.add(record(1))
+    #expect(queue.durability(of: number) == .pending)
+    queue.flush()
+    queue.repair()
+    #expect(queue.durability(of: number) == .failed && !queue.isHealthy)
     try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(at: directory) }
-    let file = directory.appending(path: AuditQueue.fileName)
+    queue.repair()
+    #expect(queue.durability(of: number) == .durable && queue.isHealthy)
+    #expect(drained(AuditQueue(directory: directory.path)).map(\.object) == ["1"])
+  }
+
+  @Test func theFileIsEncryptedAndOutlivesItsOldKeys() throws {
+    try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(at: directory) }
+    let masters = try MasterKeys(Array(String(repeating: "ab", count: 32).utf8), mode: 0o600, path: "master")
+    let keyring = try Keyring(nil, masters: masters, directory: 1, path: "keys", keyFile: "master")
+    let queue = AuditQueue(directory: directory.path)
+    // Plaintext before the upgrade, then the first key, then the second.
+    for number in 1...3 {
+      if number == 3 { try keyring.rotate(masters) { _ in } }
+      queue.use(RecordSealer(keyring, seals: number > 1))
+      #expect(queue.hasOldKeys == (number > 1))
+      queue.repair()
+      queue.add(record(number))
+      queue.flush()
+      let isPlain = try String(contentsOf: file, encoding: .utf8).contains("login")
+      #expect(isPlain == (number == 1) && !queue.hasOldKeys)
+    }
+    try keyring.destroyOldKeys(sequence: 1) { _ in }
+    var bytes = try Data(contentsOf: file)
+    bytes[100] = bytes[100] == 0x30 ? 0x31 : 0x30
+    try bytes.write(to: file)
+    let restarted = AuditQueue(directory: directory.path)
+    restarted.use(RecordSealer(keyring, seals: true))
+    #expect(drained(restarted).map(\.object) == ["2", "3"], "only the record that was altered is lost")
+  }
+
+  @Test func flushedRecordsSurviveARestartAndATornLine() throws {
+    try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(at: directory) }
     for number in [1, 2] {
       let queue = AuditQueue(directory: directory.path)
       queue.add(record(number))

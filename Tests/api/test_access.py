@@ -144,6 +144,7 @@ STATEMENTS = {
     "grant": ("grant select on t to other", "grant select on t to x with grant option"),
     "reassignOwned": ("reassign owned by other to x", "grant other to x"), "dropOwned": ("drop owned by other", "grant other to x"),
     "setAuditing": ("alter system set audit_log = on", "alter role x superuser"),
+    "setAuditOption": ("alter system set audit_retention = '90d'", "alter role x superuser"),
     "setDatabaseOwner": ("alter database filestore owner to x", "alter database filestore owner to x; alter role x createdb"),
     # These cannot run in a transaction block, and have a test of their own.
     "createDatabase": None, "dropDatabase": None,

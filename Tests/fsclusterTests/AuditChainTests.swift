@@ -24,11 +24,13 @@ import Testing
   private let log = chain((1...5).map { text($0) })
 
   /// Returns `intact`, or the kind of tampering and its position.
-  private func verdict(_ entries: [AuditEntry], head: AuditCheckpoint? = nil, checkpoint: AuditCheckpoint? = nil)
-    -> String
-  {
+  private func verdict(
+    _ entries: [AuditEntry], head: AuditCheckpoint? = nil, checkpoint: AuditCheckpoint? = nil,
+    pruned: AuditCheckpoint = .empty
+  ) -> String {
     var chain = AuditChain(checkpoint: checkpoint)
     do throws(AuditTampering) {
+      try chain.skip(through: pruned)
       for entry in entries { try chain.append(entry) }
       try chain.finish(head: head ?? Self.end(entries))
       return "intact"
@@ -40,6 +42,17 @@ import Testing
     #expect(log[0].hash == "ae641f0240d1db4e35e3b72e03f4f84f8d45bf33172ecbff79eb32e4b2045b8c")
     #expect(verdict([]) == "intact")
     for count in 0...5 { #expect(verdict(log, checkpoint: Self.end(Array(log.prefix(count)))) == "intact") }
+  }
+
+  @Test func aPrunedLogMatchesOnlyTheCheckpointsThatItStillReaches() {
+    let positions = (0...5).map { Self.end(Array(log.prefix($0))) }
+    let verdicts = positions.map { verdict(Array(log[2...]), checkpoint: $0, pruned: positions[2]) }
+    #expect(verdicts == ["intact", "pruned 2", "intact", "intact", "intact", "intact"])
+    #expect(verdict(Array(log[3...]), pruned: positions[2]) == "removed 3")
+    #expect(verdict([], head: positions[5], pruned: positions[5]) == "truncated 6")
+    let forged = AuditCheckpoint(sequence: 2, hash: positions[1].hash)
+    #expect(verdict(Array(log[2...]), pruned: forged) == "changed 3")
+    #expect(verdict(Array(log[2...]), checkpoint: positions[2], pruned: forged) == "rewritten 2")
   }
 
   @Test(arguments: 1...5) func aChangedRecordIsNamed(sequence: Int) {

@@ -149,9 +149,10 @@ package final class AccessService {
     do { try AuditLog(session).append() } catch let error as SQLError
       where [.readOnlyTransaction, .diskFull].contains(error.state)
     {}
-    let (head, records, hasMore) = try AuditLog(session).read(after: after, limit: limit)
+    let (head, pruned, records, hasMore) = try AuditLog(session).read(after: after, limit: limit)
     let next = hasMore ? "\(records.last?.sequence ?? after)" : "null"
     let start = #"{"enabled":\#(try session.access.currentPolicy().isAuditing),"next":\#(next),"head":"#
-    return Reply(outcome: .result, body: start.utf8 + head.json + #","records":"#.utf8 + records.json + "}".utf8)
+    let positions: [UInt8] = start.utf8 + head.json + #","pruned":"#.utf8 + pruned.json
+    return Reply(outcome: .result, body: positions + #","records":"#.utf8 + records.json + "}".utf8)
   }
 }

@@ -1,4 +1,5 @@
 import FSAPI
+import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
@@ -18,7 +19,7 @@ extension Error {
 extension Problem {
   /// Creates the problem that is closest to an SQL error.
   package init(_ error: SQLError) {
-    self.init(error, codes: [("23", .conflict)])
+    self.init(error, codes: error.cause == .auditUnavailable ? [("58", .notReady)] : [("23", .conflict)])
   }
 
   private init(_ error: SQLError, codes own: [(prefix: String, code: ErrorCode)]) {

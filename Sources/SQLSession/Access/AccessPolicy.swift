@@ -24,6 +24,7 @@ package struct AccessPolicy: Sendable {
     package var list: AccessList?
     package var token: IssuedToken?
     var isAuditing: Bool?
+    var auditOptions: AuditOptions?
 
     package init(role: Role? = nil, list: AccessList? = nil, token: IssuedToken? = nil, isAuditing: Bool? = nil) {
       self.role = role
@@ -40,6 +41,7 @@ package struct AccessPolicy: Sendable {
   package static let tableName = StorageName.prefix + "access"
   static let versionKey = "version"
   static let auditKey = "audit"
+  static let auditOptionsKey = "audit-options"
 
   /// Differs between any two versions. Nil if nothing has ever been stored.
   package internal(set) var version: [UInt8]?
@@ -85,6 +87,7 @@ package struct AccessPolicy: Sendable {
 
   /// Whether changes, logins and denials are recorded.
   package var isAuditing: Bool { self[Self.auditKey]?.isAuditing ?? false }
+  package var auditOptions: AuditOptions { self[Self.auditOptionsKey]?.auditOptions ?? AuditOptions() }
 
   package func role(named name: String) -> Role? {
     self[Self.key(ofRole: name)]?.role

@@ -125,6 +125,16 @@ package struct PolicyEditor {
     if isOn { _ = try ServiceTable(creating: AuditLog.tableName, session) }
     try write(AccessPolicy.auditKey, isOn ? .init(isAuditing: true) : nil, isRestrictive: isOn)
   }
+
+  /// Implements `ALTER SYSTEM SET` for `audit_retention` and `audit_fail_closed`. Throws 22023, and 55000 before cluster version 2.
+  package func setAuditOption(_ name: String, to value: String?) throws {
+    try session.require(.second, for: "the parameter \(name)")
+    var options = policy.auditOptions
+    try options.set(name, to: value)
+    var entry = AccessPolicy.Entry()
+    entry.auditOptions = options
+    try write(AccessPolicy.auditOptionsKey, options == AuditOptions() ? nil : entry, isRestrictive: options.failsClosed)
+  }
 }
 
 /// Keeps the access lists in step with the creation, the owners and the removal of objects.

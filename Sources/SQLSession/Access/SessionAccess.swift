@@ -204,7 +204,7 @@ package final class SessionAccess {
     return held.subtracting(policy.audited(on: object))
   }
 
-  /// Records the accesses that are audited, without checking them.
+  /// Records the accesses that are audited, without checking them. Throws 58030 if that fails and auditing fails closed.
   func recordAccess(_ requirements: [Requirement], statement: @autoclosure () -> String? = nil) throws {
     guard !requirements.isEmpty, case let policy = try policy(), policy.isAuditing else { return }
     var recorded: [(key: String, privileges: Privileges)] = []
@@ -216,7 +216,7 @@ package final class SessionAccess {
       session.leaveLane()
       var record = AuditRecord(.tableAccess, audited.names.joined(separator: ", "), by: session)
       (record.object, record.statement) = (requirement.object.name, statement())
-      write(record)
+      if !write(record), policy.auditOptions.failsClosed { throw SQLError.auditUnavailable }
     }
   }
 
@@ -276,10 +276,10 @@ package final class SessionAccess {
     write(AuditRecord(.denied, error.message, by: session))
   }
 
-  /// Blocks until the record is on the disk.
-  private func write(_ record: AuditRecord) {
+  /// Blocks until the record is on the disk. Returns false if it cannot be.
+  @discardableResult private func write(_ record: AuditRecord) -> Bool {
     session.leaveLane()
-    session.engine.audit.add(record)
+    return session.engine.audit.add(record)
   }
 
   // MARK: - Other sessions

@@ -9,6 +9,7 @@
 // 1. A change and its pending record commit together.
 // 2. One transaction appends records to the chain and removes them from their source, so each is appended exactly once.
 // 3. The hash of a record is the SHA-256 digest of the previous hash followed by the record's text.
+// 4. Only a prefix of the chain is pruned, and the transaction that removes it stores its last position and hash.
 
 import FSAPI
 import FSEncoding
@@ -20,9 +21,9 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// Appends to the audit log and reads it.
+/// Appends to the audit log, prunes it and reads it.
 package struct AuditLog {
-  /// The end of the chain. The hash is hexadecimal.
+  /// The end of the chain, or of its pruned part. The hash is hexadecimal.
   package struct Head: Codable {
     var sequence: UInt64 = 0
     var hash = String(repeating: "0", count: 64)
@@ -37,6 +38,10 @@ package struct AuditLog {
 
   static let tableName = StorageName.prefix + "audit"
   private static let headKey = "head"
+  private static let prunedKey = "pruned"
+  /// The records that one transaction removes, and the transactions of one call of `prune`.
+  private static let prunedMax = 500
+  private static let pruningStepsMax = 20
   /// The pending records that one transaction appends.
   private static let pendingMax = 2_000
 
@@ -106,7 +111,7 @@ package struct AuditLog {
       head.sequence += 1
       record.sequence = head.sequence
       let text = record.json
-      head.hash = Hex.encode(Digest.sha256((Hex.decode(head.hash.utf8) ?? []) + text))
+      head.hash = Self.hash(of: text, after: head)
       writes.append((Self.key(head.sequence), head.hash.utf8 + text))
     }
     try table.write(writes + [(Self.headKey, head.json)], in: storage)
@@ -127,21 +132,63 @@ package struct AuditLog {
     return (try ordered.map { ($0.key, try AuditRecord(json: $0.value)) }, rest != nil)
   }
 
-  /// Returns the head, and at the same snapshot up to `limit` records after a sequence number.
-  package func read(after: UInt64, limit: Int) throws -> (head: Head, records: [Link], hasMore: Bool) {
-    guard let table = ServiceTable(Self.tableName, session) else { return (Head(), [], false) }
+  /// Removes the oldest records if they have outlived `audit_retention`. Returns true if more of them may be left.
+  ///
+  /// The last expired record stays. Its time is covered by later checkpoints, and proves that nothing younger was removed.
+  package func prune() throws -> Bool {
+    guard let table = ServiceTable(Self.tableName, session), !session.isStandby,
+      case let retention = try session.access.read().auditOptions.retentionSeconds, retention > 0
+    else { return false }
+    let horizon = DateTime(microseconds: session.host.wallTime - Int64(retention) * 1_000_000)
+    for _ in 0..<Self.pruningStepsMax {
+      guard try session.autonomously({ try prune(before: horizon, from: table, $0) }) else { return false }
+    }
+    return true
+  }
+
+  private func prune(before horizon: DateTime, from table: ServiceTable, _ storage: StorageTransaction) throws -> Bool {
+    let pruned = try table.lock([Self.prunedKey], in: storage)[0].map(Head.init(json:)) ?? Head()
+    storage.beginStatement()
+    let range = table.range("log/", from: Self.key(pruned.sequence &+ 1))
+    let page = try storage.execute([.scan(range, limit: Self.prunedMax, .never)])[0].page
+    // Pruning stops at a broken link, so that it never erases the evidence of tampering.
+    var expired: [Head] = []
+    for row in page.rows {
+      let link = Self.link(table.decode(row))
+      let previous = expired.last ?? pruned
+      let text = Array(link.record.utf8)
+      guard link.sequence == previous.sequence &+ 1, link.hash == Self.hash(of: text, after: previous),
+        let record = try? AuditRecord(json: text),
+        let time = Array(record.time.utf8).withBytes({ try? DateTime.parse($0) }), time < horizon
+      else { break }
+      expired.append(Head(sequence: link.sequence, hash: link.hash))
+    }
+    guard let end = expired.dropLast().last else { return false }
+    let deletions = expired.dropLast().map { (key: Self.key($0.sequence), value: [UInt8]?.none) }
+    try table.write(deletions + [(Self.prunedKey, end.json)], in: storage)
+    return expired.count == page.rows.count && page.rest != nil
+  }
+
+  private static func hash(of text: [UInt8], after previous: Head) -> String {
+    Hex.encode(Digest.sha256((Hex.decode(previous.hash.utf8) ?? []) + text))
+  }
+
+  private static func link(_ row: (key: String, value: [UInt8])) -> Link {
+    Link(
+      sequence: UInt64(row.key.dropFirst(4)) ?? 0, record: String(utf8: row.value.dropFirst(64)),
+      hash: String(utf8: row.value.prefix(64)))
+  }
+
+  /// Returns the head, the last pruned position, and at the same snapshot up to `limit` records after a sequence number.
+  package func read(after: UInt64, limit: Int) throws -> (head: Head, pruned: Head, records: [Link], hasMore: Bool) {
+    guard let table = ServiceTable(Self.tableName, session) else { return (Head(), Head(), [], false) }
     return try session.autonomously { storage in
       let range = table.range("log/", from: Self.key(after + 1))
       let page = try storage.execute([.scan(range, limit: limit, .never)])[0].page
-      let head = try storage.get([table.key(Self.headKey)])[0].map {
-        try Head(json: Array(KeyValueTable.value(in: $0)))
+      let ends = try storage.get([table.key(Self.headKey), table.key(Self.prunedKey)]).map { row in
+        try row.map { try Head(json: Array(KeyValueTable.value(in: $0))) } ?? Head()
       }
-      let records = page.rows.map(table.decode).map { key, value in
-        Link(
-          sequence: UInt64(key.dropFirst(4)) ?? 0, record: String(utf8: value.dropFirst(64)),
-          hash: String(utf8: value.prefix(64)))
-      }
-      return (head ?? Head(), records, page.rest != nil)
+      return (ends[0], ends[1], page.rows.map { Self.link(table.decode($0)) }, page.rest != nil)
     }
   }
 }

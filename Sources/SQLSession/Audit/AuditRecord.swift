@@ -1,5 +1,7 @@
+import FSAPI
 import FSCPgQuery
 import FSSQLSyntax
+import FSSQLTypes
 import FSSchema
 
 /// One event in the audit log. It is stored as JSON (Docs/Formats-sql.md).
@@ -81,12 +83,32 @@ package struct QueuedAuditRecord: Codable, Sendable {
 /// Takes the records that belong to no transaction, such as denials.
 package struct AuditSink: Sendable {
   let node: String
-  /// Blocks until the record is durable on the node, or cannot be.
-  let add: @Sendable (AuditRecord) -> Void
+  /// Blocks until the record is durable on the node. Returns false if it cannot be.
+  let add: @Sendable (AuditRecord) -> Bool
 
-  package init(node: String = "", add: @escaping @Sendable (AuditRecord) -> Void = { _ in }) {
+  package init(node: String = "", add: @escaping @Sendable (AuditRecord) -> Bool = { _ in true }) {
     self.node = node
     self.add = add
+  }
+}
+
+extension Problem {
+  /// Rejects a request because `audit_fail_closed` is on and the node cannot store its record.
+  package static let auditUnavailable = Problem(
+    .notReady,
+    "The node cannot write an audit record, and audit_fail_closed is on. The request was not executed. Use another node.",
+    retry: .elsewhere)
+}
+
+extension SQLError {
+  /// Like `Problem.auditUnavailable`, for a statement.
+  static var auditUnavailable: SQLError {
+    var error = SQLError(
+      .ioError, "could not write an audit record",
+      detail: "The node's audit queue is full or cannot be written, and audit_fail_closed is on.",
+      hint: "Connect to another node.")
+    error.cause = .auditUnavailable
+    return error
   }
 }
 

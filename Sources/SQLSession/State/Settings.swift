@@ -93,8 +93,9 @@ package final class Settings {
   ]
   /// The parameters that `SessionState` computes.
   private static let computed = [
-    "audit_log", "in_hot_standby", "is_superuser", "lc_collate", "lc_ctype", "server_version",
-    "session_authorization", "transaction_deferrable", "transaction_isolation", "transaction_read_only",
+    "audit_fail_closed", "audit_log", "audit_retention", "in_hot_standby", "is_superuser", "lc_collate", "lc_ctype",
+    "server_version", "session_authorization", "transaction_deferrable", "transaction_isolation",
+    "transaction_read_only",
   ]
   package static let names = (definitions.map(\.name) + computed).sorted { $0.asciiLowercased < $1.asciiLowercased }
 

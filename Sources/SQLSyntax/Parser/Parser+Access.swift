@@ -51,10 +51,14 @@ extension Parser {
         roles(nodes(drop.n_roles, drop.roles)), cascades: drop.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE)
     case PG_QUERY__NODE__NODE_ALTER_SYSTEM_STMT:
       let set = node.alter_system_stmt.pointee.setstmt.pointee
-      guard string(set.name) == "audit_log" else {
-        throw unsupported("ALTER SYSTEM for a parameter other than audit_log")
+      let name = string(set.name) ?? ""
+      guard ["audit_log", "audit_retention", "audit_fail_closed"].contains(name) else {
+        throw unsupported("ALTER SYSTEM for a parameter other than those of the audit log")
       }
       let values = try words(set.n_args, set.args)
+      guard name == "audit_log" else {
+        return .setAuditOption(name, to: values.isEmpty ? nil : values.joined(separator: ", "))
+      }
       guard values.count <= 1, let isOn = TextFormat.boolean(values.first ?? "off") else {
         throw SQLError.invalidParameter("parameter \"audit_log\" requires a Boolean value")
       }

@@ -59,6 +59,8 @@ extension Syntax {
     case reassignOwned([RoleName], to: RoleName)
     case dropOwned([RoleName], cascades: Bool)
     case setAuditing(Bool)
+    /// A nil value restores the default.
+    case setAuditOption(String, to: String?)
 
     package var tag: String {
       switch self {
@@ -72,7 +74,7 @@ extension Syntax {
       case .setDatabaseOwner: return "ALTER DATABASE"
       case .reassignOwned: return "REASSIGN OWNED"
       case .dropOwned: return "DROP OWNED"
-      case .setAuditing: return "ALTER SYSTEM"
+      case .setAuditing, .setAuditOption: return "ALTER SYSTEM"
       }
     }
   }

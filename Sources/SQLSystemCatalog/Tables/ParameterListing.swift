@@ -23,7 +23,8 @@ package struct ParameterListing {
     let reset = (try? session.initialSettings.get(name).value) ?? value
     func optional(_ text: String?) -> Datum { text.map(Datum.text) ?? .null }
     func inBaseUnit(_ value: String) -> Datum { .text(Settings.convert(value, to: parameter?.unit)) }
-    let context = parameter.map { $0.isSettable ? "user" : $0.context } ?? (name == "audit_log" ? "sighup" : "user")
+    let context =
+      parameter.map { $0.isSettable ? "user" : $0.context } ?? (name.hasPrefix("audit_") ? "sighup" : "user")
     let valueType = parameter?.valueType ?? (boot == "on" || boot == "off" ? "bool" : "string")
     let choices = parameter?.choices.map(Datum.text) ?? []
     return [
@@ -47,7 +48,9 @@ package struct ParameterListing {
   /// Covers the parameters that can have several values. Never iterated.
   private static let summaries: [String: String] = [
     "application_name": "The name of the client in monitoring and logs.",
+    "audit_fail_closed": "Whether a node rejects the work that it cannot record in the audit log.",
     "audit_log": "Whether the cluster keeps an audit log.",
+    "audit_retention": "The age at which audit records are removed, or 0 to keep them.",
     "check_function_bodies": withoutEffect,
     "client_min_messages": "The lowest severity of the messages that are sent to the client.",
     "DateStyle": "The format in which dates are printed, and the order of the fields in ambiguous input.",

@@ -63,6 +63,12 @@ final class AccessControl {
   /// Whether events are recorded. A node that has never read the policy cannot know, and records them.
   var isAuditing: Bool { lease.isAuditing || lease.isStored && lease.readAt == nil }
 
+  /// Whether a user's logins and operations are rejected if they cannot be recorded. The administrator is exempt, in order to
+  /// repair the node or change the parameter.
+  func failsClosed(for user: String) -> Bool {
+    lease.isAuditing && user != Role.administratorName && lease.policy.auditOptions.failsClosed
+  }
+
   // MARK: - Waiting
 
   /// Like `wait(_:at:)`, for a continuation.

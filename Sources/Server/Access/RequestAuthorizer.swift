@@ -1,6 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSSQLSession
 import FSSQLTypes
 import FSTables
 import FSTransport
@@ -33,7 +34,7 @@ final class RequestAuthorizer {
 
   private var now: Instant { clock.now }
 
-  /// The longest time that an operation waits for its audit record to become durable.
+  /// The longest time that an operation waits for its audit record to become durable, unless auditing fails closed.
   private static let auditWait = Nanoseconds.seconds(1)
 
   private var cannotReadPolicy: Bool { access.lease.isCutOff(at: now) || !node.knowsSystemLeader }
@@ -121,6 +122,10 @@ final class RequestAuthorizer {
       replies.respond(problem, to: handle, session)
     case .allowed(let allowed):
       if access.isAuditing {
+        if access.failsClosed(for: caller.user), !access.auditor.queue.isHealthy {
+          replies.respond(.auditUnavailable, to: handle, session)
+          return false
+        }
         access.auditor.recordOnce(
           .login, connection.cachedToken.method(view), user: caller.user, address: connection.address)
         if scope == .storage {
@@ -150,7 +155,8 @@ final class RequestAuthorizer {
     return shown.map { "/" + String(decoding: $0, as: UTF8.self) }.joined()
   }
 
-  /// Returns true once the operation's record is durable, and postpones the request until then.
+  /// Returns true once the operation's record is durable, and postpones the request until then. If the record cannot be written,
+  /// the request proceeds, or is rejected if auditing fails closed.
   private func recordBeforehand(
     _ action: String, by caller: Caller, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession
@@ -163,9 +169,14 @@ final class RequestAuthorizer {
         access.auditor.record(
           .clusterOperation, action, user: caller.user, address: connection.address, statement: body), now
       )
-    guard access.auditor.queue.flushedNumber < number, now < since + Self.auditWait else { return true }
-    connection.auditedRequests[handle.rawValue] = (number, since)
-    postpone(view, handle, connection, session)
+    let failsClosed = access.failsClosed(for: caller.user)
+    switch access.auditor.queue.durability(of: number) {
+    case .pending where failsClosed || now < since + Self.auditWait:
+      connection.auditedRequests[handle.rawValue] = (number, since)
+      postpone(view, handle, connection, session)
+    case .failed where failsClosed: replies.respond(.auditUnavailable, to: handle, session)
+    case .durable, .pending, .failed: return true
+    }
     return false
   }
 

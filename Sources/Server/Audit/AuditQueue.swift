@@ -1,156 +1,181 @@
 import FSSQLSession
-import Glibc
+import FSSealing
 
 /// The audit records of this node that are not in the cluster's log yet. They need neither a quorum nor free space in the
 /// store, so auditing never locks an operator out.
 ///
-/// The file has one line of JSON for each record. It is written by `flush`, which blocks, and so never runs on the node's
-/// thread. If the file cannot be written, the records stay in memory.
+/// All records are in memory. `flush` appends the new ones to the file. After a failed write or a change of the data key, `repair`
+/// writes the whole file again. These two and `drain` block, and so never run on the node's thread.
 ///
 /// Invariant: the records of one origin are in the order of their numbers.
 final class AuditQueue: Sendable {
+  enum Durability {
+    case pending
+    case durable
+    /// The record is only in memory, because the file cannot be written.
+    case failed
+  }
+
   private struct State {
-    /// Oldest first, each with its line.
+    /// Oldest first, each with its JSON.
     var records: [(queued: QueuedAuditRecord, line: [UInt8])] = []
     var bytes = 0
     var lastNumber: UInt64 = 0
-    /// The records up to this number have been written, or could not be.
-    var flushedNumber: UInt64 = 0
+    /// The records up to this number have been written to the file.
+    var durableNumber: UInt64 = 0
+    /// Whether the last operation on the file has failed. Its contents are then unknown.
+    var hasFailed = false
+    var sealer: RecordSealer?
+    /// Whether the file may have records that are not under the active key.
+    var hasOldKeys: Bool
     /// The records that were discarded since the last `overflow` record, and in total.
     var unreported = 0
     var discarded: UInt64 = 0
     var writeFailures: UInt64 = 0
     var isLoaded: Bool
+
+    mutating func noteWrite(through number: UInt64, hasSucceeded: Bool) {
+      hasFailed = !hasSucceeded
+      if hasSucceeded { durableNumber = number } else { writeFailures += 1 }
+    }
   }
 
-  static let fileName = "audit-queue"
   static let bytesMax = 8 << 20
   private static let batchRecords = 500
 
-  private let path: String?
   private let origin = UInt64.random(in: 0...(1 << 53))
   private let state: SessionMutex<State>
-  /// Held during file operations. The value is the size of the file.
-  private let file = SessionMutex(0)
+  /// It is locked before `state`.
+  private let file: SessionMutex<AuditQueueFile?>
 
   /// Without a directory, the queue is only in memory.
   init(directory: String?) {
-    path = directory.map { $0 + "/" + Self.fileName }
-    state = SessionMutex(State(isLoaded: path.map { access($0, F_OK) != 0 } ?? true))
+    let found = directory.map(AuditQueueFile.init)
+    let exists = found?.exists ?? false
+    file = SessionMutex(found)
+    state = SessionMutex(State(hasOldKeys: exists, isLoaded: !exists))
   }
 
   var statistics: (waiting: Int, discarded: UInt64, writeFailures: UInt64) {
     state.withLock { ($0.records.count, $0.discarded, $0.writeFailures) }
   }
 
-  var flushedNumber: UInt64 { state.withLock { $0.flushedNumber } }
-  var needsFlush: Bool { state.withLock { $0.flushedNumber < $0.lastNumber || !$0.isLoaded } }
+  var needsFlush: Bool { state.withLock { $0.durableNumber < $0.lastNumber && !$0.hasFailed } }
+  var needsRepair: Bool { state.withLock { $0.hasFailed || $0.hasOldKeys } }
+  /// The old data keys must be kept while this is true.
+  var hasOldKeys: Bool { state.withLock { $0.hasOldKeys } }
   var isEmpty: Bool { state.withLock { $0.records.isEmpty } }
+  /// Whether a record of any kind can be expected to become durable.
+  var isHealthy: Bool { state.withLock { !$0.hasFailed && $0.bytes < Self.bytesMax / 2 } }
 
-  /// Adds a record in memory, and returns the number that `flushedNumber` will reach. Logins and denials, which any client
-  /// can cause, may fill only half of the queue.
-  @discardableResult func add(_ record: AuditRecord) -> UInt64 {
+  /// `number` is a result of `add`.
+  func durability(of number: UInt64?) -> Durability {
+    guard let number else { return .failed }
+    return state.withLock { number <= $0.durableNumber ? .durable : $0.hasFailed ? .failed : .pending }
+  }
+
+  /// Sets the data keys. Call it before the file is first used, and after each change of the keys.
+  func use(_ sealer: RecordSealer) {
     state.withLock { state in
-      guard
-        state.bytes
-          < (record.event == .clusterOperation || record.event == .tableAccess ? Self.bytesMax : Self.bytesMax / 2)
-      else {
-        (state.unreported, state.discarded) = (state.unreported + 1, state.discarded + 1)
-        return state.lastNumber
-      }
+      if sealer.active != state.sealer?.active { state.hasOldKeys = true }
+      state.sealer = sealer
+    }
+  }
+
+  /// Adds a record in memory, and returns its number, or nil if the queue is full. Logins and denials, which any client can
+  /// cause, may fill only half of the queue.
+  @discardableResult func add(_ record: AuditRecord) -> UInt64? {
+    let limit = record.event == .clusterOperation || record.event == .tableAccess ? Self.bytesMax : Self.bytesMax / 2
+    let number: UInt64? = state.withLock { state in
+      guard state.bytes < limit else { return nil }
       if state.unreported > 0 { append(record.overflow(of: exchange(&state.unreported, with: 0)), to: &state) }
       append(record, to: &state)
       return state.lastNumber
     }
+    if number == nil { countDiscarded() }
+    return number
   }
 
-  /// Counts a record that was not even offered. The next record reports it.
-  func countDiscarded() { state.withLock { ($0.unreported, $0.discarded) = ($0.unreported + 1, $0.discarded + 1) } }
+  /// Counts a record that is not in the queue. The next record reports it.
+  func countDiscarded() {
+    state.withLock { state in
+      state.unreported += 1
+      state.discarded += 1
+    }
+  }
 
   private func append(_ record: AuditRecord, to state: inout State) {
     state.lastNumber += 1
     let queued = QueuedAuditRecord(record, origin: origin, number: state.lastNumber)
-    // The line break comes first, so that a torn line does not spoil the next one.
-    let line = [10] + queued.line
+    let line = queued.line
     state.records.append((queued, line))
     state.bytes += line.count
   }
 
-  /// Makes the records so far durable. Concurrent callers share one write.
+  /// Makes the records so far durable, unless the file awaits a repair. Concurrent callers share one write.
   func flush() {
-    file.withLock { size in
-      load(&size)
-      let (bytes, number) = state.withLock { state in
+    file.withLock { file in
+      guard needsFlush, load(&file) else { return }
+      let (lines, number, sealer) = state.withLock { state in
         let new = state.records.reversed().prefix {
-          $0.queued.origin == origin && $0.queued.number > state.flushedNumber
+          $0.queued.origin == origin && $0.queued.number > state.durableNumber
         }
-        return (new.reversed().flatMap(\.line), state.lastNumber)
+        return (new.reversed().map(\.line), state.lastNumber, state.sealer)
       }
-      let isWritten = bytes.isEmpty || path.map { Self.write(bytes, to: $0, O_APPEND, isNew: size == 0) } ?? true
-      size += bytes.count
-      state.withLock { ($0.flushedNumber, $0.writeFailures) = (number, $0.writeFailures + (isWritten ? 0 : 1)) }
+      let isWritten = lines.isEmpty || file?.append(lines, sealer) ?? true
+      state.withLock { $0.noteWrite(through: number, hasSucceeded: isWritten) }
+    }
+  }
+
+  /// Writes the file again if `needsRepair`.
+  func repair() { file.withLock { file in if needsRepair { rewrite(&file) } } }
+
+  private func rewrite(_ file: inout AuditQueueFile?) {
+    guard load(&file) else { return }
+    let current = state.withLock { $0 }
+    // Only a write shows that a failure is over.
+    let isRemoved = current.records.isEmpty && file?.remove() ?? true
+    let isWritten =
+      isRemoved && !current.hasFailed || file?.replace(with: current.records.map(\.line), current.sealer) ?? true
+    state.withLock { state in
+      state.noteWrite(through: current.lastNumber, hasSucceeded: isWritten)
+      if isRemoved || isWritten { state.hasOldKeys = state.sealer?.active != current.sealer?.active }
     }
   }
 
   /// Passes the records to `append` in batches, and removes those that it has taken. It must ignore repeated records.
   func drain(_ append: ([QueuedAuditRecord]) throws -> Void) rethrows {
-    flush()
-    while case let batch = state.withLock({ $0.records.prefix(Self.batchRecords).map(\.queued) }), let last = batch.last
-    {
+    _ = file.withLock { load(&$0) }
+    while case let batch = state.withLock({ $0.records.prefix(Self.batchRecords).map(\.queued) }), !batch.isEmpty {
       try append(batch)
-      file.withLock { size in
-        let rest: [UInt8]? = state.withLock { state in
-          let count =
-            state.records.firstIndex { $0.queued.origin == last.origin && $0.queued.number == last.number }.map {
-              $0 + 1
-            } ?? 0
-          state.bytes -= state.records.prefix(count).reduce(0) { $0 + $1.line.count }
-          state.records.removeFirst(count)
-          return state.records.isEmpty || size > 2 * Self.bytesMax ? state.records.flatMap(\.line) : nil
-        }
-        guard let path, let rest else { return }
-        let isReplaced =
-          rest.isEmpty
-          ? unlink(path) == 0
-          : Self.write(rest, to: path + ".new", O_TRUNC, isNew: false) && rename(path + ".new", path) == 0
-        if isReplaced { size = rest.count }
+      // The file may have been loaded meanwhile, so the batch need not be at the front.
+      let last = Dictionary(batch.map { ($0.origin, $0.number) }, uniquingKeysWith: max)
+      state.withLock { state in
+        state.records.removeAll { $0.queued.number <= last[$0.queued.origin] ?? 0 }
+        state.bytes = state.records.reduce(0) { $0 + $1.line.count }
       }
+      file.withLock { file in if isEmpty || file?.recordBytes ?? 0 > 2 * Self.bytesMax { rewrite(&file) } }
     }
   }
 
-  /// Reads the records that an earlier process has left.
-  private func load(_ size: inout Int) {
-    guard let path, state.withLock({ !$0.isLoaded }) else { return }
-    var (bytes, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 64 << 10))
-    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    while descriptor >= 0, case let count = read(descriptor, &buffer, buffer.count), count > 0 {
-      bytes += buffer[..<count]
+  /// Reads the records that an earlier process has left, once. Returns false if that fails. The file must then stay as it is.
+  private func load(_ file: inout AuditQueueFile?) -> Bool {
+    guard state.withLock({ !$0.isLoaded }) else { return true }
+    guard let lines = file?.read(state.withLock { $0.sealer }) else {
+      state.withLock { $0.noteWrite(through: 0, hasSucceeded: false) }
+      return false
     }
-    if descriptor >= 0 { close(descriptor) }
-    size = bytes.count
     var last: [UInt64: UInt64] = [:]
-    let records = bytes.split(separator: 10).compactMap { line -> (queued: QueuedAuditRecord, line: [UInt8])? in
-      guard let queued = QueuedAuditRecord(line: Array(line)), queued.number > last[queued.origin] ?? 0 else {
-        return nil
-      }
+    let records = lines.compactMap { line -> (queued: QueuedAuditRecord, line: [UInt8])? in
+      guard let queued = QueuedAuditRecord(line: line), queued.number > last[queued.origin] ?? 0 else { return nil }
       last[queued.origin] = queued.number
-      return (queued, [10] + line)
+      return (queued, line)
     }
     state.withLock { state in
       state.bytes += records.reduce(0) { $0 + $1.line.count }
-      (state.records, state.isLoaded) = (records + state.records, true)
+      state.records = records + state.records
+      state.isLoaded = true
     }
-  }
-
-  /// With `isNew`, also makes the file's name durable.
-  private static func write(_ bytes: [UInt8], to path: String, _ mode: Int32, isNew: Bool) -> Bool {
-    let descriptor = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | mode, 0o600)
-    guard descriptor >= 0 else { return false }
-    defer { close(descriptor) }
-    guard Glibc.write(descriptor, bytes, bytes.count) == bytes.count, fdatasync(descriptor) == 0 else { return false }
-    guard isNew else { return true }
-    let directory = open(String(path.dropLast(fileName.count)), O_RDONLY | O_CLOEXEC)
-    defer { if directory >= 0 { close(directory) } }
-    return directory >= 0 && fsync(directory) == 0
+    return true
   }
 }

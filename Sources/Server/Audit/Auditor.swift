@@ -9,6 +9,7 @@ final class Auditor {
   private let sessions: SQLSessions
   private let node: String
   private var isFlushing = false
+  private var isRepairDue = false
   private var isDraining = false
   private var nextDrain = Instant.zero
   /// The failures and denials that may still be recorded in this second.
@@ -26,16 +27,16 @@ final class Auditor {
     (self.queue, self.sessions, self.node) = (queue, sessions, node)
   }
 
-  /// Returns the number that the queue's `flushedNumber` reaches once the record is durable.
+  /// Returns the record's number in the queue, or nil if it was discarded.
   @discardableResult
   func record(_ event: AuditRecord.Event, _ action: String, user: String, address: String, statement: String? = nil)
-    -> UInt64
+    -> UInt64?
   {
     if event == .denied || event == .loginFailed {
       rejectionsLeft -= 1
       guard rejectionsLeft >= 0 else {
         queue.countDiscarded()
-        return 0
+        return nil
       }
     }
     var record = AuditRecord(event, action, user: user, node: node, time: Int64(wallTime() / 1_000))
@@ -51,9 +52,11 @@ final class Auditor {
   }
 
   private func flush() {
-    guard !isFlushing, queue.needsFlush else { return }
+    guard !isFlushing, queue.needsFlush || isRepairDue else { return }
+    let repairs = exchange(&isRepairDue, with: false)
     isFlushing = sessions.runInBackground { [queue] fiber, _ in
       fiber.leaveLane()
+      if repairs { queue.repair() }
       queue.flush()
       return true
     } then: { [unowned self] _ in
@@ -63,12 +66,13 @@ final class Auditor {
     }
   }
 
-  /// Called once a second. A standby keeps its records until it becomes the primary, and only lane 0 moves them.
-  func tick(at now: Instant, isWritable: Bool) {
+  /// Called once a second. A standby keeps its records until it becomes the primary. Only lane 0 moves them, and repairs the file.
+  func tick(at now: Instant, isFirstLane: Bool, isWritable: Bool) {
     rejectionsLeft = Self.rejectionsPerSecond
     if now >= recentUntil { (recent, recentUntil) = ([], now + .seconds(60)) }
+    isRepairDue = isFirstLane && queue.needsRepair
     flush()
-    guard isWritable, !isDraining, now >= nextDrain, !queue.isEmpty else { return }
+    guard isFirstLane, isWritable, !isDraining, now >= nextDrain, !queue.isEmpty else { return }
     isDraining = sessions.runInBackground { [queue] fiber, engine in
       fiber.leaveLane()
       let drained: Void? = try? queue.drain {

@@ -29,7 +29,7 @@ final class Connection {
   /// The client's IP address.
   private(set) lazy var address = (try? SocketAddress(peerOf: socket.descriptor))?.host ?? ""
   /// The requests that wait for their audit records, by stream handle: the record's number, and when it was made.
-  var auditedRequests: [UInt64: (number: UInt64, since: Instant)] = [:]
+  var auditedRequests: [UInt64: (number: UInt64?, since: Instant)] = [:]
   /// The buffered response bytes, as last reported to admission control.
   var waitingBytes = 0
   /// The response bytes sent as of the last check, and when that count last increased.

@@ -5,6 +5,7 @@ import FSRing
 import FSSchema
 import FSSealing
 import FSStore
+import FSTables
 import Logging
 
 /// Rotates the data key of a running node, and destroys the old keys when the node has re-encrypted its data
@@ -15,18 +16,28 @@ import Logging
 final class KeyRotator {
   /// Nil if the node does not use encryption.
   private let encryption: Encryption?
+  /// The node's queue uses the keys of lane 0. Nil in the other lanes.
+  private let auditQueue: AuditQueue?
   private let node: Node
   private let ring: Ring
   private let log: Logger
   /// Why the `keys` file could not be updated. The update is retried every second.
   private var failure: KeyError?
 
-  init(_ encryption: Encryption?, node: Node, ring: Ring, log: Logger) {
+  init(_ encryption: Encryption?, auditQueue: AuditQueue?, node: Node, ring: Ring, log: Logger) {
     self.encryption = encryption
+    self.auditQueue = auditQueue
     self.node = node
     self.ring = ring
     self.log = log
+    shareKeys()
     beginPassIfNeeded()
+  }
+
+  /// Release 1.0.0 would skip encrypted audit records, so they wait for cluster version 2.
+  private func shareKeys() {
+    guard let encryption else { return }
+    auditQueue?.use(RecordSealer(encryption.sealer.keyring, seals: node.finalizedVersion >= .second))
   }
 
   private var table: KeyTable? { encryption?.sealer.keyring.table }
@@ -49,6 +60,7 @@ final class KeyRotator {
       throw error
     }
     log.info("keys rotated", metadata: encryption.metadata)
+    shareKeys()
     beginPassIfNeeded()
   }
 
@@ -56,8 +68,9 @@ final class KeyRotator {
   /// second.
   func maintain() {
     guard let encryption, node.failure == nil else { return }
+    defer { shareKeys() }
     do throws(KeyError) {
-      if table?.needsReencryption == true, node.reencryption?.stage == .finished {
+      if table?.needsReencryption == true, node.reencryption?.stage == .finished, auditQueue?.hasOldKeys != true {
         try encryption.destroyOldKeys(sequence: node.durableSequence)
         log.info("all data is encrypted with the current data key; no other key remains", metadata: encryption.metadata)
       }
@@ -101,6 +114,7 @@ final class KeyRotator {
   private var obstacle: String? {
     guard let pass else { return nil }
     if node.failure != nil { return "a restart of the failed node" }
+    if pass.stage == .finished, auditQueue?.hasOldKeys == true { return "a write of the `audit-queue` file" }
     return pass.obstacle?.rawValue ?? failure.map { "a write of the `keys` file (\($0))" }
   }
 

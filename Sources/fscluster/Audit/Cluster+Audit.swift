@@ -10,12 +10,15 @@ struct AuditVerification: Encodable, Equatable {
   /// The last record of the part that is intact.
   var verified: AuditCheckpoint
   var tampering: AuditTampering?
+  var start: AuditStart?
 }
 
 /// `GET /v1/audit`
 struct AuditPage: Decodable {
   var enabled: Bool
   var head: AuditCheckpoint
+  /// The last record that was pruned. Release 1.0.0 does not send it.
+  var pruned: AuditCheckpoint?
   var records: [AuditEntry]
   var next: UInt64?
 }
@@ -42,6 +45,7 @@ extension Cluster {
     defer { progress.clear() }
     let last = try readAuditLog { page in
       do throws(AuditTampering) {
+        try chain.skip(through: page.pruned ?? .empty)
         for entry in page.records { try chain.append(entry) }
         if page.next == nil { try chain.finish(head: page.head) }
       } catch { tampering = error }
@@ -49,7 +53,7 @@ extension Cluster {
       progress.update(count: Int(count), share: Double(count) / Double(max(page.head.sequence, count, 1)))
       return tampering == nil
     }
-    return AuditVerification(enabled: last.enabled, verified: chain.end, tampering: tampering)
+    return AuditVerification(enabled: last.enabled, verified: chain.end, tampering: tampering, start: chain.start)
   }
 }
 

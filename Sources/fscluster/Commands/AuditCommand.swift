@@ -151,10 +151,14 @@ struct AuditCommand: ParsableCommand {
       } else if let tampering = result.tampering {
         Console.out("The audit log is not intact: \(tampering.description).")
       } else {
+        let count = Int(result.verified.sequence + 1 - (result.start?.sequence ?? 1))
         let scope = expected.map { "It matches the checkpoint of record \($0.sequence)." }
         Console.out(
-          "The hash chain of \(Pretty.count(Int(result.verified.sequence), "record")) is intact. "
+          "The hash chain of \(Pretty.count(count, "record")) is intact. "
             + (scope ?? "Pass --checkpoint to detect truncation and rewriting as well."))
+        if let start = result.start {
+          Console.out("The records before record \(start.sequence), of \(start.time ?? "unknown age"), were pruned.")
+        }
       }
       if result.tampering != nil { throw .silent(.degraded) }
     }
