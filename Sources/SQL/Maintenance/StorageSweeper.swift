@@ -112,7 +112,7 @@ package final class StorageSweeper {
     let keys = (item.candidates + surveyed).filter { distinct.insert($0).inserted }
     guard !keys.isEmpty else { return [] }
     let (rows, now) = try session.autonomously { storage in
-      (try CatalogLoader(table, in: storage, session).rows(keys), storage.beginTimestamp ?? .zero)
+      (try CatalogReader(table, in: storage, session).rows(keys), storage.beginTimestamp ?? .zero)
     }
     try removeFinishedSubscriptions(among: distinct, token: token, in: table)
     var remaining: [CatalogKey] = []
@@ -199,7 +199,7 @@ package final class StorageSweeper {
   private func removeRetired(_ ids: [OID], token: String, in table: CatalogTable) throws -> [OID] {
     guard !ids.isEmpty else { return [] }
     // A descriptor that is read before the refresh belongs to a stored table that the directory has had.
-    let rows = try session.autonomously { try CatalogLoader(table, in: $0, session).rows(ids.map(CatalogKey.retired)) }
+    let rows = try session.autonomously { try CatalogReader(table, in: $0, session).rows(ids.map(CatalogKey.retired)) }
     let retired = zip(ids, rows).filter { $1 != nil }.map(\.0)
     retention = try session.readRetention()
     let directory = session.engine.directory

@@ -214,7 +214,7 @@ struct RoleEditor {
         try database == session.transaction.database
         ? session.names().catalog.stored
         : session.autonomously {
-          try CatalogLoader(table, in: $0, session).loadCommitted(database)
+          try CatalogReader(table, in: $0, session).loadCommitted(database)
         }
       return catalog.relations.contains { $0.owner == role } || catalog.schemas.contains { $0.owner == role }
         || catalog.enums.contains { $0.descriptor.owner == role }

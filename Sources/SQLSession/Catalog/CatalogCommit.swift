@@ -58,7 +58,7 @@ struct CatalogCommit {
   /// The version is locked, so the latest catalog remains the latest until the commit.
   private func checkForConflicts(_ keys: [CatalogKey]) throws {
     let committed = try session.autonomously {
-      try CatalogLoader(table, in: $0, session).loadCommitted(transaction.database)
+      try CatalogReader(table, in: $0, session).loadCommitted(transaction.database)
     }
     let latest = CatalogSnapshot(
       stored: committed, directory: transaction.catalog.directory, hidden: [], context: session)

@@ -38,7 +38,7 @@ package struct DatabaseOccupancy {
         _ = try storage.lock([table.key(.databaseName(name))], SessionLock(.share))
         storage.beginStatement()
       }
-      let database = try CatalogLoader(table, in: storage, session).loadCommitted(.standard).database(named: name)
+      let database = try CatalogReader(table, in: storage, session).loadCommitted(.standard).database(named: name)
       database.map(register)
       storage.abandonLocks()
       return database != nil

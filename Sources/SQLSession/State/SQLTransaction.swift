@@ -332,7 +332,7 @@ package final class SQLTransaction {
   }
 
   private func loadCatalog() throws {
-    let loader = try existingCatalogTable().map { CatalogLoader($0, in: storage, session) }
+    let loader = try existingCatalogTable().map { CatalogReader($0, in: storage, session) }
     let loaded = try loader?.load(from: stored, ownKeys: catalogWrites.unloaded) ?? .empty
     let isSealed = loaded.version == DatabaseOccupancy.sealedVersion
     guard !isSealed || readsDroppedDatabase else { throw SQLError.dropped(database) }
@@ -610,7 +610,7 @@ package final class SQLTransaction {
     guard database == .standard, let table = CatalogTable(database, in: session.directory),
       case let known = catalog.stored, try session.perform(.getLatest([table.key(.version)])).rows[0] != known.version
     else { return }
-    let latest = try session.autonomously { try CatalogLoader(table, in: $0, session).loadCommitted(database) }
+    let latest = try session.autonomously { try CatalogReader(table, in: $0, session).loadCommitted(database) }
     for new in latest.convertedTables where known.row(of: new.oid) == nil {
       throw SQLError(
         .serializationFailure, "could not serialize access due to concurrent update",

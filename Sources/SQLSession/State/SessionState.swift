@@ -333,7 +333,7 @@ package final class SessionState: CatalogContext, StorageSession {
   /// Returns the latest committed catalog of the default database, which lists all databases.
   package func catalogOfDatabases() throws -> StoredCatalog {
     guard let table = CatalogTable(.standard, in: directory) else { return .empty }
-    return try autonomously { try CatalogLoader(table, in: $0, self).loadCommitted(.standard) }
+    return try autonomously { try CatalogReader(table, in: $0, self).loadCommitted(.standard) }
   }
 
   package func databases() throws -> [DatabaseDescriptor] { try catalogOfDatabases().databases }

@@ -11,7 +11,7 @@ import FSTables
 ///                                   └─ the log has a gap ───────► read all rows
 ///
 /// None of these reads is validated at the commit of a serializable transaction.
-package struct CatalogLoader {
+package struct CatalogReader {
   private let table: CatalogTable
   private let storage: StorageTransaction
   private let session: SessionState
