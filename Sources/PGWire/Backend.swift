@@ -28,7 +28,7 @@ package final class Backend {
   private var idleDeadline: Instant?
   /// Whether the session is ready for a query outside a transaction block, and no message has arrived since.
   private var isBetweenTransactions = false
-  /// Whether the client has just connected, or checked the connection with an empty query, as pools do before they hand it out.
+  /// Whether the client has just connected, prepared a statement, or checked the connection with an empty query, as pools do.
   private var expectsTransaction = true
   /// Set once the node is stopping: until then, the session waits for a transaction that it expects.
   private var stopDeadline: Instant?
@@ -225,6 +225,7 @@ package final class Backend {
       try reader.finish()
       releaseMessage()
       try session.parse(name: name, text: text, parameterTypes: types)
+      expectsTransaction = true
       output.message("1")
     case "B": try bind(&reader, session)
     case "D": try describe(&reader, session)

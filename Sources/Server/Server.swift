@@ -370,7 +370,7 @@ package final class Server {
     checkOtherLanes()
     clients.tableCalls.releaseIdleWorkers()
     fibers.releaseUnused(at: now)
-    if phase == .serving {
+    if phase != .opening {
       clients.access.auditor.tick(
         at: now, isFirstLane: lanes.isFirst, isWritable: node.isReady && !node.catalog.isFenced)
     }
