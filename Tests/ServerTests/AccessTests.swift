@@ -80,6 +80,7 @@ import Testing
     let restarted = AuditQueue(directory: directory.path)
     restarted.use(RecordSealer(keyring, seals: true))
     #expect(drained(restarted).map(\.object) == ["2", "3"], "only the record that was altered is lost")
+    #expect(restarted.statistics.discarded == 1)
   }
 
   @Test func flushedRecordsSurviveARestartAndATornLine() throws {

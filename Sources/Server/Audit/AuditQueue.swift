@@ -165,6 +165,7 @@ final class AuditQueue: Sendable {
       state.withLock { $0.noteWrite(through: 0, hasSucceeded: false) }
       return false
     }
+    for line in lines where line.isEmpty { countDiscarded() }
     var last: [UInt64: UInt64] = [:]
     let records = lines.compactMap { line -> (queued: QueuedAuditRecord, line: [UInt8])? in
       guard let queued = QueuedAuditRecord(line: line), queued.number > last[queued.origin] ?? 0 else { return nil }

@@ -19,12 +19,12 @@ struct AuditQueueFile {
 
   var exists: Bool { FileSystem.exists(path) }
 
-  /// Returns the records, without those that fail authentication. Returns nil if the file cannot be read.
+  /// Returns the records. One that fails authentication is empty. Returns nil if the file cannot be read.
   mutating func read(_ sealer: RecordSealer?) -> [[UInt8]]? {
     guard let bytes = exists ? try? FileSystem.read(path, limit: .max) : [] else { return nil }
-    let records = bytes.split(separator: Self.lineBreak).compactMap { line -> [UInt8]? in
+    let records = bytes.split(separator: Self.lineBreak).map { line -> [UInt8] in
       guard line.first == Self.sealedMark else { return Array(line) }
-      return Hex.decode(line.dropFirst()).flatMap { sealer?.open($0) }
+      return Hex.decode(line.dropFirst()).flatMap { sealer?.open($0) } ?? []
     }
     recordBytes = records.joined().count
     return records
