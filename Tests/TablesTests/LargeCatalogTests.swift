@@ -49,7 +49,7 @@ import Testing
     index.remove(TableID(101))
     #expect(found() == 102)
     index.hide(TableID(102))
-    #expect(found() == 100 && index[TableID(102)] != nil)
+    #expect(found() == 100 && index.hiddenTables(named: "a") == [TableID(102)])
     index.remove(TableID(100))
     #expect(found() == nil && index.userTables.isEmpty)
   }

@@ -38,9 +38,8 @@ extension LinkSession {
     description.id = TableID(0)
     description.colocation?.parent = TableID(0)
     // A shared shard finds its tables by name, and the table that this one replaces may still be there.
-    if lane.catalog.allTables.contains(where: {
-      Name($0.name) == Name(original.name) && !lane.catalog.isRetained($0.id)
-    }) {
+    let hidden = lane.catalog.tableIndex.hiddenTables(named: original.name)
+    if lane.catalog.table(named: original.name) != nil || !hidden.allSatisfy(lane.catalog.isRetained) {
       description.colocation = nil
     }
     call(.linkCommand(.create(description, lineage: lineage), term)) { _ in done() }

@@ -194,9 +194,8 @@ import FSStore
 
   /// Whether a table that is being dropped still has this name.
   package func isDroppingTable(_ name: [UInt8]) -> Bool {
-    name.withBytes { name in
-      (dropping + retained).contains { table($0)?.isNamed(name) == true && placement($0)?.droppedAt == nil }
-    }
+    parts.tables.hiddenTables(named: String(decoding: name, as: UTF8.self)).compactMap { placement($0) }
+      .contains { $0.state != .pending && $0.droppedAt == nil }
   }
 
   /// Appends `{"tables":[…]}` with the user tables sorted by name.

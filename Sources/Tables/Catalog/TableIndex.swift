@@ -10,6 +10,8 @@ package struct TableIndex: Sendable {
   private var byID = SortedMap<TableID, Table>()
   /// Nil while the index has only the table with which it was created. There can be thousands of shards of one table.
   private var names: NameIndex?
+  /// The tables that `hide` was called for.
+  private var hidden = SortedMap<NameKey, TableID>()
 
   /// Creates an index in which only the parents of colocation groups are hidden.
   package init(_ tables: [Table]) {
@@ -46,6 +48,11 @@ package struct TableIndex: Sendable {
     return sorted.values(from: NameKey(name: start, id: TableID(0))) { isWanted($0.name) }.filter { !$0.id.isSystem }
   }
 
+  /// Returns the hidden tables with this name, other than the parents of live groups.
+  package func hiddenTables(named name: String) -> [TableID] {
+    hidden.values(from: NameKey(name: name, id: TableID(0))) { Name($0.name) == Name(name) }
+  }
+
   // MARK: Changes
 
   /// Adds a table whose id is not in the index.
@@ -56,18 +63,24 @@ package struct TableIndex: Sendable {
   }
 
   mutating func remove(_ id: TableID) {
-    hide(id)
+    guard let table = byID[id] else { return }
+    names?.remove(table)
+    hidden[NameKey(name: table.name, id: id)] = nil
     byID[id] = nil
   }
 
   mutating func hide(_ id: TableID) {
     indexNames()
-    if let table = byID[id] { names?.remove(table) }
+    guard let table = byID[id] else { return }
+    names?.remove(table)
+    hidden[NameKey(name: table.name, id: id)] = id
   }
 
   /// Makes the name of a hidden table resolve, unless the table is the parent of a colocation group.
   mutating func reveal(_ id: TableID) {
-    if let table = byID[id], !table.description.isParent { names?.insert(table) }
+    guard let table = byID[id], !table.description.isParent else { return }
+    hidden[NameKey(name: table.name, id: id)] = nil
+    names?.insert(table)
   }
 
   private mutating func indexNames() { if case .none = names { names = NameIndex(byID.first) } }
