@@ -255,7 +255,10 @@ package final class Node {
       upgrades: upgrades,
       historyGC: historyGC, placementAdvisor: placementAdvisor, jobRunner: jobRunner, membership: membership,
       statusCollector: statusCollector, diagnostics: diagnostics, transactions: transactions, feeds: feeds,
-      linkService: LinkService(lane: lane, peerSet: peerSet, router: router, runner: linkRunner))
+      linkService: LinkService(lane: lane, peerSet: peerSet, router: router, runner: linkRunner),
+      resharding: ReshardingAdmission(
+        lane: lane, router: router, writePath: writePath, placementAdvisor: placementAdvisor,
+        participant: transactions.participant, lockDrain: lockDrain))
     peerDispatcher = PeerDispatcher(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, fencing: fencing, router: router,
       raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender, checkpointer: checkpointer,

@@ -21,6 +21,8 @@ struct JobWork {
   /// The maximum number of concurrent splits and merges that the scheduler starts. Each needs unreserved disk space.
   static let splitsAndMergesMax = 4
   static let retryInterval = Nanoseconds.milliseconds(200)
+  /// How long a job may wait for transactions while it keeps the scheduler from repairing its shard.
+  static let repairDelayMax = Nanoseconds.seconds(15)
   static let scheduleInterval = Nanoseconds.milliseconds(500)
   /// The scheduler's interval when there are no new reports. It still has to run, because cool-downs expire.
   static let idleInterval = Nanoseconds.seconds(5)
@@ -59,6 +61,10 @@ struct JobProgress {
   var dueAt = Instant.zero
   /// The reason why the last command was rejected.
   var obstacle: String?
+  /// When the last command was sent.
+  var sentAt = Instant.zero
+  /// Since when all commands have been rejected because of running transactions. Nil if the last one was not.
+  var awaitsTransactionsSince: Instant?
   /// Why this leader has sent a merge's fence instead of its freeze.
   var fenceReason: String?
   /// The state of the tally that prepares a split or detach, according to the shard's last reply.
@@ -164,7 +170,12 @@ final class JobRunner {
       (progress.step, progress.dueAt) = (end, lane.now)
     }
     guard lane.now >= progress.dueAt else { return }
+    if let since = progress.awaitsTransactionsSince, lane.now - since >= JobWork.repairDelayMax {
+      progress.awaitsTransactionsSince = nil
+      cancelIfDelayingRepair(job, nodes)
+    }
     let command = command(for: job, progress, nodes)
+    progress.sentAt = lane.now
     if job.kind == .merge, progress.step == .first, command != nil {
       progress.fenceReason = mergeObstacle(job, nodes) ?? progress.fenceReason
     }
@@ -186,6 +197,22 @@ final class JobRunner {
       lane.commands.set(ended)
       proposer.batchInternal(lane.system)
     }
+  }
+
+  /// A shard has one job at a time, so a job that waits for transactions must make way for the repair of lost replicas.
+  private func cancelIfDelayingRepair(_ job: Job, _ nodes: [NodeView]) {
+    let needsRepair = job.shards.compactMap { lane.catalog.shard($0) }.contains { record in
+      let view = placementAdvisor.view(of: record, job)
+      let available = nodes.count { $0.state != .dead }
+      let intact = view.voters.count { voter in nodes.contains { $0.has(voter) && $0.state != .dead } }
+      return !view.voters.isEmpty && intact < min(view.replicasWanted, available)
+    }
+    guard needsRepair, job.state == .running else { return }
+    var cancelled = job
+    cancelled.state = .cancelling
+    cancelled.reason += "; cancelled: it was waiting for transactions, and the shard needs a new replica first"
+    lane.commands.set(cancelled)
+    proposer.batchInternal(lane.system)
   }
 
   private func isDropped(_ job: Job) -> Bool {
@@ -312,6 +339,13 @@ final class JobRunner {
       next = step(of: job, after: progress.step, reply)
     }
     (progress.step, progress.dueAt) = (next ?? progress.step, next == nil ? lane.now + JobWork.retryInterval : lane.now)
+    if reply.problem?.isAwaitingTransactions == true {
+      progress.awaitsTransactionsSince = progress.awaitsTransactionsSince ?? lane.now
+      // The shard may be holding back new transactions, so the time that the command has waited counts as the pause.
+      progress.dueAt = max(lane.now, progress.sentAt + JobWork.retryInterval)
+    } else {
+      progress.awaitsTransactionsSince = nil
+    }
     jobs.progress[id] = progress
     jobs.dueAt = min(jobs.dueAt, progress.dueAt)
   }

@@ -23,13 +23,14 @@ final class RequestDispatcher {
   private let transactions: Transactions
   private let feeds: ChangeFeeds
   private let linkService: LinkService
+  private let resharding: ReshardingAdmission
 
   init(
     lane: Lane, router: RequestRouter, leadership: LeadershipTransfer, readPath: ReadPath, proposer: Proposer,
     writePath: WritePath, upgrades: UpgradeService, historyGC: HistoryGC, placementAdvisor: PlacementAdvisor,
     jobRunner: JobRunner,
     membership: Membership, statusCollector: StatusCollector, diagnostics: DiagnosticRelay, transactions: Transactions,
-    feeds: ChangeFeeds, linkService: LinkService
+    feeds: ChangeFeeds, linkService: LinkService, resharding: ReshardingAdmission
   ) {
     self.lane = lane
     self.router = router
@@ -47,6 +48,7 @@ final class RequestDispatcher {
     self.transactions = transactions
     self.feeds = feeds
     self.linkService = linkService
+    self.resharding = resharding
   }
 
   /// Executes a request on this node, which leads the shard unless any node can serve the operation.
@@ -74,6 +76,8 @@ final class RequestDispatcher {
         let reply = readPath.changeReader.replyToStart(request.span, for: created, at: replica)
       else { break }
       return router.finish(handle, reply)
+    case .shardAdmin(replica.shard, .splitOrMerge(let command)) where replica !== lane.system:
+      return resharding.execute(command, replica, handle, request)
     case .transferLeadership(let shard, let target):
       guard shard == replica.shard else {
         let text = "There is no shard \(shard.rawValue). GET /v1/shards lists all shards."

@@ -11,6 +11,8 @@ final class LockGate {
   }
 
   var admission = Admission.nobody
+  /// The transactions that the change waits for. Holding back their intents would only make the attempt fail.
+  var awaited: [TransactionID] = []
   /// In order of arrival. A request may have expired since.
   private var held: [(handle: RequestHandle, transaction: TransactionID)] = []
 

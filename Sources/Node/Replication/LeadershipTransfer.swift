@@ -73,21 +73,18 @@ final class LeadershipTransfer {
   private func afterLockHolders(
     of replica: Replica, until deadline: Instant, isMandatory: Bool, _ transfer: @escaping (LockDrain.Outcome) -> Void
   ) {
-    guard lane.settings.transactions.drainsLocks else { return transfer(.closed) }
-    lockDrain.drain(replica, until: deadline, isMandatory: isMandatory) { [unowned lockDrain] outcome in
-      transfer(outcome)
-      if !replica.raft.isTransferring { lockDrain.reopen(replica) }
-    }
+    lockDrain.drain(
+      replica, for: .leadership, isMandatory ? .mandatory : .final, until: deadline, then: transfer,
+      isUnderWay: { replica.raft.isTransferring })
   }
 
   /// Whether a planned transfer is waiting for the shard's lock holders.
-  func isPending(_ replica: Replica) -> Bool { lockDrain.isWaiting(for: replica) }
+  func isPending(_ replica: Replica) -> Bool { lockDrain.isLeadershipWaiting(in: replica) }
 
   func transferAbandoned(_ replica: Replica, _ target: Member) {
     let text = "\(target.node) did not take over in time. Check that it is running and has caught up, then retry."
     let handles = router.requests.handles { $0.shard == replica.shard && $0.stage == .transferring }
     for handle in handles { router.finish(handle, Reply(Problem(.conflict, text))) }
-    lockDrain.reopen(replica)
     if lane.isDraining { transferToNext(replica, after: target.node) }
     router.routeWaiting(replica)
   }

@@ -264,7 +264,7 @@ final class StatusCollector {
       return views.isEmpty
         ? "the voters to commit the change, each with an intact replica"
         : "\(views.joined(separator: ", ")) to catch up"
-    case .leader: return "the leadership transfer"
+    case .leader: return "the shard's lock holders to finish, and then the leadership transfer"
     case .split, .detach:
       if job.state == .running, case .reading(let bytes)? = jobRunner.jobs.progress[job.id]?.tally, bytes > 0 {
         return "the shard to count the departing rows, while it keeps serving: \(bytes) bytes so far"

@@ -105,7 +105,7 @@ package struct TransactionSettings: Sendable {
   package var silentChecksMax = 20
   /// How long a shard can tell whether a transaction has committed.
   package var statusRetention = Nanoseconds.seconds(660)
-  /// Whether a planned leadership transfer waits for lock holders. The simulator turns it off in order to lose locks often.
+  /// Whether a planned change waits for lock holders. The simulator turns it off in order to lose locks often.
   package var drainsLocks = true
 
   /// How long a stopping node waits for transactions.

@@ -224,7 +224,7 @@ package struct Participant: Equatable, Sendable {
   }
 
   /// Whether the participant may have intents in the table, or may be addressed by one of its keys.
-  func uses(_ table: TableID) -> Bool {
+  package func uses(_ table: TableID) -> Bool {
     StateKey.table(of: anchor) == table || StateKey.table(of: lowest) <= table && table <= StateKey.table(of: highest)
   }
 

@@ -110,6 +110,11 @@ final class LockTable {
     return holder
   }
 
+  /// See `RowLocks.mayHaveLock`.
+  func mayHaveLock(_ holder: Holder, examining countMax: Int, where matches: ([UInt8]) -> Bool) -> Bool {
+    locks.mayHaveLock(holder, examining: countMax, where: matches)
+  }
+
   // MARK: Acquiring
 
   /// Acquires or upgrades a lock if that needs no wait.

@@ -34,8 +34,6 @@ final class RowLocks {
     fileprivate var newestGrant: Index?
 
     init(_ id: TransactionID) { self.id = id }
-
-    var hasLocks: Bool { newestGrant != nil }
   }
 
   private struct Lock {
@@ -275,6 +273,17 @@ final class RowLocks {
       next = grants[Int(grant)].olderOfHolder
     }
     return held
+  }
+
+  /// Returns whether the holder has a lock whose key matches, or more than `countMax` locks.
+  func mayHaveLock(_ holder: Holder, examining countMax: Int, where matches: ([UInt8]) -> Bool) -> Bool {
+    var next = holder.newestGrant
+    for _ in 0..<countMax {
+      guard let grant = next else { return false }
+      if matches(key(of: grants[Int(grant)].lock)) { return true }
+      next = grants[Int(grant)].olderOfHolder
+    }
+    return next != nil
   }
 
   private func remove(_ index: Index, of holder: Holder) {

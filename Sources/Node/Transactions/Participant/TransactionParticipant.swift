@@ -414,7 +414,9 @@ final class TransactionParticipant {
       write.rows = Array(fitting.prefix { replica.machine.owns($0.key) })
       request.action = .write(write)
       let locks = locks(of: replica)
-      if lane.now < locks.drainUntil, !write.rows.isEmpty, locks.holder(id)?.hasProposed != true {
+      if lane.now < locks.drainUntil, !write.rows.isEmpty, locks.holder(id)?.hasProposed != true,
+        !isAwaited(id, in: replica)
+      {
         return wait(replica, handle, id, write.key, .drain)
       }
       if write.isReplicated {
@@ -446,7 +448,7 @@ final class TransactionParticipant {
     let machine = replica.machine
     let locks = locks(of: replica)
     if lane.now < locks.drainUntil || locks.runDrain.holdsRuns(at: lane.now),
-      (try? machine.participant(id, lane.store)) == nil
+      (try? machine.participant(id, lane.store)) == nil, !isAwaited(id, in: replica)
     {
       return wait(replica, handle, id, request.key, .drain)
     }
@@ -522,6 +524,10 @@ final class TransactionParticipant {
       grantSoon(replica)
     }
     client.respond(to: handle, with: response)
+  }
+
+  private func isAwaited(_ id: TransactionID, in replica: Replica) -> Bool {
+    replica.lockGate?.awaited.contains(id) == true
   }
 
   /// Briefly delays new intents, because a split, merge, drop or table lock waits for the existing ones to be resolved.

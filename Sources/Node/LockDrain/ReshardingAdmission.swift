@@ -1,0 +1,74 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// Proposes the command of a split, a detach or a merge when it can abort no transaction (Docs/Decisions/0112).
+///
+/// A request waits for `LockDrain.renewalTime` at most. Its job then learns what it waits for, and repeats it unless the job has
+/// been cancelled.
+///
+/// It has no state of its own.
+final class ReshardingAdmission {
+  private let lane: Lane
+  private let router: RequestRouter
+  private let writePath: WritePath
+  private let placementAdvisor: PlacementAdvisor
+  private let participant: TransactionParticipant
+  private let lockDrain: LockDrain
+
+  init(
+    lane: Lane, router: RequestRouter, writePath: WritePath, placementAdvisor: PlacementAdvisor,
+    participant: TransactionParticipant, lockDrain: LockDrain
+  ) {
+    self.lane = lane
+    self.router = router
+    self.writePath = writePath
+    self.placementAdvisor = placementAdvisor
+    self.participant = participant
+    self.lockDrain = lockDrain
+  }
+
+  /// Handles a job's request on the shard's leader.
+  func execute(_ command: SplitMergeCommand, _ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+    let checked: SplitMergeCommand
+    do throws(Rejection) { checked = try placementAdvisor.checked(command, replica) } catch {
+      return router.finish(handle, Reply(Problem(error, of: request.operation)))
+    }
+    // A standby's writers take no locks. `TransactionParticipant.drain` holds them back once the command has been rejected.
+    guard !lane.catalog.isFenced, let change = change(by: checked, in: replica) else {
+      return writePath.plan(replica, handle, request)
+    }
+    router.setStage(.waitingForLock, of: handle)
+    lockDrain.drain(replica, for: change, .renewed, until: lane.now + LockDrain.renewalTime) {
+      [unowned self] outcome in
+      guard router.requests[handle]?.stage == .waitingForLock else { return }
+      guard outcome == .timedOut else { return writePath.plan(replica, handle, request) }
+      router.finish(
+        handle, Reply(.awaitingTransactions(in: replica.shard, oldest: lockDrain.oldestAwaited(in: replica))))
+    } isUnderWay: { [router] in
+      // If the request expires first, lock requests still wait for the command, as for any write that took no locks.
+      router.requests[handle]?.stage.isProposed == true
+    }
+    if lockDrain.awaitsLoad(in: replica) { participant.drain(replica) }
+  }
+
+  /// Returns nil if applying the command will move no rows away.
+  private func change(by command: SplitMergeCommand, in replica: Replica) -> PlannedChange? {
+    guard command.epoch == replica.machine.span.epoch, let own = replica.machine.catalog.ownTable?.id else {
+      return nil
+    }
+    switch command.step {
+    case .split(let key, _): return isSealed(own, in: replica) ? nil : .rows(from: StateKey.rowPrefix(own) + key)
+    case .freeze: return isSealed(own, in: replica) ? nil : .rows(from: StateKey.rowPrefix(own))
+    case .detach(let table, _): return isSealed(table, in: replica) ? nil : .table(table)
+    case .fence, .absorb, .tally: return nil
+    }
+  }
+
+  /// The transaction that has sealed a table waits for the table's jobs, which their commands then cancel.
+  private func isSealed(_ table: TableID, in replica: Replica) -> Bool {
+    let locks = (try? replica.machine.tableLocks(lane.store)) ?? []
+    return locks.contains { $0.table == table && $0.state != .held }
+  }
+}
