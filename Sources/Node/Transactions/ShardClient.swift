@@ -7,7 +7,7 @@ import FSTables
 ///
 /// Invariants:
 /// - Every completion is called once, from the task queue, unless the node stops first.
-/// - A request is repeated only if it was certainly not executed, or stores replicated intents.
+/// - A request is repeated only if it was certainly not executed, stores replicated intents, or only prepares.
 final class ShardClient {
   /// The end of a step: nil for success.
   typealias Completion = (Problem?) -> Void
@@ -102,9 +102,10 @@ final class ShardClient {
   }
 
   private func mayRepeat(_ call: Call, after problem: Problem) -> Bool {
-    // Storing an intent twice has no further effect, and a standby's transaction can be expensive to repeat.
+    // Storing an intent twice has no further effect, and a standby's transaction can be expensive to repeat. A transaction
+    // that only prepares may have no locks in the shard, so a planned change of leader has not waited for it.
     if problem.retry == .unknown, case .shard(let request) = call.operation, case .write(let write) = request.action {
-      return write.isReplicated && lane.now < call.deadline
+      return (write.isReplicated || write.rows.isEmpty) && lane.now < call.deadline
     }
     return [.overloaded, .draining, .notReady].contains(problem.code) && !isLost(problem, call.operation)
       && (problem.code == .overloaded || !call.operation.isNodeLevel) && lane.now + Self.retryPause < call.deadline
