@@ -171,6 +171,7 @@ let package = Package(
     target("FSSealing", ["FSPrimitives", "FSEncoding", "FSCOpenSSL"]),
 
     // Server, client and simulator
+    target("FSFindings", [], cold),
     .target(name: "FSCConsole", path: folder("FSCConsole"), exclude: ["Static"]),
     target(
       "FSServer",
@@ -180,7 +181,7 @@ let package = Package(
         "FSTransport", "FSSealing", "FileStoreClient", "FSSQL", "FSPGWire", "FSCZlib", "FSCZstd", "FSCConsole",
         "FSCCurl", deque,
         "FSCProfiler", "FSVolume", "FSFiber", heap,
-        "FSYAML",
+        "FSYAML", "FSFindings",
         logging,
       ], hot
     ),
@@ -217,7 +218,7 @@ let package = Package(
         "FSAdmin", "FSBackup", "FSImport", "FSInspect", "FileStoreClient", "FSRaft", "FSTables", "FSSchema",
         "FSEncoding",
         "FSRing", "FSTransport", "FSSealing", "FSPrimitives", "FSVolume", "FSYAML", "FSCBlkid", "FSCLinux", "FSCZlib",
-        "FSCOpenSSL", argumentParser,
+        "FSCOpenSSL", "FSFindings", argumentParser,
       ], unoptimized),
     program(
       "fsbench",
@@ -295,7 +296,7 @@ let package = Package(
       "fsclusterTests",
       [
         "fscluster", "FSAdmin", "FSBackup", "FSImport", "FSInspect", "FSYAML", "FSServer", "FileStoreClient",
-        "FSTransport", "FSSealing", "FSSchema", "FSEncoding",
+        "FSTransport", "FSSealing", "FSSchema", "FSEncoding", "FSFindings",
         "FSPrimitives", "TestNodes",
       ]),
     tests(

@@ -21,6 +21,8 @@ package struct DiagnosticRequest: Equatable, Sendable {
     package static let resetStatementStatistics = Kind(6)
     package static let cancelStatement = Kind(7)
     package static let terminateSession = Kind(8)
+    /// The members of `GET /v1/diagnostics` from which `GET /v1/warnings` is derived.
+    package static let workload = Kind(9)
   }
 
   /// With a node, the reply is that node's, or `not-ready` if it cannot be reached. With nil, all nodes are asked, and the

@@ -73,11 +73,22 @@ extension Node {
   package func setSilentChecksMax(_ count: Int) { transactions.monitor.setSilentChecksMax(count) }
 
   /// Adds the node's members to the body of `GET /v1/diagnostics`, and keeps keys being sampled for the next call.
-  package func addDiagnostics(to json: inout JSONObjectWriter, includesKeys: Bool) {
+  package func addDiagnostics(to json: inout JSONObjectWriter, includesKeys: Bool, _ context: any WorkloadContext) {
     DiagnosticsRenderer(
-      lane: lane, replicaSet: replicaSet, peerSet: peerSet, transactions: transactions, link: linkRunner.activity,
-      load: activity.measureKeys()
+      lane: lane, replicaSet: replicaSet, peerSet: peerSet, workload: workloadRenderer(context),
+      link: linkRunner.activity, load: activity.measureKeys()
     ).add(to: &json, includesKeys: includesKeys)
+  }
+
+  /// Adds only the members that `GET /v1/warnings` needs, and samples no keys.
+  package func addWorkload(to json: inout JSONObjectWriter, _ context: any WorkloadContext) {
+    workloadRenderer(context).add(to: &json)
+  }
+
+  private func workloadRenderer(_ context: any WorkloadContext) -> WorkloadRenderer {
+    WorkloadRenderer(
+      lane: lane, replicaSet: replicaSet, transactions: transactions, sessions: sessions,
+      changeRetention: changeRetention, context: context)
   }
 
   /// Returns the bytes of a log write. They are 4096-aligned and stay valid until the write's completion is reported.

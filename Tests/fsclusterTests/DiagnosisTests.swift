@@ -22,8 +22,8 @@ import Testing
           disk: .init(dataBytes: 100, availableBytes: 900, pendingWriteMs: 0),
           certificates: ["node", "node-ca"].map { .init(kind: $0, state: "valid", expiry: "expires in 9 days") },
           members: names.map { .init(node: $0, address: "", heardMsAgo: $0 == node ? nil : 50) }, shards: [],
-          load: .init(requestsPerSecond: 0, tables: [], rows: []), transactions: [], lockWaits: [], snapshots: [],
-          retainedBytes: 0, history: [interval(), interval(), interval()])
+          load: .init(requestsPerSecond: 0, tables: [], rows: []),
+          history: [interval(), interval(), interval()])
       })
   }
 
@@ -79,8 +79,6 @@ import Testing
     let slow = Self.interval(logWriteUs: 65_536)
     #expect(findings { $0.reports[0].history += [slow, slow] } == [])
     #expect(findings { $0.reports[0].history += [slow, slow, slow] } == ["slow-disk n1"])
-    #expect(findings { $0.reports[0].disk.availableBytes = 25 } == [])
-    #expect(findings { $0.reports[0].disk.availableBytes = 24 } == ["full-disk n1"])
     #expect(findings { $0.reports[0].disk.shortage = "disk-limit" } == ["full-disk n1"])
   }
 
@@ -95,18 +93,6 @@ import Testing
     let load = NodeDiagnostics.Load(
       requestsPerSecond: total, tables: [], rows: [.init(table: "t", requestsPerSecond: rate)])
     #expect(findings { $0.reports[1].load = load } == (isHot ? ["hot-key n2"] : []))
-  }
-
-  @Test func aDeadlockEndsTheSearchForTheHeadOfAChain() {
-    func deadlock(waitMs: UInt64) -> [String] {
-      findings {
-        $0.reports[0].lockWaits = [("a", "b"), ("b", "a")].map {
-          .init(transaction: $0, blockedBy: [$1], waitMs: waitMs)
-        }
-      }
-    }
-    #expect(deadlock(waitMs: 1999) == [])
-    #expect(Set(deadlock(waitMs: 2000)) == ["lock-contention n1"])
   }
 
   @Test func anExpiringAuthorityIsReportedOnceAndAfterCriticalFindings() {

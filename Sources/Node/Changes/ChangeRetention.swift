@@ -105,6 +105,54 @@ final class ChangeRetention {
     return min(limit, max(Self.protectedBytes, share))
   }
 
+  // MARK: - Diagnostics
+
+  /// What is retained for a subscription, where no other one is further behind.
+  struct Backlog {
+    let subscription: Subscription
+    /// The size of its fullest change index among the shards that this lane leads, and that index's limit.
+    var bytes: UInt64 = 0
+    var bytesMax: UInt64
+    /// Only the leader of the system shard counts dropped tables.
+    var droppedTables: UInt64 = 0
+    var firstDropAt: Instant
+  }
+
+  /// The named subscriptions that have a backlog. Temporary ones follow their feeds and expire by themselves.
+  var backlogs: [Backlog] {
+    let catalog = lane.catalog
+    var all = catalog.subscriptions.sorted { $0.cursor < $1.cursor }.map {
+      Backlog(subscription: $0, bytesMax: lane.settings.changes.retainedBytesMax, firstDropAt: lane.now)
+    }
+    for replica in replicaSet.replicas where replica.isLeader && replica !== lane.system {
+      let bytes = replica.machine.totals.changes.bytes
+      guard bytes > 0, let index = oldest(among: all, in: replica.shard) else { continue }
+      let limit = bytesMax(of: replica)
+      guard Double(bytes) / Double(limit) > Double(all[index].bytes) / Double(all[index].bytesMax) else { continue }
+      all[index].bytes = bytes
+      all[index].bytesMax = limit
+    }
+    for table in lane.system.isLeader ? catalog.retained : [] {
+      guard let droppedAt = catalog.placement(table)?.droppedAt,
+        let index = all.firstIndex(where: { !$0.subscription.isTemporary && $0.subscription.covers(table) }),
+        all[index].subscription.cursor < droppedAt
+      else { continue }
+      all[index].droppedTables += 1
+      all[index].firstDropAt = min(all[index].firstDropAt, states[table]?.since ?? lane.now)
+    }
+    return all.filter { !$0.subscription.isTemporary && ($0.bytes > 0 || $0.droppedTables > 0) }
+  }
+
+  /// Returns the position of the subscription whose cursor keeps the shard's index from being trimmed.
+  private func oldest(among backlogs: [Backlog], in shard: ShardID) -> Int? {
+    guard let table = lane.catalog.shard(shard)?.table, let cursor = lane.catalog.oldestCursor(in: shard) else {
+      return nil
+    }
+    let candidates = backlogs.indices.filter { backlogs[$0].subscription.cursor == cursor }
+    // A subscription of one table in a shared shard does not cover the shard's own table.
+    return candidates.first { backlogs[$0].subscription.covers(table) } ?? candidates.first
+  }
+
   // MARK: - Time marks and dropped tables
 
   /// Called at the end of each turn.

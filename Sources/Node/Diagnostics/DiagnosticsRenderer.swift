@@ -12,24 +12,19 @@ struct DiagnosticsRenderer {
   let lane: Lane
   let replicaSet: ReplicaSet
   let peerSet: PeerSet
-  let transactions: Transactions
+  let workload: WorkloadRenderer
   let link: LinkActivity
   let load: KeySampler.Measurement
 
   func add(to json: inout JSONObjectWriter, includesKeys: Bool) {
     // What concerns the whole node comes from one lane.
     let isFirstLane = lane.settings.me.node.isHost
-    let waits = Array(transactions.participant.waits.sorted { $0.since < $1.since }.prefix(Self.listMax))
     json.add("state", lane.fault != nil ? "failed" : lane.isDraining ? "draining" : "up")
     json.add("failure", lane.fault?.text)
-    json.add("leader", lane.system.leaderName)
     json.add("members", isFirstLane ? members : [])
     json.add("shards", busiestShards)
     json.add("load", json: loadJSON)
-    json.add("transactions", oldestTransactions)
-    json.add("lock_waits", waits.map(self.json))
-    json.add("snapshots", lane.catalog.pins.prefix(isFirstLane ? Self.listMax : 0).map(self.json))
-    json.add("retained_bytes", replicaSet.retained.versionBytes)
+    workload.add(to: &json)
     if isFirstLane, let warning = lane.catalog.capacity.warning { json.add("table_limit", warning) }
     if isFirstLane, let record = lane.catalog.link, record.phase.isStandby {
       json.add("standby", json: standbyJSON(record))
@@ -37,7 +32,7 @@ struct DiagnosticsRenderer {
     guard includesKeys else { return }
     var keys = JSONObjectWriter()
     keys.add("rows", load.rows.map { lane.catalog.describe(StateKey.rowPrefix($0.table) + $0.key).key ?? "" })
-    keys.add("lock_waits", waits.map { lane.catalog.describe($0.key).key ?? "" })
+    keys.add("lock_waits", workload.waits.map { lane.catalog.describe($0.key).key ?? "" })
     json.add("keys", json: keys.finish())
   }
 
@@ -80,34 +75,6 @@ struct DiagnosticsRenderer {
     json.add("requests_per_second", load.requestsPerSecond)
     json.add("tables", load.tables.map { entry($0.table, $0.requestsPerSecond) })
     json.add("rows", load.rows.map { entry($0.table, $0.requestsPerSecond) })
-    return json.finish()
-  }
-
-  private var oldestTransactions: [[UInt8]] {
-    transactions.coordinator.transactions.filter { !$0.isReplicated }.prefix(Self.listMax).map { transaction in
-      var json = JSONObjectWriter()
-      json.add("id", transaction.id.description)
-      json.add("user", transaction.user)
-      json.add("state", transaction.isCommitting ? "committing" : transaction.isBusy ? "running" : "idle")
-      json.add("age_ms", milliseconds(since: transaction.beganAt))
-      return json.finish()
-    }
-  }
-
-  private func json(_ wait: LockWait) -> [UInt8] {
-    var json = JSONObjectWriter()
-    json.add("transaction", wait.transaction?.description)
-    json.add("table", lane.catalog.table(StateKey.table(of: wait.key))?.name)
-    json.add("blocked_by", wait.holders.map(\.description))
-    json.add("wait_ms", milliseconds(since: wait.since))
-    return json.finish()
-  }
-
-  private func json(_ pin: SnapshotPin) -> [UInt8] {
-    var json = JSONObjectWriter()
-    json.add("snapshot", "\(pin.version.rawValue)")
-    json.add("owner", pin.owner)
-    json.add("age_ms", max(lane.system.machine.totals.history.clock, pin.since) - pin.since)
     return json.finish()
   }
 

@@ -45,6 +45,11 @@ final class HeldSnapshots {
     }.compactMap(\.timestamp).min()
   }
 
+  /// Returns when the hold's snapshot was taken, or nil if it protects none.
+  func protectedSince(_ hold: SnapshotHold) -> Instant? {
+    hold.timestamp != nil && lane.now - hold.takenAt <= lane.settings.transactions.timeout ? hold.takenAt : nil
+  }
+
   /// Removes the holds that have been released.
   func sweep() {
     for hold in holds where hold.timestamp == nil { hold.isListed = false }

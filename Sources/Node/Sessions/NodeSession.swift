@@ -26,6 +26,7 @@ final class NodeSession: LocalSession {
   /// A request in progress.
   private final class Run {
     let request: SessionRequest
+    let startedAt: Instant
     let limit: Instant
     var results: [SessionResult] = []
     var isCancelled = false
@@ -35,6 +36,7 @@ final class NodeSession: LocalSession {
 
     init(_ request: SessionRequest, now: Instant) {
       self.request = request
+      startedAt = now
       limit = request.readTimeout.map { now + $0 } ?? .never
     }
 
@@ -105,6 +107,25 @@ final class NodeSession: LocalSession {
 
   func execute(_ operation: SequenceOperation, onCounter key: [UInt8]) -> SequenceValues? {
     components.sequences.executeAtOnce(operation, on: key)
+  }
+
+  // MARK: - Diagnostics
+
+  func isAdvisoryLock(_ transaction: Transaction) -> Bool {
+    transaction !== main.transaction && transaction !== autonomous.transaction
+  }
+
+  /// Nil unless a request is in progress.
+  var requestStartedAt: Instant? { current?.startedAt }
+
+  /// A sample of the keys that the request in progress has yet to lock or check: the first and last of its next few calls.
+  var requestedKeys: [[UInt8]] {
+    guard let run = current else { return [] }
+    return run.request.calls.dropFirst(run.results.count).prefix(8).flatMap { call -> [[UInt8]] in
+      if case .lockSchemaKey(let table, _) = call { return [SchemaEpoch.schemaKey(of: table)] }
+      let keys = call.groupedAccess?.keys ?? []
+      return Array(keys.prefix(1) + keys.dropFirst().suffix(1))
+    }
   }
 
   // MARK: - Requests

@@ -36,7 +36,7 @@ final class SessionService {
   /// Rolls back the transactions of a session that has ended.
   func close(_ id: SessionID) { sessions.removeValue(forKey: id)?.close() }
 
-  private var sortedSessions: [NodeSession] { sessions.values.sorted { $0.id < $1.id } }
+  var sortedSessions: [NodeSession] { sessions.values.sorted { $0.id < $1.id } }
 
   /// The session that has begun each transaction.
   var owners: [TransactionID: SessionID] {

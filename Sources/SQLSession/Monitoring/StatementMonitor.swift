@@ -125,6 +125,11 @@ package final class StatementMonitor: Sendable {
 
   package var sessionRows: [[UInt8]] { sessions.map(\.row) }
 
+  /// What each session is doing, oldest session first.
+  package var sessionStates: [(processID: Int32, state: SessionActivity.State)] {
+    sessions.map { session in (session.processID, session.state.withLock { $0 }) }
+  }
+
   package func isRunningStatement(processID: Int32) -> Bool {
     sessions.contains { $0.processID == processID && $0.isActive }
   }

@@ -29,6 +29,10 @@ final class DiagnosticReporter {
       case .metrics: try Exposition.gather(from: lanes) { finish(Reply(outcome: .text, body: $0)) }
       case .activity:
         try lanes.gather({ $0.reporter.activity }) { finish(Reply(outcome: .result, body: LaneReports.merge($0))) }
+      case .workload:
+        try lanes.gather({ $0.diagnostics.workload(ClientWorkload(of: $0)) }) {
+          finish(Reply(outcome: .result, body: Diagnostics.merge($0)))
+        }
       default: finish(report(for: query))
       }
     } catch { finish(Reply(error)) }

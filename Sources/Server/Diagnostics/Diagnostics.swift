@@ -70,17 +70,30 @@ final class Diagnostics {
       minima: ["available_bytes"], maxima: ["pending_write_ms"])
   }
 
-  /// Returns this lane's part of the report.
-  func report(_ query: DiagnosticsQuery) -> [UInt8] {
-    let now = ring.now()
+  /// Returns this lane's part of the members from which `GET /v1/warnings` is derived.
+  func workload(_ clients: ClientWorkload) -> [UInt8] {
+    var json = startReport(clients)
+    node.addWorkload(to: &json, clients)
+    return json.finish()
+  }
+
+  private func startReport(_ clients: ClientWorkload) -> JSONObjectWriter {
     var json = JSONObjectWriter()
     json.add("node", configuration.node.description)
+    json.add("disk", json: disk(at: ring.now()))
+    if node.settings.me.node.isHost, let user = clients.mostSessions { json.add("most_sessions", json: user) }
+    return json
+  }
+
+  /// Returns this lane's part of the report.
+  func report(_ query: DiagnosticsQuery, _ clients: ClientWorkload) -> [UInt8] {
+    let now = ring.now()
+    var json = startReport(clients)
     json.add("version", node.settings.version)
     json.add("uptime_ms", (now - startedAt).rawValue / 1_000_000)
     json.add("resident_bytes", ProcessUsage.residentBytes())
     json.add("problems", problems + (node.corruptReplicas > 0 ? ["it has corrupt replicas that await repair"] : []))
-    json.add("disk", json: disk(at: now))
-    node.addDiagnostics(to: &json, includesKeys: query.includesKeys)
+    node.addDiagnostics(to: &json, includesKeys: query.includesKeys, clients)
     json.add("stalls", stalls.recentStalls(at: now, lane: node.settings.me.node.lane))
     guard node.settings.me.node.isHost else { return json.finish() }
     json.add("certificates", certificates.current.firstToExpire.map { self.json($0.kind, $0.certificate) })

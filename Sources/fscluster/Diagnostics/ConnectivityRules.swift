@@ -1,3 +1,5 @@
+import FSFindings
+
 /// Tells a node that is down from a partition, by comparing which nodes respond to this program with which nodes hear
 /// each other.
 struct ConnectivityRules {

@@ -1,3 +1,5 @@
+import FSFindings
+
 /// Derives findings from two surveys that are a few seconds apart. It is a pure function of them.
 ///
 /// A condition that a healthy cluster passes through, such as an election, counts only if both surveys show it.
@@ -6,7 +8,7 @@ struct Diagnosis {
   /// The limits that depend on the application.
   struct Thresholds {
     var hotKeyRate: UInt64 = 1000
-    var snapshotAgeSeconds: UInt64 = 600
+    var snapshotAgeSeconds = WorkloadRules.snapshotAgeSecondsDefault
     var standbyLagSeconds: UInt64 = 60
   }
 
@@ -15,12 +17,12 @@ struct Diagnosis {
   var thresholds = Thresholds()
 
   var report: DoctorReport {
-    let workload = WorkloadRules(survey: after, thresholds: thresholds)
+    let applications = ApplicationRules(survey: after, thresholds: thresholds)
     var all = ConnectivityRules(before: before, after: after).findings
     for node in after.reports {
       all += NodeRules(before: before[node.node], report: node, thresholds: thresholds).findings
     }
-    all += authorities + workload.findings
+    all += authorities + applications.findings
     return DoctorReport(
       examined: after.reports.map(\.node),
       findings: all.filter { $0.severity == .critical } + all.filter { $0.severity != .critical })

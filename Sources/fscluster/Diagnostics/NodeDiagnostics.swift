@@ -1,7 +1,7 @@
 import FSAdmin
 import FoundationEssentials
 
-/// `GET /v1/diagnostics` on one node. Docs/API.md describes the members.
+/// `GET /v1/diagnostics` on one node, apart from its `WorkloadReport`. Docs/API.md describes the members.
 struct NodeDiagnostics: Decodable {
   struct Disk: Decodable {
     /// `disk`, `disk-limit` or `log` while the node lacks that space.
@@ -47,36 +47,15 @@ struct NodeDiagnostics: Decodable {
     var rows: [Entry]
   }
 
-  struct Transaction: Decodable {
-    var id: String
-    var user: String
-    var state: String
-    var ageMs: UInt64
-  }
-
-  struct LockWait: Decodable {
-    var transaction: String?
-    var table: String?
-    var blockedBy: [String]
-    var waitMs: UInt64
-  }
-
-  struct Snapshot: Decodable {
-    var snapshot: String
-    var owner: String
-    var ageMs: UInt64
-  }
-
   struct Standby: Decodable {
     var state: String
     var failing: Bool
     var lagMs: UInt64?
   }
 
-  /// The keys of `load.rows` and of `lockWaits`, in the same order.
+  /// The keys of `load.rows`, in the same order.
   struct Keys: Decodable {
     var rows: [String]
-    var lockWaits: [String]
   }
 
   struct Stall: Decodable {
@@ -118,12 +97,6 @@ struct NodeDiagnostics: Decodable {
   var members: [Member]
   var shards: [Shard]
   var load: Load
-  /// Oldest first.
-  var transactions: [Transaction]
-  /// Longest first.
-  var lockWaits: [LockWait]
-  var snapshots: [Snapshot]
-  var retainedBytes: UInt64
   /// Set if the number of tables is near a limit.
   var tableLimit: String?
   var standby: Standby?
@@ -153,11 +126,4 @@ extension Pretty {
   }
 
   static func milliseconds(_ time: UInt64) -> String { microseconds(time * 1000) }
-
-  /// Returns the name by which users know a stored table. SQL stores a table or an index as `sql.TOKEN.ID.NONCE.NAME`.
-  static func tableName(_ stored: String?) -> String {
-    guard let stored else { return "(dropped)" }
-    let parts = stored.split(separator: ".", maxSplits: 4, omittingEmptySubsequences: false)
-    return parts.count == 5 && parts[0] == "sql" ? String(parts[4]) : stored
-  }
 }

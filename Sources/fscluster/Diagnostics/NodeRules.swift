@@ -1,11 +1,11 @@
 import FSAdmin
+import FSFindings
 
 /// Finds the problems that one node's own reports show.
 struct NodeRules {
   /// The mean disk wait at which a node transfers leadership of its shards.
   private static let slowWriteMicroseconds: UInt64 = 50_000
   private static let hangingWriteMilliseconds: UInt64 = 5000
-  private static let nearlyFullPercent: UInt64 = 80
   /// A twentieth of the minute that the report covers. Occasional stalls are normal on a shared machine.
   private static let stalledMilliseconds: UInt64 = 3000
 
@@ -28,29 +28,24 @@ struct NodeRules {
   }
 
   private var fullDisk: Finding? {
-    func finding(_ severity: Finding.Severity, _ cause: String, _ remedy: String) -> Finding {
-      Finding(kind: .fullDisk, severity: severity, nodes: [node], cause: cause, remedy: remedy)
+    func finding(_ cause: String, _ remedy: String) -> Finding {
+      Finding(kind: .fullDisk, severity: .critical, nodes: [node], cause: cause, remedy: remedy)
     }
     let (disk, effect) = (report.disk, "Writes are rejected while a majority of a shard's replicas lacks space.")
     switch disk.shortage {
     case "disk":
       return finding(
-        .critical, "The disk of \(node) is full. \(effect)",
+        "The disk of \(node) is full. \(effect)",
         "Free space on its file system or enlarge it, or delete rows or tables. Writes resume automatically.")
     case "disk-limit":
       return finding(
-        .critical, "The data of \(node) has reached `disk-limit`. \(effect)",
+        "The data of \(node) has reached `disk-limit`. \(effect)",
         "Raise `disk-limit` and restart the node, or delete rows or tables.")
     case "log" where before?.disk.shortage == "log":
       return finding(
-        .critical, "The log of \(node) is full, because checkpoints do not keep up. \(effect)",
+        "The log of \(node) is full, because checkpoints do not keep up. \(effect)",
         "Write less, or use a faster disk. If `disk-limit` is set, raise it, which also enlarges the log.")
-    default:
-      guard let left = disk.availableBytes, disk.dataBytes * 100 > (disk.dataBytes + left) * Self.nearlyFullPercent
-      else { return nil }
-      return finding(
-        .warning, "\(node) has \(Pretty.bytes(disk.dataBytes)) of data, and space for only \(Pretty.bytes(left)) more.",
-        "Enlarge its disk or `disk-limit`, add a node with `fscluster join`, or delete rows or tables.")
+    default: return nil
     }
   }
 

@@ -1,4 +1,5 @@
 import FSAdmin
+import FSFindings
 import FileStoreClient
 import FoundationEssentials
 
@@ -13,8 +14,9 @@ struct Survey {
     var isListening = false
   }
 
-  /// Both are sorted by node.
+  /// All are sorted by node.
   var reports: [NodeDiagnostics] = []
+  var workloads: [WorkloadReport] = []
   var silent: [Silent] = []
 
   subscript(node: String) -> NodeDiagnostics? { reports.first { $0.node == node } }
@@ -70,6 +72,7 @@ final class NodeSurveyor {
     for node in Set(members.keys).union(endpointOf.keys).sorted(by: { ($0.count, $0) < ($1.count, $1) }) {
       if let report = endpointOf[node].flatMap({ reports[$0] }) {
         survey.reports.append(report)
+        if let workload = bodies[node].flatMap(WorkloadReport.init(body:)) { survey.workloads.append(workload) }
       } else if let index = members[node].flatMap(endpoints.firstIndex) {
         let (reason, isListening) = Self.failure(outcomes[index])
         survey.silent.append(

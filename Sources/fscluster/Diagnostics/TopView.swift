@@ -1,5 +1,6 @@
 import FSAdmin
 import FSEncoding
+import FSFindings
 
 /// One screen of `fscluster top`.
 struct TopView: Encodable {
@@ -79,12 +80,12 @@ struct TopView: Encodable {
       } + survey.silent.map { Node(node: $0.node, state: "unreachable") }
     var rates: [String?: UInt64] = [:]
     for entry in survey.reports.flatMap(\.load.tables) { rates[entry.table, default: 0] += entry.requestsPerSecond }
-    let all = rates.map { Table(table: Pretty.tableName($0.key), requestsPerSecond: $0.value) }
+    let all = rates.map { Table(table: Phrase.tableName($0.key), requestsPerSecond: $0.value) }
     tables = Array(
       all.sorted { ($1.requestsPerSecond, $0.table) < ($0.requestsPerSecond, $1.table) }.prefix(Self.rowsMax))
     let led = survey.reports.flatMap { report in
       report.shards.map {
-        Shard(shard: $0.shard, table: $0.table.map(Pretty.tableName), leader: report.node, load: $0.load)
+        Shard(shard: $0.shard, table: $0.table.map(Phrase.tableName), leader: report.node, load: $0.load)
       }
     }
     shards = Array(led.sorted { $0.load > $1.load }.prefix(Self.rowsMax))

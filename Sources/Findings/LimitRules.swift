@@ -1,0 +1,80 @@
+/// Finds the hard limits that are nearly reached.
+struct LimitRules {
+  private static let nearPercent: UInt64 = 90
+  private static let nearlyFullPercent: UInt64 = 80
+  /// Only the leader of the system shard reports these limits.
+  private static let clusterLimits = ["pinned-snapshots", "subscriptions", "shards"]
+
+  let reports: [WorkloadReport]
+
+  /// One finding per node and limit, even if several lanes are near it.
+  var nearLimits: [Finding] {
+    var findings: [Finding] = []
+    for report in reports {
+      var seen = Set<String>()
+      for usage in report.usage ?? [] where Double(usage.used) * 100 >= Double(usage.max) * Double(Self.nearPercent) {
+        if seen.insert(usage.limit).inserted { findings.append(describe(usage, in: report)) }
+      }
+    }
+    return findings
+  }
+
+  /// A node that is out of space reports that as a problem of its own.
+  var nearlyFullDisks: [Finding] {
+    reports.compactMap { report in
+      let data = report.disk.dataBytes
+      guard report.disk.shortage == nil, let left = report.disk.availableBytes,
+        data * 100 > (data + left) * Self.nearlyFullPercent
+      else { return nil }
+      return Finding(
+        kind: .fullDisk, nodes: [report.node],
+        cause:
+          "\(report.node) has \(Phrase.size(bytes: data)) of data, and space for only \(Phrase.size(bytes: left)) more.",
+        remedy: "Enlarge its disk or `disk-limit`, add a node with `fscluster join`, or delete rows or tables.")
+    }
+  }
+
+  private func describe(_ usage: WorkloadReport.Usage, in report: WorkloadReport) -> Finding {
+    let nodes = Self.clusterLimits.contains(usage.limit) ? [] : [report.node]
+    let amounts = [usage.used, usage.max].map { usage.limit.hasSuffix("-memory") ? Phrase.size(bytes: $0) : "\($0)" }
+    let (unit, remedy) = Self.advice(on: usage.limit)
+    var cause = "\(nodes.first ?? "The cluster") uses \(amounts[0]) of at most \(amounts[1]) \(unit)."
+    if let culprit = largestUser(of: usage.limit, in: report) { cause += " " + culprit }
+    return Finding(kind: .nearLimit, nodes: nodes, cause: cause, remedy: remedy)
+  }
+
+  private func largestUser(of limit: String, in report: WorkloadReport) -> String? {
+    switch limit {
+    case "connections":
+      return report.mostSessions.map { "User \($0.user) has the most SQL sessions: \($0.count), with \($0.idle) idle." }
+    case "locks":
+      let holder = reports.flatMap(\.transactions).max { $0.locks ?? 0 < $1.locks ?? 0 }
+      guard let holder, let count = holder.locks else { return nil }
+      return "\(holder.title) of user \(holder.user) holds \(count) in the cluster."
+    default: return nil
+    }
+  }
+
+  private static func advice(on limit: String) -> (unit: String, remedy: String) {
+    switch limit {
+    case "connections":
+      ("connections", "Use smaller pools, set `idle_session_timeout`, or raise `connections` and the open file limit.")
+    case "connection-memory": ("of memory for connections", "Close clients, or raise `connections`.")
+    case "sql-memory":
+      (
+        "of memory for SQL",
+        "Run fewer large statements at once, close cursors and prepared statements, or raise `memory`."
+      )
+    case "locks":
+      ("row locks in one lane", "Lock fewer rows per transaction. `fscluster transactions` lists the holders.")
+    case "transactions":
+      ("open transactions in one lane", "End the idle ones that `fscluster transactions` lists, or use other nodes.")
+    case "feeds": ("change feeds in one lane", "Close feeds, or use other nodes.")
+    case "watches": ("watches of shards in one lane", "Close watches, or use other nodes.")
+    case "pinned-snapshots": ("pinned snapshots", "Release unused ones with `fscluster snapshots release`.")
+    case "subscriptions": ("subscriptions", "Drop unused ones with `fscluster subscriptions drop`.")
+    case "shards": ("shards", "Drop unused tables, or merge shards.")
+    default: (limit, "See the documentation of that node's release.")
+    }
+  }
+}

@@ -1,0 +1,33 @@
+/// The parts of sentences that several findings use.
+package enum Phrase {
+  /// Returns the name with which a stored table was created. SQL stores a table or an index as `sql.TOKEN.ID.NONCE.NAME`.
+  package static func tableName(_ stored: String?) -> String {
+    guard let stored else { return "(dropped)" }
+    let parts = stored.split(separator: ".", maxSplits: 4, omittingEmptySubsequences: false)
+    return parts.count == 5 && parts[0] == "sql" ? String(parts[4]) : stored
+  }
+
+  /// Names a row of a stored table. `name` is the table's current name, if that is known.
+  package static func row(_ key: String?, of stored: String?, named name: String? = nil) -> String {
+    let name = name ?? tableName(stored)
+    guard let key, !key.isEmpty else { return "a row of table \(name)" }
+    return "the \(name == stored ? "key" : "stored key") `\(key)` of table \(name)"
+  }
+
+  static func duration(milliseconds: UInt64) -> String {
+    switch milliseconds {
+    case ..<1000: "\(milliseconds) ms"
+    case ..<120_000: "\(milliseconds / 1000) s"
+    case ..<7_200_000: "\(milliseconds / 60_000) min"
+    default: "\(milliseconds / 3_600_000) h"
+    }
+  }
+
+  static func size(bytes: UInt64) -> String {
+    switch bytes {
+    case ..<(10 << 20): "\(bytes >> 10) KiB"
+    case ..<(10 << 30): "\(bytes >> 20) MiB"
+    default: "\(bytes >> 30) GiB"
+    }
+  }
+}

@@ -1,0 +1,25 @@
+/// Finds what blocks writers, holds back garbage collection or nears a limit.
+package struct WorkloadRules {
+  package static let snapshotAgeSecondsDefault: UInt64 = 600
+  /// Each rule reports its worst cases, up to this number.
+  package static let findingsPerRuleMax = 5
+
+  package let locks: LockRules
+  private let retention: RetentionRules
+  private let limits: LimitRules
+
+  /// The reports may lack some nodes, and need not be from the same instant.
+  package init(_ reports: [WorkloadReport], snapshotAgeSeconds: UInt64) {
+    locks = LockRules(reports)
+    retention = RetentionRules(reports: reports, ageMilliseconds: snapshotAgeSeconds * 1000)
+    limits = LimitRules(reports: reports)
+  }
+
+  package var findings: [Finding] {
+    let byRule = [
+      locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.nearLimits,
+      limits.nearlyFullDisks,
+    ]
+    return byRule.flatMap { $0.prefix(Self.findingsPerRuleMax) }
+  }
+}

@@ -1,0 +1,158 @@
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// What only the driver knows about a lane's workload: the clients of the sessions, the meaning of SQL's keys, and its own limits.
+package protocol WorkloadContext {
+  /// Returns nil for a session that does the node's own work.
+  func client(of session: SessionID) -> (processID: Int32, user: String, isIdle: Bool)?
+  /// Returns the kind of lock on a state key, and an identifier of the locked table that is the same on all nodes.
+  func target(of key: [UInt8]) -> (lock: String, object: String?)
+  /// Returns the current names of the tables of these state keys, as far as the session knows them.
+  func tableNames(of keys: [[UInt8]], for session: SessionID) -> [(object: String, table: String)]
+  var usage: [LimitUsage] { get }
+}
+
+/// How much of a hard limit is in use, as a count or in bytes.
+package struct LimitUsage {
+  fileprivate let json: [UInt8]
+
+  package init(_ limit: String, _ used: Int, of max: Int) {
+    var json = JSONObjectWriter()
+    json.add("limit", limit)
+    json.add("used", UInt64(clamping: used))
+    json.add("max", UInt64(clamping: max))
+    self.json = json.finish()
+  }
+}
+
+/// Renders who holds a lane's locks, snapshots and changes, and how near its limits are. It only measures; `FSFindings` draws
+/// the conclusions.
+///
+/// Invariant: the output contains no row data. Every list has a limit.
+struct WorkloadRenderer {
+  private static let listMax = 100
+
+  let lane: Lane
+  let replicaSet: ReplicaSet
+  let transactions: Transactions
+  let sessions: SessionService
+  let changeRetention: ChangeRetention
+  let context: any WorkloadContext
+
+  /// The longest waits, longest first.
+  var waits: [LockWait] { Array(transactions.participant.waits.sorted { $0.since < $1.since }.prefix(Self.listMax)) }
+
+  func add(to json: inout JSONObjectWriter) {
+    let owners = sessions.owners
+    let oldest = transactions.coordinator.transactions.filter { !$0.isReplicated }.prefix(Self.listMax).map {
+      (transaction: $0, session: owners[$0.id].map(sessions.session))
+    }
+    json.add("leader", lane.system.leaderName)
+    json.add("transactions", oldest.map { self.json($0.transaction, of: $0.session) })
+    json.add("readers", readers)
+    json.add("lock_waits", waits.map(self.json))
+    json.add("object_names", objectNames(for: oldest.compactMap(\.session)))
+    json.add("snapshots", lane.catalog.pins.prefix(lane.settings.me.node.isHost ? Self.listMax : 0).map(self.json))
+    json.add("retained_bytes", replicaSet.retained.versionBytes)
+    json.add("backlogs", changeRetention.backlogs.map(self.json))
+    json.add("usage", (context.usage + usage).map(\.json))
+  }
+
+  private func json(_ transaction: Transaction, of session: NodeSession?) -> [UInt8] {
+    var json = JSONObjectWriter()
+    var isIdle = !transaction.isBusy
+    json.add("id", transaction.id.description)
+    if let session, let client = context.client(of: session.id) {
+      // The coordinator counts a session's transaction as busy for its whole life.
+      isIdle = client.isIdle
+      json.add("pid", UInt64(clamping: client.processID))
+      json.add("origin", session.isAdvisoryLock(transaction) ? "advisory-lock" : "session")
+    } else {
+      json.add("origin", transaction.isInteractive ? "row-api" : "internal")
+    }
+    json.add("user", transaction.user)
+    json.add("state", transaction.isCommitting ? "committing" : isIdle ? "idle" : "running")
+    json.add("age_ms", milliseconds(since: transaction.beganAt))
+    json.add("locks", UInt64(transaction.buffer.count))
+    if let start = session?.requestStartedAt { json.add("request_ms", milliseconds(since: start)) }
+    return json.finish()
+  }
+
+  /// The sessions with the oldest local snapshots, which need no transaction.
+  private var readers: [[UInt8]] {
+    let held = sessions.sortedSessions.compactMap { session in
+      transactions.heldSnapshots.protectedSince(session.slot(.main).hold).map { (id: session.id, since: $0) }
+    }
+    return held.sorted { $0.since < $1.since }.prefix(Self.listMax).compactMap { id, since in
+      guard let client = context.client(of: id) else { return nil }
+      var json = JSONObjectWriter()
+      json.add("pid", UInt64(clamping: client.processID))
+      json.add("user", client.user)
+      json.add("state", client.isIdle ? "idle" : "running")
+      json.add("age_ms", milliseconds(since: since))
+      return json.finish()
+    }
+  }
+
+  private func json(_ wait: LockWait) -> [UInt8] {
+    let target = context.target(of: wait.key)
+    var json = JSONObjectWriter()
+    json.add("transaction", wait.transaction?.description)
+    json.add("table", lane.catalog.table(StateKey.table(of: wait.key))?.name)
+    json.add("lock", target.lock)
+    json.add("object", target.object)
+    json.add("blocked_by", wait.holders.map(\.description))
+    json.add("wait_ms", milliseconds(since: wait.since))
+    return json.finish()
+  }
+
+  /// The leader of a shard may never have read SQL's catalog, so a waiting session's node names the tables.
+  private func objectNames(for sessions: [NodeSession]) -> [[UInt8]] {
+    var seen = Set<String>()
+    let names = sessions.flatMap { context.tableNames(of: $0.requestedKeys, for: $0.id) }
+    return names.filter { seen.insert($0.object).inserted }.prefix(Self.listMax).map { name in
+      var json = JSONObjectWriter()
+      json.add("object", name.object)
+      json.add("table", name.table)
+      return json.finish()
+    }
+  }
+
+  private func json(_ pin: SnapshotPin) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("snapshot", "\(pin.version.rawValue)")
+    json.add("owner", pin.owner)
+    json.add("age_ms", max(lane.system.machine.totals.history.clock, pin.since) - pin.since)
+    return json.finish()
+  }
+
+  private func json(_ backlog: ChangeRetention.Backlog) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("subscription", backlog.subscription.name)
+    json.add("owner", backlog.subscription.owner)
+    json.add("bytes", backlog.bytes)
+    json.add("bytes_max", backlog.bytesMax)
+    json.add("dropped_tables", backlog.droppedTables)
+    json.add("dropped_ms", milliseconds(since: backlog.firstDropAt))
+    return json.finish()
+  }
+
+  private var usage: [LimitUsage] {
+    let settings = lane.settings.transactions
+    let own = [
+      LimitUsage("locks", transactions.participant.lockCount, of: settings.locksMax),
+      LimitUsage("transactions", transactions.coordinator.count, of: settings.activeMax),
+    ]
+    guard lane.system.isLeader else { return own }
+    return own + [
+      LimitUsage("pinned-snapshots", lane.catalog.pins.count, of: TableLimits.pinsMax),
+      LimitUsage("subscriptions", lane.catalog.subscriptions.count, of: Subscription.countMax),
+      LimitUsage("shards", lane.catalog.shards.count, of: TableLimits.shardsMax),
+    ]
+  }
+
+  private func milliseconds(since time: Instant) -> UInt64 { (lane.now - time).rawValue / 1_000_000 }
+}

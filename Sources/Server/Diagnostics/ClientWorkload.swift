@@ -1,0 +1,113 @@
+import FSAPI
+import FSEncoding
+import FSNode
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Describes a lane's clients for one report. Names come from the catalogs that sessions have cached, so it needs no quorum.
+struct ClientWorkload: WorkloadContext {
+  private let catalog: Catalog
+  private let sql: SQLSessions
+  private let clients: Clients
+  /// The sessions of all lanes, by pid.
+  private let states: [Int32: SessionActivity.State]
+
+  init(of server: Server) {
+    catalog = server.node.catalog
+    sql = server.sql
+    clients = server.clients
+    states = Dictionary(sql.engine.monitor.sessionStates.map { ($0.processID, $0.state) }) { _, newer in newer }
+  }
+
+  func client(of session: SessionID) -> (processID: Int32, user: String, isIdle: Bool)? {
+    guard let processID = sql.processID(of: session), let state = states[processID] else { return nil }
+    return (processID, state.user, state.status != nil)
+  }
+
+  /// The user who has the most SQL sessions on this node, as a JSON object.
+  var mostSessions: [UInt8]? {
+    let byUser = Dictionary(grouping: states.values, by: \.user)
+    guard let (user, sessions) = byUser.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) }) else {
+      return nil
+    }
+    var json = JSONObjectWriter()
+    json.add("user", user)
+    json.add("count", UInt64(sessions.count))
+    json.add("idle", UInt64(sessions.count { $0.status != nil }))
+    return json.finish()
+  }
+
+  var usage: [LimitUsage] {
+    let limits = clients.limits
+    let connections = clients.connections
+    let own = [
+      LimitUsage("feeds", connections.slots.reduce(0) { $0 + ($1?.feeds.count ?? 0) }, of: limits.feedsMax),
+      LimitUsage("watches", clients.http.watches.count, of: limits.watchesMax),
+    ]
+    guard clients.lanes.isFirst else { return own }
+    let others = clients.lanes.otherConnections
+    return own + [
+      LimitUsage("connections", connections.clientCount + others.count, of: limits.connectionsMax),
+      LimitUsage("connection-memory", connections.clientBytes + others.bytes, of: limits.connectionBytesMax),
+      LimitUsage("sql-memory", sql.engine.memory.reservedBytes, of: sql.engine.memory.limit),
+    ]
+  }
+
+  // MARK: - Names
+
+  /// The meaning of a locked key.
+  private enum LockedKey {
+    /// A row or the schema key of this stored table.
+    case data(String)
+    /// The definition of an object in the catalog with this name.
+    case definition(OID, catalog: String)
+    case advisory
+    case otherCatalogRow
+  }
+
+  /// Returns nil if the key's table has been dropped.
+  private func classify(_ key: [UInt8]) -> LockedKey? {
+    guard key.count >= StateKey.rowPrefixBytes, let stored = catalog.table(StateKey.table(of: key))?.name else {
+      return nil
+    }
+    guard StorageName.isStored(stored), StorageName.parse(stored)?.id == nil else { return .data(stored) }
+    let rest = key.dropFirst(StateKey.rowPrefixBytes)
+    if case .object(let oid)? = CatalogKey(encoded: rest) { return .definition(oid, catalog: stored) }
+    return rest.starts(with: "advisory/".utf8) ? .advisory : .otherCatalogRow
+  }
+
+  func target(of key: [UInt8]) -> (lock: String, object: String?) {
+    switch classify(key) {
+    case .data(let stored): (SchemaEpoch.isSchemaKey(key) ? "table" : "row", stored)
+    case .definition(let oid, let catalog): ("catalog", "\(catalog)/\(oid)")
+    case .advisory: ("advisory", nil)
+    case .otherCatalogRow: ("catalog", nil)
+    case nil: ("row", nil)
+    }
+  }
+
+  func tableNames(of keys: [[UInt8]], for session: SessionID) -> [(object: String, table: String)] {
+    guard !keys.isEmpty else { return [] }
+    let name = sql.processID(of: session).flatMap { states[$0]?.database }
+    let database = name.flatMap(sql.engine.catalog(of: .standard).database(named:)) ?? .standard
+    let objects = sql.engine.catalog(of: database)
+    let tables = keys.compactMap { key -> TableDescriptor? in
+      switch classify(key) {
+      case .data(let stored): return objects.table(storedIn: stored)
+      case .definition(let oid, database.catalogName):
+        guard case .table(let table)? = objects.relation(oid) else { return nil }
+        return table
+      default: return nil
+      }
+    }
+    // A wait for an entry of a unique index is named after the index's table.
+    return tables.flatMap { table in
+      let parts = ["\(database.catalogName)/\(table.oid)", table.storage] + table.indexes.compactMap(\.storage)
+      return parts.map { (object: $0, table: table.name) }
+    }
+  }
+}
