@@ -1398,9 +1398,36 @@ paths:
                              shards: *diagnosticList, load: {type: object}, transactions: *diagnosticList, lock_waits: *diagnosticList,
                              snapshots: *diagnosticList, retained_bytes: *count, standby: {type: object}, history: *diagnosticList,
                              table_limit: {type: string},
+                             readers: *diagnosticList, object_names: *diagnosticList, backlogs: *diagnosticList, usage: *diagnosticList,
+                             most_sessions: {type: object},
                              stalls: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
                              settings: *text, log: *diagnosticLines}
+
+  /v1/warnings:
+    get:
+      operationId: listWarnings
+      summary: List what blocks writers, holds back garbage collection or nears a limit; needs no quorum
+      parameters:
+        - {name: snapshot_age, in: query, description: The age in seconds from which a snapshot is reported.,
+           schema: {type: integer, format: int64, minimum: 1, maximum: 4294967295, default: 600}}
+      responses:
+        <<: *errors
+        "200":
+          description: The warnings of the whole cluster, and the nodes that did not report.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [warnings, missing]
+                properties:
+                  missing: *diagnosticLines
+                  warnings:
+                    type: array
+                    items:
+                      type: object
+                      required: [kind, severity, nodes, cause, remedy]
+                      properties: {kind: *text, severity: *text, nodes: *diagnosticLines, cause: *text, remedy: *text, table: *text}
 
   /v1/profile:
     post:

@@ -165,6 +165,18 @@ class Pages(SignedIn):
             browser.wait_for(f"main {selector}", text)
             self.assertEqual(browser.texts("main [role=alert]"), [], title)
 
+    def test_the_overview_names_a_transaction_that_blocks_a_writer(self):
+        holder = cluster.call("POST", "/v1/transactions", {}).json["id"]
+        path = "/v1/tables/hashed/rows/blocked"
+        self.assertLess(cluster.call("PUT", path, {}, {"fs-transaction": holder}).status, 300)
+        with concurrent.futures.ThreadPoolExecutor() as threads:
+            threads.submit(cluster.call, "DELETE", path, None, {"fs-timeout-ms": "50000"})
+            try:
+                browser.wait_for(".problems li", f"/v1/transactions/{holder}/rollback")
+            finally:
+                cluster.call("POST", f"/v1/transactions/{holder}/rollback")
+        browser.wait_for(".banner", "No problems detected")
+
     def test_the_map_and_its_details_work_by_keyboard_and_a_refresh_keeps_the_focus(self):
         browser.press(Keys.TAB, holding=[Keys.SHIFT])
         browser.tab_to("nav a", "Shards")

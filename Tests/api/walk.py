@@ -18,7 +18,8 @@ transferLeadership listShards splitShard mergeShard moveShard changeTable dropTa
 getCluster getNodeMetrics recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
 getUpgrade finalizeUpgrade getCaller issueToken listTokens deleteToken readAuditLog
-planRecovery recover getCertificates updateCertificates getDiagnostics profileNode getEncryption rotateKeys injectFaults describeAPI alive ready metrics""".split()
+planRecovery recover getCertificates updateCertificates getDiagnostics listWarnings profileNode
+getEncryption rotateKeys injectFaults describeAPI alive ready metrics""".split()
 # In order: needs the setting `faults`, needs quorum loss, needs a fourth member.
 EXPECTED_FAILURES = {"injectFaults": 403, "recover": 409, "moveShard": 404}
 # These need a join token and are covered by test_join.py.

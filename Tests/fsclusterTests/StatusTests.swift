@@ -30,6 +30,12 @@ import Testing
     lines.contains { line in parts.allSatisfy { line.contains($0) } }
   }
 
+  @Test func aRunningNodeThatWasNotCheckedForWarningsIsNamed() {
+    var report = StatusReport(cluster: info(), nodes: [node(1), node(2), node(3, state: "down")])
+    report.warnings = WarningList(missing: ["n2", "n3"])
+    #expect(hasLine(report.lines(), "were not checked on n2. Run"))
+  }
+
   @Test func aHealthyClusterHasNoProblems() {
     let lines = StatusReport(cluster: info(), nodes: [node(1), node(2), node(3)]).lines()
     #expect(lines[0] == "No problems detected.")

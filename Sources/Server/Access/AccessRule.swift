@@ -41,7 +41,7 @@ extension Route {
     case .certificates, .encryption: isRead ? .monitoring : .administration
     case .diagnostics(let query):
       query.includesKeys ? .superuser : query.includesDetails ? .administration : .monitoring
-    case .linkIdentity: .monitoring
+    case .linkIdentity, .warnings: .monitoring
     case .faults, .profile: .administration
     }
   }

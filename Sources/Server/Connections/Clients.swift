@@ -95,6 +95,7 @@ package final class Clients {
       submitter: submitter, certificates: parts.certificates)
     let certificates = CertificateHandler(replies: replies, laneRequests: laneRequests)
     let doctor = DoctorHandler(limits: limits, replies: replies, laneRequests: laneRequests)
+    let warnings = WarningHandler(lanes: lanes, clock: clock, sql: sql)
     let encryption = EncryptionHandler(laneRequests: laneRequests, host: parts.node.settings.me.node.host)
     let console = ConsoleHandler(replies: replies, submitter: submitter)
     let probes = ProbeHandler(
@@ -105,7 +106,7 @@ package final class Clients {
       identities: identities, authorizer: authorizer, replies: replies, submitter: submitter,
       laneRequests: laneRequests, scans: scans, watches: watches, feeds: feeds, statements: statements,
       accessCalls: accessCalls, joins: joins, replication: replication, certificates: certificates, doctor: doctor,
-      encryption: encryption, probes: probes, allowsFaults: parts.faults != nil)
+      encryption: encryption, probes: probes, warnings: warnings, allowsFaults: parts.faults != nil)
     let calls = CallHandler(
       node: parts.node, clock: clock, limits: limits, counters: counters, availability: availability,
       connections: connections, authorizer: authorizer, replies: replies, submitter: submitter, dispatcher: dispatcher)

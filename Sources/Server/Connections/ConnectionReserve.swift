@@ -68,7 +68,7 @@ struct ConnectionReserve {
     if CallFraming.hasCallType(view) { return view.path.starts(with: "/filestore.v1.Cluster/") }
     switch Router.route(RequestHead(view)) {
     case .operation(let operation): return serves(operation)
-    case .probe, .certificates, .encryption, .linkIdentity, .faults, .diagnostics: return true
+    case .probe, .certificates, .encryption, .linkIdentity, .faults, .diagnostics, .warnings: return true
     case .sql, .access: return isSuperuser
     case .stream, .watchShards, .feed, .openAPI, .profile, .rejected: return false
     }

@@ -1,8 +1,17 @@
 import FSAPI
 import FSPrimitives
 
-/// Routes for the reports of one node, which any node serves.
+/// Routes for the reports of one node or of all, which any node serves.
 enum DiagnosticRoutes {
+  /// `GET /v1/warnings`
+  static func warnings(_ head: RequestHead, _ target: Target) -> Route {
+    guard head.method == .get || head.method == .head else { return Router.notAllowed("GET, HEAD") }
+    if let problem = Router.noBody(head) ?? Router.noCondition(head) { return .rejected(problem) }
+    do throws(Problem) {
+      return .warnings(snapshotAgeSeconds: try Router.snapshotAgeSeconds(target))
+    } catch { return .rejected(error) }
+  }
+
   /// `GET /v1/nodes/{node}/metrics`
   static func metrics(_ head: RequestHead, _ target: Target) -> Route {
     guard let node = NodeID(name: target[2].text) else {

@@ -1,5 +1,6 @@
 import FSAPI
 import FSEncoding
+import FSFindings
 import FSNode
 import FSPrimitives
 import FSSchema
@@ -66,6 +67,18 @@ extension Router {
       }
     }
     return query
+  }
+
+  static func snapshotAgeSeconds(_ target: Target) throws(Problem) -> UInt64 {
+    var seconds = WorkloadRules.snapshotAgeSecondsDefault
+    try eachParameter(target) { (name, value) throws(Problem) in
+      guard name == "snapshot_age" else { throw unknownParameter(name, "snapshot_age") }
+      guard let given = UInt32(try text(value)), given > 0 else {
+        throw Problem(.invalidArgument, "`snapshot_age` must be a number of seconds from 1 to \(UInt32.max).")
+      }
+      seconds = UInt64(given)
+    }
+    return seconds
   }
 
   static func profileSeconds(_ target: Target) throws(Problem) -> Int {

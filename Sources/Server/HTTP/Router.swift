@@ -26,6 +26,8 @@ package enum Route: Equatable {
   /// This node's measurements, and a CPU profile of it.
   case diagnostics(DiagnosticsQuery)
   case profile(seconds: Int)
+  /// What blocks writers, holds back garbage collection or nears a limit, in the whole cluster.
+  case warnings(snapshotAgeSeconds: UInt64)
   case encryption(EncryptionRequest)
   /// What another cluster needs in order to link to this one.
   case linkIdentity
@@ -97,6 +99,7 @@ package enum Router {
     if collection.equals("members") { return MemberRoutes.changed(head, target) }
     if collection.equals("recovery") { return MemberRoutes.recovery(head, target) }
     if collection.equals("diagnostics") { return DoctorRoutes.report(head, target) }
+    if collection.equals("warnings") { return DiagnosticRoutes.warnings(head, target) }
     if collection.equals("profile") { return DoctorRoutes.profile(head, target) }
     if collection.equals("faults") { return FaultRoutes.route(head, target) }
     if collection.equals("certificates") { return certificates(head, target) }

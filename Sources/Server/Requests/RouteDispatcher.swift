@@ -30,6 +30,7 @@ final class RouteDispatcher {
   private let replication: ReplicationHandler
   private let certificates: CertificateHandler
   private let doctor: DoctorHandler
+  private let warnings: WarningHandler
   private let encryption: EncryptionHandler
   private let probes: ProbeHandler
   /// The setting `faults`.
@@ -41,7 +42,7 @@ final class RouteDispatcher {
     laneRequests: LaneRequests, scans: ScanHandler, watches: ShardWatchHandler, feeds: FeedHandler,
     statements: StatementHandler, accessCalls: AccessCallHandler, joins: JoinHandler, replication: ReplicationHandler,
     certificates: CertificateHandler, doctor: DoctorHandler, encryption: EncryptionHandler, probes: ProbeHandler,
-    allowsFaults: Bool
+    warnings: WarningHandler, allowsFaults: Bool
   ) {
     self.clock = clock
     self.log = log
@@ -62,6 +63,7 @@ final class RouteDispatcher {
     self.replication = replication
     self.certificates = certificates
     self.doctor = doctor
+    self.warnings = warnings
     self.encryption = encryption
     self.probes = probes
     self.allowsFaults = allowsFaults
@@ -187,6 +189,7 @@ final class RouteDispatcher {
     case .certificates: certificates.serve(view, handle, connection, session)
     case .diagnostics(let query): doctor.report(query, handle, connection, session)
     case .profile(let seconds): doctor.startProfile(seconds: seconds, handle, connection)
+    case .warnings(let seconds): warnings.serve(snapshotAgeSeconds: seconds, handle, connection)
     case .encryption(let request): encryption.serve(request, handle, connection)
     case .faults(let change):
       guard allowsFaults else { return replies.respond(.faultsAreOff, to: handle, session) }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FSAdmin
 import FSEncoding
+import FSFindings
 import FSTables
 import FileStoreClient
 import Glibc
@@ -12,26 +13,29 @@ struct Status: ParsableCommand {
     discussion: """
       A node that does not respond to its peers is probed from this machine. It is "stopped" if the connection is \
       refused or its local process has exited, "unreachable" if its host does not respond, and "unresponsive" if it \
-      is running.
+      is running. Warnings about blocked writers, old snapshots and limits that are near do not change the exit status.
       """)
 
   @Flag(help: "Show all problems, nodes and replicas, with disk, scrub and memory details.") var verbose = false
   @Flag(help: "Refresh every second until interrupted.") var watch = false
   @Flag(help: "Print the complete status as JSON, one object per line.") var json = false
+  @Option(help: ArgumentHelp("Report a transaction or pinned snapshot of this age.", valueName: "time"))
+  var snapshotAge = "\(WorkloadRules.snapshotAgeSecondsDefault)s"
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws(CommandError) {
+    let ageSeconds = try DoctorOptions.seconds(snapshotAge, "--snapshot-age")
     let cluster = try Cluster(connection.clientConfiguration())
     let directory = try connection.place.localDirectory()
     guard watch else {
-      let (report, output) = try fetch(cluster, directory)
+      let (report, output) = try fetch(cluster, directory, snapshotAgeSeconds: ageSeconds)
       Console.out(output)
       if report.cluster.health != "ok" { throw .silent(.degraded) }
       return
     }
     while true {
       do throws(CommandError) {
-        let output = try fetch(cluster, directory).output
+        let output = try fetch(cluster, directory, snapshotAgeSeconds: ageSeconds).output
         if !json, Console.outputIsTerminal { Console.write(Array("\u{1B}[H\u{1B}[2J".utf8), to: 1) }
         Console.out(output)
       } catch {
@@ -43,21 +47,22 @@ struct Status: ParsableCommand {
 
   /// Returns the current status, and the text or JSON to print for it.
   private func fetch(
-    _ cluster: Cluster, _ directory: ClusterDirectory?
+    _ cluster: Cluster, _ directory: ClusterDirectory?, snapshotAgeSeconds: UInt64
   ) throws(CommandError) -> (report: StatusReport, output: String) {
     let about = try body(of: "/v1/cluster", from: cluster)
     let nodes = try body(of: "/v1/nodes", from: cluster)
     let list = try Cluster.decode(NodeList.self, nodes, of: "/v1/nodes")
     let info = try Cluster.decode(ClusterInfo.self, about, of: "/v1/cluster")
     let running = info.health == "down" ? nil : runningJobs(cluster)
+    let warnings = WarningList.fetch(from: cluster, snapshotAgeSeconds: snapshotAgeSeconds)
     let liveness = Liveness.diagnose(list.nodes, directory: directory)
     let report = StatusReport(
-      cluster: info, nodes: list.nodes, change: list.change, running: running, liveness: liveness)
+      cluster: info, nodes: list.nodes, change: list.change, running: running, liveness: liveness, warnings: warnings)
     guard json else { return (report, report.lines(verbose: verbose).joined(separator: "\n")) }
     let parts = [
       "\"cluster\":\(String(decoding: about, as: UTF8.self))", "\"nodes\":\(Status.value("nodes", nodes) ?? "[]")",
       "\"change\":\(Status.value("change", nodes) ?? "null")", "\"placement\":\(running.map(Console.json) ?? "null")",
-      "\"liveness\":\(Console.json(liveness))",
+      "\"liveness\":\(Console.json(liveness))", "\"workload\":\(Console.json(warnings))",
     ]
     return (report, "{\(parts.joined(separator: ","))}")
   }

@@ -52,7 +52,7 @@ struct DoctorOptions: ParsableArguments {
     return Diagnosis(before: before, after: try surveyor.survey(query: query), thresholds: thresholds)
   }
 
-  private static func seconds(_ text: String, _ option: String) throws(CommandError) -> UInt64 {
+  static func seconds(_ text: String, _ option: String) throws(CommandError) -> UInt64 {
     guard let seconds = Lifetime.seconds(text) else {
       throw .usage("\(option): `\(text)` is not a valid duration", next: "Use a duration such as 30s, 10m or 2h.")
     }

@@ -14,11 +14,12 @@ struct StatusReport {
   var running: RunningJobs?
   /// The diagnosis of each node that is down, by node name.
   var liveness: [String: Liveness] = [:]
+  var warnings = WarningList()
 
   /// Returns the summary or, if `verbose` is set, all problems, nodes and replicas.
   func lines(verbose: Bool = false) -> [String] {
     var sections: [[String]] = [
-      problemLines(verbose: verbose), overview(verbose: verbose), nodeTable(verbose: verbose),
+      problemLines(verbose: verbose) + uncheckedLines, overview(verbose: verbose), nodeTable(verbose: verbose),
     ]
     if verbose { sections.append(contentsOf: [replicaTable(), diskTable(), scrubTable(), memoryTable()]) }
     var result: [String] = []
@@ -48,8 +49,16 @@ struct StatusReport {
     }
     result.append(contentsOf: reported)
     // Health and nodes come from separate requests, so the cause may have disappeared in between.
-    if result.isEmpty, cluster.health != "ok" { return ["the cluster reported its health as \(cluster.health)"] }
-    return result
+    if result.isEmpty, cluster.health != "ok" { result = ["the cluster reported its health as \(cluster.health)"] }
+    return result + warnings.warnings.map { "\($0.cause) \($0.remedy)" }
+  }
+
+  /// A line if the warnings are incomplete for another reason than a node that is down.
+  private var uncheckedLines: [String] {
+    let subject = "Locks, snapshots and limits were not checked"
+    if let error = warnings.error { return [Pretty.printable("\(subject): \(error)")] }
+    let missing = nodes.filter { $0.state != "down" && warnings.missing.contains($0.id) }.map(\.id)
+    return missing.isEmpty ? [] : ["\(subject) on \(missing.joined(separator: ", ")). Run `fscluster doctor`."]
   }
 
   private func problemLines(verbose: Bool) -> [String] {

@@ -10,13 +10,14 @@ import { card, figures, link, loaded } from "../ui/widgets.js";
 import { latencyChart, throughputChart } from "./metrics.js";
 import { nodeTable } from "./nodes.js";
 
-/** The cluster's own list covers neither draining nodes nor the link to another datacenter. */
-function listProblems(cluster, nodes, link) {
+/** The cluster's own list covers neither draining nodes, nor the link to another datacenter, nor the workload. */
+function listProblems(cluster, nodes, link, warnings) {
   return [
     ...cluster.limits,
     ...nodes.filter((node) => node.state === "draining").map((node) => `${node.id} is draining`),
     ["fenced", "deposed", "paused"].includes(link?.state) && `datacenter replication is in the state ${link.state}`,
     link?.problem && `datacenter replication is not working: ${link.problem}`,
+    ...(warnings ?? []).map(({ cause, remedy }) => `${cause} ${remedy}`),
   ].filter(Boolean);
 }
 
@@ -94,11 +95,13 @@ function keyFigures(nodes, now) {
 
 export function overviewPage({ monitor, load }) {
   const replication = load(async () => (monitor.cluster.value?.replication ? get("/v1/replication") : null), 2000);
+  const workload = load(() => get("/v1/warnings"), 5000);
+  const warnings = () => (workload.error ? null : workload.value?.warnings);
   const charts = [new Chart(throughputChart), new Chart(latencyChart)];
   const table = nodeTable(monitor);
   const view = () =>
     loaded([monitor.cluster, monitor.nodes], (cluster, nodes) => [
-      healthBanner(monitor, listProblems(cluster, nodes, replication.value)),
+      healthBanner(monitor, listProblems(cluster, nodes, replication.value, warnings())),
       keyFigures(nodes, monitor.history.latest()),
       monitor.history.samples.length > 0 &&
         h(

@@ -1,0 +1,66 @@
+import FSAPI
+import FSEncoding
+import FSFindings
+import FSPrimitives
+import FSSQLCatalog
+import FSTransport
+
+/// Serves `GET /v1/warnings`: gathers the workload reports of all nodes, and applies `WorkloadRules` to them.
+///
+/// Each request has a fiber, which decodes the reports on a worker thread. It needs no quorum, and waits only briefly for a
+/// node that is silent (Docs/Decisions/0061).
+final class WarningHandler {
+  private static let requestsMax = 16
+
+  private let lanes: Lanes
+  private let clock: TurnClock
+  private let sql: SQLSessions
+  private var requests = 0
+
+  init(lanes: Lanes, clock: TurnClock, sql: SQLSessions) {
+    self.lanes = lanes
+    self.clock = clock
+    self.sql = sql
+  }
+
+  @inline(never) func serve(snapshotAgeSeconds: UInt64, _ handle: StreamHandle, _ connection: Connection) {
+    let request = PendingRequest(handle, of: connection, at: clock.now)
+    let rejection = Reply(.overloaded("too many requests for warnings are in progress"))
+    guard requests < Self.requestsMax else { return lanes.respond(rejection, to: request) }
+    func deliver(_ message: SessionFiber.Message) {
+      guard case .replied(let reply) = message else { return }
+      requests -= 1
+      lanes.respond(reply, to: request)
+    }
+    requests += 1
+    let fiber = try? sql.start(.service, deliver: deliver) { fiber, _, _ in
+      fiber.reply(WarningHandler.gather(on: fiber, snapshotAgeSeconds: snapshotAgeSeconds))
+    }
+    if fiber == nil { deliver(.replied(rejection)) }
+  }
+
+  private static func gather(on fiber: SessionFiber, snapshotAgeSeconds: UInt64) -> Reply {
+    let call = SessionCall.perform(.diagnostics(DiagnosticRequest(.workload, of: nil)))
+    guard case .reply(let reply)? = fiber.execute(SessionRequest(.main, [call])).results.first else {
+      return Reply(Problem(.notReady, "This node has failed or is stopping. Use another node."))
+    }
+    guard reply.problem == nil else { return reply }
+    fiber.leaveLane()
+    guard let answers = try? DiagnosticAnswer.decodeAll(reply.body) else {
+      return Reply(Problem(.internalError, "The reports of the nodes could not be read."))
+    }
+    var reports: [WorkloadReport] = []
+    var missing: [String] = []
+    for answer in answers {
+      if answer.reply.problem == nil, let report = WorkloadReport(body: answer.reply.body) {
+        reports.append(report)
+      } else {
+        missing.append(answer.node.description)
+      }
+    }
+    var json = JSONObjectWriter()
+    json.add("warnings", json: WorkloadRules(reports, snapshotAgeSeconds: snapshotAgeSeconds).findings.json)
+    json.add("missing", missing)
+    return Reply(outcome: .result, body: json.finish())
+  }
+}

@@ -1,0 +1,33 @@
+import FSAdmin
+import FileStoreClient
+
+/// `GET /v1/warnings`
+struct WarningList: Codable {
+  /// A `Finding` whose kind may be newer than this program.
+  struct Entry: Codable {
+    var kind: String
+    var nodes: [String]
+    var cause: String
+    var remedy: String
+    var table: String?
+  }
+
+  var warnings: [Entry] = []
+  /// The nodes that did not report.
+  var missing: [String] = []
+  /// Why the request failed.
+  var error: String?
+
+  /// Gives up after a short time, because the rest of the status is useful without the warnings.
+  static func fetch(from cluster: Cluster, snapshotAgeSeconds: UInt64) -> WarningList {
+    var request = ClientRequest(.get, "/v1/warnings?snapshot_age=\(snapshotAgeSeconds)")
+    request.timeoutMilliseconds = 1500
+    do throws(CommandError) {
+      let response = try cluster.response(to: request)
+      guard let problem = response.problem else {
+        return try Cluster.decode(Self.self, response.body, of: request.path)
+      }
+      return WarningList(error: problem.status == 404 ? "the node is too old; run `fscluster doctor`" : problem.detail)
+    } catch { return WarningList(error: error.message) }
+  }
+}
