@@ -147,6 +147,19 @@ extension ShardTests.World {
     #expect(leader(1) != 0 && harness.machines[0].drained && !commits(endless))
   }
 
+  @Test func theGateAdmitsATransactionThatAHolderWaitsFor() throws {
+    let older = try holder(of: 1)
+    let younger = try holder(of: 20)
+    let blocked = write(20, in: older)
+    let request = transfer(0)
+    let held = write(2, in: younger)
+    harness.pass(.milliseconds(250))
+    #expect(hasSucceeded(held) && commits(younger))
+    #expect(hasSucceeded(blocked) && commits(older))
+    harness.pass(.milliseconds(100))
+    #expect(hasSucceeded(request))
+  }
+
   @Test func aFailingLeaderDoesNotWait() throws {
     _ = try holder(of: 1)
     _ = transfer(0)

@@ -1,5 +1,5 @@
 // Row locks exist only in the leader's memory, so a planned change first waits for the transactions that would lose some, or whose
-// intents are in its way (Docs/Decisions/0109 and 0112).
+// intents are in its way (Docs/Decisions/0109 and 0113).
 //
 //     drain ─► attempt ── none is left ──► closed ── the change is over or has failed ──► open
 //               │   ▲                        ▲
@@ -14,7 +14,8 @@
 // A transaction may hold locks in one draining shard and need another, perhaps in another lane or node. The gate therefore admits
 // every transaction that is older than the shard's youngest holder. A transaction then waits at a gate only for older ones, so
 // gates cannot form a cycle, and only finitely many transactions are admitted. A cycle that also includes a wait for a row lock
-// ends with the attempt. Waits at a gate are not in the wait graph, so they never make a transaction the victim of a deadlock.
+// ends when the wait graph shows that wait, because the gate then admits the lock's holder. Waits at a gate are not in that graph, so
+// they never make a transaction the victim of a deadlock.
 
 import FSPrimitives
 import FSTables

@@ -13,6 +13,8 @@ final class LockGate {
   var admission = Admission.nobody
   /// The transactions that the change waits for. Holding back their intents would only make the attempt fail.
   var awaited: [TransactionID] = []
+  /// The begins of the transactions that those wait for, directly or not, in any shard. `TransactionMonitor` sets them.
+  var blocking: Set<Timestamp> = []
   /// In order of arrival. A request may have expired since.
   private var held: [(handle: RequestHandle, transaction: TransactionID)] = []
 
@@ -27,6 +29,7 @@ final class LockGate {
     guard case .through(let youngest) = admission else { return false }
     // A holder that calls nextval may be waiting for the transaction that refills the sequence's reserve.
     return id.begin <= youngest || locks.holder(id) != nil || id.belongs(to: SequenceService.user)
+      || blocking.contains(id.begin)
   }
 
   /// Removes and returns the held requests that may proceed now.

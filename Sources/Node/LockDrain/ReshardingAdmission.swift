@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// Proposes the command of a split, a detach or a merge when it can abort no transaction (Docs/Decisions/0112).
+/// Proposes the command of a split, a detach or a merge when it can abort no transaction (Docs/Decisions/0113).
 ///
 /// A request waits for `LockDrain.renewalTime` at most. Its job then learns what it waits for, and repeats it unless the job has
 /// been cancelled.

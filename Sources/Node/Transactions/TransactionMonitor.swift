@@ -72,6 +72,7 @@ final class TransactionMonitor {
     }
     hasReported = !own.isEmpty
     breakDeadlocks(among: waits, own)
+    admitBlockersAtGates(own)
     participant.sweep(silentChecksMax: silentChecksMax, isActive: isActive)
     resolver.sweep(silentChecksMax: silentChecksMax, isActive: isActive)
     if hasReported || coordinator.count > 0 || !participant.isIdle || !resolver.isIdle || !heldSnapshots.isEmpty {
@@ -101,10 +102,21 @@ final class TransactionMonitor {
 
   // MARK: - Deadlocks
 
+  private func waitGraph(_ own: TransactionReport) -> WaitGraph {
+    WaitGraph(own.waits + reports.filter { lane.now - $0.receivedAt <= Self.reportLifetime }.flatMap(\.report.waits))
+  }
+
+  /// A shard cannot drain while its gate holds back a transaction that one of its lock holders waits for.
+  private func admitBlockersAtGates(_ own: TransactionReport) {
+    let gates = participant.gates
+    guard !gates.isEmpty else { return }
+    let graph = waitGraph(own)
+    for gate in gates { gate.blocking = graph.blockers(of: gate.awaited.map(\.begin)) }
+  }
+
   private func breakDeadlocks(among waits: [LockWait], _ own: TransactionReport) {
     guard !own.waits.isEmpty else { return }
-    var graph = WaitGraph(
-      own.waits + reports.filter { lane.now - $0.receivedAt <= Self.reportLifetime }.flatMap(\.report.waits))
+    var graph = waitGraph(own)
     for wait in waits {
       guard let waiter = wait.transaction?.begin,
         let holder = wait.holders.first(where: { graph.leads(from: $0.begin, backTo: waiter) })
@@ -167,6 +179,16 @@ struct WaitGraph {
   }
 
   mutating func remove(_ waiter: Timestamp) { holders[waiter] = nil }
+
+  /// Returns the transactions to which a chain of waits leads from one of `waiters`.
+  func blockers(of waiters: [Timestamp]) -> Set<Timestamp> {
+    var pending = waiters
+    var found = Set<Timestamp>()
+    while let next = pending.popLast() {
+      for holder in holders[next] ?? [] where found.insert(holder).inserted { pending.append(holder) }
+    }
+    return found
+  }
 
   /// Whether a chain of waits leads from `start` to `youngest` through transactions that are all older than it.
   func leads(from start: Timestamp, backTo youngest: Timestamp) -> Bool {

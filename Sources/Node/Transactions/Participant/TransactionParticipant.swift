@@ -51,6 +51,7 @@ final class TransactionParticipant {
 
   var isIdle: Bool { locking.isEmpty }
   var lockCount: Int { counter.count }
+  var gates: [LockGate] { locking.compactMap { $0.lockGate } }
 
   /// Returns the shard's lock table, without the locks on rows that it no longer owns.
   private func locks(of replica: Replica) -> LockTable {
