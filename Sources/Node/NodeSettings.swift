@@ -20,6 +20,7 @@ package struct NodeSettings: Sendable {
   /// The URL scheme for clients: `https`, or `http` if the setting `insecure` allows plain text.
   package var scheme = "https"
   /// The settings of all Raft groups, except that the system shard never quiesces and only nodes vote in it.
+  /// The leaders of the other shards postpone their own removal, because they may have locks.
   package var raft: RaftSettings { didSet { share() } }
   private(set) var tableRaft: SharedRaftSettings
   private(set) var systemRaft: SharedRaftSettings
@@ -66,7 +67,9 @@ package struct NodeSettings: Sendable {
   private mutating func share() {
     var system = raft
     (system.quiesceAfter, system.hasLanesAsLearners) = (nil, true)
-    (tableRaft, systemRaft) = (SharedRaftSettings(raft), SharedRaftSettings(system))
+    var table = raft
+    table.postponesOwnRemoval = true
+    (tableRaft, systemRaft) = (SharedRaftSettings(table), SharedRaftSettings(system))
   }
 }
 

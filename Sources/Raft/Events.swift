@@ -22,6 +22,8 @@ package enum RaftEvent: Equatable, Sendable {
   case readRequested(UInt64)
   /// Transfer leadership to this voter.
   case transferRequested(Member)
+  /// Continue the membership change that removes this leader. It has no effect unless `RaftGroup.isReadyForOwnRemoval`.
+  case ownRemovalAllowed
   /// The sender of a snapshot that ends with this entry knows that it is committed. The replica commits it if the log
   /// has the entry, and adopts its term if that is newer.
   case knownCommitted(LogPosition)

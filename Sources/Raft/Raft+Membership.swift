@@ -15,7 +15,8 @@
 //
 // *Removal.* A removed member receives appends for a while after its removal is committed, and for as long as the
 // caller reports that it is needed. If it misses them, it learns of its removal from any replica that it asks for a
-// pre-vote. A leader that removes itself transfers leadership to an up-to-date voter.
+// pre-vote. A leader that removes itself transfers leadership to an up-to-date voter. With `postponesOwnRemoval`, the
+// caller chooses when such a leader enters the joint configuration. Until then, the change can be cancelled.
 
 import FSPrimitives
 
@@ -38,7 +39,7 @@ extension RaftGroup {
   }
 
   /// Takes the next step of the change in progress, if it is safe to do so.
-  func advanceMembership(into effects: inout RaftEffects) {
+  func advanceMembership(allowsOwnRemoval: Bool = false, into effects: inout RaftEffects) {
     guard let leadership, leadership.transfer == nil, hasCommittedInTerm, configurationIndex <= log.commitIndex else {
       return
     }
@@ -46,12 +47,22 @@ extension RaftGroup {
     if !current.outgoing.isEmpty {
       appendOwn(.configuration, Configuration(voters: current.voters, learners: current.learners).encoded())
     } else if !current.goal.isEmpty {
-      guard isReady(current) else { return }
+      guard allowsOwnRemoval || !isPostponed(current), isReady(current) else { return }
       appendOwn(.configuration, jointConfiguration(current).encoded())
     } else {
       return leave(into: &effects)
     }
     broadcastAppends(into: &effects)
+  }
+
+  /// Whether this leader's membership change waits only for `RaftEvent.ownRemovalAllowed`.
+  package var isReadyForOwnRemoval: Bool {
+    isLeader && !isTransferring && hasCommittedInTerm && configurationIndex <= log.commitIndex
+      && isPostponed(configuration) && isReady(configuration)
+  }
+
+  private func isPostponed(_ preparing: Configuration) -> Bool {
+    settings.postponesOwnRemoval && !preparing.goal.isEmpty && !preparing.goal.contains(me)
   }
 
   private func jointConfiguration(_ current: Configuration) -> Configuration {
@@ -129,7 +140,7 @@ extension RaftGroup {
     let heard = goal.count { isResponsive($0) || !current.voters.contains($0) }
     guard heard > goal.count / 2 else { throw .quorumAtRisk(heard: heard, of: goal.count) }
     let preparing = Configuration(voters: current.voters, learners: current.learners + new, goal: goal)
-    return isReady(preparing) ? jointConfiguration(preparing) : preparing
+    return isReady(preparing) && !isPostponed(preparing) ? jointConfiguration(preparing) : preparing
   }
 
   /// Returns whether all new voters have caught up and a quorum of the goal is responsive.

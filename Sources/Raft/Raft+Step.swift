@@ -17,6 +17,7 @@ extension RaftGroup {
     case .knownCommitted(let position): handleKnownCommitted(position, into: &effects)
     case .readRequested(let id): handleReadRequested(id, into: &effects)
     case .transferRequested(let target): handleTransferRequested(target, into: &effects)
+    case .ownRemovalAllowed: if isReadyForOwnRemoval { advanceMembership(allowsOwnRemoval: true, into: &effects) }
     case .capacityChanged(let level):
       let hasCapacityAgain = !capacity.isEnough && level.isEnough
       capacity = level

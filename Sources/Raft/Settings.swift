@@ -29,6 +29,8 @@ package struct RaftSettings: Equatable, Sendable {
   package var transferTimeout = Nanoseconds.milliseconds(600)
   /// Whether only whole nodes vote. Their further lanes are then learners, which leave the group together with their node.
   package var hasLanesAsLearners = false
+  /// Whether a change that removes the leader waits for `RaftEvent.ownRemovalAllowed` before its joint configuration.
+  package var postponesOwnRemoval = false
   /// The idle time after which a group quiesces (Raft+Quiescence.swift); nil to disable quiescence. The caller must
   /// monitor the liveness of the members' nodes.
   package var quiesceAfter: Nanoseconds?

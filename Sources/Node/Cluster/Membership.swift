@@ -135,6 +135,7 @@ final class Membership {
     }
     guard !leadership.isPending(replica) else { return }
     let isOnTheWay = !own.isSettled && (own.outgoing.isEmpty ? own.goal : own.voters) == move.voters
+    if isOnTheWay, replica.raft.isReadyForOwnRemoval { return leadership.allowOwnRemoval(from: replica) }
     guard !isOnTheWay, !own.isSettled || keepsState(replica, on: move.voters) else { return }
     // A rejected change is retried at the next interval.
     _ = try? raftDriver.proposeMembers(own.isSettled ? .voters(move.voters) : .cancel, to: replica)

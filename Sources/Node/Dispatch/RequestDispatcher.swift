@@ -86,7 +86,7 @@ final class RequestDispatcher {
       return leadership.transfer(replica, handle, to: target)
     case .shardAdmin(replica.shard, .place(let voters)) where replica !== lane.system:
       membership.place(replica, on: voters)
-      return router.finish(handle, Reply(outcome: .started))
+      return router.finish(handle, leadership.obstacleToMove(of: replica).map { Reply($0) } ?? Reply(outcome: .started))
     case .changeMembers, .setNode, .removeNode, .job, .join: return planMembers(replica, handle, request)
     // Confirm the catalog first, because a table that this leader does not know yet would not be held.
     case .pinSnapshot where !request.isPrepared: return readPath.read(replica, handle)

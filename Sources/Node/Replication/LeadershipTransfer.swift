@@ -7,7 +7,7 @@ import FSRaft
 /// Transfers leadership: on request, when this node is degraded, and when it drains before a stop.
 ///
 /// A planned transfer first waits for the shard's lock holders (`LockDrain`). If they take too long, it is cancelled, unless the
-/// node is stopping or leaving the shard. A failing leader transfers at once.
+/// node is stopping or its move is urgent. A failing leader transfers at once.
 ///
 /// Invariant: the end of a drain is reported once, and only by a node that is draining.
 final class LeadershipTransfer {
@@ -161,10 +161,39 @@ final class LeadershipTransfer {
     replica.voterSpace.nextTransferAt = lane.now + .seconds(1)
     if reason == .slowDisk { degradedUntil = lane.now + .seconds(60) }
     guard isPlanned else { return startTransfer(replica, to: target.member, because: reason) }
-    afterLockHolders(of: replica, until: lane.now + Self.plannedTime, isMandatory: reason == .leaving) {
+    afterLockHolders(
+      of: replica, until: lane.now + Self.plannedTime, isMandatory: reason == .leaving && isMoveUrgent(replica)
+    ) {
       [unowned self] outcome in
       if outcome == .closed { startTransfer(replica, to: target.member, because: reason) }
     }
+  }
+
+  /// Lets a move whose new replicas have caught up remove this leader, once the shard has no locks. No lock is granted from the
+  /// joint configuration until the transfer that ends the move. The caller repeats this for as long as the move is wanted.
+  func allowOwnRemoval(from replica: Replica) {
+    let isUrgent = isMoveUrgent(replica)
+    let deadline = lane.now + (isUrgent ? Self.plannedTime : LockDrain.renewalTime)
+    lockDrain.drain(replica, for: .leadership, isUrgent ? .mandatory : .renewed, until: deadline) {
+      [raftDriver] outcome in
+      guard outcome == .closed, replica.membership.move?.voters == replica.raft.configuration.goal else { return }
+      raftDriver.stepRaft(replica, .ownRemovalAllowed)
+    } isUnderWay: {
+      !replica.raft.configuration.voters.contains(replica.raft.me)
+    }
+  }
+
+  /// Returns the reply to a move's command while the move waits for transactions.
+  func obstacleToMove(of replica: Replica) -> Problem? {
+    lockDrain.oldestAwaited(in: replica).map { .awaitingTransactions(in: replica.shard, oldest: $0) }
+  }
+
+  /// Whether the shard's redundancy depends on the move that removes this leader: this lane has left the cluster or is running out of
+  /// space, or the move also replaces or adds another replica.
+  private func isMoveUrgent(_ replica: Replica) -> Bool {
+    let added = replica.membership.move?.voters.count { !replica.raft.configuration.isVoter($0) } ?? 0
+    let hasLeft = lane.system.raft.removedAt != nil || !lane.system.raft.configuration.contains(lane.settings.me)
+    return hasLeft || added > 1 || Int(spaceBudget.diskUse.percent) >= lane.settings.placement.diskShedsFrom
   }
 
   private func startTransfer(_ replica: Replica, to target: Member, because reason: TransferReason) {
