@@ -76,6 +76,8 @@ package struct SimulationOptions: Sendable {
   package var sql = false
   /// What a run with SQL concentrates on. If nil, the seed decides.
   package var focus: SQLFocus?
+  /// Whether planned changes wait for lock holders. If nil, they do so in most seeds.
+  package var drainsLocks: Bool?
   /// Whether to run two linked clusters.
   package var standby = false
   /// The indexes of the planned faults to inject, or nil for all. See Shrinking.swift.

@@ -80,6 +80,7 @@ extension SimulationOptions {
     if let changes { words.append(changes ? "--changes" : "--no-changes") }
     if sql { words.append("--sql") }
     if let focus { words.append("--focus \(focus.rawValue)") }
+    if let drainsLocks { words.append(drainsLocks ? "--lock-drain" : "--no-lock-drain") }
     if standby { words.append("--standby") }
     if let colocation { words.append(colocation ? "--colocation" : "--no-colocation") }
     if let lanes { words.append("--lanes \(lanes)") }

@@ -33,6 +33,8 @@ struct Simulate: ParsableCommand {
   var changes: Bool?
   @Flag(help: "Also run SQL transactions and schema changes.") var sql = false
   @Option(help: "Concentrate --sql on one workload, or on all with 'mixed' (default: by seed).") var focus: String?
+  @Flag(inversion: .prefixedNo, help: "Let planned changes wait for locks in every seed or in none (default: in most).")
+  var lockDrain: Bool?
   @Flag(help: "Run two linked clusters, with switchovers and promotions.") var standby = false
   @Flag(help: "List the scenarios: failure mode, name and number of seeds.") var listScenarios =
     false
@@ -87,6 +89,8 @@ struct Simulate: ParsableCommand {
     if focus != nil, options.focus == nil || !sql {
       throw usageError("--focus requires --sql and one of \(SQLFocus.allCases.map(\.rawValue).joined(separator: ", "))")
     }
+    if options.focus == .planned, standby { throw usageError("--focus planned cannot be combined with --standby") }
+    options.drainsLocks = lockDrain
     options.scenario = Scenario.all.first { $0.name == scenario }
     if let scenario, options.scenario == nil {
       throw usageError("unknown scenario \(scenario); see --list-scenarios")

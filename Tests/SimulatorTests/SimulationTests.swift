@@ -67,6 +67,24 @@ import Testing
     }
   }
 
+  @Test(arguments: [true, false]) func plannedChangesAbortTransactionsOnlyWithoutTheLockDrain(drains: Bool) {
+    var options = SimulationOptions(seed: 12)
+    options.duration = .seconds(30)
+    options.sql = true
+    options.focus = .planned
+    options.drainsLocks = drains
+    let result = Simulation.run(options)
+    guard drains else {
+      #expect(["a planned change aborts no transaction", "no lock is held twice"].contains(result.violation?.rule))
+      return
+    }
+    #expect(result.violation == nil)
+    let missing = result.counters.missing(in: nil, hasSQL: true)
+    for state in [InterestingState.sqlCommitted, .tableDetached, .shardSplit, .shardMoved] {
+      #expect(!missing.contains("state: \(state.name)"))
+    }
+  }
+
   @Test func everyFailureModeOfReplicationHasAScenario() {
     let modes = Array(1...25) + Array(35...39)
     #expect(Set(Scenario.all.map(\.mode)) == Set(modes))

@@ -229,10 +229,13 @@ extension Simulation {
     let variant = options.seed % 59
     settings.idleTimeout = .milliseconds(1500)
     // The workload of epochs loses locks on purpose, by transfers.
-    settings.drainsLocks = traits.focus != .epochs && variant % 4 != 1
+    settings.drainsLocks =
+      options.drainsLocks ?? (traits.focus == .planned || traits.focus != .epochs && variant % 4 != 1)
     if variant % 3 == 0 { settings.bufferBytes = variant % 2 == 0 ? 0 : 500 }
     if traits.focus == .locks, options.seed % 2 == 1 { settings.bufferBytes = 0 }
     if variant % 4 == 1 { (settings.commandRows, settings.readSetMax) = (1, 2) }
+    // The following timeouts abort transactions in a healthy cluster.
+    guard traits.focus != .planned else { return settings }
     if variant % 5 < 2 { settings.silentChecksMax = variant % 5 == 0 ? 1 : 4 }
     if variant % 7 < 3 { settings.statusRetention = .seconds(variant % 7 == 0 ? 1 : 15) }
     return settings

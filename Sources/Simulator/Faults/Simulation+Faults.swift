@@ -6,7 +6,7 @@ import FSPrimitives
 
 extension Simulation {
   func inject(_ fault: Fault) {
-    if isHealing || sql?.isPreparing == true, !fault.isEnd { return }
+    if isHealing || traits.focus == .planned || sql?.isPreparing == true, !fault.isEnd { return }
     if case .rot(let victim) = fault { return rot(machine(victim)) }
     trace.log(now, "fault: \(fault)")
     if let name = fault.name, let index = Fault.names.firstIndex(of: name) { counters.faults[index] += 1 }

@@ -43,7 +43,7 @@ final class SQLClients: ScriptedClient {
 
   func start() {
     watchConnections()
-    shards.start()
+    if focus == .planned { workload.planned.requestChanges() } else { shards.start() }
     spawn(after: .milliseconds(900)) { [self] coroutine in
       // The second cluster must stay empty until it is linked.
       while isActive, world.clusterID != "00", world.site?.record.peer == nil { sleep(.milliseconds(500), coroutine) }
@@ -143,7 +143,7 @@ final class SQLClients: ScriptedClient {
 
   /// Lets sessions notice that their process has ended. Some clients disconnect, and in the end all those of removed nodes.
   private func watchConnections() {
-    for connection in connections where !isPreparing {
+    for connection in connections where !isPreparing && focus != .planned {
       if world.isHealing ? !world.members.contains(where: { $0 === connection.machine }) : random.chance(1, outOf: 100)
       {
         connection.terminate()

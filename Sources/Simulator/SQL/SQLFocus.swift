@@ -22,11 +22,14 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case values
   /// Roles, auditing and the conversion of native tables.
   case access
+  /// Planned changes without faults, where any error is a violation. No seed chooses it.
+  case planned
 
   /// A quarter of the seeds are mixed.
   init(seed: UInt64) {
     let position = Int(seed % 97)
-    self = position % 4 == 0 ? .mixed : Self.allCases[1 + position % (Self.allCases.count - 1)]
+    let choices = Self.allCases.filter { $0 != .mixed && $0 != .planned }
+    self = position % 4 == 0 ? .mixed : choices[position % choices.count]
   }
 
   /// The tables whose leaders matter. Empty means all of SQL's.
@@ -37,6 +40,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .epochs: [EpochWorkload.table]
     case .runs: [RunWorkload.table]
     case .values: [LargeValueWorkload.table]
+    case .planned: PlannedChangeWorkload.tables
     case .mixed, .tables, .schema, .sequences, .access: []
     }
   }
@@ -64,5 +68,10 @@ extension Traits {
     changesCores = false
     if focus == .epochs { hasPlacement = options.placement ?? true }
     if focus == .snapshots, !options.standby { historyRetention = .seconds(1) }
+    guard focus == .planned else { return }
+    // A replica needs a spare node and a spare lane to move to.
+    initialVoters = 4
+    lanes = options.lanes ?? 2
+    hasPlacement = true
   }
 }

@@ -31,6 +31,7 @@ final class SQLWorkload {
   private unowned let clients: SQLClients
   private let log: TransferLog
   let conversions: ConversionWorkload
+  private(set) lazy var planned = PlannedChangeWorkload(clients)
   private lazy var locks = LockWorkload(clients)
   private lazy var epochs = EpochWorkload(clients)
   private lazy var runs = RunWorkload(clients, log: log.runs)
@@ -66,6 +67,7 @@ final class SQLWorkload {
       insert into accounts select id, 0 from generate_series(0, \(Self.accounts - 1)) id on conflict do nothing
       """)
     try snapshots.createSchema(connection)
+    if clients.focus == .planned { try planned.createSchema(connection) }
   }
 
   func act(_ connection: SQLConnection) throws(SQLError) {
@@ -83,6 +85,7 @@ final class SQLWorkload {
     case .runs: try runs.act(connection)
     case .values: try largeValues.act(connection)
     case .access: try conversions.act(connection)
+    case .planned: planned.act(connection)
     }
   }
 
@@ -311,10 +314,12 @@ final class SQLWorkload {
     try runs.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     try conversions.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     log.finalConversions = try conversions.convertedTables(connection)
+    if clients.focus == .planned { try planned.checkAtTheEnd(connection) }
+    let plannedTables = clients.focus == .planned ? PlannedChangeWorkload.tables.count : 0
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
     let expected =
       try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + EpochWorkload.storedTables
-      + LargeValueWorkload.storedTables
+      + LargeValueWorkload.storedTables + plannedTables
       + log.finalConversions.count
       + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
