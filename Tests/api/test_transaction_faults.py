@@ -378,13 +378,13 @@ class F2_Concurrency(Case):
             moved, stayed = client.begin(), client.via(2).begin()
             moved.write({A: value, C: value})
             stayed.put(A + 1, value)
-            change()
-            # A lock on a row that changes its shard may be lost.
-            try:
-                moved.commit()
-                self.assertEqual(client.lookup(A, C), [value, value])
-            except Problem as problem:
-                self.assertEqual((problem.code, client.lookup(A, C)), ("serialization-failure", before))
+            job = self.threads.submit(change)
+            # Only the lock on a row that changes its shard delays the job.
+            self.database.wait(lambda: moved.id in client.call("GET", "/v1/jobs").body.decode(), "the job waits for the transaction")
+            self.assertEqual(client.lookup(A, C), before)
+            moved.commit()
+            job.result()
+            self.assertEqual(client.lookup(A, C), [value, value])
             stayed.commit()
             self.assertEqual(client.get(A + 1), value)
 
