@@ -10,7 +10,7 @@ NODE_FILES = {"Node/Node.swift", "Node/Node+Driver.swift"}
 LAYERS = [
     ["Core", "Tracing", "Wire"],
     ["Peers", "Routing", "Rendering"],
-    ["Replication", "Reads", "MVCC"],
+    ["Replication", "Reads", "MVCC", "LockDrain"],
     ["Transactions"],
     ["Sessions", "TableLocks", "Changes"],
     ["Datacenters", "Upgrades"],
