@@ -27,7 +27,7 @@ extension ShardTests.World {
   private var harness: Harness { world.harness }
 
   init() throws {
-    world = try ShardTests.World(retention: .seconds(10))
+    world = try ShardTests.World(retention: .seconds(10)) { $0.placement.balances = false }
     try world.fill(30)
     try world.split(at: 10)
     let catalog = world.catalog

@@ -96,7 +96,7 @@ class NodeWithoutQuorum(Case):
 
         committing = self.begin(1)
         self.rows.call("PUT", "/v1/faults", {"drop_from": "n2,n3"})
-        with self.assertRaises(psycopg.errors.ConnectionFailure):
+        with self.assertRaisesRegex(psycopg.OperationalError, "commit in progress is unknown"):
             committing.execute("commit")
         self.assertEqual([self.closing_code(connection) for connection in idle], ["08006"] * len(idle))
         self.assert_libpq_skips_n1("cannot reach a quorum")
