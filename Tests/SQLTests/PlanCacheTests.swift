@@ -55,7 +55,7 @@ import Testing
     "select id from t where name like 'n#%'", "select id from t where data ->> 'a' = 'v#'",
     "update t set kind = kind + -# where id = #", "delete from t where id = #",
     "insert into t values (100#, #, 'n#', '2020-01-0#', '{\"a\": #}')",
-    "select kind + #, count(*) from t group by kind + #",
+    "select kind + #, count(*) from t group by kind + #", "select relname from pg_class where oid = '#'::oid",
   ])
   func statementsThatDifferInLiteralsShareAPlan(template: String) {
     #expect(plans(for: ["2", "3", "4"].map { template.replacing("#", with: $0) }) == 1)

@@ -134,7 +134,7 @@ package final class LiteralTracker {
   func folding(_ operation: Expression, by evaluate: (Expression) throws -> Expression) rethrows -> Expression {
     let parameters = operation.arguments.compactMap(\.literalParameter)
     guard let first = parameters.first else { return try evaluate(operation) }
-    if case .cast = operation.operation, operation.modifier < 0,
+    if case .cast = operation.operation, operation.modifier < 0, !operation.type.isOID,
       Cast.preservesValues(from: operation.arguments[0].type, to: operation.type)
     {
       return reference(first, like: operation)
@@ -175,7 +175,7 @@ package final class LiteralTracker {
     let base = type.element ?? type
     let isPlain =
       base.isNumber || [.string, .dateTime, .timespan, .enumeration].contains(base.category)
-      || [.uuid, .bytea, .json, .jsonb].contains(base)
+      || [.oid, .uuid, .bytea, .json, .jsonb].contains(base)
     return isPlain && !value.isNull && (progress?.valueBytes ?? 0) + value.byteCount <= LiteralTemplate.valueBytesMax
   }
 
