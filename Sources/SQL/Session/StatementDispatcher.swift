@@ -236,8 +236,11 @@ final class StatementDispatcher {
     var plan = try statement.plan(session)
     if rowsWanted == nil { plan = plan.atSnapshot(adding: plan.plan.lockedKeyColumns) }
     try session.access.authorize(plan, of: statement)
-    if plan.readsSystemTables { try session.perform(.refreshDirectory) }
     let transaction = session.transaction
+    if plan.readsSystemTables, !transaction.hasDirectoryOfSnapshot {
+      try session.perform(.refreshDirectory)
+      transaction.hasDirectoryOfSnapshot = transaction.storage.isolation != .readCommitted
+    }
     try transaction.prepare(for: plan)
     var result = StatementResult(tag: statement.kind == .insert ? "INSERT 0" : plan.verb)
     result.columns = plan.result

@@ -35,6 +35,8 @@ package final class SQLTransaction {
   private var deferral: Bool?
   /// The number of statements that have run with a snapshot.
   private var statementCount = 0
+  /// Whether the directory is known to have all native tables of the snapshot. Never set at read committed.
+  package var hasDirectoryOfSnapshot = false
   private var initialSettings: Settings
   private var initialSettingsVersion: Int
   private var savepoints: [Savepoint] = []
@@ -109,6 +111,7 @@ package final class SQLTransaction {
     isReadOnly = settings.isReadOnly
     deferral = nil
     statementCount = 0
+    hasDirectoryOfSnapshot = false
     stored = session.catalog(of: database)
     isCatalogChecked = false
     hasCheckedVersion = false
