@@ -14,7 +14,7 @@ import Testing
   /// Creates every kind of object and of dependency, with names that repeat in a second schema.
   private func createObjects() throws {
     let native = """
-      {"name":"native","primary_key":["k"],"columns":[{"name":"k","type":"text"},{"name":"v","type":"text","default":"x"}]}
+      {"name":"native","primary_key":["k"],"columns":[{"name":"k","type":"text"},{"name":"v","type":"text","nullable":true,"default":"x"}]}
       """
     node.create(try TableDescription.parse(Array(native.utf8)))
     let results = node.run([

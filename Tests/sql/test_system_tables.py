@@ -1,9 +1,12 @@
 """Compares the system tables and psql's describing commands with PostgreSQL's."""
 
+import re
 import subprocess
 import unittest
+from pathlib import Path
 
 import postgres
+import psycopg
 import reference
 import system_tables
 from client import Database
@@ -31,6 +34,13 @@ SAME_COMMANDS = [r"\d", r"\dt", r"\di", r"\ds", r"\dv", r"\dm", r"\dn+", r"\dp",
 OTHER_COMMANDS = [r"\l", r"\l+", r"\du+", r"\dx", r"\dx+", r"\db", r"\db+", r"\dt+", r"\di+", r"\d+ owners", r"\dA+", r"\dAc+", r"\dAf+",
                   r"\dAo", r"\dAp", r"\dc", r"\dC", r"\da", r"\df+", r"\do", r"\dL+", r"\dF", r"\dFd+", r"\dFp", r"\dFt+", r"\dOS+",
                   r"\dP+", r"\dconfig", r"\dtS", r"\d pg_class", r"\sv owners"]
+SCRIPTS = Path(__file__).parent.parent / "SQLTests" / "Scripts"
+# A scan of a table whose size depends on the number of relations, or of any view of information_schema.
+LARGE_SCAN = r"Catalog Scan on (pg_(class|attribute|attrdef|index|constraint|depend|description|rewrite|sequence)\b|(?!pg_))"
+
+
+def statements(script):
+    return [line for line in script.splitlines() if not line.startswith((">", "--"))]
 
 
 class Catalog(unittest.TestCase):
@@ -73,6 +83,47 @@ class Catalog(unittest.TestCase):
         for command in SAME_COMMANDS:
             with self.subTest(command):
                 self.assertEqual(self.psql(self.server, command), self.psql(self.reference, command))
+
+    def assert_uses_lookups(self, connection, query):
+        with self.subTest(query):
+            self.assertNotRegex("\n".join(line for line, in connection.require("explain " + query).rows), LARGE_SCAN)
+
+    def test_psql_describes_one_relation_by_lookups(self):
+        server = Connection(self.server)
+        for name in ["owner", "public.pet", "pet_abs_owner_idx", "owner_id_seq", "owners"]:
+            output = subprocess.check_output(["psql", "-X", "--echo-hidden", "-c", rf"\d+ {name}", self.server], text=True)
+            queries = re.findall(r"\* QUERY \*+\n(.*?)\n\*{9}", output, re.DOTALL)
+            self.assertGreater(len(queries), 2)
+            for query in queries:
+                self.assert_uses_lookups(server, query)
+
+    def test_joins_and_subqueries_use_lookups(self):
+        server = Connection(self.server)
+        queries = statements("--" + (SCRIPTS / "catalog-lookups.sql").read_text().split("\n--")[1])
+        self.assertGreater(len(queries), 10)
+        for query in queries:
+            self.assert_uses_lookups(server, query)
+
+    def test_using_index_has_the_messages_of_postgresql(self):
+        def messages(settings):
+            found = []
+            with psycopg.connect(settings, autocommit=True) as connection:
+                connection.add_notice_handler(lambda notice: found.append(notice.message_primary))
+                connection.execute("create schema promoted; set search_path = promoted")
+                self.addCleanup(Connection(settings).require, "drop schema promoted cascade")
+                for statement in statements((SCRIPTS / "using-index.sql").read_text()):
+                    earlier = len(found)
+                    try:
+                        connection.execute(statement)
+                    except psycopg.IntegrityError as error:
+                        found.append(error.sqlstate)
+                    except psycopg.Error as error:
+                        found.append((error.diag.message_primary, error.diag.message_detail, error.diag.statement_position))
+                    if "using index" not in statement or "cascade" in statement:
+                        del found[earlier:]
+            return found
+
+        self.assertEqual(messages(self.server), messages(self.reference))
 
     def test_the_other_commands_of_psql_work_or_are_unsupported(self):
         for command in OTHER_COMMANDS:
