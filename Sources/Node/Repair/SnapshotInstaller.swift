@@ -87,8 +87,8 @@ final class SnapshotInstaller {
       if PlantedBug.snapshotLosesIntents.isPlanted { record.totals.transactions.participants = 0 }
     #endif
     let machine = replicaSet.machine(of: replica.shard, record)
-    guard loadCatalog(of: replica, into: machine), replaceTree(replica, record) else { return }
     let keepsLog = canRestore(replica, from: ready.position)
+    guard loadCatalog(of: replica, into: machine), replaceTree(replica, record) else { return }
     if keepsLog, replica.isPlaceholder { replica.checkpoints.checkpointsToKeep = 2 }
     replica.replaceState(record, machine, keepsLog: keepsLog)
     if replica === lane.system {
