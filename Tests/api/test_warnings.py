@@ -132,6 +132,7 @@ class Warnings(Case):
         reader.cancel()
         reading.exception()
 
+    @marks.full
     def test_only_the_subscription_that_is_furthest_behind_is_named(self):
         table = self.database.create("events")
         self.subscribe("backup-1", "events")
@@ -159,6 +160,7 @@ class Warnings(Case):
 class Locks(Case):
     settings = {"FILESTORED_CORES": "1", "FILESTORED_MEMORY": "192MiB"}
 
+    @marks.full
     def test_row_locks_near_their_limit(self):
         _, pid = self.connect(
             1, "create table seats (k int primary key)", "insert into seats select generate_series(1, 60000)", "begin",
