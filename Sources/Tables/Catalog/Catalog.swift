@@ -161,7 +161,11 @@ import FSStore
   /// A cheap form of `table(id) != nil`.
   package func hasTable(_ id: TableID) -> Bool { parts.tables.contains(id) }
 
-  package func table(named name: UnsafeRawBufferPointer) -> Table? { parts.tables.table(named: name) }
+  package func table(named name: UnsafeRawBufferPointer) -> Table? {
+    // The search frees nothing. Unless the compiler knows that, it retains all arrays of the index, which doubles the cost.
+    @inline(never) @_effects(releasenone) func search(_ index: TableIndex) -> Table? { index.table(named: name) }
+    return search(parts.tables)
+  }
 
   package func table(named name: String) -> Table? { withText(name) { table(named: $0) } }
 
