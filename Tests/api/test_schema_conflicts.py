@@ -21,6 +21,7 @@ UNRELATED = [
     ("create table other (a e); drop view v", "create table u (a e); create index on t (a)"),
     ("create view other as select a from t", "create view u as select a from t; alter table w rename to x; create view w as select 3"),
     ("create view u as select 1", "savepoint p; create view u as select 2; rollback to p; drop view v"),
+    ("create role {s}; create view other as select 1", "drop role {s}"),
 ]
 RELATED = [
     ("create view u as select 1", "create table u (a int)"),
@@ -38,6 +39,8 @@ RELATED = [
     ("drop table t", "create view u as select a from t"),
     ("drop view v", "alter view v rename to u"),
     ("create or replace view v as select a from w", "create or replace view w as select a from v"),
+    ("create role {s}; alter table t owner to {s}", "drop role {s}"),
+    ("create role {s}; create schema {s}_new authorization {s}", "reassign owned by {s} to admin; drop role {s}"),
 ]
 
 
@@ -73,6 +76,11 @@ class SchemaConflicts(unittest.TestCase):
         for connection in (self.own, self.other):
             views = connection.execute("select viewname from pg_views where schemaname = %s order by 1", [schema]).fetchall()
             self.assertEqual(views, [("ours",), ("theirs",)])
+
+    def test_a_role_is_dropped_together_with_its_objects(self):
+        self.own.execute("create role leaving; create table public.owned (a int unique); alter table public.owned owner to leaving")
+        self.race("repeatable read", "analyze t", "drop owned by leaving; drop role leaving")
+        self.assertEqual(self.other.execute("select to_regclass('public.owned')").fetchall(), [(None,)])
 
     def test_the_same_name_or_a_dependent_object_is_a_conflict(self):
         for level, (concurrent, change) in zip(itertools.cycle(LEVELS), RELATED):

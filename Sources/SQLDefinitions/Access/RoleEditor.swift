@@ -1,3 +1,4 @@
+import FSAPI
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLSyntax
@@ -193,6 +194,19 @@ struct RoleEditor {
         .dependentObjectsStillExist, "role \"\(name)\" cannot be dropped because some objects depend on it",
         detail: "It owns objects, or has privileges, in database \(database).",
         hint: "Run REASSIGN OWNED and DROP OWNED in that database.")
+    }
+    if session.transaction.storage.isolation != .readCommitted,
+      let table = CatalogTable(session.transaction.database, in: session.engine.directory)
+    {
+      // The role may have got objects after the snapshot. Locking one of those fails with 40001. This transaction has already
+      // locked the others, in order to drop or reassign them.
+      let latest = try session.autonomously {
+        try CatalogReader(table, in: $0, session).loadCommitted(session.transaction.database)
+      }
+      var owned = latest.relations.filter { $0.owner == name }.map(\.identity.oid)
+      owned += latest.schemas.filter { $0.owner == name }.map(\.oid)
+      owned += latest.enums.filter { $0.descriptor.owner == name }.map(\.descriptor.oid)
+      for oid in owned { _ = try session.transaction.storage.lock([table.key(.object(oid))], SessionLock(.share)) }
     }
     for var member in editor.policy.roles where member.memberships.contains(where: { $0.role == name }) {
       member.memberships.removeAll { $0.role == name }
