@@ -23,7 +23,7 @@ enum Donation {
   ///
   /// - No command may follow the applied index, which must precede the recovery. So no write since the recovery is lost, and no
   ///   command is applied to a state that lacks its predecessors.
-  /// - Every other member must either lack its state or need a snapshot. So all of them take the leader's state.
+  /// - Every other member must need a snapshot. So none has the log from which it could derive another state as the next leader.
   static func donors(for replica: Replica) -> [NodeID] {
     let raft = replica.raft
     guard replica.isLeader, replica.isPlaceholder, Generation(of: replica.appliedTerm) < Generation(of: raft.term)
@@ -33,12 +33,12 @@ enum Donation {
     let unapplied = replica.appliedIndex.next.rawValue..<raft.lastIndex.next.rawValue
     let kinds = unapplied.lazy.map { raft.entry(at: LogIndex($0))?.kind }
     guard kinds.allSatisfy({ $0 == .noop || $0 == .configuration }) else { return [] }
-    let holders = raft.followers.filter { follower in
-      let lacksState =
-        follower.capacity == .restoring && replica.sending.needs.contains { $0.node == follower.member.node }
-      return raft.configuration.contains(follower.member) && !lacksState
+    let members = raft.followers.filter { raft.configuration.contains($0.member) }
+    guard members.allSatisfy(\.awaitsSnapshot) else { return [] }
+    let holders = members.filter { follower in
+      follower.capacity != .restoring || !replica.sending.needs.contains { $0.node == follower.member.node }
     }
-    return holders.allSatisfy(\.awaitsSnapshot) ? holders.map(\.member.node) : []
+    return holders.map(\.member.node)
   }
 
   /// Returns whether a follower may send its rows to `node`, which has applied the log through `position`. A follower whose log
