@@ -86,7 +86,9 @@ struct StatusReport {
     if verbose { result.append("id \(cluster.id)") }
     result.append(shardSummary)
     if let change { result.append(MembersCommand.describe(change)) }
-    if let running, !running.balanced { result.append("Not balanced yet: \(running.progress).") }
+    if let running, !running.balanced {
+      result.append("Not balanced yet: \(running.progress)\(running.progress.hasSuffix(".") ? "" : ".")")
+    }
     var found: UInt64 = 0
     var rewritten: UInt64 = 0
     for node in nodes {
