@@ -322,6 +322,8 @@ final class RunWorkload {
   }
 
   private func checkSnapshot(_ reader: Load) {
+    // A terminated session of SQL begins no transaction. On a removed node, the attempt would last until its timeout.
+    guard reader.connection.isUsable || !world.isHealing else { return }
     defer { reader.connection.rollBack(.main) }
     do throws(Interrupted) {
       try execute([.begin(.repeatableRead, user: "ada")], in: reader)
