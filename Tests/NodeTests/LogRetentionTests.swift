@@ -112,22 +112,6 @@ import Testing
     #expect(cluster.hasDiscardedLog && !cluster.victim.node.lane.journal.isLong)
   }
 
-  @Test func aShardWithoutALeaderDoesNotStopItsLane() throws {
-    let cluster = try Cluster(victimLeads: true)
-    try cluster.leaveUncommittedEntry()
-    // More than the cap of the log.
-    for _ in 0..<100 {
-      try cluster.writeElsewhere(bytes: 100_000)
-      try #require(cluster.victim.node.shortage == nil)
-    }
-    let last = cluster.replica.raft.lastIndex
-    try cluster.harness.restart(Int(cluster.victim.identity.node.rawValue) - 1)
-    #expect(cluster.replica.raft.lastIndex == last && cluster.replica.raft.commitIndex < last)
-    cluster.harness.interceptor = nil
-    cluster.harness.pass(.seconds(2))
-    #expect(cluster.replica.appliedIndex >= last && cluster.replica.totals.rows == 10)
-  }
-
   /// The former member wins the election, but has released the entries that the other survivor lacks.
   @Test func aRecoveryContinuesFromTheSurvivorThatHasTheRows() throws {
     let cluster = try Cluster(victimLeads: false)

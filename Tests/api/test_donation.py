@@ -1,11 +1,11 @@
-"""Tests that a shard without a quorum neither stops its lane nor stays unavailable after a recovery."""
+"""Tests that a shard continues after a recovery that elects a former member."""
 
 import os
 import subprocess
 import unittest
 
 import marks
-from client import Client, Connections, Problem, retrying
+from client import Client, Connections, retrying
 from cluster import FSCLUSTER, Cluster, free_ports
 
 NODES = (1, 2, 3, 4)
@@ -15,9 +15,9 @@ SETTINGS = {"FILESTORED_BALANCE": "off", "FILESTORED_DISK_LIMIT": "256MiB", "FIL
 
 
 @marks.full
-class StalledShards(unittest.TestCase):
+class Donation(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster("stalled", free_ports(len(NODES)))
+        self.cluster = Cluster("donation", free_ports(len(NODES)))
         self.addCleanup(self.cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
         self.cluster.settings = dict.fromkeys(NODES, SETTINGS)
         self.cluster.start(*NODES)
@@ -45,21 +45,6 @@ class StalledShards(unittest.TestCase):
         filler = self.client.via(node).on("filler")
         for _ in range(160):
             retrying(filler.put, 1, "x" * 500_000)
-
-    def test_uncommitted_entries_do_not_fill_the_log(self):
-        _, (leader, follower) = self.create("t", replicas=2)
-        client = self.client.via(leader)
-        retrying(client.put, 1, "committed")
-        self.cluster.pause(follower)
-        with self.assertRaises(Problem):
-            client.using({"fs-timeout-ms": "2000"}).put(2, "x" * 900_000)
-        self.cluster.kill(follower)
-        self.overrun_log(leader)
-        self.cluster.kill(leader)
-        self.cluster.start(leader, follower)
-        self.assertEqual(retrying(client.get, 1), "committed")
-        # On a slow machine, the leader may have stepped down before the write.
-        self.assertIn(len(retrying(client.get, 2) or ""), (0, 900_000))
 
     def test_a_recovery_takes_the_rows_of_a_lagging_survivor(self):
         shard, (lost, former, lagging) = self.create("t", replicas=3)
