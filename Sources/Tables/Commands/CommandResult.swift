@@ -219,7 +219,10 @@ package enum CommandResult: Hashable, Sendable {
       Rejection(.conflict, "A table with this name is being dropped: retry shortly.", table: table)
     case .tableNotFound: RowOutcome.tableNotFound.rejection(table: table)
     case .tooManyTables:
-      Rejection(.tooLarge, "The maximum number of tables is reached: drop one first.", table: table)
+      Rejection(
+        .tooLarge,
+        "The limit of \(TableLimits.tablesMax) tables, or \(TableCapacity.storedTablesMax) with those of SQL, is reached: "
+          + "drop one first.", table: table, limit: TableLimits.tablesMax)
     case .tooManyNodes:
       Rejection(
         .tooLarge,
