@@ -38,7 +38,9 @@ import Testing
 
   private func load(from known: StoredCatalog, _ node: MemoryNode) throws -> CatalogSnapshot {
     let table = try #require(CatalogTable(.standard, in: node.directory))
-    let session = SessionState(engine: node.engine, host: MemoryHost(node), user: node.user, processID: 0)
+    let host = MemoryHost(node)
+    defer { withExtendedLifetime(host) {} }
+    let session = SessionState(engine: node.engine, host: host, user: node.user, processID: 0)
     let stored = try session.autonomously { try CatalogReader(table, in: $0, session).load(from: known) }
     return CatalogSnapshot(stored: stored, directory: nil, hidden: [], context: session)
   }

@@ -10,18 +10,21 @@ import Testing
 /// Tests/api and the simulator cover snapshots, subscriptions and failures.
 @Suite struct SweeperTests {
   private let node = MemoryNode()
+  /// The sweeper does not retain it.
+  private let host: MemoryHost
   private let sweeper: StorageSweeper
 
   private static let create = "create table t (k serial unique); insert into t default values"
 
   init() {
-    sweeper = StorageSweeper(engine: node.engine, host: MemoryHost(node))
+    host = MemoryHost(node)
+    sweeper = StorageSweeper(engine: node.engine, host: host)
     node.run("create table kept (k serial unique); insert into kept default values")
     sweep()
   }
 
   private func sweep() {
-    let hasFinished = (0..<5).contains { _ in !sweeper.sweep() }
+    let hasFinished = withExtendedLifetime(host) { (0..<5).contains { _ in !sweeper.sweep() } }
     #expect(hasFinished)
   }
 
