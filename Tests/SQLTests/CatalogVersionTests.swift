@@ -152,7 +152,8 @@ import Testing
     let log = node.rows(in: KeyRange(only: table.key(.log(slot: 1)))).map {
       String(utf8: KeyValueTable.value(in: $0.row))
     }
-    let entry = #"{"from":"","objects":[16384],"statistics":[16384],"to":"\#(version.text)"}"#
+    let escaped = version.text.map { $0 == "/" ? #"\/"# : String($0) }.joined()
+    let entry = #"{"from":"","objects":[16384],"statistics":[16384],"to":"\#(escaped)"}"#
     #expect(version.number == (isFinalized ? 1 : nil))
     #expect(log == (isFinalized ? [entry] : []))
   }
