@@ -21,7 +21,7 @@ final class TextCopyDecoder: CopyDecoder {
   private var scanner: CopyLineScanner
   private var expectsHeader: Bool
   /// The start of a line that its decoded fields overwrite. It is longer than what an error quotes.
-  private let excerpt = UnsafeMutableRawBufferPointer.allocate(byteCount: 128, alignment: 1)
+  private let excerpt: UnsafeMutableRawBufferPointer
 
   /// The fields of a header are counted up to this number, for an error's message.
   private static var headerFieldsMax: Int { 10_000 }
@@ -37,6 +37,7 @@ final class TextCopyDecoder: CopyDecoder {
     let null = UnsafeMutableRawBufferPointer.allocate(byteCount: options.null.count, alignment: 1)
     null.copyBytes(from: options.null)
     self.null = UnsafeRawBufferPointer(null)
+    excerpt = .allocate(byteCount: 128, alignment: 1)
     scanner = CopyLineScanner(options)
     expectsHeader = options.header != .absent
   }

@@ -39,7 +39,7 @@ final class RegularExpression {
 
   private let code: OpaquePointer
   private var data: OpaquePointer?
-  private let matchContext = pcre2_match_context_create_8(nil)
+  private let matchContext: OpaquePointer?
 
   /// PCRE2 keeps its backtracking stack from one match to the next. A match that exceeds the first limit is repeated with
   /// the larger ones, each charged to the session, and the stack is freed afterwards.
@@ -66,6 +66,7 @@ final class RegularExpression {
         : Self.error(error, "invalid regular expression")
     }
     self.code = code
+    matchContext = pcre2_match_context_create_8(nil)
     data = pcre2_match_data_create_from_pattern_8(code, nil)
   }
 
