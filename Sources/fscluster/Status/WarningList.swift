@@ -18,7 +18,7 @@ struct WarningList: Codable {
   /// Why the request failed.
   var error: String?
 
-  /// Gives up after a short time, because the rest of the status is useful without the warnings.
+  /// Uses a short timeout, because the rest of the status is useful without the warnings.
   static func fetch(from cluster: Cluster, snapshotAgeSeconds: UInt64) -> WarningList {
     var request = ClientRequest(.get, "/v1/warnings?snapshot_age=\(snapshotAgeSeconds)")
     request.timeoutMilliseconds = 1500
