@@ -83,6 +83,13 @@ struct CachedEntries {
   /// copies come later in the log.
   var lacksBeginning: Bool { terms.first.map { $0.index != applied.next } ?? true }
 
+  /// If the beginning is missing and these consecutive entries include it, they replace the cached ones.
+  mutating func restoreBeginning(from copies: [Entry], bytesMax: Int) {
+    let wanted = copies.drop { $0.index <= applied }
+    guard lacksBeginning, wanted.first?.index == applied.next, cut(from: applied.next) else { return }
+    for entry in wanted { append(entry, bytesMax: bytesMax) }
+  }
+
   /// Returns whether the last cached entry has this index and term.
   func holds(_ index: LogIndex, _ term: Term) -> Bool {
     entries.last.map { ($0.index, $0.term) == (index, term) } ?? false

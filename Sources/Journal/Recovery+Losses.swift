@@ -95,7 +95,10 @@ extension Replay {
   private mutating func resume(
     at next: Sighting, without lost: [BlockSummary], _ damage: JournalDamage, evidenceIn use: UInt64
   ) {
-    for broken in abandonIncomplete() { lose(broken.group, evidenceIn: broken.use) }
+    let copies = run.entries
+    for broken in abandonIncomplete() {
+      lose(broken.group, evidenceIn: broken.use, copies: broken.group.isCarried ? copies : [])
+    }
     for block in lost {
       for group in block.groups { lose(group, evidenceIn: use) }
       remember(EncodedSummary(sequence: block.sequence, pages: block.pages, groups: block.groups))
@@ -113,7 +116,8 @@ extension Replay {
     place(of: block, survey).map { block.header.sequence <= survey.segments[$0].limit } ?? false
   }
 
-  private mutating func lose(_ group: GroupSummary, evidenceIn use: UInt64) {
+  /// `copies` are the intact entries of the group's run that the loss has interrupted. Their originals may have been freed.
+  private mutating func lose(_ group: GroupSummary, evidenceIn use: UInt64, copies: [Entry] = []) {
     let slot = slot(of: group.shard)
     if let hardState = group.hardState {
       (shards.logs[slot].hardState, shards.logs[slot].hardStateUse) = (hardState, use)
@@ -126,7 +130,10 @@ extension Replay {
     // The block may have held new entries in addition to carried ones, replacing others. The last entry shows whether
     // it did.
     let hasAll = group.isCarried && salvagedEntries.holds(group.last, group.lastTerm)
-    if !hasAll { _ = salvagedEntries.cut(from: group.first) }
+    if !hasAll {
+      if lostLogs[slot] == nil { salvagedEntries.restoreBeginning(from: copies, bytesMax: entriesBytesMax) }
+      _ = salvagedEntries.cut(from: group.first)
+    }
     let isNeeded = { [applied = applied[slot], hasRestarted = installed[slot] != nil] (span: Span) in
       hasRestarted || span.last > applied
     }
