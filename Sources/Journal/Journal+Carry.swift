@@ -16,6 +16,10 @@ import FSRaft
 //   sparse, which happens after many restarts because each takes a segment. It never exceeds a quarter of the free
 //   space, which is needed for terms and votes.
 //
+// A group is *stalled* if the oldest segment has entries of it that are still not committed, usually because it has no leader.
+// Neither a checkpoint nor a snapshot can release them. Once the log has reached 5/8 of its cap, stalled groups therefore share a
+// separate, larger limit: a quarter of the free space, but no more than the queue of pending writes may hold in memory.
+//
 // For each group that pins the segment, the whole log is carried, from the first entry that a checkpoint or a voter
 // lacks. A group's entries thus stay in order, and are carried once per length of the log and not once per segment. The
 // stages are:
@@ -93,9 +97,12 @@ extension Journal {
     guard segments.count > 1, let oldest = segments.oldest, oldest.pinCount > 0 else { return nil }
     var runs: [CarriedRun] = []
     var rest = carriedBytesMax
+    var stalledRest = stalledBytesMax
     for (slot, log) in shards.logs.enumerated() {
       guard let live = log.live(pinning: oldest.use), let lastPlace = log.place(log.last) else { continue }
-      guard !log.awaitsSnapshot, log.takeCost(of: live, from: &rest) else { return nil }
+      guard !log.awaitsSnapshot else { return nil }
+      let fitsAsStalled = stalledRest > 0 && log.isStalled(in: oldest.use) && log.takeCost(of: live, from: &stalledRest)
+      guard fitsAsStalled || log.takeCost(of: live, from: &rest) else { return nil }
       runs.append(
         CarriedRun(slot: slot, last: log.last, lastPlace: lastPlace, places: RunPlaces(first: live.lowerBound)))
     }
@@ -107,6 +114,11 @@ extension Journal {
     let isSparse = isFull && written < UInt64(segments.count) * settings.segmentBytes / 4
     let most = isSparse ? 2 * settings.carriedBytesMax : settings.carriedBytesMax
     return Int(min(UInt64(most), writableBytes / 4))
+  }
+
+  /// It is less than 3/32 of the cap, so the copies alone never make the log long enough to be carried again.
+  private var stalledBytesMax: Int {
+    isLonger(than: settings.logBytesMax / 8 * 5) ? min(Int(writableBytes / 4), settings.waitingBytesMax) : 0
   }
 
   /// Requests the next read, or starts writing if all runs have been read.
@@ -226,6 +238,12 @@ extension Journal {
 }
 
 extension ShardLog {
+  /// Returns whether an entry that is not known to be committed starts in the oldest segment, `use`.
+  fileprivate func isStalled(in use: UInt64) -> Bool {
+    let lastCommitted = max(committed.index, checkpointed).rawValue
+    return spans.prefix { $0.use <= use }.contains { $0.last > lastCommitted }
+  }
+
   /// Subtracts the encoded size of these entries from `rest`. Returns false if they exceed it.
   fileprivate func takeCost(of live: Range<UInt64>, from rest: inout Int) -> Bool {
     guard live.count <= rest / JournalFormat.recordHeaderBytes else { return false }

@@ -83,16 +83,42 @@ import Testing
     #expect(harness.model.open.isEmpty)
   }
 
-  /// Live data above the limit is not carried, and the log grows as needed.
+  /// Committed data above the limit is not carried, and the log grows as needed.
   @Test func liveDataAboveTheCarryLimitPinsItsSegment() throws {
     let limit = Harness.smallSettings().carriedBytesMax
     for (bytes, isCarried) in [(limit - 36, true), (limit - 35, false)] {
       let harness = try Harness.opened()
       harness.append(2, [entry(1, 1, bytes)])
+      harness.commit(2, 1, term: 1)
       for _ in 0..<30 { harness.work() }
       #expect((harness.journal.statistics.entriesCarried > 0) == isCarried)
       #expect((harness.journal.segments.oldest?.use == 1) == !isCarried)
     }
+  }
+
+  /// The entries are larger than a segment together. The first carry is checked with a crash at several of its writes.
+  @Test func uncommittedEntriesAboveTheCarryLimitDoNotFillTheLog() throws {
+    var settings = Harness.smallSettings()
+    settings.logBytesMax = 16 * settings.segmentBytes
+    let harness = try Harness.opened(settings)
+    let stalled = [entry(1, 1, 30_000), entry(2, 1, 100), entry(3, 1, 40_000)]
+    harness.append(2, hardState: hardState(1), stalled)
+    try harness.workUntilCarrying()
+    while !harness.reads.isEmpty { harness.completeReads() }
+    var writes = 0
+    while let first = harness.disk.pending.first {
+      if writes % 8 == 0 || harness.journal.carry.stage != .writing { try checkCrashes(harness) }
+      harness.completeWrite(first.write.id)
+      while !harness.preparations.isEmpty { harness.completePreparation() }
+      writes += 1
+    }
+    for _ in 0..<120 {
+      harness.work()
+      try #require(!harness.journal.isFull)
+    }
+    #expect((6...15).contains(harness.journal.statistics.entriesCarried))
+    harness.wipeFreeFiles()
+    #expect(try harness.restart().entriesOfIdle == stalled)
   }
 
   /// Each startup takes a segment. Without carrying, a log filled by restarts would accept no entries and stay full
@@ -339,16 +365,20 @@ extension Harness {
   static func carrying(_ entries: [Entry]) throws -> Harness {
     let harness = try opened()
     harness.append(2, hardState: hardState(1), entries)
-    while harness.reads.isEmpty {
-      harness.append(1, [entry(harness.lastIndex(1) + 1, 1, 8000)])
-      harness.turn()
-      harness.writeAll()
-      harness.cover()
-      try #require(harness.lastIndex(1) < 100)
-    }
-    harness.writeAll()
-    #expect(harness.journal.carry.stage == .reading)
+    try harness.workUntilCarrying()
     return harness
+  }
+
+  func workUntilCarrying() throws {
+    while reads.isEmpty {
+      append(1, [entry(lastIndex(1) + 1, 1, 8000)])
+      turn()
+      writeAll()
+      cover()
+      try #require(lastIndex(1) < 100)
+    }
+    writeAll()
+    #expect(journal.carry.stage == .reading)
   }
 
   /// Completes all I/O except reads.

@@ -60,7 +60,7 @@ import Testing
   /// Adds groups that stay idle for long, so that their entries are carried and crashes interrupt the carry.
   @Test func aLogWithIdleGroupsSurvivesCrashes() throws {
     var coverage = Coverage()
-    for seed in 1...scaled(UInt64(10), long: 400) {
+    for seed in 1...scaled(UInt64(16), long: 600) {
       try run(seed: 30_000 + seed, installs: seed % 4 == 0, stops: true, &coverage)
     }
     #expect(coverage.carried > scaled(30, long: 1500))

@@ -283,12 +283,13 @@ import Testing
 
   @Test func everyRestartOfAnIdleNodeStartsInAFreshSegment() throws {
     let harness = try opened()
-    // Too large to be carried.
+    // Too large to be carried, since it is committed.
     harness.append(1, [entry(1, 1, 40_000)])
     harness.settle()
     for count in 1...20 {
       let recovered = try harness.restart()
       #expect(recovered.segmentCount == count)
+      harness.commit(1, 1, term: 1)
       harness.settle()
       #expect(harness.isOpen)
     }

@@ -146,6 +146,22 @@ import Testing
     #expect(totals.map(\.rows) == [12, 12] && totals[0].stateHash == totals[1].stateHash)
   }
 
+  @Test func aShardWithoutALeaderDoesNotStopItsLane() throws {
+    let cluster = try Cluster(victimLeads: true)
+    try cluster.leaveUncommittedEntry()
+    // More than the cap of the log.
+    for _ in 0..<100 {
+      try cluster.writeElsewhere(bytes: 100_000)
+      try #require(cluster.victim.node.shortage == nil)
+    }
+    let last = cluster.replica.raft.lastIndex
+    try cluster.harness.restart(Int(cluster.victim.identity.node.rawValue) - 1)
+    #expect(cluster.replica.raft.lastIndex == last && cluster.replica.raft.commitIndex < last)
+    cluster.harness.interceptor = nil
+    cluster.harness.pass(.seconds(2))
+    #expect(cluster.replica.appliedIndex >= last && cluster.replica.totals.rows == 10)
+  }
+
   @Test func checkpointsAreNotRepeatedWhileTheyCannotFreeTheOldestSegment() throws {
     let cluster = try Cluster(victimLeads: true)
     let journal = cluster.victim.node.lane.journal
