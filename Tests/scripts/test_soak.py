@@ -94,6 +94,16 @@ class Measurements(unittest.TestCase):
         self.assertEqual([results.count(outcome) for outcome in ("succeeded", "failed", "excluded")], [1, 2, 2])
         self.assertEqual(results.availability, 1 / 3)
 
+    def test_failures_are_counted_by_error_and_fault(self):
+        results = Results()
+        with contextlib.redirect_stderr(io.StringIO()):
+            fault = results.begin_fault("pause", "", loses_quorum=False)
+        results.end_fault(fault)
+        for due in (fault.start - DEADLINE - 1, fault.start - 1, fault.end, fault.end + 1):
+            results.request("sql", due, f"57014: cancelled at {due}")
+        expected = {"without a fault": 1, "during pause": 2, "after pause": 1}
+        self.assertEqual(results.causes, {("sql", "57014", when): count for when, count in expected.items()})
+
     def test_percentiles_are_at_most_five_percent_too_high(self):
         histogram = Histogram()
         for milliseconds in range(1, 1001):

@@ -166,12 +166,15 @@ def requests(results):
         (name, *(results.requests[kind, outcome] for outcome in ("succeeded", "failed", "excluded")),
          *(latency(results.latencies[kind].percentile(rank)) for rank in (50, 99, 99.9, 100)))
         for kind, name in KINDS.items()]
+    causes = [
+        (KINDS[kind], html.escape(code), fault, count, html.escape(results.examples[kind, code, fault]))
+        for (kind, code, fault), count in results.causes.most_common()]
     return f"""
 <h2>Availability</h2>
 <p class="note">A request succeeds if it has its result, after any retries, within {DEADLINE} s of the time at which it was due.
 Requests that overlap a loss of quorum are excluded, whatever their result. The latencies are those of the requests that succeeded.</p>
 {table(("Requests", "Succeeded", "Failed", "Excluded", "P50", "P99", "P99.9", "Maximum"), rows)}
-{f"<details><summary>The last failed requests</summary>{preformatted(results.failures)}</details>" if results.failures else ""}"""
+{table(("Failed requests", "Last error", "When", "Count", "First example"), causes) if causes else ""}"""
 
 
 def write(options, results, state):

@@ -78,6 +78,8 @@ class Check:
 
 class Results:
     INTERVALS_MAX, EXAMPLES_MAX, FAULTS_MAX = 480, 10, 300
+    # A failure is attributed to a fault for this long after its end.
+    RECOVERY_SECONDS = 30
 
     def __init__(self):
         self.start = time.monotonic()
@@ -87,7 +89,9 @@ class Results:
         self.latencies = collections.defaultdict(Histogram)
         # Requests by (kind, outcome). The outcome is `succeeded`, `failed`, or `excluded` for an overlap with quorum loss.
         self.requests = collections.Counter()
-        self.failures = collections.deque(maxlen=self.EXAMPLES_MAX * 5)
+        # Failed requests by (kind, error code, fault), and the first example of each.
+        self.causes = collections.Counter()
+        self.examples = {}
         self.errors = collections.Counter()
         self.operations = collections.Counter()
         self.peaks = collections.defaultdict(float)
@@ -144,7 +148,19 @@ class Results:
         if outcome == "succeeded":
             self.latencies[kind].add(latency)
         elif outcome == "failed":
-            self.failures.append(f"{self.clock(due)} {kind}: {error}")
+            cause = (kind, error.partition(":")[0], self._circumstance(due))
+            self.causes[cause] += 1
+            self.examples.setdefault(cause, f"{self.clock(due)} {error}")
+
+    def _circumstance(self, due):
+        """Names the first fault that overlaps the time allowed for a request, or else the one that has just ended."""
+        for fault in self.faults:
+            if fault.start <= due + DEADLINE and due <= fault.end:
+                return f"during {fault.kind}"
+        for fault in reversed(self.faults):
+            if fault.end < due <= fault.end + self.RECOVERY_SECONDS:
+                return f"after {fault.kind}"
+        return "without a fault"
 
     def failed_attempt(self, code):
         self.errors[code] += 1
@@ -194,6 +210,8 @@ class Results:
 
         for outcome in ("succeeded", "failed", "excluded"):
             add(f"requests/{outcome}", self.count(outcome), "requests")
+        for cause, count in self.causes.most_common():
+            add("failures/" + "/".join(cause).replace(" ", "-"), count, "requests")
         add("faults", sum(self.fault_counts.values()), "faults")
         add("quorum-loss", self.quorum_loss_seconds, "s")
         for kind, histogram in sorted(self.latencies.items()):

@@ -238,6 +238,8 @@ def print_summary(results):
     verdict = "met" if results.availability >= AVAILABILITY_TARGET else "missed"
     print(f"\nAvailability: {report.percent(results.availability)}; the target of {100 * AVAILABILITY_TARGET:g} % is {verdict}.")
     print(f"Outside quorum loss, {results.count('succeeded')} requests succeeded within {DEADLINE} s, and {results.count('failed')} did not.")
+    for (kind, code, fault), count in results.causes.most_common():
+        print(f"{count:>8} {kind}, {fault}; the first: {results.examples[kind, code, fault]}")
     print(f"Faults: {sum(results.fault_counts.values())}. Quorum was lost for {results.quorum_loss_seconds:.0f} s, "
           f"which excludes {results.count('excluded')} requests.")
 
