@@ -175,6 +175,8 @@
     case laneReleasedEarly = "lane-released-early"
     /// A removed replica keeps the entries that it does not know to be committed.
     case removedLogKept = "removed-log-kept"
+    /// A planned change does not wait for lock holders, and so loses the shard's lock table.
+    case lockTableLost = "lock-table-lost-in-change"
     /// A run is proposed although another transaction has locked one of its keys.
     case runIgnoresLocks = "run-ignores-locks"
     /// A lock does not wait for the runs that are on their way through the log.

@@ -116,6 +116,9 @@ final class LockDrain {
     then done: @escaping (Outcome) -> Void, isUnderWay: @escaping () -> Bool
   ) {
     guard lane.settings.transactions.drainsLocks else { return done(.closed) }
+    #if PLANTED_BUGS
+      if PlantedBug.lockTableLost.isPlanted { return done(.closed) }
+    #endif
     guard change == .leadership || !isLeadershipWaiting(in: replica) else { return done(.timedOut) }
     let drain = drains[replica.shard] ?? Drain(replica, change)
     drains[replica.shard] = drain
