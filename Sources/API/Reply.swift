@@ -46,6 +46,8 @@ package struct Reply: Equatable, Sendable {
   package var outcome: Outcome
   /// Whether this is the stored reply to an earlier request with the same idempotency key.
   package var isReplayed = false
+  /// Set if a request with `Request.isDirect` was forwarded to another lane of its node. It is never encoded.
+  package var servingLane: LaneID?
   package var etag: Timestamp?
   package var resource: Resource?
   /// The cursor at which a scan continues. A JSON page has it in the body instead.

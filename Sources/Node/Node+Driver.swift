@@ -49,6 +49,9 @@ extension Node {
   package var transactionActivity: TransactionActivity {
     TransactionActivity(of: transactions, sessions: sessions, lane)
   }
+  package func listLocks(includesHeld: Bool) -> [ListedLock] {
+    ListedLock.all(in: transactions, includesHeld: includesHeld, lane)
+  }
   package var statistics: NodeStatistics { lane.statistics }
   /// The nodes and their addresses, as of this node's applied state.
   package var nodeDirectory: NodeDirectory { peerSet.nodeDirectory }
@@ -136,6 +139,14 @@ extension Node {
 
   /// Returns a table's description, as of this node's applied state.
   package func table(named name: String) -> Table? { lane.catalog.table(named: name) }
+
+  /// Returns the lane of this node that leads the first shard of a table, or nil if none is known to.
+  package func leadingLane(ofTable name: String) -> LaneID? {
+    guard let table = lane.catalog.table(named: name),
+      let leader = replicaSet.replica(lane.catalog.firstShard(of: table.id))?.leader
+    else { return nil }
+    return leader.host == lane.settings.me.node.host ? leader.lane : nil
+  }
 
   /// Whether this lane has applied its own admission to the cluster, and so has a catalog that can serve clients.
   package var isMember: Bool { lane.system.raft.appliedConfiguration.configuration.contains(lane.settings.me) }
@@ -228,8 +239,12 @@ extension Node {
   package var catalog: Catalog { lane.catalog }
   /// Changes whenever the link to another datacenter does.
   package var linkEpoch: UInt64 { lane.catalog.linkEpoch }
+  /// Whether this lane rejects clients' writes, for its cluster's role or for lack of a lease.
+  package var isFenced: Bool { lane.isFenced }
+  package var isPrimaryWithoutLease: Bool { lane.isPrimaryWithoutLease }
+  package var failoverProblem: String? { failover.problem }
   package var linkActivity: LinkActivity { linkRunner.activity }
-  package var linkBytesReceived: UInt64 { linkRunner.receivedBytes }
+  package var linkBytesReceived: UInt64 { linkRunner.remote.receivedBytes }
   package var wallTime: DateTime { lane.wallTime }
   package var shards: [ShardID] { replicaSet.replicas.map(\.shard) }
   /// The shards that were touched in the current or the previous turn.
@@ -259,6 +274,9 @@ extension Node {
   package func hasInteractiveTransactions(usedWithin time: Nanoseconds) -> Bool {
     lane.fault == nil && transactions.coordinator.hasInteractive(usedWithin: time)
   }
+
+  /// Whether advisory locks of this lane have yet to be released. After a stop, they would remain until its lease expires.
+  package var hasAdvisoryLocks: Bool { lane.fault == nil && transactions.advisoryLocks.delaysStop }
 
   /// Whether a call of a row API transaction is pending. A stopping node accepts them even after it has reported `drained`.
   package var hasTransactionCalls: Bool { !router.requests.handles { $0.operation.isTransactionCall }.isEmpty }

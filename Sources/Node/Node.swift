@@ -15,7 +15,7 @@
 //     Dispatch                             picks the component for a request or a peer message
 //     Status, Diagnostics                  reports about this node and its peers
 //     Cluster, Repair, Storage, Startup    background work, recovery
-//     Datacenters, Upgrades                the link to a primary or a standby, the cluster version
+//     Datacenters, Failover, Upgrades      the link to a primary or a standby, the primary's lease, the cluster version
 //     Sessions, TableLocks, Changes        the requests of SQL sessions, change feeds
 //     Transactions                         coordinators, row locks, the resolution of intents, sequences
 //     Replication, Reads, MVCC, LockDrain  the data path, leadership transfers
@@ -97,6 +97,7 @@ package final class Node {
   let feeds: ChangeFeeds
   let changeRetention: ChangeRetention
   let linkRunner: LinkRunner
+  let failover: Failover
   let versionGuard: VersionGuard
   let catchUpPacer: CatchUpPacer
   let snapshotSender: SnapshotSender
@@ -178,12 +179,16 @@ package final class Node {
       statements: transactions.statements, runs: transactions.runs, writePath: writePath, monitor: transactions.monitor,
       sequences: transactions.sequences, directReads: directReads, heldSnapshots: transactions.heldSnapshots,
       leases: transactions.leaseHolder,
-      participant: transactions.participant, spaceBudget: spaceBudget)
-    feeds = ChangeFeeds(lane: lane, router: router, client: transactions.client, renderer: renderer.subscriptions)
+      participant: transactions.participant, spaceBudget: spaceBudget, advisoryLocks: transactions.advisoryLocks)
+    feeds = ChangeFeeds(
+      lane: lane, router: router, client: transactions.client, renderer: renderer.subscriptions,
+      survey: ChangeSurvey(lane: lane, replicaSet: replicaSet, peerSet: peerSet))
     changeRetention = ChangeRetention(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, timestamps: timestamps, proposer: proposer,
       client: transactions.client)
-    linkRunner = LinkRunner(lane: lane, client: transactions.client, coordinator: transactions.coordinator)
+    linkRunner = LinkRunner(
+      lane: lane, peerSet: peerSet, client: transactions.client, coordinator: transactions.coordinator)
+    failover = Failover(lane: lane, router: router, runner: linkRunner)
     versionGuard = VersionGuard(lane: lane, fencing: fencing, client: transactions.client)
     let upgrades = UpgradeService(
       lane: lane, peerSet: peerSet, router: router, linkRunner: linkRunner, versionGuard: versionGuard)
@@ -255,7 +260,8 @@ package final class Node {
       upgrades: upgrades,
       historyGC: historyGC, placementAdvisor: placementAdvisor, jobRunner: jobRunner, membership: membership,
       statusCollector: statusCollector, diagnostics: diagnostics, transactions: transactions, feeds: feeds,
-      linkService: LinkService(lane: lane, peerSet: peerSet, router: router, runner: linkRunner),
+      linkService: LinkService(lane: lane, peerSet: peerSet, router: router, feeds: feeds, runner: linkRunner),
+      failover: failover,
       resharding: ReshardingAdmission(
         lane: lane, router: router, writePath: writePath, placementAdvisor: placementAdvisor,
         participant: transactions.participant, lockDrain: lockDrain))
@@ -265,7 +271,7 @@ package final class Node {
       salvager: salvager, snapshotReceiver: snapshotReceiver, consistencyChecker: consistencyChecker,
       upgrades: upgrades,
       lifecycle: lifecycle, reporter: reporter, quorumRecovery: quorumRecovery, statusCollector: statusCollector,
-      diagnostics: diagnostics, transactions: transactions)
+      diagnostics: diagnostics, transactions: transactions, changeSurvey: feeds.survey, linkWorkers: linkRunner.workers)
     lane.connect(self)
   }
 
@@ -274,7 +280,10 @@ package final class Node {
     transactions.client.cancelAll()
     transactions.coordinator.cancelAll()
     transactions.sqlTables.cancelAll()
+    transactions.advisoryLocks.cancelAll()
     linkRunner.cancelAll()
+    linkRunner.witness.cancelAll()
+    feeds.survey.cancelAll()
   }
 
   /// Handles one event and appends its effects to `output`. The driver performs them after `.turnEnded`.
@@ -290,6 +299,7 @@ package final class Node {
     switch event {
     case .tick: tick()
     case .received(let node, let payload): peerDispatcher.received(payload, from: node)
+    case .receivedFromLane(let batch): peerDispatcher.received(batch)
     case .linkOpened(let node): peerDispatcher.linkOpened(node)
     case .linkClosed(let node): peerDispatcher.linkClosed(node)
     case .leftBehind(let node, let generation): quorumRecovery.leftBehind(by: node, in: generation)
@@ -313,7 +323,8 @@ package final class Node {
     case .fileSystemMeasured(let bytes): spaceBudget.noteFileSystem(freeBytes: bytes)
     case .utilizationMeasured(let percent): activity.noteUtilization(percent: percent)
     case .wallClockRead(let time): lane.noteWallClock(time)
-    case .linkReplied(let id, let result): linkRunner.replied(to: id, result)
+    case .linkReplied(let id, let result): linkRunner.remote.replied(to: id, result)
+    case .failoverReplied(let id, let reply): linkRunner.witness.replied(to: id, reply)
     case .turnEnded: endTurn()
     }
   }
@@ -386,7 +397,10 @@ package final class Node {
     scrubber.scrubWhenDue()
     applier.continueApplying()
     guard lane.isOpen, !lane.isClosing else { return }
-    if liveness.sendNodeHeartbeats(hasRequests: router.requests.count > 0) { timestamps.retryThroughPeer() }
+    if liveness.sendNodeHeartbeats(hasRequests: router.requests.count > 0) {
+      timestamps.retryThroughPeer()
+      peerDispatcher.forwardAudit.runWhenDue()
+    }
     while let replica = replicaSet.takeDue() {
       // Usually the replica has been active since the timer was set, so its deadline is now later.
       let due = nextDeadline(replica)
@@ -428,7 +442,10 @@ package final class Node {
     lifecycle.followTables()
     if quorumRecovery.recovery.hasPendingShards { quorumRecovery.recoverTables() }
     changeRetention.work()
-    if lane.catalog.wasLinked, let link = lane.catalog.link { linkRunner.work(link) }
+    if lane.catalog.wasLinked, let link = lane.catalog.link {
+      linkRunner.work(link)
+      failover.work(link)
+    }
     leadSystem()
     laneRegistration.work()
     if lane.now >= router.routing.dueAt { router.retryRouting() }
@@ -492,7 +509,10 @@ package final class Node {
     }
     historyGC.releaseOldestPinIfShortOfSpace(lane.system)
     historyGC.renewTimestamps()
-    if lane.now >= jobRunner.jobs.dueAt { jobRunner.runJobs() }
+    if lane.now >= jobRunner.jobs.dueAt {
+      jobRunner.runJobs()
+      transactions.advisoryLocks.grantor.watch()
+    }
     tableDropper.closeDroppedShards()
   }
 
@@ -613,6 +633,7 @@ extension Node: NodeHooks {
   func runAcrossShards(_ handle: RequestHandle) { lane.tracer.within(handle) { transactions.batches.run(handle) } }
 
   var oldestTransaction: Timestamp? { transactions.monitor.oldestBegin }
+  var oldestSnapshot: Timestamp? { transactions.monitor.oldestSnapshot }
 
   func startTransactionTimer() { transactions.monitor.start() }
 
@@ -741,6 +762,9 @@ extension Node: NodeHooks {
     case .recordsExpired(let isFinished): historyGC.recordsExpired(replica, isFinished: isFinished)
     case .tableRemoved(let table): tableDropper.tableRemoved(table)
     case .jobSet(let id): jobRunner.jobChanged(id)
+    // The holder learns of a renewal from its own replica.
+    case .laneLeaseApplied:
+      lane.tasks.soon { if replica.isLeader { self.raftDriver.stepRaft(replica, .commitUrgent) } }
     case .tableNotFound: tableDropper.forgetClosing()
     default: break
     }

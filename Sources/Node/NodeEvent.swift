@@ -12,6 +12,8 @@ package enum NodeEvent {
   case tick
   /// A payload arrived from a node whose certificate and hello have been verified.
   case received(from: NodeID, payload: [UInt8])
+  /// Another lane of this node has sent one of its `NodeEffects.laneSends`.
+  indirect case receivedFromLane(LaneBatch)
   /// The link to a node is ready for payloads.
   case linkOpened(NodeID)
   /// The link to a node closed. Payloads sent since it opened may be lost.
@@ -54,6 +56,8 @@ package enum NodeEvent {
   case wallClockRead(DateTime)
   /// The other datacenter has answered a `LinkSend`, or the driver has failed to reach it.
   case linkReplied(id: UInt64, Result<[UInt8], Problem>)
+  /// The same for a `FailoverSend`.
+  indirect case failoverReplied(id: UInt64, Reply)
   /// Starts a graceful stop: the node transfers leadership and rejects new requests.
   case drainRequested
   /// After draining, makes everything durable and seals the log. `isClosed` reports completion.
@@ -67,6 +71,8 @@ package enum NodeEvent {
 package struct NodeEffects {
   /// Each payload is sent as exactly one frame of the link.
   package var sends: [(to: NodeID, payload: [UInt8])] = []
+  /// The messages for the other lanes of this node.
+  package var laneSends: [LaneBatch] = []
   package var replies: [(id: RequestID, reply: Reply)] = []
   package var sessionReplies: [(id: SessionID, reply: SessionReply)] = []
   /// The driver replies to each exactly once.
@@ -75,6 +81,7 @@ package struct NodeEffects {
   package var diagnosticQueries: [DiagnosticQuery] = []
   /// Requests to the other datacenter.
   package var linkSends: [LinkSend] = []
+  package var failoverSends: [FailoverSend] = []
   /// Writes, preparations and reads of the log.
   package var journal: [JournalEffect] = []
   package var checkpoint: [CheckpointEffect] = []
@@ -98,7 +105,7 @@ package struct NodeEffects {
   package mutating func hasAny() -> Bool {
     let isEmpty =
       sends.isEmpty && replies.isEmpty && sessionReplies.isEmpty && sqlTableRequests.isEmpty
-      && diagnosticQueries.isEmpty
+      && diagnosticQueries.isEmpty && failoverSends.isEmpty && laneSends.isEmpty
       && linkSends.isEmpty && journal.isEmpty && checkpoint.isEmpty && pageReads.isEmpty && scrubReads.isEmpty
       && peerMemory == nil && failed == nil && !drained && notices.isEmpty && spans.isEmpty
     return !isEmpty
@@ -162,12 +169,18 @@ package enum Notice: Equatable, Sendable {
   case snapshotLacksSpace(ShardID, bytes: UInt64)
   /// A pinned snapshot was released because writes are being rejected for lack of space.
   case pinnedSnapshotReleased(Timestamp, owner: String)
+  /// The lane's lease has ended. The driver must end these sessions, because the cluster is about to release their advisory locks.
+  case advisoryLocksLost([SessionID])
   /// A shard's change index is too large, and loses its oldest changes although a subscription may need them.
   case changesEvicted(ShardID, bytesMax: UInt64)
   /// The link to the other datacenter has stopped for a new reason, and keeps trying.
   case linkFailed(String)
+  /// A node of this standby could not fetch or store its share of a round, and gets none for a while.
+  case linkWorkerFailed(NodeID, String)
   /// The changes that this standby needs are gone, so it compares all rows with the primary's.
   case linkCopiesAgain
+  /// Automatic failover has taken a step, or has a new problem.
+  case failover(String)
   /// This leader found that a node's state differs from the majority's after this entry.
   case stateDiverged(ShardID, NodeID, LogIndex)
   /// The local replica has an unreadable page, which the string describes and locates. The node requests a snapshot

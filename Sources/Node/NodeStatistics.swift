@@ -3,6 +3,10 @@ package struct NodeStatistics: Sendable {
   package var requests: UInt64 = 0
   package var replies: UInt64 = 0
   package var forwarded: UInt64 = 0
+  /// The part of `forwarded` that went to other lanes of this node, without the requests for timestamps.
+  package var forwardedBetweenLanes: UInt64 = 0
+  /// The forwarded requests that were lost, or whose replies were, although this lane's link stayed open.
+  package var forwardsLost: UInt64 = 0
   package var redirected: UInt64 = 0
   /// Requests that reached a shard that no longer owned their rows, or did not own them yet.
   package var staleRoutes: UInt64 = 0
@@ -38,6 +42,8 @@ package struct NodeStatistics: Sendable {
   package var checkpoints: UInt64 = 0
   package var pageMisses: UInt64 = 0
   package var payloadsUndecodable: UInt64 = 0
+  /// The messages that other nodes and lanes have sent to this one.
+  package var peerMessages: UInt64 = 0
   /// Bytes of snapshot entries.
   package var snapshotBytesSent: UInt64 = 0
   package var snapshotBytesReceived: UInt64 = 0

@@ -28,6 +28,7 @@
 //
 // `simulate --sql` adds clients that run SQL (SQL/). Most of these runs are short, and have an `SQLFocus`.
 // `simulate --standby` runs two linked clusters with a workload of their own (Datacenters/).
+// `simulate --witness` runs them with a third cluster and automatic failover (Failover/).
 //
 // A `Scenario` replaces the random plan with one named failure mode. In a build with `PLANTED_BUGS`, `simulate --bug
 // NAME` plants a bug, to verify that the faults are severe enough to reveal it.
@@ -80,6 +81,8 @@ package struct SimulationOptions: Sendable {
   package var drainsLocks: Bool?
   /// Whether to run two linked clusters.
   package var standby = false
+  /// Whether those two have a witness, and fail over automatically.
+  package var witness = false
   /// The indexes of the planned faults to inject, or nil for all. See Shrinking.swift.
   package var faults: Set<Int>?
   package init(seed: UInt64) { self.seed = seed }
@@ -114,6 +117,8 @@ final class Simulation {
   /// In a run with a standby: the other cluster, and the clients of this one.
   weak var partner: Simulation?
   var site: Site?
+  /// All clusters of such a run, including this one, until the run ends.
+  var linkedWorlds: [Simulation] = []
   var trace: Trace
   var trackers: [ShardID: InvariantTracker] = [:]
   var equality = ReplicaEquality()
@@ -199,7 +204,13 @@ final class Simulation {
   /// Runs one seed from bootstrap to the final check.
   package static func run(_ options: SimulationOptions) -> SimulationResult {
     let world = Simulation(options)
-    if options.standby { world.runWithStandby() } else { world.runToEnd() }
+    if options.witness {
+      world.runWithWitness()
+    } else if options.standby {
+      world.runWithStandby()
+    } else {
+      world.runToEnd()
+    }
     return SimulationResult(
       seed: options.seed, violation: world.violation, traceHash: world.trace.hash, trace: world.trace.lines,
       counters: world.counters, failovers: world.failovers.times)
@@ -247,8 +258,8 @@ final class Simulation {
 
   /// Processes events in time order while `condition` holds and there is no violation.
   func runWhile(_ condition: () -> Bool) {
-    if let partner {
-      while violation == nil, condition(), stepLinked(with: partner) {}
+    if !linkedWorlds.isEmpty {
+      while violation == nil, condition(), stepLinked() {}
       return
     }
     while violation == nil, condition(), let item = queue.popFirst() {
@@ -261,7 +272,7 @@ final class Simulation {
   func fail(_ rule: String, _ detail: String) {
     guard violation == nil else { return }
     violation = Violation(rule: rule, detail: detail)
-    partner?.violation = violation
+    for world in linkedWorlds { world.violation = violation }
     trace.log(now, "VIOLATION \(rule): \(detail)")
   }
 
@@ -278,6 +289,7 @@ final class Simulation {
     case .tick(let index, let generation): tick(machines[index], generation)
     case .turnEnd(let index, let generation): endTurn(machines[index], generation)
     case .deliver(let to, let from, let payload): deliver(payload, from: from, to: machines[to])
+    case .passed(let batch, let generation): passed(batch, generation)
     case .arrived(let at, let generation, let from, let payload):
       arrived(payload, from: from, at: machines[at], generation)
     case .linkOpened(let at, let to): linkChanged(at: at, to: to, isOpen: true)
@@ -285,7 +297,9 @@ final class Simulation {
     case .disk(let index, let generation, let completion): diskCompleted(machines[index], generation, completion)
     case .clientActs(let index): clientActs(index)
     case .requestArrives(let request): requestArrives(request)
-    case .replyArrives(let reply): replyArrives(reply)
+    case .replyArrives(let reply):
+      site?.lastReplyAt = reply.repliedAt
+      replyArrives(reply)
     case .connectionLost(let number): connectionLost(number)
     case .scriptedTimer(let number): resumeScripts(number, nil)
     case .fault(let fault): inject(fault)

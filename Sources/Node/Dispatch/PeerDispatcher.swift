@@ -13,6 +13,7 @@ final class PeerDispatcher {
   private let peerSet: PeerSet
   private let fencing: DiskFencing
   private let router: RequestRouter
+  let forwardAudit: ForwardAudit
   private let raftDriver: RaftDriver
   private let timestamps: TimestampClient
   private let snapshotSender: SnapshotSender
@@ -27,6 +28,8 @@ final class PeerDispatcher {
   private let statusCollector: StatusCollector
   private let diagnostics: DiagnosticRelay
   private let transactions: Transactions
+  private let changeSurvey: ChangeSurvey
+  private let linkWorkers: LinkWorkers
 
   init(
     lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity, peerSet: PeerSet, fencing: DiskFencing,
@@ -35,7 +38,7 @@ final class PeerDispatcher {
     consistencyChecker: ConsistencyChecker, upgrades: UpgradeService, lifecycle: ShardLifecycle,
     reporter: ShardReporter,
     quorumRecovery: QuorumRecovery, statusCollector: StatusCollector, diagnostics: DiagnosticRelay,
-    transactions: Transactions
+    transactions: Transactions, changeSurvey: ChangeSurvey, linkWorkers: LinkWorkers
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -43,6 +46,7 @@ final class PeerDispatcher {
     self.peerSet = peerSet
     self.fencing = fencing
     self.router = router
+    forwardAudit = ForwardAudit(lane: lane, peerSet: peerSet, router: router)
     self.raftDriver = raftDriver
     self.timestamps = timestamps
     self.snapshotSender = snapshotSender
@@ -57,6 +61,8 @@ final class PeerDispatcher {
     self.statusCollector = statusCollector
     self.diagnostics = diagnostics
     self.transactions = transactions
+    self.changeSurvey = changeSurvey
+    self.linkWorkers = linkWorkers
   }
 
   func linkOpened(_ node: NodeID) {
@@ -82,23 +88,34 @@ final class PeerDispatcher {
     do throws(DecodeError) {
       let envelope = try PayloadEnvelope(payload)
       var messages = try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount)
-      guard fencing.admits(envelope, messages, from: node) else { return }
-      guard envelope.generation == lane.generation else {
-        return receivedFromOtherGeneration(envelope, messages, from: node)
-      }
-      let isNew = peerSet.acceptPayload(envelope, from: node)
-      if messages.contains(where: \.countsAsHeartbeat) { noteHeard(node) }
-      replicaSet.prefetchReplicas(of: messages)
-      messages.drain { message in
-        // Raft tolerates duplicate messages, but a client request must not run twice.
-        if isNew || message.isIdempotent { handle(message, from: node) }
-        #if PLANTED_BUGS
-          if PlantedBug.forwardTwice.isPlanted, !isNew, !message.isIdempotent { handle(message, from: node) }
-        #endif
-      }
+      take(&messages, envelope, from: node)
     } catch {
       lane.statistics.payloadsUndecodable += 1
       lane.effects.notices.append(.undecodable(from: node, error.message))
+    }
+  }
+
+  func received(_ batch: LaneBatch) {
+    guard lane.isOpen, peerSet.admits(batch.sender) else { return }
+    var messages = batch.messages
+    take(&messages, batch.envelope, from: batch.sender)
+  }
+
+  private func take(_ messages: inout [PeerMessage], _ envelope: PayloadEnvelope, from node: NodeID) {
+    guard fencing.admits(envelope, messages, from: node) else { return }
+    guard envelope.generation == lane.generation else {
+      return receivedFromOtherGeneration(envelope, messages, from: node)
+    }
+    let isNew = peerSet.acceptPayload(envelope, from: node)
+    if messages.contains(where: \.countsAsHeartbeat) { noteHeard(node) }
+    replicaSet.prefetchReplicas(of: messages)
+    lane.statistics.peerMessages &+= UInt64(messages.count)
+    messages.drain { message in
+      // Raft tolerates duplicate messages, but a client request must not run twice.
+      if isNew || message.isIdempotent { handle(message, from: node) }
+      #if PLANTED_BUGS
+        if PlantedBug.forwardTwice.isPlanted, !isNew, !message.isIdempotent { handle(message, from: node) }
+      #endif
     }
   }
 
@@ -123,7 +140,11 @@ final class PeerDispatcher {
     case .forward(let shard, let id, let remaining, let responseBytesMax, let operation):
       receivedForward(
         shard, id: id, remaining: remaining, responseBytesMax: Int(responseBytesMax), operation, from: node)
-    case .forwardReply(let id, let outcome): router.receivedForwardReply(id: id, outcome, from: node)
+    case .forwardReply(let id, let outcome):
+      forwardAudit.noteReply(to: id)
+      router.receivedForwardReply(id: id, outcome, from: node)
+    case .forwardsPending(let ids): forwardAudit.check(ids, of: node)
+    case .forwardsMissing(let ids): forwardAudit.noteMissing(ids, at: node)
     case .statusRequest(let id): peerSet.send(.statusReply(id: id, statusCollector.ownStatus()), to: node)
     case .statusReply(let id, let status): statusCollector.receivedStatus(id: id, status, from: node)
     case .diagnosticRequest(let id, let kind, let argument): diagnostics.query(id: id, kind, argument, from: node)
@@ -134,10 +155,13 @@ final class PeerDispatcher {
       replicaSet.replica(shard).map { consistencyChecker.stateHashReceived($0, state, by: node) }
     case .alive, .recovery: break
     case .version(let message): upgrades.received(message, from: node)
+    case .changeReport(let message): changeSurvey.received(message, from: node)
+    case .linkWork(let message): linkWorkers.received(message, from: node)
     case .report(let report): reporter.reported(report, by: node)
     case .transactions(.report(let report)): transactions.monitor.received(report, from: node)
     case .transactions(.unlock(let shard, let id, let generations)):
       replicaSet.replica(shard).map { transactions.participant.unlock($0, id, generations: generations) }
+    case .transactions(.laneLease(let command)): transactions.advisoryLocks.grantor.propose(command)
     case .transactions(.revokeLease(let revocation)): transactions.leaseHolder.revoke(revocation, by: node)
     case .transactions(.leaseRevoked(let revocation)):
       replicaSet.replica(revocation.shard).map { transactions.leaseGrantor.revoked(revocation, in: $0) }

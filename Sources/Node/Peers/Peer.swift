@@ -31,9 +31,24 @@ struct Peer {
   mutating func takePayloads(
     of me: Incarnation, at mark: DirectoryMark, in generation: Generation, _ use: ([UInt8]) -> Void
   ) {
+    outbox.take(envelope(of: me, at: mark, in: generation), sent: &sent, use)
+  }
+
+  /// Empties the outbox of another lane of this node.
+  mutating func takeBatch(of me: Member, at mark: DirectoryMark, in generation: Generation) -> LaneBatch {
+    var envelope = envelope(of: me.incarnation, at: mark, in: generation)
+    sent += 1
+    envelope.sequence = sent
+    defer { outbox.clear() }
+    return LaneBatch(
+      sender: me.node, receiver: node, envelope: envelope, messages: outbox.values, byteCount: outbox.bytes)
+  }
+
+  @inline(__always)
+  private func envelope(of me: Incarnation, at mark: DirectoryMark, in generation: Generation) -> PayloadEnvelope {
     var envelope = PayloadEnvelope(incarnation: me, session: mark.boot << 24 | opened & 0xFF_FFFF, sequence: 0)
     (envelope.nonce, envelope.blockSequence, envelope.generation) = (mark.nonce, mark.sequence, generation)
-    outbox.take(envelope, sent: &sent, use)
+    return envelope
   }
 }
 
@@ -41,6 +56,8 @@ struct Peer {
 struct Outbox {
   private var writer = ByteWriter()
   private var payloads: [ByteWriter] = []
+  /// Used instead of the payloads if the peer is another lane of this node.
+  private(set) var values: [PeerMessage] = []
   /// The size of the queued messages.
   private(set) var bytes = 0
   /// The size of the last payload, capped. Used as the initial capacity of the next one.
@@ -50,6 +67,11 @@ struct Outbox {
 
   mutating func append(_ message: PeerMessage, payloadBytes: Int) {
     append(message.byteCountGuess, payloadBytes: payloadBytes) { message.encode(into: &$0) }
+  }
+
+  mutating func append(value message: PeerMessage) {
+    bytes += message.heldBytes
+    values.append(message)
   }
 
   /// Equivalent to appending `.raft(message)`, but avoids a copy.
@@ -95,6 +117,7 @@ struct Outbox {
 
   mutating func clear() {
     payloads.removeAll(keepingCapacity: true)
+    if !values.isEmpty { values = [] }
     bytes = 0
     writer = ByteWriter()
   }

@@ -12,6 +12,8 @@ import FSTables
 /// - A closed link has an empty outbox.
 final class PeerSet {
   private let lane: Lane
+  /// The node to which this lane belongs.
+  private let host: NodeID
 
   /// The nodes and their addresses, as of this node's applied state.
   private(set) var nodeDirectory: NodeDirectory
@@ -23,6 +25,7 @@ final class PeerSet {
 
   init(lane: Lane, boot: Boots.Boot) {
     self.lane = lane
+    host = lane.settings.me.node.host
     nodeDirectory = NodeDirectory(lane.settings, lane.catalog)
     peers = nodeDirectory.addresses.map { Peer(node: $0.node) }.filter { $0.node != lane.settings.me.node.host }
     ownMark = DirectoryMark(boot: boot.number, nonce: boot.nonce, sequence: 0)
@@ -53,15 +56,25 @@ final class PeerSet {
 
   /// Queues a message for a peer. Without an open link the message is dropped, which the network may do at any time.
   func send(_ message: PeerMessage, to node: NodeID) {
-    if let index = peerToSend(node) {
-      peers[index].outbox.append(message, payloadBytes: lane.settings.limits.payloadBytes)
-      lane.noteWork()
-    }
+    guard let index = peerToSend(node) else { return }
+    lane.noteWork()
+    guard node.host != host else { return pass(message, toLaneAt: index) }
+    peers[index].outbox.append(message, payloadBytes: lane.settings.limits.payloadBytes)
   }
 
   func send(_ message: RaftMessage) {
     guard let index = peerToSend(message.to.node) else { return }
+    guard message.to.node.host != host else { return pass(.raft(message), toLaneAt: index) }
     peers[index].outbox.append(message, payloadBytes: lane.settings.limits.payloadBytes)
+  }
+
+  @inline(never) private func pass(_ message: PeerMessage, toLaneAt index: Int) {
+    switch message {
+    case .forward(_, _, _, _, .takeTimestamps): break
+    case .forward: lane.statistics.forwardedBetweenLanes += 1
+    default: break
+    }
+    peers[index].outbox.append(value: message)
   }
 
   private func peerToSend(_ node: NodeID) -> Int? {
@@ -81,6 +94,10 @@ final class PeerSet {
 
   private func sendOutbox(at index: Int) {
     let node = peers[index].node
+    guard node.host != host else {
+      let batch = peers[index].takeBatch(of: lane.settings.me, at: ownMark, in: lane.generation)
+      return lane.effects.laneSends.append(batch)
+    }
     peers[index].takePayloads(of: lane.settings.me.incarnation, at: ownMark, in: lane.generation) {
       lane.effects.sends.append((node, $0))
     }

@@ -78,6 +78,9 @@ final class ReplyRenderer {
     json.add("start", ShardSpan.text(span.start))
     json.add("end", ShardSpan.text(span.end))
     json.add("leader", replicaSet.replica(shard)?.leaderName)
+    if let leader = replicaSet.replica(shard)?.leader, hasSeveralLanes(leader.host) {
+      json.add("leader_lane", UInt64(leader.lane.rawValue))
+    }
     if let members = knownMembers(of: shard) {
       json.add(
         "replicas",
@@ -90,6 +93,11 @@ final class ReplyRenderer {
     json.add("epoch", span.epoch)
     if lane.catalog.sharedShard(of: table.id) != nil { json.add("colocation", table.description.colocation?.group) }
     return json.finish()
+  }
+
+  /// The lanes after a node's first are learners of the system shard.
+  private func hasSeveralLanes(_ node: NodeID) -> Bool {
+    lane.system.raft.configuration.learners.contains { $0.node.host == node && !$0.node.isHost }
   }
 
   private static func isOrdered(_ a: Member, _ b: Member) -> Bool { (a.node.host, a.node) < (b.node.host, b.node) }
@@ -114,7 +122,7 @@ final class ReplyRenderer {
       return reply
     case .wrongShard: return .staleRoute
     case .fenced: return Reply(.standby(lane.catalog.link))
-    case .upgradeApplied: return Reply(outcome: .done)
+    case .upgradeApplied, .laneLeaseApplied: return Reply(outcome: .done)
     case .upgradeOutdated, .keyMismatch, .superseded, .tooManyKeys, .jobRejected, .joinRejected, .notStaged,
       .transactionsPending,
       .tableNotDefined, .linkChanged:
@@ -123,7 +131,9 @@ final class ReplyRenderer {
       }
       return Reply(problem(rejection, of: operation))
     case .row(let row): return reply(row, to: operation)
-    case .batch: return Reply(outcome: .batch, body: outcome.encoded())
+    case .batch:
+      if case .write(let write) = operation, write.packed != nil { return Reply(outcome: .done) }
+      return Reply(outcome: .batch, body: outcome.encoded())
     case .batchFailed(let position, let row): return reply(row, to: operation, position: position)
     case .tableCreated(let description): return created(description)
     case .tableDropped, .tableRemoved, .revoked, .nodeSet, .renewed, .released, .closed, .held, .definitionPending,

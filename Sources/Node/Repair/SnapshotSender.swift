@@ -159,6 +159,8 @@ final class SnapshotSender {
       replica.sending.followsAnother = lane.now < replica.sending.catchingUpUntil
       var offered = record
       offered.hardState = HardState()
+      // Another lane gets the record as a value, and must get no more than a checkpoint stores.
+      if offered.tally?.isStorable == false { offered.tally = nil }
       replica.sending.outgoing = OutgoingSnapshot(
         id: lane.boot << 24 | replica.sending.count, record: offered, tree: tree)
       replica.sending.wantsCheckpoint = false

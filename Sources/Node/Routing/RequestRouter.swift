@@ -161,6 +161,9 @@ final class RequestRouter {
       return .draining(leader: leader)
     }
     guard lane.catalog.wasLinked else { return nil }
+    if lane.isPrimaryWithoutLease, request.origin.speaksForClient, request.operation.unscoped.needsLease {
+      return .standby(lane.catalog.link)
+    }
     if case .client = request.origin, let problem = lane.catalog.linkRejection(of: request.operation.unscoped) {
       return problem
     }
@@ -297,6 +300,11 @@ final class RequestRouter {
     if reply.isStaleRoute, awaitRoute(handle) { return }
     guard let request = requests.remove(handle) else { return }
     if tracer.isActive { tracer.removed(handle, reply.problem?.code, at: lane.now) }
+    if lane.lacksLease, reply.problem == nil, !reply.isStaleRoute, request.origin.speaksForClient,
+      let problem = lane.problem(acknowledging: request.operation)
+    {
+      return deliver(request.origin, Reply(problem))
+    }
     if request.isResent { return deliver(request.origin, reply.afterResending) }
     deliver(request.origin, reply)
   }
@@ -366,7 +374,8 @@ final class RequestRouter {
     let handle = RequestHandle(id)
     guard let request = requests[handle], case .forwarded(let target) = request.stage else { return }
     switch outcome {
-    case .replied(let reply):
+    case .replied(var reply):
+      reply.servingLane = request.isDirect && node.host == lane.settings.me.node.host ? node.lane : nil
       // A rerouted read may also accept the reply of its earlier target.
       if target == node || !request.operation.isWrite { finish(handle, reply) }
     case .notLeader:
@@ -378,10 +387,10 @@ final class RequestRouter {
     }
   }
 
-  /// Handles the forwarded requests after a link has closed. Reads and idempotent writes are resent; other writes fail
-  /// with an unknown outcome.
-  func abandonForwards(to node: NodeID) {
-    for handle in requests.handles(where: { $0.stage == .forwarded(node) }) {
+  /// Handles the forwarded requests after a link has closed, or those that were `lost`. Reads and idempotent writes are
+  /// resent; other writes fail with an unknown outcome.
+  func abandonForwards(to node: NodeID, only lost: [RequestHandle]? = nil) {
+    for handle in lost ?? requests.handles(where: { $0.stage == .forwarded(node) }) {
       guard let request = requests[handle], !maybeResend(handle, request) else { continue }
       if request.operation.isWrite {
         finish(handle, Reply(.outcomeUnknown("The connection to \(node) broke after the request was sent to it.")))

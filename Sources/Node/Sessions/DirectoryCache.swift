@@ -14,22 +14,27 @@ final class DirectoryCache {
   }
 
   private let lane: Lane
-  private(set) var directory = TableDirectory(generation: 0, tables: [], isStandby: false)
+  private(set) var directory: TableDirectory
   private var source: Source?
 
-  init(lane: Lane) { self.lane = lane }
+  init(lane: Lane) {
+    self.lane = lane
+    // Each lane has its own range of generations, because a session that moves takes its caches along.
+    let generation = UInt64(lane.settings.me.node.lane.rawValue) << 56
+    directory = TableDirectory(generation: generation, tables: [], isStandby: false)
+  }
 
   /// Brings `directory` up to date.
   func refresh() {
     let catalog = lane.catalog
     let current = Source(
-      generation: catalog.generation, nextTable: catalog.nextTable, isStandby: catalog.isFenced,
+      generation: catalog.generation, nextTable: catalog.nextTable, isStandby: catalog.wasLinked && lane.isFenced,
       clusterVersion: catalog.clusterVersion)
     if current != source { rebuild(from: current) }
   }
 
   @inline(never) private func rebuild(from current: Source) {
-    directory = TableDirectory(generation: directory.generation + 1, of: lane.catalog)
+    directory = TableDirectory(generation: directory.generation + 1, of: lane.catalog, lacksLease: lane.lacksLease)
     source = current
   }
 }

@@ -13,6 +13,9 @@ private enum Kind: UInt8 {
   case diagnosticReply
   case trace = 67
   case version = 73
+  case changeReport, linkWork
+  case forwardsPending = 80
+  case forwardsMissing
 }
 
 extension ForwardOutcome {
@@ -55,6 +58,7 @@ extension PeerMessage {
     case .forwardReply(let id, let outcome):
       writer.write(id)
       outcome.encode(into: &writer)
+    case .forwardsPending(let ids), .forwardsMissing(let ids): for id in ids { writer.write(id) }
     case .statusRequest(let id): writer.write(id)
     case .statusReply(let id, let status):
       writer.write(id)
@@ -69,6 +73,8 @@ extension PeerMessage {
     case .checkpointing(let time): writer.write(time.rawValue)
     case .alive: break
     case .version(let message): message.encode(into: &writer)
+    case .changeReport(let message): message.encode(into: &writer)
+    case .linkWork(let message): message.encode(into: &writer)
     case .report(let report): report.encode(into: &writer)
     case .transactions(let message): message.encode(into: &writer)
     case .trace(let message): message.encode(into: &writer)
@@ -89,6 +95,8 @@ extension PeerMessage {
     case .raft: .raft
     case .forward: .forward
     case .forwardReply: .forwardReply
+    case .forwardsPending: .forwardsPending
+    case .forwardsMissing: .forwardsMissing
     case .statusRequest: .statusRequest
     case .statusReply: .statusReply
     case .snapshot: .snapshot
@@ -96,6 +104,8 @@ extension PeerMessage {
     case .checkpointing: .checkpointing
     case .alive: .alive
     case .version: .version
+    case .changeReport: .changeReport
+    case .linkWork: .linkWork
     case .report: .report
     case .transactions: .transactions
     case .trace: .trace
@@ -120,7 +130,7 @@ extension PeerMessage {
   /// been forwarded again since.
   var isIdempotent: Bool {
     switch self {
-    case .forward, .forwardReply, .diagnosticRequest, .trace: false
+    case .forward, .forwardReply, .forwardsMissing, .diagnosticRequest, .trace, .linkWork: false
     default: true
     }
   }
@@ -158,6 +168,10 @@ extension PeerMessage {
     case .forwardReply:
       let id: UInt64 = try body.read()
       return .forwardReply(id: id, try ForwardOutcome(from: &body))
+    case .forwardsPending, .forwardsMissing:
+      var ids: [UInt64] = []
+      while !body.isAtEnd { ids.append(try body.read(UInt64.self)) }
+      return kind == .forwardsPending ? .forwardsPending(ids) : .forwardsMissing(ids)
     case .statusRequest: return .statusRequest(id: try body.read())
     case .statusReply:
       let id: UInt64 = try body.read()
@@ -171,6 +185,8 @@ extension PeerMessage {
     case .checkpointing: return .checkpointing(Nanoseconds(try body.read()))
     case .alive: return .alive
     case .version: return .version(try VersionMessage(from: &body))
+    case .changeReport: return .changeReport(try ChangeReportMessage(from: &body))
+    case .linkWork: return .linkWork(try LinkWorkMessage(from: &body))
     case .report: return .report(try NodeReport(from: &body))
     case .transactions: return .transactions(try TransactionMessage(from: &body))
     case .trace: return .trace(try TraceMessage(from: &body))

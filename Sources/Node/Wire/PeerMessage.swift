@@ -14,6 +14,10 @@ package enum PeerMessage: Equatable, Sendable {
   /// the clocks of two machines are never compared. `responseBytesMax` is that of the `Request`; `.max` means no limit.
   case forward(ShardID, id: UInt64, remaining: Nanoseconds, responseBytesMax: UInt32 = .max, Operation)
   case forwardReply(id: UInt64, ForwardOutcome)
+  /// The sender still waits for the replies to these forwarded requests (`ForwardAudit`).
+  case forwardsPending([UInt64])
+  /// The sender is not executing these requests: it has replied already, or has never received them.
+  case forwardsMissing([UInt64])
   case statusRequest(id: UInt64)
   indirect case statusReply(id: UInt64, NodeStatus)
   /// Part of a snapshot transfer for this shard.
@@ -34,6 +38,8 @@ package enum PeerMessage: Equatable, Sendable {
   indirect case diagnosticRequest(id: UInt64, DiagnosticRequest.Kind, argument: [UInt8])
   indirect case diagnosticReply(id: UInt64, Reply)
   indirect case trace(TraceMessage)
+  indirect case changeReport(ChangeReportMessage)
+  indirect case linkWork(LinkWorkMessage)
 }
 
 extension PeerMessage {

@@ -69,6 +69,7 @@ enum WorldEvent {
   case turnEnd(Int, generation: UInt64)
   case deliver(to: Int, from: Int, payload: [UInt8])
   case arrived(at: Int, generation: UInt64, from: Int, payload: [UInt8])
+  indirect case passed(LaneBatch, generation: UInt64)
   case linkOpened(at: Int, to: Int)
   case linkClosed(at: Int, to: Int)
   indirect case disk(Int, generation: UInt64, DiskCompletion)

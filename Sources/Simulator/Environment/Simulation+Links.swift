@@ -8,16 +8,25 @@ extension Simulation {
   func send(_ payload: [UInt8], from machine: Machine, to receiver: Machine) {
     let to = receiver.index
     trace.feed(payload, at: UInt64(machine.index << 8 | to))
-    guard receiver.host != machine.host else {
-      return queue.add(
-        .arrived(at: to, generation: receiver.generation, from: machine.index, payload: payload),
-        at: now + .microseconds(10))
-    }
     let times = network.arrivals(from: machine.host, to: receiver.host, at: now, &random)
     if times.count > 1 { counters.count(.duplicate) }
     for time in times {
       queue.add(.deliver(to: to, from: machine.index, payload: payload), at: time)
     }
+  }
+
+  /// Sends messages to another lane of the machine's node.
+  func pass(_ batch: LaneBatch, from sender: Machine) {
+    let receiver = machine(named: batch.receiver)
+    trace.feed(UInt64(batch.messages.count), UInt64(sender.index << 8 | receiver.index))
+    queue.add(.passed(batch, generation: receiver.generation), at: now + .microseconds(10))
+  }
+
+  func passed(_ batch: LaneBatch, _ generation: UInt64) {
+    let receiver = machine(named: batch.receiver)
+    guard receiver.isUp, receiver.generation == generation else { return }
+    if isPaused(receiver) { return queue.add(.passed(batch, generation: generation), at: receiver.pausedUntil) }
+    stepNode(receiver, .receivedFromLane(batch))
   }
 
   func deliver(_ payload: [UInt8], from: Int, to machine: Machine) {

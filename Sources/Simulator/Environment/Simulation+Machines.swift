@@ -104,6 +104,7 @@ extension Simulation {
     case .undecodable: counters.count(.snapshotDamaged)
     case .linkCopiesAgain: counters.count(.standbyCopiedAgain)
     case .changesEvicted: consumer?.noteEviction()
+    case .advisoryLocksLost(let sessions): sql?.terminateSome(sessions)
     case .pinnedSnapshotReleased(let snapshot, _):
       counters.count(.pinnedReleased)
       pinned.removeAll { $0.snapshot == snapshot }
@@ -135,7 +136,9 @@ extension Simulation {
       complete(.peersWritten(write), of: machine)
     }
     for (to, payload) in effects.sends { send(payload, from: machine, to: self.machine(named: to)) }
-    if !effects.sends.isEmpty { sent(machine) }
+    for batch in effects.laneSends { pass(batch, from: machine) }
+    if !effects.sends.isEmpty || !effects.laneSends.isEmpty { sent(machine) }
+    for send in effects.failoverSends { site?.carry(send, from: machine) }
     for send in effects.linkSends { site?.carry(send, from: machine) }
     for (id, reply) in effects.replies { sendReply(reply, number: id.rawValue, from: machine) }
     for (id, reply) in effects.sessionReplies { sql?.deliver(reply, to: id) }
