@@ -32,6 +32,7 @@ package final class Backend {
   private var expectsTransaction = true
   /// Set once the node is stopping: until then, the session waits for a transaction that it expects.
   private var stopDeadline: Instant?
+  private var isMoveProposed = false
 
   /// As in PostgreSQL, a longer message is taken for a violation of the protocol.
   private static let lengthMax = 1 << 30
@@ -67,6 +68,7 @@ package final class Backend {
       self.session = session
       defer { session.close() }
       stream.endStatement()
+      stream.sessionBegan(catalogName: session.catalogName)
       output.message("K") { out in
         out.appendBigEndian(key.processID)
         out.appendBigEndian(key.secret)
@@ -98,15 +100,23 @@ package final class Backend {
 
   private func fill(to count: Int) throws {
     while input.count < count {
+      if isMoveProposed { changeLaneIfIdle() }
       let closingTime = closingTime
       switch stream.read(into: input.prepareSpace(for: count), until: closingTime ?? idleDeadline) {
       case .received(let added): input.didRead(added)
       case .stopping: stopDeadline = host.now + Self.stopGrace
+      case .moveProposed: isMoveProposed = true
       case .timedOut where closingTime != nil: throw Self.stopped
       case .timedOut: throw session?.idleTimeoutError ?? Self.closed
       case .closed: throw Self.closed
       }
     }
+  }
+
+  @inline(never) private func changeLaneIfIdle() {
+    guard isBetweenTransactions, let session, session.canChangeLane else { return }
+    isMoveProposed = false
+    if let engine = stream.changeLane() { session.adopt(engine) }
   }
 
   /// The message's body is valid until the next call.

@@ -1,4 +1,5 @@
 import FSPrimitives
+import FSSQLSession
 
 /// An authenticated connection, as its session sees it.
 package protocol WireStream: AnyObject {
@@ -8,6 +9,11 @@ package protocol WireStream: AnyObject {
   func write(_ bytes: [UInt8]) -> Bool
   /// Called between statements. The session returns to its lane, and lets other sessions run if it has had its share.
   func endStatement()
+  /// Called once, with the name of the stored table that has the catalog of the session's database.
+  func sessionBegan(catalogName: String)
+  /// Accepts `WireInput.moveProposed`. Blocks until the session runs in another lane, and returns that lane's engine. Returns nil
+  /// if the session stays.
+  func changeLane() -> SQLEngine?
 }
 
 package enum WireInput {
@@ -16,6 +22,8 @@ package enum WireInput {
   case timedOut
   /// The node has begun to stop, and the session should end after its transaction. It is reported once.
   case stopping
+  /// The session should call `changeLane` when it is next idle.
+  case moveProposed
   /// The connection is closed, or the session has to end.
   case closed
 }

@@ -43,6 +43,9 @@ package final class MultishotReceiver {
   /// Whether no completion is outstanding.
   package var isQuiet: Bool { state == .idle && !isWakingUp }
 
+  /// A copy of the data that has arrived and has not been handed out.
+  package var unreadBytes: [UInt8] { backlog.flatMap { buffers.bytes(of: $0) } }
+
   /// Asks for the next chunk, which invalidates the previous one. Returns false if the owner must receive it itself.
   package func request() -> Bool {
     if let lent { buffers.release(lent) }

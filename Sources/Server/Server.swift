@@ -40,6 +40,7 @@
 // - Datacenters/: the requests to and from a linked cluster, and the trust in its credentials.
 // - Observability/: logging and metrics.
 // - Diagnostics/: the reports that this node produces for other nodes and for `fscluster doctor`, and its recent events.
+// - Names/: SQL's names and keys in administrative requests and reports.
 // - Profiling/: CPU profiles of the running process.
 // - Upgrades/: the routes of the cluster version.
 // - Tracing/: the sampling of requests, and the export of their spans.
@@ -109,6 +110,7 @@ package final class Server {
   let stalls: StallMonitor
   /// Nil until this node first sends a request to a linked cluster.
   private var linkTransport: LinkTransport?
+  private var failoverTransport: FailoverTransport?
   /// The epoch of the link's record that the connections follow.
   private var linkEpoch: UInt64 = 0
   /// Whether this node's removal has been logged.
@@ -336,9 +338,9 @@ package final class Server {
   }
 
   func publishConnections() {
-    let takesMore = phase == .serving && node.isReady && node.isMember
     lanes.publish(
-      connections: clients.connections.clientCount, bytes: clients.connections.clientBytes, takesMore: takesMore)
+      connections: clients.connections.clientCount, bytes: clients.connections.clientBytes,
+      isServing: phase == .serving && node.isMember, isReady: node.isReady, policyReadAt: clients.access.lease.readAt)
   }
 
   /// Receives each hello of a lane 0 that has passed all checks.
@@ -364,6 +366,7 @@ package final class Server {
     if let free = diskSpace.freeBytes { step(.fileSystemMeasured(freeBytes: free)) }
     if let percent = utilizationMeter.measure(at: now, cpuTime: threadCPUTime(), polled: ring.polled) {
       step(.utilizationMeasured(percent: percent))
+      if lanes.count > 1 { clients.sessionMover.runRound(utilizationPercent: percent, at: now) }
     }
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     keys.maintain()
@@ -372,7 +375,7 @@ package final class Server {
     fibers.releaseUnused(at: now)
     if phase != .opening {
       clients.access.auditor.tick(
-        at: now, isFirstLane: lanes.isFirst, isWritable: node.isReady && !node.catalog.isFenced)
+        at: now, isFirstLane: lanes.isFirst, isWritable: node.isReady && !node.isFenced)
     }
     observeHealth()
     let problems =
@@ -485,6 +488,7 @@ package final class Server {
     case .logScrub: scrubbed(logFiles.scrubCompleted(index, result))
     case .peersWrite: handlePeersWrite(peersFile.writeCompleted(result))
     case .certificates: handleCertificateTask(certificates.taskFinished(result))
+    case .failover: for event in failoverTransport?.complete(result) ?? [] { step(event) }
     case .datacenter: for event in linkTransport?.complete(result) ?? [] { step(event) }
     case .profile:
       if let done = diagnostics.profiler.taskFinished(result) { lanes.respond(done.reply, to: done.request) }
@@ -562,20 +566,16 @@ package final class Server {
     for request in effects.pageReads { pageFile.read(request) }
     for read in effects.scrubReads { perform(read) }
     if let request = effects.peerMemory { handlePeersWrite(peersFile.write(request)) }
-    for (peer, payload) in effects.sends {
-      if peer.host == configuration.node {
-        lanes.send(payload, from: peer.with(lanes.own), to: peer.lane)
-      } else {
-        links.link(to: peer.host)?.send(payload, to: peer.lane)
-      }
-    }
+    for (peer, payload) in effects.sends { links.link(to: peer.host)?.send(payload, to: peer.lane) }
+    for batch in effects.laneSends { lanes.send(batch) }
     for send in effects.linkSends { perform(send) }
+    if !effects.failoverSends.isEmpty { effects.failoverSends.forEach(perform) }
     if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
     for (id, reply) in effects.sessionReplies { sql.deliver(reply, to: id) }
     if !effects.sqlTableRequests.isEmpty { passTableCalls() }
     for query in effects.diagnosticQueries { reporter.answer(query) }
-    if !effects.spans.isEmpty { tracing?.export(ofTurn: effects.spans) }
+    if !effects.spans.isEmpty { tracing?.export(ofTurn: effects.spans, namedBy: sql.engine) }
     for notice in effects.notices { report(notice) }
     if let failure = effects.failed {
       lanes.runInOthers { $0.inbox.put(.siblingFailed(failure)) }
@@ -592,6 +592,7 @@ package final class Server {
       do throws(SystemError) { try LaneDirectories.record(count, in: configuration.data) } catch {
         return log.error("could not update the `lanes` file", metadata: ["reason": "\(error)"])
       }
+    case .advisoryLocksLost(let sessions): sql.terminate(sessions)
     // Lane 0 reports these too.
     case .leaderChanged(Node.systemShard, _, _), .clusterVersionRaised, .recoveryBegan:
       guard lanes.isFirst else { return }
@@ -618,6 +619,11 @@ package final class Server {
     guard faults?.isDatacenterCut != true else { return }
     if linkTransport == nil { linkTransport = try? LinkTransport(configuration, ring: ring) }
     linkTransport?.send(send, injectedDelay: faults?.datacenterDelay ?? .zero)
+  }
+
+  private func perform(_ send: FailoverSend) {
+    if failoverTransport == nil { failoverTransport = try? FailoverTransport(configuration, ring: ring) }
+    failoverTransport?.send(send, isLinkCut: faults?.isDatacenterCut == true)
   }
 
   private func perform(_ read: ScrubRead) {
@@ -709,10 +715,12 @@ extension NodeEffects {
   /// Removes all effects but keeps the arrays' capacity.
   mutating func clear() {
     if !sends.isEmpty { sends.removeAll(keepingCapacity: true) }
+    if !laneSends.isEmpty { laneSends.removeAll(keepingCapacity: true) }
     if !replies.isEmpty { replies.removeAll(keepingCapacity: true) }
     if !sessionReplies.isEmpty { sessionReplies.removeAll(keepingCapacity: true) }
     if !sqlTableRequests.isEmpty { sqlTableRequests.removeAll(keepingCapacity: true) }
     if !linkSends.isEmpty { linkSends = [] }
+    if !failoverSends.isEmpty { failoverSends = [] }
     if !diagnosticQueries.isEmpty { diagnosticQueries = [] }
     if !spans.isEmpty { spans = [] }
     if !journal.isEmpty { journal.removeAll(keepingCapacity: true) }

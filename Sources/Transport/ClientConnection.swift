@@ -36,14 +36,14 @@ package final class ClientConnection {
   @exclusivity(unchecked) private var isOpen = false
   @exclusivity(unchecked) private var isOver = false
 
-  /// Creates a connection, in plaintext if `context` is nil.
+  /// Creates a connection, in plaintext if `context` is nil. It asks the node for `lane` (`LaneSetting`).
   package init(
     _ context: TLSContext?, expecting expectation: Channel.Expectation = .anyNode, scratch: TransportScratch,
-    limits: HTTP2ClientLimits = HTTP2ClientLimits()
+    limits: HTTP2ClientLimits = HTTP2ClientLimits(), lane: LaneID? = nil
   ) {
     channel = context.map { Channel($0, expecting: expectation) } ?? Channel()
     self.scratch = scratch
-    http2 = HTTP2ClientSession(limits: limits)
+    http2 = HTTP2ClientSession(limits: limits, lane: lane)
   }
 
   /// The identity in the server's certificate. Valid after `.opened`.

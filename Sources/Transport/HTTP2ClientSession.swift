@@ -65,7 +65,7 @@ package final class HTTP2ClientSession {
   @exclusivity(unchecked) var eventsTaken = 0
   @exclusivity(unchecked) var serverAcceptsIndexedTokens = false
 
-  package init(limits: HTTP2ClientLimits = HTTP2ClientLimits()) {
+  package init(limits: HTTP2ClientLimits = HTTP2ClientLimits(), lane: LaneID? = nil) {
     self.limits = limits
     slab = Slab(slotsMax: limits.requestsMax)
     session = makeClientSession()
@@ -76,6 +76,7 @@ package final class HTTP2ClientSession {
       setting(NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, limits.headerBytesMax),
       setting(NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1),
     ]
+    if let lane { entries.append(LaneSetting.entry(lane)) }
     let none = UInt8(NGHTTP2_FLAG_NONE.rawValue)
     let code = nghttp2_submit_settings(session, none, &entries, entries.count)
     let window = nghttp2_session_set_local_window_size(session, none, 0, Int32(limits.connectionWindowBytes))

@@ -162,6 +162,10 @@ extension HTTP2ServerSession {
       throttle.charge(perSecond: limits.resetsPerSecond, at: now)
     case NGHTTP2_WINDOW_UPDATE.rawValue:
       throttle.charge(perSecond: limits.windowUpdatesPerSecond, at: now)
+    case NGHTTP2_SETTINGS.rawValue where !hasReceivedSettings:
+      hasReceivedSettings = true
+      throttle.charge(perSecond: limits.controlFramesPerSecond, at: now)
+      if let lane = LaneSetting.lane(in: frame.pointee.settings) { events.append(.asksForLane(lane)) }
     case NGHTTP2_PRIORITY.rawValue: break  // already charged at the start of the frame
     default:
       if !isAck { throttle.charge(perSecond: limits.controlFramesPerSecond, at: now) }

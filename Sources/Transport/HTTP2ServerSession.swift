@@ -9,6 +9,7 @@ import FSPrimitives
 package final class HTTP2ServerSession: ServerSession {
   let session: OpaquePointer
   @exclusivity(unchecked) var needsGoAway = false
+  var hasReceivedSettings = false
 
   package init(limits: HTTPLimits = HTTPLimits(), budget: BodyBudget) {
     session = makeServerSession(limits)

@@ -69,6 +69,12 @@ package final class BodyBudget {
     return true
   }
 
+  /// The bytes are already in memory, so `other` takes them even beyond its limit.
+  func transfer(_ bytes: Int, to other: BodyBudget) {
+    give(bytes)
+    other.usedBytes += bytes
+  }
+
   func give(_ bytes: Int) {
     precondition(bytes <= usedBytes, "no more bytes are returned than were taken")
     usedBytes -= bytes

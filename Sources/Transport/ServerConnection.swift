@@ -89,10 +89,14 @@ package final class ServerConnection {
   /// Switches to the CAs of a reloaded context. Returns false if they no longer include the CA of the peer's certificate.
   package func adopt(_ context: TLSContext) -> Bool { channel.adopt(context) }
 
-  /// Continues a peer's connection on the calling thread, whose buffers these are. The previous thread must have taken all frames.
-  package func move(to scratch: TransportScratch) {
-    precondition(session == nil, "an HTTP session is tied to its thread")
+  /// Returns what the connection holds of the calling thread's budget. The protocol must be known, all frames must have been
+  /// taken, and no HTTP request may have been.
+  package func leaveThread() { session?.move(to: BodyBudget(limitBytes: 0)) }
+
+  /// Continues the connection, after `leaveThread`, on the calling thread, whose buffers and budget these are.
+  package func move(to scratch: TransportScratch, budget: BodyBudget) {
     self.scratch = scratch
+    session?.move(to: budget)
   }
 
   /// The session, if the connection speaks any version of HTTP.

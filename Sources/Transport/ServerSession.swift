@@ -34,6 +34,8 @@ package class ServerSession {
     case drained(StreamHandle)
     /// More body bytes have arrived for a path with the `duplexPrefix`. This announces nothing: the stream may end without `.closed`.
     case part(StreamHandle)
+    /// The client would like to be served by this lane (`LaneSetting`). Only the first event can be of this kind.
+    case asksForLane(LaneID)
   }
 
   package enum RejectionReason: Equatable, Sendable {
@@ -65,7 +67,7 @@ package class ServerSession {
   /// The path prefix of full-duplex requests (HTTP/2 only). Empty if there are none.
   package final var duplexPrefix: [UInt8] = []
 
-  final let budget: BodyBudget
+  @exclusivity(unchecked) private(set) final var budget: BodyBudget
   /// By the index of their slots, whose flags say whether there is one. Never iterated.
   final var largeRequests: [UInt32: LargeBody] = [:]
   final var largeResponses: [UInt32: LargeBody] = [:]
@@ -84,6 +86,13 @@ package class ServerSession {
   }
 
   deinit { slab.forEach { [budget] slot in budget.give(slot.pointee.body.count) } }
+
+  /// Charges the bodies that have arrived, and all later ones, to another budget.
+  final func move(to other: BodyBudget) {
+    precondition(largeRequests.isEmpty && largeResponses.isEmpty, "a session moves before it serves a request")
+    slab.forEach { slot in budget.transfer(slot.pointee.body.count, to: other) }
+    budget = other
+  }
 
   // MARK: - Implemented by each version of HTTP
 
@@ -157,7 +166,7 @@ extension ServerSession {
       return slab.find(handle)?.pointee.flags.isDisjoint(with: [.complete, .rejected]) == true
     case .drained(let handle): return slab.find(handle) != nil
     case .part(let handle): return slab.find(handle)?.pointee.flags.contains(.rejected) == false
-    case .closed: return true
+    case .closed, .asksForLane: return true
     }
   }
 

@@ -1,5 +1,6 @@
 import FSPGWire
 import FSPrimitives
+import FSSQLSession
 import FSSQLTypes
 import Foundation
 
@@ -79,6 +80,8 @@ private final class RecordedStream: WireStream, @unchecked Sendable {
   }
 
   func endStatement() { onStatementEnd() }
+  func sessionBegan(catalogName: String) {}
+  func changeLane() -> SQLEngine? { nil }
 
   func write(_ bytes: [UInt8]) -> Bool {
     output += bytes

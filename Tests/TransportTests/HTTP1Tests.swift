@@ -59,6 +59,7 @@ private final class Server {
     case .expectsContinue(let stream):
       handle = stream
       log.append("expects")
+    case .asksForLane: log.append("lane")
     case .announcesLargeBody(let stream):
       handle = stream
       log.append("large")

@@ -70,6 +70,17 @@ package final class Session {
 
   package var status: BlockStatus { blocks.status }
 
+  /// The name of the stored table that has the catalog of the session's database.
+  package var catalogName: String { state.database.catalogName }
+
+  /// Whether the node's lane holds nothing for the session.
+  package var canChangeLane: Bool {
+    state.currentTransaction == nil && state.advisoryLocks.isEmpty && !state.cursors.hasUnfinished
+  }
+
+  /// Continues with the engine of the lane to which the host has moved.
+  package func adopt(_ engine: SQLEngine) { state.adopt(engine) }
+
   /// The time by which a client that is idle from now on must send its next message, or nil if there is no limit.
   package var idleDeadline: Instant? {
     let timeout =
@@ -125,6 +136,7 @@ package final class Session {
     portals.removeAll()
     state.cursors.closeUnfinished()
     blocks.fail()
+    releaseUnusedSnapshot()
     tracker.noteIdle()
     try? sendNotices()
     if let error = error as? SQLError { state.access.audit(error) }
@@ -137,11 +149,11 @@ package final class Session {
     finishedPortal = nil
     leaveLaneIfLarge()
     portals.removeAll()
+    state.advisoryLocks.close()
     blocks.rollBack()
     dispatcher.statements.removeAll()
     state.internalStatements = [:]
     try? state.cursors.close(nil)
-    state.advisoryLocks.releaseAll()
   }
 
   @inline(__always) private func sendNotices() throws {
@@ -267,9 +279,18 @@ package final class Session {
 
   /// Commits the implicit transaction, if there is one.
   package func sync() throws {
-    guard status == .idle else { return }
+    guard status == .idle else { return releaseUnusedSnapshot() }
     portals.removeAll()
     if state.currentTransaction == nil { try blocks.commit() } else { try state.traced("COMMIT", blocks.commit) }
+  }
+
+  /// The client may now stay idle in its transaction. Only a cursor or a suspended portal can still read at an earlier snapshot.
+  private func releaseUnusedSnapshot() {
+    func isReading(_ portal: Portal) -> Bool {
+      if case .running(let result) = portal.state { result.execution?.isFinished == false } else { false }
+    }
+    let hasReader = portals.hasNamed ? portals.all.contains(where: isReading) : portals.unnamed.map(isReading) == true
+    if !hasReader, !state.cursors.hasUnfinished { state.currentTransaction?.storage.releaseSnapshot() }
   }
 
   // MARK: - Execution

@@ -12,7 +12,7 @@ import FSTables
 ///
 /// What belongs to one statement is in a `StatementContext`, which is all that the planner, the executor and functions get.
 package final class SessionState: CatalogContext, StorageSession {
-  package let engine: SQLEngine
+  package private(set) var engine: SQLEngine
   package unowned(unsafe) let host: any SessionHost
   /// The user who has logged in.
   package var loginUser: String { didSet { lastScope = nil } }
@@ -29,6 +29,7 @@ package final class SessionState: CatalogContext, StorageSession {
   package var sequences = Sequences()
   package let cursors = Cursors()
   package let statements = StatementStack()
+  var blockerCache: BlockerCache?
   /// The foreign keys that have been checked.
   var references = CatalogCache<Reference>()
   /// The statements that check foreign keys, by their text. Never iterated.
@@ -48,7 +49,7 @@ package final class SessionState: CatalogContext, StorageSession {
 
   /// The last one that a statement has used.
   var catalogLocation: CatalogLocation?
-  package private(set) var oldestTransaction: Timestamp?
+  package private(set) var oldestSnapshot: Timestamp?
   private(set) lazy var regularExpressions = RegularExpressionCache(memory)
 
   /// These refer back to the session, so they are nil until the end of `init`. Lazy properties would cost a call at each use.
@@ -88,6 +89,21 @@ package final class SessionState: CatalogContext, StorageSession {
 
   /// The innermost statement that is running.
   @inline(__always) package var statement: StatementContext { statements.current }
+
+  /// Continues with the engine of another lane of the node. The engines share their memory pool and their monitor.
+  ///
+  /// Whatever the session has derived from a catalog or a directory is then out of date, as after a schema change, because
+  /// no two lanes have the same catalog object or directory generation.
+  package func adopt(_ next: SQLEngine) {
+    precondition(currentTransaction == nil, "a session changes its lane between transactions")
+    engine = next
+    shared = SQLEngine.View()
+    spareTransaction = nil
+    lastScope = nil
+    updateDirectory()
+    // The lane may not have learned of a new database yet. If the request fails, so will those of the next statement.
+    if CatalogTable(database, in: directory) == nil { _ = try? perform(.refreshDirectory) }
+  }
 
   // MARK: - Transactions
 
@@ -242,7 +258,7 @@ package final class SessionState: CatalogContext, StorageSession {
     let reply = host.execute(request)
     statement.shardsRead?.formUnion(reply.shards)
     if reply.directory !== directory { engine.note(reply.directory) }
-    oldestTransaction = reply.oldestTransaction
+    oldestSnapshot = reply.oldestSnapshot
     return reply
   }
 
@@ -279,7 +295,8 @@ package final class SessionState: CatalogContext, StorageSession {
     case .mismatch: return StaleCatalog()
     case .locked: return SQLError(.lockNotAvailable, "canceling statement due to lock timeout")
     case .cancelled: return timer.interruption ?? SQLError(.queryCanceled, "canceling statement due to user request")
-    case .problem(let problem):
+    case .problem(var problem):
+      if problem.mentionsStorage { problem = StorageNames(cachedIn: engine).translate(problem) }
       return (problem.code == .deadlineExceeded ? timer.interruption : nil) ?? SQLError(problem)
     }
   }

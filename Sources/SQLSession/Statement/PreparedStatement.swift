@@ -5,6 +5,7 @@ import FSSQLPlanner
 import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
+import FSTables
 
 /// A session's statement, with its most recent plan.
 ///
@@ -55,7 +56,8 @@ package final class PreparedStatement {
   private var planned: Planned?
   /// The parameters of the most recent plan if it has any for literals, with nulls in place of the statement's own.
   private var literalValues: [Datum] = []
-  private let engine: SQLEngine
+  /// The engine whose cache has the plan. The session may have moved to another lane since.
+  private var engine: SQLEngine
 
   /// Pays for the text and the syntax. The statements of one text share it.
   private let memory: MemoryReservation
@@ -233,6 +235,7 @@ package final class PreparedStatement {
       return
     }
     releasePlan()
+    engine = session.engine
     let types = parameterTypes ?? []
     // A plan that Parse cannot find is made again.
     let declaredTypes = parameterTypes == nil ? nil : declaredTypes(in: scope)
@@ -342,8 +345,20 @@ package final class PreparedStatement {
         throw StaleCatalog()
       }
       if error.state == .undefinedTable { try session.transaction.checkForMissedConversion() }
+      if parsed.locksRows { try Self.awaitSchemaChanges(of: binder.referencedTables, session) }
       throw error
     }
+  }
+
+  /// Waits for the schema changes that might make a statement valid. Throws `StaleCatalog` if one has committed.
+  ///
+  /// PostgreSQL locks a table before it resolves the columns. Here a table is locked when the plan runs, and so not after an error.
+  private static func awaitSchemaChanges(of tables: [OID], _ session: SessionState) throws {
+    let transaction = session.transaction
+    guard !transaction.isReadOnly, !session.isStandby else { return }
+    let known = transaction.stored
+    try transaction.lockDescriptors(tables.filter { known.row(of: $0) != nil }, .accessShare)
+    guard transaction.stored === known else { throw StaleCatalog() }
   }
 
   /// Throws 53200.
@@ -424,6 +439,15 @@ extension Syntax.Statement {
     case .explain(let inner, _): inner
     case .cursor(.declare(_, let query, _, _, _)): .query(query)
     default: self
+    }
+  }
+
+  /// Whether this is a modification, or a query with a locking clause at its top level.
+  fileprivate var locksRows: Bool {
+    switch self {
+    case .modification: true
+    case .query(let query): !query.locking.isEmpty
+    default: false
     }
   }
 

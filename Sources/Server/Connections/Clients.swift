@@ -39,6 +39,7 @@ package final class Clients {
   let http: HTTPHandler
   private let postgreSQL: PostgreSQLHandler
   let arrivals: PeerArrivals
+  let sessionMover: SessionMover
   let tableCalls: SQLTableDispatcher
   private let directCalls: DirectTableCalls
 
@@ -62,7 +63,7 @@ package final class Clients {
     trust = ClientTrust(log: log, connections: connections, authenticator: parts.authenticator, context: parts.context)
     access = AccessControl(node: parts.node, sessions: sql, clock: clock)
     let identities = CredentialChecker(clock: clock, limits: limits, authenticator: parts.authenticator, access: access)
-    let replies = ReplyWriter(log: log, counters: counters, http: parts.responder)
+    let replies = ReplyWriter(log: log, counters: counters, engine: sql.engine, http: parts.responder)
     let authorizer = RequestAuthorizer(
       node: parts.node, clock: clock, availability: availability, connections: connections, access: access,
       identities: identities, replies: replies)
@@ -72,12 +73,14 @@ package final class Clients {
       inbox: parts.inbox, clock: clock, connections: connections, admission: admission, scheduler: scheduler,
       tracing: parts.tracing, replies: replies, directCalls: directCalls)
 
+    let names = NameService(
+      node: parts.node, clock: clock, sql: sql, lanes: lanes, connections: connections, submitter: submitter)
     let scans = ScanHandler(
       clock: clock, limits: limits, connections: connections, scheduler: scheduler, tracing: parts.tracing,
       access: access, identities: identities, authorizer: authorizer, replies: replies, submitter: submitter)
     let watches = ShardWatchHandler(
       node: parts.node, clock: clock, limits: limits, availability: availability, connections: connections,
-      authorizer: authorizer, replies: replies, submitter: submitter)
+      authorizer: authorizer, replies: replies, submitter: submitter, names: names)
     let feeds = FeedHandler(
       clock: clock, limits: limits, connections: connections, authorizer: authorizer, replies: replies,
       submitter: submitter)
@@ -95,7 +98,7 @@ package final class Clients {
       submitter: submitter, certificates: parts.certificates)
     let certificates = CertificateHandler(replies: replies, laneRequests: laneRequests)
     let doctor = DoctorHandler(limits: limits, replies: replies, laneRequests: laneRequests)
-    let warnings = WarningHandler(lanes: lanes, clock: clock, sql: sql)
+    let warnings = WarningHandler(node: parts.node, lanes: lanes, clock: clock, sql: sql)
     let encryption = EncryptionHandler(laneRequests: laneRequests, host: parts.node.settings.me.node.host)
     let console = ConsoleHandler(replies: replies, submitter: submitter)
     let probes = ProbeHandler(
@@ -106,19 +109,21 @@ package final class Clients {
       identities: identities, authorizer: authorizer, replies: replies, submitter: submitter,
       laneRequests: laneRequests, scans: scans, watches: watches, feeds: feeds, statements: statements,
       accessCalls: accessCalls, joins: joins, replication: replication, certificates: certificates, doctor: doctor,
-      encryption: encryption, probes: probes, warnings: warnings, allowsFaults: parts.faults != nil)
+      encryption: encryption, probes: probes, warnings: warnings, names: names, allowsFaults: parts.faults != nil)
     let calls = CallHandler(
       node: parts.node, clock: clock, limits: limits, counters: counters, availability: availability,
       connections: connections, authorizer: authorizer, replies: replies, submitter: submitter, dispatcher: dispatcher)
 
     http = HTTPHandler(
       node: parts.node, clock: clock, limits: limits, counters: counters, connections: connections,
-      admission: admission, replies: replies, scans: scans, watches: watches, feeds: feeds, dispatcher: dispatcher,
+      admission: admission, replies: replies, scans: scans, watches: watches, feeds: feeds, names: names,
+      dispatcher: dispatcher,
       calls: calls, uploads: LargeUploads(access: access, identities: identities, memory: sql.engine.memory))
     connections.bodies.chargeLargeBody = { [memory = sql.engine.memory] in memory.overdraw($0) }
     postgreSQL = PostgreSQLHandler(
       lanes: lanes, clock: clock, limits: limits, availability: availability, connections: connections, sql: sql,
       access: access, identities: identities, requiresTLS: parts.context != nil)
+    sessionMover = SessionMover(node: parts.node, lanes: lanes, connections: connections, sql: sql)
     arrivals = PeerArrivals(
       hello: parts.hello, node: parts.node, inbox: parts.inbox, lanes: lanes, log: log, connections: connections,
       faults: parts.faults)
@@ -144,11 +149,22 @@ package final class Clients {
   /// Takes over an accepted socket. If a limit has been reached, the connection goes to the reserve.
   func open(_ descriptor: Int32, limit: Limit?) { connections.open(descriptor, context: trust.context, limit: limit) }
 
-  /// Takes over a peer's connection from another lane, and replies to its hello.
+  /// Takes over a connection from another lane.
   func take(_ moved: MovedConnection) {
     let connection = connections.add(moved)
+    if case .session(let state) = moved.content { postgreSQL.adopt(state, connection) }
     guard trust.context.map(connection.transport.adopt) ?? true else { return connections.end(connection) }
-    arrivals.greet(moved.hello, connection)
+    switch moved.content {
+    case .peer(let hello): arrivals.greet(hello, connection)
+    case .session: counters.movedSQLConnections += 1
+    case .http:
+      counters.movedHTTPConnections += 1
+      connection.isOpened = true
+      takeEvents(connection)
+    }
+    if !moved.unreadBytes.isEmpty, !connection.isEnding {
+      moved.unreadBytes.withUnsafeBytes { handleInput($0, connection) }
+    }
     connections.markDirty(connection)
   }
 

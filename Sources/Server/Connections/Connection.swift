@@ -88,15 +88,6 @@ final class Connection {
   var openStreams: Int { transport.session?.openStreams ?? (postgreSQL?.fiber == nil ? 0 : 1) }
 }
 
-/// A peer's connection on its way to another lane. Only one thread at a time uses `transport`.
-struct MovedConnection: @unchecked Sendable {
-  let lane: LaneID
-  /// A duplicate of the socket's descriptor.
-  let descriptor: Int32
-  let transport: ServerConnection
-  let hello: Hello
-}
-
 /// A scan whose pages are fetched as its client reads them.
 struct RowStream {
   var query: ScanQuery
@@ -152,6 +143,8 @@ struct PendingRequest: Sendable {
   var isConditionalRead = false
   /// Whether the request is known to need no privileges.
   var isUnrestricted = false
+  /// Whether the reply has yet to pass through `NameService`.
+  var reportsTables = false
   var stream: StreamHandle
   var startedAt: Instant
 }

@@ -74,9 +74,28 @@ final class ConnectionTable {
     add(descriptor, ServerConnection(context, scratch: scratch, limits: limits.http, budget: bodies), limit: limit)
   }
 
-  /// Takes over a peer's connection from another lane.
+  /// Ends a connection in this lane, and continues it in another. Returns false, and does nothing, while the connection has input
+  /// or output in progress, or if no descriptor is free.
+  func move(_ connection: Connection, to lane: LaneID, as content: MovedConnection.Content) -> Bool {
+    guard lane != lanes.own, !connection.isEnding, !connection.socket.isSending, connection.queuedInput == nil,
+      let descriptor = Sockets.duplicate(connection.socket.descriptor)
+    else { return false }
+    connection.move = MovedConnection(
+      lane: lane, descriptor: descriptor, transport: connection.transport, content: content)
+    connection.postgreSQL = nil
+    end(connection)
+    return true
+  }
+
+  /// Like `move`, for a client. It stays if it is in the reserve, or if the lane does not serve clients.
+  @discardableResult
+  func moveClient(_ connection: Connection, to lane: LaneID, as content: MovedConnection.Content) -> Bool {
+    !connection.isInReserve && lanes.isServing(lane) && move(connection, to: lane, as: content)
+  }
+
+  /// Takes over a connection from another lane.
   func add(_ moved: MovedConnection) -> Connection {
-    moved.transport.move(to: scratch)
+    moved.transport.move(to: scratch, budget: bodies)
     return add(moved.descriptor, moved.transport, limit: nil)
   }
 
@@ -119,7 +138,10 @@ final class ConnectionTable {
     freeSlots.append(connection.slot)
     if connection.isInReserve { reserve.remove(connection) }
     if acceptsAt != .never { acceptsAt = now }
-    if let moved = connection.move { lanes.run(in: moved.lane) { $0.clients.take(moved) } }
+    guard var moved = connection.move.take() else { return }
+    moved.unreadBytes = connection.socket.unreadBytes
+    moved.transport.leaveThread()
+    lanes.passOn(moved)
   }
 
   /// Closes the connection with this number, if it is still open.

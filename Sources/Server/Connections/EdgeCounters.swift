@@ -11,6 +11,9 @@ final class EdgeCounters {
   var uploadsTimedOut: UInt64 = 0
   var stalled: UInt64 = 0
   var throttled: UInt64 = 0
+  /// The client connections that have come from another lane.
+  var movedHTTPConnections: UInt64 = 0
+  var movedSQLConnections: UInt64 = 0
   var probes: UInt64 = 0
   var overloaded: UInt64 = 0
   /// Indexed by cause, in the order of `TLSFailure.Cause.allCases`.

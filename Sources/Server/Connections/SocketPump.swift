@@ -24,6 +24,8 @@ final class SocketPump {
   /// The buffer grows after a receive that filled it, and shrinks after a small receive.
   private var wasFull = false
   private var wasSmall = false
+  /// The bytes in `buffer` that arrived after `close`.
+  private var lateCount = 0
 
   init(
     _ descriptor: Int32, ring: Ring, receive: Token, send: Token, bufferBytes: Int, bufferBytesMax: Int,
@@ -86,11 +88,17 @@ final class SocketPump {
   /// Returns the received bytes, which are valid until the next `receive`. Empty at end of stream or on error.
   func received(_ result: Int32) -> UnsafeRawBufferPointer {
     (isReceiving, isUsingBuffer) = (false, false)
-    guard result > 0, !isClosing else { return UnsafeRawBufferPointer(start: nil, count: 0) }
+    guard result > 0, !isClosing else {
+      lateCount = max(0, Int(result))
+      return UnsafeRawBufferPointer(start: nil, count: 0)
+    }
     wasFull = Int(result) == buffer.count
     wasSmall = Int(result) < bufferBytesMin / 2
     return UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(buffer)[..<Int(result)])
   }
+
+  /// The bytes that were taken from the socket but not returned by `received`. Complete once `close` has returned true.
+  var unreadBytes: [UInt8] { Array(buffer[..<lateCount]) + (multishot?.unreadBytes ?? []) }
 
   /// Sends without blocking and returns the number of bytes that the socket accepted.
   func sendNow(_ bytes: UnsafeRawBufferPointer) -> Int {

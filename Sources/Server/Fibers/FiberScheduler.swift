@@ -32,6 +32,12 @@ final class FiberScheduler {
     try fiber.start(stacks: stacks, body)
   }
 
+  /// Makes a fiber of another lane ready to run in this one. This lane must have started a fiber before.
+  func adopt(_ fiber: ScheduledFiber) {
+    precondition(workers != nil, "a lane reads the access policy, on a fiber, before it gets a session")
+    fiber.wake(in: queue)
+  }
+
   /// Runs one slice of the fiber that has been ready for longest.
   func runNext(at now: Instant) {
     guard let fiber = queue.popFirst(at: now) else { return }

@@ -30,7 +30,7 @@ final class ScheduledFiber: @unchecked Sendable {
   /// The units of work in a slice, which take about 200 µs. `WorkCounter` defines the unit.
   static let sliceWork = 8_192
 
-  private let queue: RunQueue
+  private var queue: RunQueue
   /// Set for the whole time in which the body can run.
   private var fiber: Fiber?
 
@@ -64,6 +64,13 @@ final class ScheduledFiber: @unchecked Sendable {
     isWaiting = false
     if timerIndex != nil { queue.removeTimer(of: self) }
     queue.append(self)
+  }
+
+  /// Wakes a fiber that waits without a deadline, in the lane of `queue`. Its previous lane must no longer refer to it.
+  func wake(in queue: RunQueue) {
+    precondition(isWaiting && timerIndex == nil, "a fiber changes its lane while no run queue has it")
+    self.queue = queue
+    wake()
   }
 
   /// Runs one slice.

@@ -33,6 +33,7 @@ package final class Responder {
 
   func add(_ provenance: Provenance) {
     if provenance.isReplayed { head.add("fs-replayed", "true") }
+    if let lane = provenance.servingLane { head.add("fs-lane", UInt64(lane.rawValue)) }
     if let age = provenance.staleness { head.add("fs-staleness-ms", (age.rawValue + 999_999) / 1_000_000) }
   }
 
@@ -135,11 +136,17 @@ package final class Responder {
   private func addETag(_ version: Timestamp) { head.add("etag", quoting: version.rawValue) }
 }
 
-/// Whether a response is replayed or stale. Problems carry this too, because "row not found" can be as stale as a row.
+/// Whether a response is replayed, stale or from another lane. Problems carry this too, because "row not found" can be
+/// as stale as a row.
 struct Provenance {
   var isReplayed = false
+  var servingLane: LaneID?
   var staleness: Nanoseconds?
 
   init() {}
-  init(_ reply: Reply) { (isReplayed, staleness) = (reply.isReplayed, reply.staleness) }
+  init(_ reply: Reply) {
+    isReplayed = reply.isReplayed
+    servingLane = reply.servingLane
+    staleness = reply.staleness
+  }
 }

@@ -2,10 +2,11 @@
 // links and connections.
 //
 //     lane 0    listens, handles signals and certificates, and passes each connection to the least busy lane
-//     lane k    ◄── mailbox ── payloads of other lanes and nodes, connections, and calls from other lanes
+//     lane k    ◄── mailbox ── messages of other lanes, payloads of other nodes, connections, and calls from other lanes
 //
 // A request never takes a lock. What the lanes do share, such as the audit queue, is also used by the workers of SQL sessions.
 
+import FSNode
 import FSPrimitives
 import FSRaft
 import FSRing
@@ -16,15 +17,22 @@ import Synchronization
 final class LaneGroup: Sendable {
   enum Message: Sendable {
     case payload([UInt8], from: NodeID)
+    case batch(LaneBatch)
     case call(@Sendable (Server) -> Void)
   }
 
   /// A lane, as the other threads see it.
   final class Slot: Sendable {
     let mailbox: MessageQueue<Message>.Sender
-    /// The size of the payloads in the mailbox.
+    /// The size of the payloads and batches in the mailbox.
     let queuedBytes = Atomic(0)
     let takesConnections = Atomic(false)
+    /// Whether the lane takes the connections that are meant for it. Unlike `takesConnections`, this lasts through an election.
+    let isServing = Atomic(false)
+    /// A moving average of the share of time in which the lane works.
+    let utilizationPercent = Atomic(0)
+    /// `PolicyLease.readAt` in nanoseconds, or zero.
+    let policyReadAt = Atomic<UInt64>(0)
     /// When the lane last called `Lanes.checkOthers`, in nanoseconds of the monotonic clock. Zero until it has started.
     let aliveAt = Atomic<UInt64>(0)
     /// The lane's client connections and their size in bytes, and the connections in its mailbox.

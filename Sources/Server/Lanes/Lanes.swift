@@ -6,7 +6,7 @@ import FSRing
 /// One lane's access to all lanes of its node, including itself. Only that lane's thread may use it.
 ///
 /// Invariants:
-/// - What one lane sends to another arrives in order. Only payloads may be dropped.
+/// - What one lane sends to another arrives in order. Only payloads and batches may be dropped.
 /// - A lane reads its mailbox only once its node is open.
 final class Lanes {
   /// Only the thread that waits for the results uses this.
@@ -31,6 +31,8 @@ final class Lanes {
   private let queue: MessageQueue<LaneGroup.Message>?
   private let inbox: Inbox
   private let queuedBytesMax: Int
+  /// The connections that leave with the next `publish`.
+  private var departures: [MovedConnection] = []
   /// The payloads that were dropped because a lane was too far behind.
   private(set) var dropped: UInt64 = 0
   /// Another lane whose thread has not completed a turn for `hangTime`.
@@ -63,6 +65,9 @@ final class Lanes {
       case .payload(let payload, let sender):
         bytes += payload.count
         inbox.put(.received(from: sender, payload: payload))
+      case .batch(let batch):
+        bytes += batch.byteCount
+        inbox.put(.receivedFromLane(batch))
       case .call(let body): body(server)
       }
     }
@@ -70,14 +75,21 @@ final class Lanes {
     queue.poll()
   }
 
-  /// Passes a payload to another lane. Like a link, it drops the payload if too many are waiting.
+  /// Passes on the payload of another node.
   func send(_ payload: [UInt8], from sender: NodeID, to lane: LaneID) {
+    send(.payload(payload, from: sender), byteCount: payload.count, to: lane)
+  }
+
+  func send(_ batch: LaneBatch) { send(.batch(batch), byteCount: batch.byteCount, to: batch.receiver.lane) }
+
+  /// Like a link, a mailbox drops the message if too many are waiting.
+  private func send(_ message: LaneGroup.Message, byteCount: Int, to lane: LaneID) {
     // A peer may still use a lane that this node had before its restart.
     guard lane.index < group.slots.count else { return }
     let slot = group.slots[lane.index]
     guard slot.queuedBytes.load(ordering: .relaxed) < queuedBytesMax else { return dropped += 1 }
-    slot.queuedBytes.add(payload.count, ordering: .relaxed)
-    slot.mailbox.send(.payload(payload, from: sender))
+    slot.queuedBytes.add(byteCount, ordering: .relaxed)
+    slot.mailbox.send(message)
   }
 
   /// Shows that this lane is running, and updates `hung`. Call it about once a second.
@@ -91,6 +103,7 @@ final class Lanes {
       let aliveAt = slot.aliveAt.load(ordering: .relaxed)
       guard aliveAt > 0, aliveAt + Self.hangTime.rawValue < previous else { continue }
       slot.takesConnections.store(false, ordering: .relaxed)
+      slot.isServing.store(false, ordering: .relaxed)
       hung = hung ?? lane
     }
   }
@@ -136,12 +149,22 @@ final class Lanes {
 
   // MARK: - Connections
 
-  /// Tells the other lanes about this one's client connections.
-  func publish(connections: Int, bytes: Int, takesMore: Bool) {
+  /// Tells the other lanes about this one's client connections, and sends them those that have left. No handler of a
+  /// connection may be running.
+  func publish(connections: Int, bytes: Int, isServing: Bool, isReady: Bool, policyReadAt: Instant?) {
+    while let moved = departures.popLast() { passOn(to: group.slots[moved.lane.index]) { $0.take(moved) } }
     let slot = group.slots[own.index]
     slot.connections.store(connections, ordering: .relaxed)
     slot.connectionBytes.store(bytes, ordering: .relaxed)
-    slot.takesConnections.store(takesMore && own.index < group.activeCount, ordering: .relaxed)
+    let isActive = isServing && own.index < group.activeCount
+    slot.isServing.store(isActive, ordering: .relaxed)
+    slot.takesConnections.store(isActive && isReady, ordering: .relaxed)
+    slot.policyReadAt.store(policyReadAt?.nanoseconds ?? 0, ordering: .relaxed)
+  }
+
+  /// Returns whether a lane exists and takes the connections that are meant for it.
+  func isServing(_ lane: LaneID) -> Bool {
+    lane.index < group.slots.count && group.slots[lane.index].isServing.load(ordering: .relaxed)
   }
 
   /// The client connections of the other lanes, and their size in bytes.
@@ -160,14 +183,21 @@ final class Lanes {
     guard let slot = ready.min(by: { $0.connectionCount < $1.connectionCount }), slot.connectionCount < ownCount else {
       return false
     }
+    passOn(to: slot) { $0.open(descriptor, limit: nil) }
+    return true
+  }
+
+  /// Passes an open connection to its next lane by the end of this turn.
+  func passOn(_ moved: MovedConnection) { departures.append(moved) }
+
+  private func passOn(to slot: LaneGroup.Slot, _ take: @escaping @Sendable (Clients) -> Void) {
     slot.arrivingConnections.add(1, ordering: .relaxed)
     slot.mailbox.send(
       .call { server in
-        server.clients.open(descriptor, limit: nil)
+        take(server.clients)
         server.publishConnections()
         slot.arrivingConnections.subtract(1, ordering: .relaxed)
       })
-    return true
   }
 }
 

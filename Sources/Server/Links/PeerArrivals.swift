@@ -102,11 +102,7 @@ final class PeerArrivals {
     let lane = LaneID(index: theirs.node.lane.index % lanes.group.activeCount)
     guard lane != lanes.own, !connection.socket.isSending else { return false }
     guard connection.transport.nextFrame() == nil else { throw .invalid("a frame precedes the reply to the hello") }
-    guard let descriptor = Sockets.duplicate(connection.socket.descriptor) else { return false }
-    connection.move = MovedConnection(
-      lane: lane, descriptor: descriptor, transport: connection.transport, hello: theirs)
-    connections.end(connection)
-    return true
+    return connections.move(connection, to: lane, as: .peer(theirs))
   }
 
   func greet(_ theirs: Hello, _ connection: Connection) {

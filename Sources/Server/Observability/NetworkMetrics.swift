@@ -12,6 +12,9 @@ struct NetworkMetrics {
     page.gauge("connections", "Open connections.", UInt64(clients.connections.count))
     page.counter("connections_accepted_total", "Connections accepted.", counters.accepted)
     page.counter("connections_rejected_total", "Connections rejected because of a connection limit.", counters.rejected)
+    page.counter(
+      "lane_connections_moved_total", "Client connections that moved to another lane.", by: "protocol",
+      [("http", counters.movedHTTPConnections), ("sql", counters.movedSQLConnections)])
     page.gauge("connections_max", "Limit on client connections.", UInt64(clients.limits.connectionsMax), across: .first)
     page.gauge(
       "limit_exhausted", "1 while the limit is exhausted; `fscluster status` says what to change.",

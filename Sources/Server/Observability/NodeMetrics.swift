@@ -23,6 +23,12 @@ struct NodeMetrics {
       statistics.staleRoutes)
     page.counter("forwarded_total", "Requests forwarded to the leader.", statistics.forwarded)
     page.counter(
+      "lane_forwarded_total", "Requests forwarded to another lane of this node, except those for timestamps.",
+      statistics.forwardedBetweenLanes)
+    page.counter(
+      "forwards_lost_total", "Forwarded requests that were found to be lost, or whose replies were.",
+      statistics.forwardsLost)
+    page.counter(
       "writes_replayed_total", "Retried writes whose result was replayed from an idempotency record.",
       statistics.writesReplayed)
     page.counter("commands_applied_total", "Client commands applied on this node.", statistics.commandsApplied)
@@ -47,6 +53,7 @@ struct NodeMetrics {
     page.counter("page_misses_total", "Page cache misses.", statistics.pageMisses)
     page.counter(
       "payloads_undecodable_total", "Peer messages that could not be decoded.", statistics.payloadsUndecodable)
+    page.counter("peer_messages_received_total", "Messages from other nodes and lanes.", statistics.peerMessages)
     page.gauge("requests_waiting", "Requests waiting inside the node.", UInt64(node.waitingRequests))
   }
 
@@ -114,6 +121,18 @@ struct NodeMetrics {
       "replication_lag_seconds", "Age of a standby's state on the node that runs the link, and 0 on the others.",
       kind: "gauge", nanoseconds: min(activity.position?.lagMilliseconds(at: node.wallTime) ?? 0, 1 << 40) * 1_000_000,
       across: .max)
+    page.gauge(
+      "replication_lag_bytes",
+      "Size of the changes that a standby lacks on the node that runs the link, and 0 on the others.",
+      activity.backlogBytes ?? 0, across: .max)
+    page.gauge(
+      "failover_enabled", "1 if automatic failover is on.", node.catalog.link?.failover == nil ? 0 : 1, across: .first)
+    page.gauge(
+      "failover_degraded", "1 if this node runs the link, and the loss of a further site would stop writes.",
+      node.failoverProblem == nil ? 0 : 1, across: .max)
+    page.gauge(
+      "failover_lease_missing", "1 if this node of a primary has no lease, and rejects reads and writes.",
+      node.isPrimaryWithoutLease ? 1 : 0, across: .max)
     page.counter(
       "replication_received_bytes_total", "Bytes received from the other datacenter, after decompression.",
       node.linkBytesReceived)

@@ -26,11 +26,12 @@ final class HTTPHandler {
   private let dispatcher: RouteDispatcher
   private let calls: CallHandler
   private let uploads: LargeUploads
+  private let names: NameService
 
   init(
     node: Node, clock: TurnClock, limits: EdgeLimits, counters: EdgeCounters, connections: ConnectionTable,
     admission: AdmissionController, replies: ReplyWriter, scans: ScanHandler, watches: ShardWatchHandler,
-    feeds: FeedHandler, dispatcher: RouteDispatcher, calls: CallHandler, uploads: LargeUploads
+    feeds: FeedHandler, names: NameService, dispatcher: RouteDispatcher, calls: CallHandler, uploads: LargeUploads
   ) {
     self.node = node
     self.clock = clock
@@ -45,6 +46,7 @@ final class HTTPHandler {
     self.dispatcher = dispatcher
     self.calls = calls
     self.uploads = uploads
+    self.names = names
   }
 
   private var now: Instant { clock.now }
@@ -68,6 +70,7 @@ final class HTTPHandler {
       if !connection.statements.isEmpty {
         connection.statements.removeValue(forKey: handle.rawValue)?.fiber?.terminate(isDisconnected: true)
       }
+    case .asksForLane(let lane): connections.moveClient(connection, to: lane, as: .http)
     case .part(let handle): calls.serve(handle, connection, session)
     case .drained(let handle):
       scans.fetchMore(handle, connection, session)
@@ -123,6 +126,7 @@ final class HTTPHandler {
     guard let connection = connections.slots[Int(request.slot)], connection.number == request.connection,
       !connection.isEnding, let session = connection.transport.session
     else { return }
+    if request.reportsTables, names.present(reply, to: request, session) { return }
     if request.isStream {
       scans.handlePage(reply, request.stream, connection, session)
       if request.kind == .other { feeds.handlePage(reply, request.stream, connection, session) }

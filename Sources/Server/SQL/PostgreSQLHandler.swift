@@ -16,6 +16,8 @@ final class PostgreSQLConnection {
   /// The user who has logged in, and its `Role.incarnation`.
   fileprivate var user = ""
   fileprivate var incarnation: UInt64?
+  fileprivate(set) var loggedInAt = Instant.never
+  fileprivate var hasMoved = false
   /// The session's output that has not been reported as sent.
   fileprivate var unacknowledgedBytes = 0
   /// Whether the session has as much unread input as it may have.
@@ -294,8 +296,24 @@ final class PostgreSQLHandler {
     sendHandshakeOutput(state, connection)
     state.handshake = nil
     state.fiber = fiber
+    state.loggedInAt = now
     connection.isOpened = true
     state.isInputFull = !fiber.deliverInput { $0 += handshake.input }
+  }
+
+  /// Continues a session that `SessionMover` has sent from another lane.
+  func adopt(_ state: PostgreSQLConnection, _ connection: Connection) {
+    guard let fiber = state.fiber else { preconditionFailure("only a connection with a session moves") }
+    connection.postgreSQL = state
+    connection.isOpened = true
+    connection.isAuthenticated = true
+    connection.isAdmitted = true
+    state.hasMoved = true
+    sql.adopt(fiber) { [unowned self] in deliver($0, state, connection) }
+    // The session has missed what the lanes announced while it was on its way.
+    checkCredentials(state, connection)
+    if availability.isDraining { fiber.stopAfterTransaction() }
+    if availability.quorum == .cutOff { closeSessionsWithoutQuorum() }
   }
 
   /// Puts the node's defaults before the client's parameters, which then take precedence.
@@ -330,8 +348,8 @@ final class PostgreSQLHandler {
     state.fiber?.acknowledge(bytes: exchange(&state.unacknowledgedBytes, with: 0))
   }
 
-  /// Ends a session whose token or certificate has expired or was revoked, or whose role can no longer log in. Called once a
-  /// second.
+  /// Ends a session whose token or certificate has expired or was revoked, or whose role can no longer log in, or that was
+  /// terminated while it moved between lanes. Called once a second.
   func checkCredentials(_ state: PostgreSQLConnection, _ connection: Connection) {
     guard let fiber = state.fiber else { return }
     // This renews the lease for the next call.
@@ -340,6 +358,7 @@ final class PostgreSQLHandler {
     guard
       credentialsProblem(state.user, state, connection) != nil || role?.canLogIn != true
         || role?.incarnation != state.incarnation
+        || state.hasMoved && sql.shared.moved.isTerminated(fiber.key.processID)
     else { return }
     fiber.terminate(isDisconnected: false)
   }

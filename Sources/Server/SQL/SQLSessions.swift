@@ -91,27 +91,52 @@ final class SQLSessions {
     _ kind: Kind, deliver: @escaping (SessionFiber.Message) -> Void,
     _ body: @escaping @Sendable (SessionFiber, SQLEngine, CancelKey) -> Void
   ) throws(SystemError) -> SessionFiber {
-    lastID += 1
-    let id = SessionID(lastID)
     let scheduled = ScheduledFiber(queue: scheduler.queue)
-    let fiber = SessionFiber(
-      id, fiber: scheduled, node: node.localSession(id), helpers: helpers, spans: tracing.map(SessionTracer.init),
-      notifyClient: deliver,
-      notifySweeper: { [unowned self] in sweep() })
     let key = CancelKey(processID: nextProcessID(), secret: .random(in: .min ... .max))
+    let fiber = SessionFiber(
+      key: key, fiber: scheduled, home: makeHome(), spans: tracing.map(SessionTracer.init), notifyClient: deliver)
     do throws(SystemError) {
-      try scheduler.start(scheduled) { [unowned self, engine] in
+      try scheduler.start(scheduled) { [engine] in
         body(fiber, engine, key)
-        fiber.finish { remove(id) }
+        fiber.finish()
       }
     } catch {
-      remove(id)
+      remove(fiber.id)
       throw error
     }
-    entries[id] = Entry(kind: kind, fiber: fiber, key: key)
-    sessionsByProcessID[key.processID] = id
-    counts[kind.rawValue] += 1
+    add(fiber, kind)
     return fiber
+  }
+
+  /// Opens a session of the node.
+  private func makeHome() -> SessionFiber.Home {
+    lastID += 1
+    let id = SessionID(lastID)
+    return SessionFiber.Home(id: id, node: node.localSession(id), helpers: helpers, sessions: self)
+  }
+
+  private func add(_ fiber: SessionFiber, _ kind: Kind) {
+    entries[fiber.id] = Entry(kind: kind, fiber: fiber, key: fiber.key)
+    sessionsByProcessID[fiber.key.processID] = fiber.id
+    counts[kind.rawValue] += 1
+  }
+
+  /// Forgets the session of a connection that moves to another lane.
+  func release(_ fiber: SessionFiber) {
+    shared.moved.add(fiber.key.processID)
+    remove(fiber.id)
+  }
+
+  /// Continues a session that another lane has released. It keeps its pid and its cancel key.
+  func adopt(_ fiber: SessionFiber, deliver: @escaping (SessionFiber.Message) -> Void) {
+    fiber.arrive(at: makeHome(), notifyClient: deliver)
+    add(fiber, .connection)
+  }
+
+  /// Called by a session that is about to end.
+  func finished(_ fiber: SessionFiber) {
+    shared.moved.remove(fiber.key.processID)
+    remove(fiber.id)
   }
 
   private func remove(_ id: SessionID) {
@@ -140,6 +165,7 @@ final class SQLSessions {
     repeat {
       lastProcessNumber = lastProcessNumber % (processIDCount - 1) + 1
     } while sessionsByProcessID[firstProcessID + lastProcessNumber] != nil
+      || shared.moved.contains(firstProcessID + lastProcessNumber)
     return firstProcessID + lastProcessNumber
   }
 
@@ -155,6 +181,7 @@ final class SQLSessions {
   /// Terminates a client's session, or cancels its statement. An idle session is not cancelled, because its next statement
   /// would fail.
   func signal(processID: Int32, terminates: Bool) {
+    if terminates { shared.moved.terminate(processID) }
     guard let entry = sessionsByProcessID[processID].flatMap({ entries[$0] }), entry.kind != .service else { return }
     if terminates {
       entry.fiber.terminate(isDisconnected: false)
@@ -167,6 +194,8 @@ final class SQLSessions {
   func stopAfterTransactions() {
     for entry in entries.values where entry.kind == .connection { entry.fiber.stopAfterTransaction() }
   }
+
+  func terminate(_ ids: [SessionID]) { for id in ids { entries[id]?.fiber.terminate(isDisconnected: false) } }
 
   func terminateAll() { for entry in entries.values { entry.fiber.terminate(isDisconnected: false) } }
 
@@ -181,7 +210,7 @@ final class SQLSessions {
   }
 
   /// Makes the sweeper run until nothing is left to remove.
-  private func sweep() {
+  func sweep() {
     if sweeper == nil {
       sweeper = try? start(.service, deliver: { _ in }) { fiber, engine, _ in
         fiber.leaveLane()

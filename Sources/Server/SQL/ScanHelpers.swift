@@ -11,6 +11,8 @@ final class ScanHelpers {
 
   init(_ scheduler: FiberScheduler) { self.scheduler = scheduler }
 
+  var isIdle: Bool { count == 0 }
+
   /// Returns false if `countMax` helpers are running, or the process cannot have another fiber. `afterRead` is called on the lane.
   func start(_ helper: any ScanHelper, reading node: any BlockReads, countMax: Int, afterRead: @escaping () -> Void)
     -> Bool

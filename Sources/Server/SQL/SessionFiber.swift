@@ -25,14 +25,24 @@ final class SessionFiber: @unchecked Sendable {
     case finished
   }
 
-  let id: SessionID
+  /// What the session has of the lane in which it runs.
+  struct Home {
+    let id: SessionID
+    let node: any LocalSession
+    let helpers: ScanHelpers
+    unowned let sessions: SQLSessions
+  }
+
+  let key: CancelKey
+  var id: SessionID { home.id }
+  /// Nil unless the session belongs to a connection, and has found its database.
+  private(set) var catalogName: String?
   /// Nil if tracing is off. Only the session's fiber uses it.
   let spans: SessionTracer?
   private let fiber: ScheduledFiber
-  private let node: any LocalSession
-  private let helpers: ScanHelpers
+  private var home: Home
+  @inline(__always) private var node: any LocalSession { home.node }
   private var notifyClient: (Message) -> Void
-  private let notifySweeper: () -> Void
   /// 0, or 1 after a cancel request, or 2 after termination.
   private let interruptionLevel = Atomic(0)
   private var generator = SystemRandomNumberGenerator()
@@ -48,6 +58,10 @@ final class SessionFiber: @unchecked Sendable {
   private var isDisconnected = false
   /// Whether the session has yet to learn that the node is stopping.
   private var hasStopNotice = false
+  /// Set while the lane wants the session to move. It starts the move, or returns false.
+  private var depart: (() -> Bool)?
+  /// Whether the session has yet to learn of that.
+  private var hasMoveNotice = false
   /// Whether the output so far may end inside a message.
   private(set) var isInsideMessage = false
   /// What the session is waiting for while its helpers work.
@@ -66,16 +80,13 @@ final class SessionFiber: @unchecked Sendable {
   private static let workOfSystemCall = 16
 
   init(
-    _ id: SessionID, fiber: ScheduledFiber, node: any LocalSession, helpers: ScanHelpers, spans: SessionTracer?,
-    notifyClient: @escaping (Message) -> Void, notifySweeper: @escaping () -> Void
+    key: CancelKey, fiber: ScheduledFiber, home: Home, spans: SessionTracer?, notifyClient: @escaping (Message) -> Void
   ) {
-    self.id = id
+    self.key = key
     self.fiber = fiber
-    self.node = node
-    self.helpers = helpers
+    self.home = home
     self.spans = spans
     self.notifyClient = notifyClient
-    self.notifySweeper = notifySweeper
   }
 
   // MARK: - Called by the session
@@ -109,9 +120,10 @@ final class SessionFiber: @unchecked Sendable {
   }
 
   /// Returns to the lane for good, and releases the client's handler, which holds this object.
-  func finish(after cleanUp: () -> Void) {
+  func finish() {
     fiber.move(to: .lane)
-    cleanUp()
+    withdrawMove()
+    home.sessions.finished(self)
     notifyClient(.finished)
     notifyClient = { _ in }
   }
@@ -169,6 +181,22 @@ final class SessionFiber: @unchecked Sendable {
     fiber.wake()
   }
 
+  /// Makes the session call `depart` once it is between two transactions.
+  func proposeMove(_ depart: @escaping () -> Bool) {
+    self.depart = depart
+    hasMoveNotice = true
+    fiber.wake()
+  }
+
+  func withdrawMove() { depart = nil }
+
+  /// Ends a move. Called by the session's next lane.
+  func arrive(at home: Home, notifyClient: @escaping (Message) -> Void) {
+    self.home = home
+    self.notifyClient = notifyClient
+    home.sessions.scheduler.adopt(fiber)
+  }
+
   /// Makes the session end. Unless the client is gone, it can still send its last messages.
   func terminate(isDisconnected: Bool) {
     interruptionLevel.store(2, ordering: .relaxed)
@@ -204,7 +232,7 @@ extension SessionFiber: SessionHost {
   }
 
   func rollBack(_ slot: SessionRequest.Slot) { fiber.onLane { node.rollBack(slot) } }
-  func requestSweep() { fiber.onLane(notifySweeper) }
+  func requestSweep() { fiber.onLane { home.sessions.sweep() } }
 
   func sleep(_ duration: Nanoseconds) {
     let end = now + duration
@@ -244,7 +272,7 @@ extension SessionFiber: SessionLane {
   func visit(_ body: (any BlockReads) -> Void) { fiber.onLane { body(node) } }
 
   func start(_ helper: any ScanHelper, helpersMax: Int) -> Bool {
-    helpers.start(helper, reading: node, countMax: helpersMax) { [self] in
+    home.helpers.start(helper, reading: node, countMax: helpersMax) { [self] in
       if areHelpersReady?() == true { fiber.wake() }
     }
   }
@@ -261,6 +289,7 @@ extension SessionFiber: WireStream {
     fiber.onLane {
       while input.isEmpty, !isTerminated {
         if exchange(&hasStopNotice, with: false) { return .stopping }
+        if exchange(&hasMoveNotice, with: false) { return .moveProposed }
         guard let deadline else {
           fiber.wait()
           continue
@@ -314,6 +343,24 @@ extension SessionFiber: WireStream {
     }
     unsentBytes += bytes.count
     notifyClient(.output(bytes))
+    return true
+  }
+
+  func sessionBegan(catalogName: String) { fiber.onLane { self.catalogName = catalogName } }
+
+  func changeLane() -> SQLEngine? {
+    fiber.move(to: .lane)
+    guard leaveHome() else { return nil }
+    // No lane lists the session now, so only `arrive` can wake it.
+    fiber.wait()
+    return home.sessions.engine
+  }
+
+  /// Starts the proposed move. It releases all references to the old connection, whose buffers only the old lane may free.
+  @inline(never) private func leaveHome() -> Bool {
+    // The helper of a scan can outlive its statement, and would use this object on the old lane.
+    guard let depart = depart.take(), !isTerminated, home.helpers.isIdle, depart() else { return false }
+    notifyClient = { _ in }
     return true
   }
 

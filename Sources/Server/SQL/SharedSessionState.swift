@@ -7,6 +7,7 @@ package final class SharedSessionState: Sendable {
   let latencies = StatementLatencies()
   let monitor: StatementMonitor
   let logins = SharedLogins()
+  let moved = MovedSessions()
   let statementBudget: StatementBudget
   /// The size of the result caches of all lanes together, in bytes.
   let resultCacheBytes: Int

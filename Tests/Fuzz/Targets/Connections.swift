@@ -118,6 +118,7 @@ private struct HostileClient {
     case .rejected(let handle, _):
       require(open.insert(handle).inserted, "a request is announced once")
       respond(handle, session, status: 413)
+    case .asksForLane: break
     case .announcesLargeBody: fatalError("the limits allow no large body")
     case .expectsContinue(let handle):
       guard responsePattern & 1 == 1 else { return session.sendContinue(handle) }

@@ -74,7 +74,7 @@ private struct Transcript: Equatable {
       require(session.respond(handle, head), "a rejected request accepts its response")
     // Whether the body is still outstanding depends on the split, so no interim response is sent.
     case .expectsContinue: break
-    case .closed, .drained, .part, .announcesLargeBody: fatalError("unexpected event \(event)")
+    case .closed, .drained, .part, .announcesLargeBody, .asksForLane: fatalError("unexpected event \(event)")
     }
   }
 

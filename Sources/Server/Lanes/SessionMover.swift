@@ -1,0 +1,69 @@
+import FSNode
+import FSPrimitives
+
+/// Moves idle SQL connections to the lane that leads their database, where their reads and locks are direct calls
+/// (Docs/Decisions/0121).
+///
+///     this lane     a round proposes the move ─► the session is between transactions, and calls `depart` ─► its fiber waits
+///     next lane     `PostgreSQLHandler.adopt` ─► the fiber continues, with that lane's node and engine
+///
+/// The session's state is on its fiber, so none of it is copied. A proposal lasts until the next round.
+final class SessionMover {
+  private let node: Node
+  private let lanes: Lanes
+  private let connections: ConnectionTable
+  private let sql: SQLSessions
+  private var lastRound = Instant.zero
+
+  init(node: Node, lanes: Lanes, connections: ConnectionTable, sql: SQLSessions) {
+    self.node = node
+    self.lanes = lanes
+    self.connections = connections
+    self.sql = sql
+  }
+
+  /// Publishes this lane's utilization since the last round, and proposes moves. Call it once a second if there are several lanes.
+  func runRound(utilizationPercent: Int, at now: Instant) {
+    let slots = lanes.group.slots
+    let average = (slots[lanes.own.index].utilizationPercent.load(ordering: .relaxed) + utilizationPercent) / 2
+    slots[lanes.own.index].utilizationPercent.store(average, ordering: .relaxed)
+    let since = exchange(&lastRound, with: now)
+    guard sql.count(of: .connection) > 0 else { return }
+    // In a fixed order, a session that cannot move would take the same vacancy in every round.
+    let candidates = connections.clientConnections.filter { $0.postgreSQL?.fiber != nil }.shuffled()
+    let percents: [Int?] = slots.map {
+      $0.isServing.load(ordering: .relaxed) ? $0.utilizationPercent.load(ordering: .relaxed) : nil
+    }
+    var placement = SessionPlacement(
+      own: lanes.own, percents: percents, activeCount: candidates.count { $0.lastReceived > since })
+    var outdated = Set<LaneID>()
+    for connection in candidates {
+      guard let state = connection.postgreSQL, let fiber = state.fiber, let catalog = fiber.catalogName else {
+        continue
+      }
+      fiber.withdrawMove()
+      let leader = node.leadingLane(ofTable: catalog)
+      guard let lane = placement.takeDestination(leader: leader, isActive: connection.lastReceived > since) else {
+        continue
+      }
+      // A policy from before the login may lack the session's role or token, and the lane would then end the session.
+      if slots[lane.index].policyReadAt.load(ordering: .relaxed) >= state.loggedInAt.nanoseconds {
+        fiber.proposeMove { [self] in depart(connection, to: lane) }
+      } else {
+        outdated.insert(lane)
+      }
+    }
+    for lane in outdated {
+      lanes.run(in: lane) { _ = $0.clients.access.lease.isConfirmed(since: now, at: $0.clients.now) }
+    }
+  }
+
+  /// Returns false if the session has to stay for now.
+  private func depart(_ connection: Connection, to lane: LaneID) -> Bool {
+    guard let state = connection.postgreSQL, let fiber = state.fiber,
+      connections.moveClient(connection, to: lane, as: .session(state))
+    else { return false }
+    sql.release(fiber)
+    return true
+  }
+}
