@@ -16,14 +16,19 @@ extension Client {
     // keep overwriting each other's leader.
     exchange.routing =
       exchange.redirectedTo.map { routes.routing(toLeader: $0) } ?? routes.routing(to: table, shard: shard)
-    if case .leader(let leader) = exchange.routing { return leader }
-    return current
+    exchange.lane = nil
+    guard case .leader(let leader) = exchange.routing else { return current }
+    exchange.lane = routes.lane(of: table, shard: shard, at: leader)
+    return leader
   }
 
   func updateRoute(of exchange: Exchange, _ outcome: AttemptOutcome, _ now: Instant) {
     guard let table = exchange.request.table, let requested = exchange.preferred else { return }
     exchange.redirectedTo = nil
     if case .responded(let response) = outcome {
+      if let lane = response.servingLane, let shard = routes.shard(of: table, key: exchange.request.pathKey) {
+        routes.updateLane(table, shard: shard, to: lane, at: requested, now)
+      }
       guard let problem = response.problem, problem.isNodeSpecific else { return }
       if problem.isFromStandby { return routes.forgetLeaders() }
       if problem.status == 421, let address = problem.leader {
@@ -45,7 +50,11 @@ extension Client {
 
   private func fetchMap(of table: String, _ now: Instant) {
     fetch("/v1/shards?table=" + table.percentEncoded) { [unowned self] body in
-      guard let map = try? JSONDecoder().decode(Routes.Map.self, from: Data(body)) else { return }
+      let decoder = JSONDecoder()
+      decoder.keyDecodingStrategy = .convertFromSnakeCase
+      guard let map = try? decoder.decode(Routes.Map.self, from: Data(body)), map.shards.first?.startKey == nil else {
+        return
+      }
       routes.take(map, of: table, requestedAt: now)
       guard routes.needsDescription(of: table) else { return }
       fetch("/v1/tables/" + table.percentEncoded) { [unowned self] in routes.take(description: $0, of: table) }

@@ -26,6 +26,7 @@ extension Client {
     {
       head.add("fs-read", "linearizable" as StaticString)
     }
+    for header in configuration.headers { head.add(header.name, header.value) }
     for header in request.headers { head.add(header.name, header.value) }
     let handle = request.body.withUnsafeBytes {
       connection.http.http2.submit(head, body: $0, streamed: exchange.takeBody != nil)
@@ -60,6 +61,7 @@ extension ClientResponse {
     self.init(status: view.status, body: Array(view.body), endpoint: endpoint)
     etag = text(view.header("etag"))
     isReplayed = text(view.header("fs-replayed")) == "true"
+    servingLane = text(view.header("fs-lane")).flatMap { UInt16($0) }.map { LaneID($0) }
     location = text(view.header("location"))
     retryAfterSeconds = text(view.header("retry-after")).flatMap(UInt64.init)
     cursor = text(view.trailer("fs-cursor") ?? view.header("fs-cursor"))

@@ -9,8 +9,9 @@ import FSTransport
 ///     let client = try Client(configuration)
 ///     let response = try client.send(ClientRequest(.get, "/v1/tables/packages/rows/bash"))
 ///
-/// **How it works.** The client uses one thread and one io_uring. It opens at most one connection per endpoint, on
-/// demand. Requests go to the *current* node until its connection fails, and then to the next node. A request may
+/// **How it works.** The client uses one thread and one io_uring. It opens one main connection per endpoint, on
+/// demand, and one for each lane that leads a shard in use (`LaneConnections`).
+/// Requests go to the *current* node until its connection fails, and then to the next node. A request may
 /// instead name a node, or a table whose leaders `Routes` tracks. `turn` assigns requests to connections, waits for the
 /// kernel and calls the completions. `RetryPolicy` decides what happens after each attempt. Host names are resolved in
 /// the background, and an endpoint has failed only when all of its addresses have (`EndpointAddresses`).
@@ -48,8 +49,9 @@ package final class Client {
 
   private var connections: [UInt32: Connection] = [:]
   private var nextConnection: UInt32 = 1
-  /// The connection to each endpoint, if there is one that is not closing.
+  /// The main connection to each endpoint, if there is one that is not closing.
   private(set) var byEndpoint: [Int: Connection] = [:]
+  private var byLane = LaneConnections()
   private(set) var current = 0
   /// Exchanges that are not in flight, oldest first.
   private var waiting: [Exchange] = []
@@ -164,12 +166,19 @@ package final class Client {
       return true
     }
     // Thousands of exchanges may be waiting for one connection, so skip the route lookup until it has a free stream.
-    if let last = exchange.preferred, byEndpoint[last]?.exchanges.count == configuration.streamsMax { return false }
+    if let last = exchange.preferred, let known = byLane.open(to: exchange.lane, of: last) ?? byEndpoint[last],
+      known.exchanges.count == configuration.streamsMax
+    {
+      return false
+    }
     let endpoint = route(exchange, now)
     exchange.preferred = endpoint
     let connection: Connection
-    if let open = byEndpoint[endpoint] {
+    if let open = byLane.open(to: exchange.lane, of: endpoint) {
       connection = open
+    } else if let main = byEndpoint[endpoint] {
+      connection = main
+      if let lane = exchange.lane, main.state == .open { connect(to: lane, beside: main, now) }
     } else {
       switch connect(to: endpoint, now) {
       case .started(let made): connection = made
@@ -213,20 +222,27 @@ package final class Client {
     }
   }
 
+  private func connect(to lane: LaneID, beside main: Connection, _ now: Instant) {
+    guard byLane.beginAttempt(to: lane, of: main.endpoint, now) else { return }
+    let timeout = Nanoseconds.milliseconds(UInt64(configuration.connectMilliseconds))
+    _ = try? connect(to: main.endpoint, lane: lane, at: main.address, within: timeout, now)
+  }
+
   private func connect(
-    to index: Int, at address: SocketAddress, within timeout: Nanoseconds, _ now: Instant
+    to index: Int, lane: LaneID? = nil, at address: SocketAddress, within timeout: Nanoseconds, _ now: Instant
   ) throws(SystemError) -> Connection {
     let endpoint = routes.endpoints[index]
     let socket = try Sockets.make(for: address)
     let http = ClientConnection(
       endpoint.isSecure ? tls?.currentContext() : nil, expecting: configuration.expectation ?? .host(endpoint.host),
-      scratch: scratch)
+      scratch: scratch, lane: lane)
     let connection = Connection(
-      id: nextConnection, endpoint: index, address: address, socket: socket, http: http, now: now, openBy: now + timeout
+      id: nextConnection, endpoint: index, lane: lane, address: address, socket: socket, http: http, now: now,
+      openBy: now + timeout
     )
     nextConnection &+= 1
     connections[connection.id] = connection
-    byEndpoint[index] = connection
+    if let lane { byLane.add(connection, to: lane) } else { byEndpoint[index] = connection }
     connection.connect(ring)
     return connection
   }
@@ -256,7 +272,7 @@ package final class Client {
       switch event {
       case .opened:
         connection.state = .open
-        addresses.opened(routes.endpoints[connection.endpoint], at: connection.address)
+        if connection.lane == nil { addresses.opened(routes.endpoints[connection.endpoint], at: connection.address) }
       case .http2(let event): handle(event, on: connection, now)
       case .failed(.tls(let failure)): end(connection, failure.description, isTrusted: false, now)
       case .failed(let failure): end(connection, failure.description, now)
@@ -272,6 +288,11 @@ package final class Client {
   private func end(_ connection: Connection, _ reason: String, isTrusted: Bool = true, _ now: Instant) {
     let endpoint = routes.endpoints[connection.endpoint]
     let text = "\(endpoint): \(reason)"
+    if let lane = connection.lane {
+      byLane.remove(connection, to: lane)
+      close(connection, because: text, now)
+      return releaseIfDone(connection)
+    }
     let wasOpen = connection.state == .open
     addresses.refresh(endpoint, now)
     let triesNextAddress = !wasOpen && addresses.hasUntried(endpoint)
@@ -279,10 +300,7 @@ package final class Client {
     let mayHaveMoved = addresses.isResolving(endpoint)
     if !triesNextAddress { rotate(from: connection.endpoint) }
     if byEndpoint[connection.endpoint] === connection { byEndpoint[connection.endpoint] = nil }
-    let lost = connection.exchanges
-    connection.exchanges = [:]
-    connection.close(ring)
-    for (_, exchange) in lost { conclude(exchange, .lost(text), now) }
+    close(connection, because: text, now)
     redirect(from: connection.endpoint, now) { exchange in
       if triesNextAddress {
         exchange.lastReason = text
@@ -298,6 +316,13 @@ package final class Client {
       }
     }
     releaseIfDone(connection)
+  }
+
+  private func close(_ connection: Connection, because reason: String, _ now: Instant) {
+    let lost = connection.exchanges
+    connection.exchanges = [:]
+    connection.close(ring)
+    for (_, exchange) in lost { conclude(exchange, .lost(reason), now) }
   }
 
   /// Removes the exchanges that are waiting for a connection to `endpoint` from the queue and passes them to `body`.
@@ -353,6 +378,7 @@ package final class Client {
   /// Sends no further requests on a connection. It is closed after its last response.
   private func retire(_ connection: Connection) {
     connection.isDraining = true
+    if let lane = connection.lane { return byLane.remove(connection, to: lane) }
     rotate(from: connection.endpoint)
     if byEndpoint[connection.endpoint] === connection { byEndpoint[connection.endpoint] = nil }
   }
@@ -418,13 +444,18 @@ package final class Client {
   }
 
   private func sweep(_ connection: Connection, _ now: Instant) {
-    var isSilent = false
+    var silentSince: Instant?
     for (handle, exchange) in connection.exchanges where exchange.attemptDeadline <= now {
       connection.exchanges[handle] = nil
       connection.http.http2.release(handle)
-      if connection.heardAt < exchange.attemptStarted { isSilent = true }
+      if connection.heardAt < exchange.attemptStarted { silentSince = exchange.attemptStarted }
       conclude(exchange, .lost("\(routes.endpoints[connection.endpoint]): timed out waiting for a response"), now)
     }
-    if isSilent { end(connection, "the node sent nothing before the attempt timed out", now) }
+    guard let silentSince else { return }
+    // Each other connection to a node that hangs would cost another timeout.
+    for other in connections.values
+    where other.address == connection.address && other.state != .closing && other.heardAt < silentSince {
+      end(other, "the node sent nothing before the attempt timed out", now)
+    }
   }
 }

@@ -25,6 +25,8 @@ final class Connection {
 
   let id: UInt32
   let endpoint: Int
+  /// The lane that the connection has asked for. Nil for the endpoint's main connection.
+  let lane: LaneID?
   let address: SocketAddress
   let socket: Int32
   let http: ClientConnection
@@ -41,11 +43,13 @@ final class Connection {
   private var operations = 0
 
   init(
-    id: UInt32, endpoint: Int, address: SocketAddress, socket: Int32, http: ClientConnection, now: Instant,
+    id: UInt32, endpoint: Int, lane: LaneID?, address: SocketAddress, socket: Int32, http: ClientConnection,
+    now: Instant,
     openBy: Instant
   ) {
     self.id = id
     self.endpoint = endpoint
+    self.lane = lane
     self.address = address
     self.socket = socket
     self.http = http

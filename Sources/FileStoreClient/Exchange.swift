@@ -26,6 +26,8 @@ final class Exchange {
   var isAbandoned = false
   /// How the latest attempt was routed.
   var routing = Routes.Routing.forwarded
+  /// The lane of `preferred` that leads the shard, if it is known.
+  var lane: LaneID?
   /// The leader named in the response to the latest attempt.
   var redirectedTo: Int?
   /// The idempotency slot, held from the first attempt until completion.

@@ -1,4 +1,5 @@
 import FSEncoding
+import FSPrimitives
 
 /// A request header field. Names are lower-case, as HTTP/2 requires.
 package struct Header: Sendable {
@@ -68,6 +69,8 @@ package struct ClientResponse: Sendable {
   package var etag: String?
   /// Whether this is the recorded response to an earlier request with the same idempotency key.
   package var isReplayed = false
+  /// The lane that has served a direct request, if it is not the connection's.
+  var servingLane: LaneID?
   package var location: String?
   package var retryAfterSeconds: UInt64?
   /// The cursor at which a streamed scan resumes; nil at the end.

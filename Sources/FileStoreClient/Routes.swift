@@ -29,6 +29,9 @@ struct Routes {
       var start = Data()
       var end = Data()
       var leader: String?
+      /// Only a table of SQL has it. Any node serves such a table, so its map is not used.
+      var startKey: String?
+      var leaderLane: UInt16?
     }
     struct Node: Decodable { var id, address: String }
     var shards: [Shard]
@@ -39,6 +42,8 @@ struct Routes {
     var start = Data()
     var end = Data()
     var leader: Int?
+    /// The leader's lane. Nil if it is unknown, or the node has only one.
+    var lane: LaneID?
     var leaderUpdatedAt = Instant.zero
   }
 
@@ -128,9 +133,24 @@ struct Routes {
     if let named { members.insert(named) }
     guard let shard else { return named }
     if let cached = leader(of: table, shard), cached != named { tables[Name(table)]?.isSuspect = true }
+    if leader(of: table, shard) != named { tables[Name(table)]?.shards[shard].lane = nil }
     tables[Name(table)]?.shards[shard].leader = named
     tables[Name(table)]?.shards[shard].leaderUpdatedAt = now
     return named
+  }
+
+  /// Returns the lane that leads a shard, if it is known to be one of `endpoint`.
+  func lane(of table: String, shard: Int? = 0, at endpoint: Int) -> LaneID? {
+    guard let shard, let known = tables[Name(table)]?.shards[shard], known.leader == endpoint else { return nil }
+    return known.lane
+  }
+
+  /// Records the lane that the shard's leader has named in a response.
+  mutating func updateLane(_ table: String, shard: Int = 0, to lane: LaneID, at endpoint: Int, _ now: Instant) {
+    guard let known = tables[Name(table)]?.shards[shard], known.leader == endpoint, known.lane != lane else { return }
+    if known.lane != nil { tables[Name(table)]?.isSuspect = true }
+    tables[Name(table)]?.shards[shard].lane = lane
+    tables[Name(table)]?.shards[shard].leaderUpdatedAt = now
   }
 
   /// Discards all maps, because they may be those of a cluster that is no longer the primary.
@@ -165,7 +185,7 @@ struct Routes {
       if known.start == entry.start, known.end == entry.end, known.leaderUpdatedAt > requestedAt || leader == nil {
         return known
       }
-      return Shard(start: entry.start, end: entry.end, leader: leader)
+      return Shard(start: entry.start, end: entry.end, leader: leader, lane: entry.leaderLane.map { LaneID($0) })
     }
     if route.id != first.id { (route.id, route.ranges) = (first.id, KeyRanges()) }
     route.ranges.cuts = map.shards.dropFirst().map { Array($0.start) }

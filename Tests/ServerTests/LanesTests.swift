@@ -84,6 +84,38 @@ import Testing
     #expect(requests.count == cores && !requests.contains { $0.hasSuffix(" 0") }, "\(requests)")
   }
 
+  /// Reads each table 250 times, and returns the share of the reads that the node has forwarded between its lanes.
+  private func forwardedShare(_ client: TestClient, isRouted: Bool = true) throws -> Double {
+    let before = try #require(try client.metric("filestore_lane_forwarded_total"))
+    for _ in 0..<250 {
+      for table in Self.tables {
+        var request = ClientRequest(.get, "/v1/tables/\(table)/rows/a")
+        request.table = isRouted ? table : nil
+        try #require(try client.client.send(request).text.contains("in \(table)"))
+      }
+    }
+    let after = try #require(try client.metric("filestore_lane_forwarded_total"))
+    return (after - before) / Double(250 * Self.tables.count)
+  }
+
+  @Test func theClientReadsFromTheLaneThatLeadsEachShard() throws {
+    let cluster = try TestCluster(nodes: 1)
+    defer { cluster.destroy() }
+    let client = try start(cluster, cores: 4)
+    let replicas = try nodes(client)[0].replicas.filter { $0.table.map(Self.tables.contains) ?? false }
+    try #require(Set(replicas.map(\.lane)).count == 4)
+    #expect(try forwardedShare(client, isRouted: false) >= 0.75)
+    // The connections to the lanes open in the background.
+    _ = try forwardedShare(client)
+    #expect(try forwardedShare(client) < 0.02)
+
+    let shard = replicas[0].shard
+    let lane = replicas[1].lane
+    try succeed(client, .post, "/v1/shards/\(shard)/move", #"{"from":"n1","to":"n1.\#(lane)"}"#)
+    try #require(try waitUntil { try nodes(client)[0].replicas.filter { $0.shard == shard }.map(\.lane) == [lane] })
+    #expect(try forwardedShare(client) < 0.02)
+  }
+
   @Test func aHungLaneFailsTheProbes() throws {
     let cluster = try TestCluster(nodes: 1)
     defer { cluster.destroy() }
