@@ -9,12 +9,14 @@ struct CoresCommand: ParsableCommand {
     commandName: "cores", abstract: "Reads of one node with one, two and four lanes.",
     discussion: """
       Starts three single-node clusters on loopback, with the fscluster and filestored next to this program, in plain text and \
-      without busy polling. Each has 8 tables. 16 connections with 100 streams each read rows of all tables, so most \
-      requests to a node with several lanes are forwarded between them. A generator in this process replays prepared \
+      without busy polling. Each has 8 tables. 16 connections with 100 streams each read their rows. Like the Swift \
+      client, a connection asks for a lane, and reads the tables that the shard map places there. A generator in this process replays prepared \
       frames, and takes only a small part of the CPU time.
 
       cores/scaling is the rate with two lanes, and cores/cpu the node's CPU time per request with four. The reference of \
-      both is one lane. cores/generator is the generator's CPU time per request, with the node's as its reference.
+      both is one lane. cores/generator is the generator's CPU time per request, with the node's as its reference. \
+      cores/forwarded is the share of reads that four lanes forward to each other. cores/cpu-any-lane is like cores/cpu, for \
+      connections that ask for no lane and read all tables.
       """)
 
   @OptionGroup var report: ReportOptions
@@ -35,10 +37,13 @@ struct CoresCommand: ParsableCommand {
         try LoadedNode(lanes: lanes, port: port + UInt16(index), under: directory)
       }
       var runs: [[LoadedNode.Run]] = nodes.map { _ in [] }
+      var anyLaneRuns: [LoadedNode.Run] = []
       for _ in 0..<repetition.rounds {
         for (index, node) in nodes.enumerated() {
           runs[index].append(try machine.measure { () throws(BenchError) in try node.run(seconds: seconds) })
         }
+        anyLaneRuns.append(
+          try machine.measure { () throws(BenchError) in try nodes[2].run(seconds: seconds, asksForLanes: false) })
       }
       func compare(_ name: String, _ unit: BenchMeasurement.Unit, _ values: [Double], with own: [Double])
         -> BenchMeasurement
@@ -49,6 +54,8 @@ struct CoresCommand: ParsableCommand {
       let measurements = [
         compare("scaling", .perSecond, runs[1].map(\.rate), with: runs[0].map(\.rate)),
         compare("cpu", .seconds, runs[2].map(\.nodeCPU), with: runs[0].map(\.nodeCPU)),
+        compare("cpu-any-lane", .seconds, anyLaneRuns.map(\.nodeCPU), with: runs[0].map(\.nodeCPU)),
+        BenchMeasurement(name: "cores/forwarded", value: runs[2].map(\.forwardedShare).median, unit: .number),
         compare("generator", .seconds, runs[0].map(\.generatorCPU), with: runs[0].map(\.nodeCPU)),
       ]
       try Report(options: report, prefix: "cores/", machine: machine).print(measurements, remarks: [])
@@ -63,6 +70,12 @@ private final class LoadedNode {
     let rate: Double
     let nodeCPU: Double
     let generatorCPU: Double
+    let forwardedShare: Double
+  }
+
+  private struct ShardMap: Decodable {
+    struct Shard: Decodable { let leaderLane: UInt32? }
+    let shards: [Shard]
   }
 
   private static let tableCount = 8
@@ -71,6 +84,7 @@ private final class LoadedNode {
 
   private let cluster: LocalCluster
   private let token: String
+  private let client: Client
 
   init(lanes: Int, port: UInt16, under directory: String) throws(BenchError) {
     cluster = try LocalCluster(
@@ -81,6 +95,7 @@ private final class LoadedNode {
     do {
       client = try Client(ClientConfiguration(endpoints: cluster.endpoints, authority: nil, identity: .token(token)))
     } catch { throw .failed("\(error)") }
+    self.client = client
     func send(_ method: ClientRequest.Method, _ path: String, _ body: String = "") throws(BenchError) -> String {
       let response: ClientResponse
       do { response = try client.send(ClientRequest(method, path, body: Array(body.utf8), isSafeToRetry: true)) } catch
@@ -104,15 +119,30 @@ private final class LoadedNode {
     }
   }
 
-  func run(seconds: Double) throws(BenchError) -> Run {
+  /// Returns the lane that leads a table, or nil if the node has only one.
+  private func lane(ofTable number: Int) throws(BenchError) -> UInt32? {
+    let decoder = JSONDecoder()
+    decoder.keyDecodingStrategy = .convertFromSnakeCase
+    do {
+      let body = try client.send(ClientRequest(.get, "/v1/shards?table=t\(number)")).body
+      return try decoder.decode(ShardMap.self, from: Data(body)).shards.first?.leaderLane
+    } catch { throw .failed("could not read the shard map: \(error)") }
+  }
+
+  func run(seconds: Double, asksForLanes: Bool = true) throws(BenchError) -> Run {
     guard let address = SocketAddress(numeric: cluster.endpoints[0].authority) else {
       preconditionFailure("loopback is numeric")
     }
+    let lanes = try (0..<Self.tableCount).map { (table) throws(BenchError) -> UInt32? in
+      asksForLanes ? try lane(ofTable: table) : nil
+    }
     let floods = try (0..<Self.connectionCount).map { (connection) throws(BenchError) in
+      let lane = lanes[connection % Self.tableCount]
+      let tables = lanes.indices.filter { lanes[$0] == lane }
       let paths = (0..<ReadFlood.batchCount).map {
-        "/v1/tables/t\($0 % Self.tableCount)/rows/\(($0 + 7 * connection) % Self.rowCount)"
+        "/v1/tables/t\(tables[$0 % tables.count])/rows/\(($0 + 7 * connection) % Self.rowCount)"
       }
-      return try ReadFlood(to: address, paths: paths, token: token)
+      return try ReadFlood(to: address, lane: lane, paths: paths, token: token)
     }
     let (before, start, startCPU) = (try metrics(), Clock.wall.seconds, Clock.cpu.seconds)
     var (batches, isLast) = (0, false)
@@ -135,7 +165,7 @@ private final class LoadedNode {
     guard growth("filestore_http_responses_total", #"class="2xx""#) >= count else { throw .failed("some reads failed") }
     return Run(
       rate: count / elapsed, nodeCPU: growth("filestore_process_cpu_seconds_total") / count,
-      generatorCPU: ownCPU / count)
+      generatorCPU: ownCPU / count, forwardedShare: growth("filestore_lane_forwarded_total") / count)
   }
 
   private func metrics() throws(BenchError) -> MetricsPage {

@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSRing
+import FSTransport
 import Glibc
 
 /// A plaintext HTTP/2 connection that repeats a batch of GETs. It only copies prepared bytes and counts frames, so that one
@@ -16,15 +17,18 @@ final class ReadFlood {
   private var input = [UInt8](repeating: 0, count: 256 << 10)
   private var inputCount = 0
 
-  /// `paths` must be shorter than 127 bytes, and `token` than 240.
-  init(to address: SocketAddress, paths: [String], token: String) throws(BenchError) {
+  /// `paths` must be shorter than 127 bytes, and `token` than 240. The connection asks for `lane`.
+  init(to address: SocketAddress, lane: UInt32?, paths: [String], token: String) throws(BenchError) {
     socket = try BenchError.system { () throws(SystemError) in try Sockets.connectBlocking(to: address) }
     // RFC 7541: GET and http from the static table, then literals for the authority and the path.
     blocks = paths.map { [0x82, 0x86, 0x01, 1, UInt8(ascii: "n"), 0x04, UInt8($0.utf8.count)] + $0.utf8 }
     let value = Array("Bearer \(token)".utf8)
     self.token = [0x57] + (value.count < 127 ? [UInt8(value.count)] : [127, UInt8(value.count - 127)]) + value
     output = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
-    appendFrameHeader(length: 0, type: 4, flags: 0, stream: 0)
+    appendFrameHeader(length: lane == nil ? 0 : 6, type: 4, flags: 0, stream: 0)
+    guard let lane else { return }
+    withUnsafeBytes(of: LaneSetting.id.bigEndian) { output += $0 }
+    withUnsafeBytes(of: lane.bigEndian) { output += $0 }
   }
 
   deinit { Sockets.closeNow(socket) }
