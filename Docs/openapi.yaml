@@ -162,7 +162,7 @@ components:
         auto_split: {type: boolean, default: true, description: Split and merge the shards automatically by size and load.}
         colocation: *Name
         sql: {type: boolean, enum: [true], writeOnly: true, description: "Creates a table of SQL. Only name, columns and primary_key may accompany it."}
-        storage: {type: string, readOnly: true, description: "For a table of SQL, the name under which its shards appear."}
+        storage: {type: string, readOnly: true, description: "Only a table of SQL has it, with the value sql."}
         indexes: {type: array, readOnly: true, description: The secondary indexes of a table of SQL., items: {type: object}}
     Column:
       type: object
@@ -229,10 +229,13 @@ components:
       required: [id, table, start, end, leader, replicas, epoch]
       properties:
         id: *count
-        table: *Name
+        table: *text
         start: &bound {type: string, description: Base64 of an encoded key or key prefix. Empty if unbounded.}
         end: *bound
+        start_key: &boundValues {type: string, description: "For a table or an index of SQL, the values of the bound as in a path."}
+        end_key: *boundValues
         leader: *textOrNull
+        leader_lane: *count
         replicas: {type: [array, "null"], minItems: 1, items: {type: object, required: [node, role], properties: {node: *text, lane: *count, role: {enum: [voter, learner]}}}}
         epoch: *count
         colocation: *Name
@@ -245,7 +248,7 @@ components:
         state: {type: string, enum: [running, saving, cancelling, done, cancelled]}
         shards: {type: array, items: *count}
         nodes: {type: array, items: *text}
-        table: *Name
+        table: *text
         reason: {type: string, description: "Why the job was started and, if applicable, why it was cancelled."}
         waits_for: {type: string, description: What the job is waiting for. Absent once it has finished.}
     Cluster:
@@ -845,7 +848,7 @@ paths:
         required: true
         content:
           application/json:
-            schema: {type: object, additionalProperties: false, required: [table], properties: {table: *Name}}
+            schema: {type: object, additionalProperties: false, required: [table], properties: {table: *text}}
             example: {table: orders}
       responses: *jobAccepted
 
