@@ -29,6 +29,8 @@ package enum SessionCall: Sendable {
   indirect case takeLeaderSnapshot(SnapshotRead)
   /// Makes later reads use this timestamp.
   case useSnapshot(Timestamp)
+  /// Lets garbage collection pass the snapshots that a read committed slot has used so far. It needs no transaction.
+  case releaseSnapshot
   /// Fails with `mismatch` unless the key has this row. Without a lock, the key must be that of a catalog's version.
   case expect([UInt8], row: [UInt8]?, SessionRead)
   /// Reads rows at the snapshot. The result is `rows`.
@@ -65,8 +67,11 @@ package enum SessionCall: Sendable {
   /// Waits until no lane has a lease on a catalog's version, which the transaction has locked for update. It needs cluster
   /// version 2, and must then precede every write of that row.
   case revokeLeases([UInt8])
-  /// Locks a table's schema key for update, unless its shard has been lost. See `SchemaEpoch`.
-  case lockSchemaKey(TableID, waits: Bool)
+  /// Locks a table's schema key, unless its shard has been lost. See `SchemaEpoch`.
+  case lockSchemaKey(TableID, SessionLock)
+  /// Waits until the transactions whose locks on a key now conflict with a mode have released them. It takes no lock, and delays no
+  /// other request. It requires cluster version 2.
+  case awaitHolders([UInt8], LockMode)
   /// Raises the schema epoch in all shards of a table, after `lockSchemaKey`.
   case raiseSchemaEpoch(TableID)
   /// Reads idempotency records of a locked table. The result is `records`.
@@ -88,6 +93,7 @@ package enum SessionCall: Sendable {
   case refreshDirectory
   /// Takes or reads values of the sequence whose counter has this key. It requires cluster version 2. The result is `sequence`.
   indirect case sequence([UInt8], SequenceOperation)
+  indirect case advisory(AdvisoryCall)
   /// Runs an operation of the API on the stored tables. The result is `reply`.
   case perform(Operation)
 }
@@ -157,6 +163,10 @@ package struct SessionLock: Sendable {
   package var waits: Bool
   /// If true, a row that has changed since the transaction's snapshot is no conflict.
   package var ignoresSnapshot: Bool
+  /// If true, a row that exists is returned once its writer has ended, but may be left unlocked.
+  package var skipsExisting = false
+  /// If set, the call fails with `locked` after this time in a row's queue. It requires cluster version 2.
+  package var patienceMilliseconds: UInt16?
 
   package init(_ mode: LockMode, waits: Bool = true, ignoresSnapshot: Bool = false) {
     (self.mode, self.waits, self.ignoresSnapshot) = (mode, waits, ignoresSnapshot)
@@ -174,7 +184,7 @@ package struct SessionRequest: Sendable {
     case main
     /// Commits independently of the main one, as sequences require.
     case autonomous
-    /// Holds one advisory lock of the session.
+    /// Holds one advisory lock that the session has acquired before cluster version 2.
     case advisory(Int)
   }
 
@@ -267,18 +277,18 @@ package struct SessionReply: Sendable {
   package var results: [SessionResult]
   package var failure: SessionFailure?
   package var directory: TableDirectory
-  /// After `refreshDirectory`: the begin timestamp of the oldest transaction that is known in the cluster.
-  package var oldestTransaction: Timestamp?
+  /// After `refreshDirectory`: the oldest timestamp at which a transaction or a statement in the cluster may still read.
+  package var oldestSnapshot: Timestamp?
   /// Set after `refreshDirectory`.
   package var retention: Retention?
   /// See `SessionRequest.reportsShards`. Iterated only where the order does not matter.
   package var shards: Set<ShardID> = []
 
   package init(
-    results: [SessionResult], failure: SessionFailure?, directory: TableDirectory, oldestTransaction: Timestamp?
+    results: [SessionResult], failure: SessionFailure?, directory: TableDirectory, oldestSnapshot: Timestamp?
   ) {
-    (self.results, self.failure, self.directory, self.oldestTransaction) = (
-      results, failure, directory, oldestTransaction
+    (self.results, self.failure, self.directory, self.oldestSnapshot) = (
+      results, failure, directory, oldestSnapshot
     )
   }
 }

@@ -77,6 +77,8 @@
     case fenceIgnored = "fence-ignored"
     /// A standby that is copied again keeps the rows that the primary has deleted.
     case copyKeepsDeletedRows = "copy-keeps-deleted-rows"
+    /// A leader reports its shard as unchanged although it has commands that are not applied yet.
+    case unchangedIgnoresPending = "unchanged-ignores-pending"
     /// A failback undoes only the last change of each row.
     case lastChangeUndone = "last-change-undone"
     /// A merge drops the recorded outcomes of writes.
@@ -119,10 +121,18 @@
     case schemaEpochIgnored = "schema-epoch-ignored"
     /// A schema change does not raise the schema epoch of a detached table.
     case schemaEpochNotRaised = "schema-epoch-not-raised"
+    /// A session that has only locked rows takes the schema epoch of an uncommitted change for that of its descriptor.
+    case schemaEpochLearnedEarly = "schema-epoch-learned-early"
+    /// A schema change that has let writers continue commits without waiting for them.
+    case tableLockNotUpgraded = "table-lock-not-upgraded"
     /// A concurrent index build writes the entries of rows that it has not locked.
     case backfillWithoutLocks = "backfill-without-locks"
     /// A foreign key is checked without locking the referenced key.
     case referenceNotLocked = "reference-not-locked"
+    /// A lock that was moved from the leader's memory to the shard excludes nobody.
+    case storedLockIgnored = "stored-lock-ignored"
+    /// An update that changes a key keeps its NO KEY UPDATE lock.
+    case keyChangeNotLocked = "key-change-not-locked"
     /// The counter of a sequence records only the values that were taken, and not those that are reserved.
     case reserveNotStored = "reserve-not-stored"
     /// A leader hands out reserved values of a sequence although the counter has been written since, as `setval` does.
@@ -145,6 +155,12 @@
     case localSnapshotSpansShards = "local-snapshot-spans-shards"
     /// A statement uses a local snapshot for a table that has been split.
     case localSnapshotAfterSplit = "local-snapshot-after-split"
+    /// The cluster expires a lane's lease while the lane still relies on it.
+    case advisoryLeaseExpiresEarly = "advisory-lease-expires-early"
+    /// A session continues and commits after the lease of its advisory locks has ended.
+    case advisoryLossIgnored = "advisory-loss-ignored"
+    /// A transaction's advisory lock does not conflict with those of sessions.
+    case advisoryTicketsIgnored = "advisory-tickets-ignored"
     /// Garbage collection ignores local snapshots.
     case localSnapshotNotHeld = "local-snapshot-not-held"
     /// A statement with a local snapshot checks the catalog at that snapshot instead of the latest one.
@@ -165,6 +181,14 @@
     case catalogLeaseBeforeSnapshot = "catalog-lease-before-snapshot"
     /// A standby grants leases on the catalog's version.
     case catalogLeaseOnStandby = "catalog-lease-on-standby"
+    /// A cluster is promoted as soon as the witness has recorded it, while the primary still has a lease.
+    case primaryLeaseNotAwaited = "primary-lease-not-awaited"
+    /// A primary renews its lease at the witness although its epoch has ended.
+    case primaryLeaseIgnoresEpoch = "primary-lease-ignores-epoch"
+    /// A primary renews its lease without marking a lagging standby as behind.
+    case primaryLeaseIgnoresLag = "primary-lease-ignores-lag"
+    /// A primary does not use the leases that its standby grants.
+    case primaryLeaseNeedsWitness = "primary-lease-needs-witness"
     /// A revocation is acknowledged while other nodes may still use the earlier policy.
     case revocationNotAwaited = "revocation-not-awaited"
     /// An audit record is committed independently of its change.

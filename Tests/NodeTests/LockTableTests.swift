@@ -81,6 +81,40 @@ import Testing
     _ = locks.acquire(LockRequest.Row(key: other, isHeld: false), .update, for: id(1), generation: 1)
     locks.release(of: id(1), generations: 1..<2)
     #expect(locks.holders(of: key) == [id(1)] && locks.count == 1)
+    #expect(locks.mode(of: key, heldBy: locks.holder(id(1))) == .share, "the upgrade is undone")
+  }
+
+  @Test func aRequestPassesOnlyTheWaitersWithWhichItIsCompatible() {
+    let acquired = [
+      request(1, .noKeyUpdate), request(2, .noKeyUpdate), request(3, .keyShare), request(4, .update),
+      request(5, .keyShare),
+    ]
+    #expect(acquired == [true, false, true, false, false])
+    #expect(locks.blockers(of: RequestHandle(2), countMax: 9) == [id(1)])
+    #expect(locks.blockers(of: RequestHandle(5), countMax: 9) == [id(4)])
+    locks.removeWaiter(RequestHandle(4))
+    let order: [[UInt64]] = [granted(), end(1)]
+    #expect(order == [[5], [2]])
+  }
+
+  @Test func anUndoneUpgradeKeepsTheEarlierMode() {
+    _ = [request(1, .keyShare), request(1, .update), request(2, .noKeyUpdate), request(3, .update)]
+    var row = LockRequest.Row(key: key, isHeld: true)
+    row.upgradedMode = .keyShare
+    locks.undo([row], of: id(1))
+    let order: [[UInt64]] = [granted(), end(2), end(1)]
+    #expect(order == [[2], [], [3]])
+  }
+
+  @Test func conflictsAreSymmetricAndAJoinedModeHasThoseOfBoth() {
+    for first in LockMode.allCases {
+      for second in LockMode.allCases {
+        #expect(first.conflicts(with: second) == second.conflicts(with: first))
+        let expected = LockMode.allCases.filter { first.conflicts(with: $0) || second.conflicts(with: $0) }
+        let found = LockMode.allCases.filter { first.joined(with: second).conflicts(with: $0) }
+        #expect(found == expected)
+      }
+    }
   }
 
   /// The model has the generation of each holder of each key. All locks are shared, so that none is refused.

@@ -39,7 +39,7 @@ import Testing
   @Test func shardRequestsHaveTheirGoldenBytes() throws {
     let write = RowWrite(key: a, version: seven, row: [0xAA], generation: 4)
     let writeBytes = [Golden.a, Golden.seven, "0101aa", "04000000", "00"].joined()
-    let row = RowCheck(key: b, version: nil, isLocked: true)
+    let row = RowCheck(key: b, version: nil, mode: .share)
     let rowBytes = [Golden.b, Golden.zero, "01"].joined()
     let lock = LockRequest(
       rows: [LockRequest.Row(key: a, isHeld: true)], mode: .update, generation: 4, since: seven, returnsRows: false)
@@ -79,10 +79,10 @@ import Testing
     try expect(.raiseSchemaEpoch(a, to: seven), "5c", Golden.a, Golden.seven)
     var group = lock
     group.rows = [
-      LockRequest.Row(key: b, isHeld: true, options: [.shares, .ignoresSnapshot]),
+      LockRequest.Row(key: b, isHeld: true, options: [.skipsExisting, .ignoresSnapshot], mode: .keyShare),
       LockRequest.Row(key: a, isHeld: false, options: .onlyReads),
     ]
-    try expect(.lock(group), "03", "02", Golden.b, "07", Golden.a, "08", "02", "04000000", Golden.seven, "00")
+    try expect(.lock(group), "03", "02", Golden.b, "170300", Golden.a, "08", "02", "04000000", Golden.seven, "00")
     let rule = try #require(SequenceRule(first: 7, increment: -1, minimum: 0, maximum: 100, cycles: true))
     try expect(
       .sequence(a, .take(rule, count: 5)), "5f", Golden.a, "01", Golden.seven, "ffffffffffffffff", Golden.zero,

@@ -27,7 +27,7 @@ import Testing
     let conflict = ShardResponse.conflict(Conflict(.changed, key: a, committedAt: committed))
     #expect(try shard.send(second, commit) == conflict)
     let afterStaleRead = ShardRequest.Action.commit(
-      [try shard.write("b")], [RowCheck(key: a, version: old, isLocked: false)])
+      [try shard.write("b")], [RowCheck(key: a, version: old, mode: nil)])
     #expect(try shard.send(third, afterStaleRead) == conflict)
     #expect(try shard.get("a") == .row(committed))
     #expect(try shard.get("b") == .rowNotFound)

@@ -43,7 +43,8 @@ final class DirectWrites {
     guard canLock(in: transaction) else { return .declined }
     return key.withBytes { bytes -> DirectLock in
       let held = transaction.buffer.lockState(of: bytes)
-      if case .written = held {
+      if case .written(let mode) = held {
+        guard mode.covers(request.mode) else { return .declined }
         let row = transaction.buffer[bytes]?.write?.row
         return row?.count ?? 0 <= DirectReader.rowBytesMax ? .locked(row: row) : .declined
       }
@@ -51,6 +52,9 @@ final class DirectWrites {
       guard let replica = reads.leader(of: bytes, at: nil), let found = read(bytes, since: since, held, at: replica)
       else { return .declined }
       let row = found.bytes.map { Array($0) }
+      if request.skipsExisting, row != nil {
+        return replica.locks?.isFree(bytes, for: transaction.id) == false ? .declined : .locked(row: row)
+      }
       return acquire(key, request.mode, found, held, at: replica, in: transaction) ? .locked(row: row) : .declined
     }
   }
@@ -69,7 +73,7 @@ final class DirectWrites {
 
   /// Once a transaction has stored intents, each request also checks that its anchor has not aborted it.
   private func canLock(in transaction: Transaction) -> Bool {
-    canContinue(transaction) && transaction.anchor == nil && transaction.buffer.count < StatementRunner.locksMax
+    canContinue(transaction) && transaction.anchor == nil && !transaction.mustSpillLocks
   }
 
   /// Returns the row, unless something other than the lock table requires a request.
@@ -78,14 +82,17 @@ final class DirectWrites {
   ) -> LockableRow? {
     guard participant.canLockDirectly(in: replica), let found = reads.reader(replica).rowToLock(key, since: since)
     else { return nil }
-    if case .locked(let version) = held, version != found.state.version { return nil }
+    if case .locked(let mode, let version) = held, version != found.state.version, !mode.isValidatedByHolder {
+      return nil
+    }
     return found
   }
 
   private func acquire(
-    _ key: [UInt8], _ mode: LockMode, _ found: LockableRow, _ held: WriteBuffer.LockState, at replica: Replica,
+    _ key: [UInt8], _ wanted: LockMode, _ found: LockableRow, _ held: WriteBuffer.LockState, at replica: Replica,
     in transaction: Transaction
   ) -> Bool {
+    let mode = transaction.hasAllLockModes ? wanted : wanted.inFirstVersion
     let gap: WriteBuffer.Gap? = if case .unlocked(let gap) = held { gap } else { nil }
     let row = LockRequest.Row(key: key, isHeld: gap == nil)
     let generation = transaction.buffer.generation
@@ -123,7 +130,8 @@ final class DirectWrites {
   func write(_ key: [UInt8], _ row: [UInt8]?, in transaction: Transaction) -> Bool {
     let bytes = key.count + (row?.count ?? 0)
     guard canContinue(transaction), transaction.writtenBytes + bytes <= lane.settings.transactions.writtenBytesMax,
-      !coordinator.isBufferFull(transaction, adding: bytes + WriteBuffer.entryBytes)
+      !coordinator.isBufferFull(transaction, adding: bytes + WriteBuffer.entryBytes),
+      !transaction.hasStoredLocks || transaction.buffer.canWrite(key)
     else { return false }
     transaction.writtenBytes += bytes
     transaction.buffer.write(key, row)

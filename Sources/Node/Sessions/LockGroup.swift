@@ -22,13 +22,13 @@ struct LockGroup {
   /// Groups the first calls. Returns nil unless at least two of them fit, and one of these locks.
   init?(_ candidates: ArraySlice<SessionCall>, in transaction: Transaction, _ client: ShardClient) {
     // A transaction with intents checks after each read that it has not been aborted.
-    guard transaction.end == nil, transaction.anchor == nil else { return nil }
+    guard transaction.end == nil, transaction.anchor == nil, !transaction.mustSpillLocks else { return nil }
     for call in candidates { guard add(call, in: transaction, client) else { break } }
     guard calls.count > 1, calls.contains(where: \.locks) else { return nil }
   }
 
   private mutating func add(_ call: SessionCall, in transaction: Transaction, _ client: ShardClient) -> Bool {
-    guard let (wanted, options) = call.groupedAccess, !wanted.isEmpty, rows.count + wanted.count <= Self.keysMax else {
+    guard let (wanted, lock) = call.groupedAccess, !wanted.isEmpty, rows.count + wanted.count <= Self.keysMax else {
       return false
     }
     let place = shard ?? client.shard(of: wanted[0])
@@ -39,7 +39,7 @@ struct LockGroup {
       })
     else { return false }
     for key in wanted.sorted(by: [UInt8].precedes) where keys.insert(key).inserted {
-      rows.append(LockRequest.Row(key: key, isHeld: false, options: options))
+      rows.append(LockRequest.Row(key: key, isHeld: false, options: LockRequest.Row.Options(lock), mode: lock?.mode))
     }
     if case .expect(let key, let row, _) = call { expected[key] = .some(row) }
     shard = place
@@ -68,22 +68,23 @@ struct LockGroup {
 }
 
 extension SessionCall {
-  /// The call's keys, and how a request for update locks treats them. Nil if the call cannot be part of a `LockGroup`.
-  var groupedAccess: (keys: [[UInt8]], options: LockRequest.Row.Options)? {
+  /// The call's keys, and their lock unless they are only read. Nil if the call cannot be part of a `LockGroup`.
+  var groupedAccess: (keys: [[UInt8]], lock: SessionLock?)? {
     switch self {
-    case .expect(let key, _, .latest): ([key], .onlyReads)
-    case .inspect(let keys, .latest): (keys, .onlyReads)
-    case .expect(let key, _, .locked(let mode)): ([key], LockRequest.Row.Options(SessionLock(mode)))
-    case .inspect(let keys, .locked(let mode)): (keys, LockRequest.Row.Options(SessionLock(mode)))
-    case .lock(let keys, let lock) where lock.waits: (keys, LockRequest.Row.Options(lock))
+    case .expect(let key, _, .latest): ([key], nil)
+    case .inspect(let keys, .latest): (keys, nil)
+    case .expect(let key, _, .locked(let mode)): ([key], SessionLock(mode))
+    case .inspect(let keys, .locked(let mode)): (keys, SessionLock(mode))
+    case .lock(let keys, let lock) where lock.waits && lock.patienceMilliseconds == nil: (keys, lock)
     default: nil
     }
   }
 }
 
 extension LockRequest.Row.Options {
-  fileprivate init(_ lock: SessionLock) {
-    self = lock.mode == .share ? .shares : []
-    if lock.ignoresSnapshot { insert(.ignoresSnapshot) }
+  fileprivate init(_ lock: SessionLock?) {
+    self = lock == nil ? .onlyReads : []
+    if lock?.ignoresSnapshot == true { insert(.ignoresSnapshot) }
+    if lock?.skipsExisting == true { insert(.skipsExisting) }
   }
 }

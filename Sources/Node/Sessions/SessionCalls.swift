@@ -75,6 +75,9 @@ final class SessionCalls {
       }
     case .takeLeaderSnapshot(let read):
       leaderSnapshots.take(read, in: slot, limits, until: min(deadline, limits.statement), then: done)
+    case .releaseSnapshot:
+      slot.releaseSnapshot()
+      finish(nil)
     case .getLatest(let keys): getLatest(keys, until: min(deadline, limits.statement), then: done)
     case .createTable(let description):
       var json: [UInt8] = []
@@ -177,11 +180,11 @@ final class SessionCalls {
     switch call {
     case .takeSnapshot:
       client.takeTimestamp(until: readDeadline) { result in
-        if case .success(let timestamp) = result, limits.isWanted() { slot.snapshot = timestamp }
+        if case .success(let timestamp) = result, limits.isWanted() { slot.use(timestamp) }
         done(result.map { .snapshot($0) }.mapError(SessionFailure.problem))
       }
     case .useSnapshot(let timestamp):
-      slot.snapshot = timestamp
+      slot.use(timestamp)
       finish(nil)
     case .expect(let key, let row, let mode):
       if isLeased(key, row: row, mode, slot) { return finish(nil) }
@@ -234,9 +237,10 @@ final class SessionCalls {
       }
     case .revokeLeases(let key):
       revokeLeases(on: key, in: transaction, limits, pause: .milliseconds(1), until: readDeadline, then: finish)
-    case .lockSchemaKey(let table, let waits):
+    case .awaitHolders(let key, let mode): awaitHolders(of: key, mode, in: transaction, limits, then: done)
+    case .lockSchemaKey(let table, let request):
       let key = SchemaEpoch.schemaKey(of: table)
-      lock([key], SessionLock(.update, waits: waits), in: transaction, limits) { [self] result in
+      lock([key], request, in: transaction, limits) { [self] result in
         guard case .failure(let failure) = result, failure != .problem(.unrecoverable(client.shard(of: key))) else {
           return finish(nil)
         }
@@ -261,7 +265,7 @@ final class SessionCalls {
     case .commit: preconditionFailure("`commit(in:)` executes this call")
     case .begin, .beginWithoutSnapshot, .join, .perform, .takeLeaderSnapshot, .getLatest, .createTable, .dropTable,
       .refreshDirectory,
-      .sequence:
+      .sequence, .advisory, .releaseSnapshot:
       preconditionFailure("these calls need no transaction")
     }
   }
@@ -273,6 +277,14 @@ final class SessionCalls {
     then done: @escaping ShardClient.Completion
   ) {
     let part = changes.prefix(lane.settings.limits.turnRowsMax)
+    let stored = transaction.hasStoredLocks ? part.map { $0.key }.filter { !transaction.buffer.canWrite($0) } : []
+    guard stored.isEmpty else {
+      return statements.relock(stored, in: transaction, until: deadline) { [self] problem in
+        guard let problem else { return write(changes, in: transaction, then: done) }
+        coordinator.abort(transaction, because: problem)
+        done(problem)
+      }
+    }
     lane.budget.spend(rows: part.count)
     if let problem = statements.buffer(part, in: transaction) { return done(problem) }
     guard part.count < changes.count else { return coordinator.relieveMemory(transaction, until: deadline, then: done) }
@@ -312,6 +324,22 @@ final class SessionCalls {
     }
   }
 
+  private func awaitHolders(
+    of key: [UInt8], _ mode: LockMode, in transaction: Transaction, _ limits: Limits, then done: @escaping Completion
+  ) {
+    var lock = LockRequest(
+      rows: [LockRequest.Row(key: key, isHeld: false)], mode: mode, generation: transaction.buffer.generation,
+      since: nil, returnsRows: false)
+    lock.queueing = .outsideQueue
+    let request = transaction.request(.lock(lock))
+    waitForLocks(in: transaction, limits, then: done) { [client] deadline, done in
+      client.send(request, until: deadline) { response in
+        let hasNoHolders = response == .success(.done) || response == .success(.shardLost)
+        done(hasNoHolders ? .success(.done) : .failure(client.problem(response, for: request)))
+      }
+    }
+  }
+
   /// Repeats an attempt to lock rows for as long as it only runs out of time, and the client's timeouts allow.
   private func waitForLocks<Rows>(
     in transaction: Transaction, _ limits: Limits, then done: @escaping (Result<Rows, SessionFailure>) -> Void,
@@ -333,7 +361,7 @@ final class SessionCalls {
     _ calls: ArraySlice<SessionCall>, in slot: TransactionSlot, _ limits: Limits,
     then done: @escaping ([SessionResult], SessionFailure?) -> Void
   ) -> Bool {
-    guard lane.catalog.clusterVersion >= .second, !coordinator.isOverMemory, let transaction = slot.transaction,
+    guard !coordinator.isOverMemory, let transaction = slot.transaction, transaction.hasAllLockModes,
       let group = LockGroup(calls, in: transaction, client)
     else { return false }
     waitForLocks(in: transaction, limits) { [coordinator] (result: Result<[[UInt8]: RowState], SessionFailure>) in

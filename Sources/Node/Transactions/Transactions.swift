@@ -41,6 +41,7 @@ final class Transactions {
   let monitor: TransactionMonitor
   let sqlTables: SQLTableRequests
   let sequences: SequenceService
+  let advisoryLocks: AdvisoryLockService
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, peerSet: PeerSet,
@@ -58,12 +59,16 @@ final class Transactions {
     coordinator = TransactionCoordinator(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, client: client, committer: committer,
       participant: participant, ids: TransactionIDSource(lane: lane, client: client, timestamps: timestamps))
-    statements = StatementRunner(lane: lane, client: client, coordinator: coordinator)
+    let spiller = LockSpiller(lane: lane, client: client, coordinator: coordinator, committer: committer)
+    statements = StatementRunner(lane: lane, client: client, coordinator: coordinator, spiller: spiller)
     runs = RunSender(lane: lane, client: client, coordinator: coordinator, committer: committer)
     heldSnapshots = HeldSnapshots(lane: lane)
+    advisoryLocks = AdvisoryLockService(
+      lane: lane, spaceBudget: spaceBudget, peerSet: peerSet, proposer: proposer, client: client,
+      coordinator: coordinator, statements: statements)
     monitor = TransactionMonitor(
       lane: lane, peerSet: peerSet, participant: participant, resolver: resolver, coordinator: coordinator,
-      heldSnapshots: heldSnapshots)
+      heldSnapshots: heldSnapshots, advisoryLocks: advisoryLocks)
     let rows = TransactionRows(
       lane: lane, renderer: renderer, router: router, readPath: readPath, writePath: writePath, client: client,
       coordinator: coordinator, statements: statements)
@@ -95,6 +100,8 @@ package struct TransactionSettings: Sendable {
   package var memoryBytes = 64 << 20
   /// The row locks in the memory of one node, over all shards that it leads.
   package var locksMax = 200_000
+  /// A transaction stores its locks in the shards whenever it has taken this many, or a quarter of `locksMax`.
+  package var bufferedLocksMax = 25_000
   /// The rows in one command.
   package var commandRows = TransactionLimits.writtenRowsMax
   /// A serializable transaction that has read more rows or ranges than this validates one range per table instead.
@@ -107,11 +114,15 @@ package struct TransactionSettings: Sendable {
   package var statusRetention = Nanoseconds.seconds(660)
   /// Whether a planned change waits for lock holders. The simulator turns it off in order to lose locks often.
   package var drainsLocks = true
+  /// How long a renewal of its lease lets a lane rely on its sessions' advisory locks. It must be the same on all nodes.
+  package var laneLeaseTime = Nanoseconds.seconds(10)
 
   /// How long a stopping node waits for transactions.
   package static let stopTime = Nanoseconds.seconds(28)
 
   package init() {}
+
+  var lockSpillCount: Int { min(bufferedLocksMax, locksMax / 4) }
 
   /// `ShardRequest.intentsMax` for a transaction with runs. It follows `commandRows`, so that small runs can take many steps.
   var runIntentsMax: Int { min(commandRows, TransactionLimits.resolvedIntentsMax) }

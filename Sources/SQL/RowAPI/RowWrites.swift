@@ -214,7 +214,7 @@ struct RowWrites {
   ) throws {
     let writes = table.context.writes
     let keys = steps.map { $0.key }
-    try writes.lock(keys)
+    try writes.lock(keys, steps.contains { $0.kind == .delete } ? .update : .noKeyUpdate)
     // A lock returns the row, but not its version.
     let needsVersions = steps.contains { ($0.condition != .none || $0.kind == .check) && writes[$0.key] != nil }
     let states = needsVersions ? try session.transaction.storage.inspect(keys, .latest) : []

@@ -7,8 +7,8 @@ import FSSQLStorage
 import FSSQLTypes
 import FSTables
 
-/// Reads all rows of a table to check a new constraint, to fill a new index, or to move them to new storage. The caller holds
-/// the exclusive lock on the table's descriptor, so no other transaction can change the rows.
+/// Reads all rows of a table to check a new constraint, to fill a new index, or to move them to new storage. The caller has
+/// excluded the table's writers, unless they already obey the constraint or maintain the index.
 struct TableRebuilder {
   private let session: SessionState
 
@@ -31,7 +31,12 @@ struct TableRebuilder {
     let positions = key.columns.map(table.position(ofColumn:))
     try TableCopier(from: table, session.statement).forEachBatch(positions: positions) { rows in
       let keys = try rows.compactMap { try key.values(in: $0, of: table, session) }
-      if let missing = try reference.missingParents(among: keys, locks: false).first {
+      // At read committed, writers may run meanwhile, and only the snapshot shows both tables at one time.
+      let storage = session.transaction.storage
+      let orphans = try reference.missingParents(among: keys) {
+        try storage.isolation == .readCommitted ? storage.get($0) : storage.getLatest($0)
+      }
+      if let missing = orphans.first {
         throw try reference.orphaned(missing)
       }
     }

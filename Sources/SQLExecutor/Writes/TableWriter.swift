@@ -11,7 +11,7 @@ import FSTables
 /// A list of changes is applied in three steps, so that all its locks need one request:
 ///
 /// 1. Each change is translated into the removals and the additions of keys in the table and its indexes.
-/// 2. All those keys are locked.
+/// 2. All those keys are locked, rows before index entries. A row that loses a key is locked FOR UPDATE.
 /// 3. The keys are written in order. Like PostgreSQL, this checks uniqueness row by row.
 ///
 /// A writer can serve many statements, one after the other. It keeps only empty buffers between calls.
@@ -37,6 +37,8 @@ package final class TableWriter {
   /// Whether an update keeps the values of the primary key.
   private let updatesKeepKeys: Bool
   private let hasPrimaryKey: Bool
+  /// The positions of the key columns that an update may change.
+  private let assignedKeyColumns: [Int]
   private var resolved: ResolvedLayout
   private let context: ExecutionContext
 
@@ -45,6 +47,8 @@ package final class TableWriter {
   /// For each change, the end of its removals and of its additions.
   private var ends: [(removals: Int, additions: Int)] = []
   private var keys: [[UInt8]] = []
+  /// The rows that are deleted, or changed in a key column.
+  private var rowsLosingKeys: [[UInt8]] = []
   private var keyValues: [Datum] = []
   private var oldEntries: [IndexWriter.Entry] = []
   private var newEntries: [IndexWriter.Entry] = []
@@ -74,6 +78,7 @@ package final class TableWriter {
       return isUnaffected ? nil : writer
     }
     updatesKeepKeys = keepsKeys
+    assignedKeyColumns = table.keyColumnPositions.filter { !unchanged.contains($0) }
     hasPrimaryKey = table.primaryKey != nil
     resolved = ResolvedLayout(table, index: nil)
     self.context = context
@@ -108,6 +113,11 @@ package final class TableWriter {
       if let lastKey { try noteKey(lastKey) }
     }
     progress(nil)
+    if !rowsLosingKeys.isEmpty { try writes.lock(rowsLosingKeys, .update, areNew: true) }
+    // One call locks in key order, which usually has a table before its indexes.
+    if keys.count > 1, case let table = primary.stored.id, keys.contains(where: { StateKey.table(of: $0) < table }) {
+      try writes.lock(keys.filter { StateKey.table(of: $0) == table }, areNew: true)
+    }
     try writes.lock(keys, areNew: true) {
       environment.prefetch(for: changes, of: primary.table)
     }
@@ -178,6 +188,7 @@ package final class TableWriter {
     additions.recycle()
     ends.recycle()
     keys.recycle()
+    if !rowsLosingKeys.isEmpty { rowsLosingKeys.recycle() }
     keyValues.recycle()
     oldEntries.recycle()
     newEntries.recycle()
@@ -211,11 +222,20 @@ package final class TableWriter {
     }
     if let largeValues = change.largeValues { context.largeValues.remove(largeValues.removed, in: primary) }
     if !keepsKey, let old = change.old { removals.append(Removal(key: old.key, owner: nil)) }
+    if let old = change.old, losesKey(old.values, becoming: change.new) { rowsLosingKeys.append(old.key) }
     for index in keepsKey ? affectedByUpdates : secondary { try translate(change, newKey: newKey, in: index) }
     for index in start.removals..<removals.count { keys.append(removals[index].key) }
     for index in start.additions..<additions.count { keys.append(additions[index].key) }
     ends.append((removals.count, additions.count))
     return newKey
+  }
+
+  private func losesKey(_ old: [Datum], becoming new: [Datum]?) -> Bool {
+    guard let new else { return true }
+    #if PLANTED_BUGS
+      if PlantedBug.keyChangeNotLocked.isPlanted { return false }
+    #endif
+    return assignedKeyColumns.contains { !old[$0].isIdentical(to: new[$0]) }
   }
 
   /// Returns the stored form of a new row, and writes the chunks of its new large values.

@@ -294,13 +294,13 @@ struct SelectBinder {
     let locks = try scope.ranges.compactMap { range -> (scan: Scan, lock: RowLock)? in
       let clauses = query.locking.filter { $0.tables.isEmpty || $0.tables.contains { $0.name == range.alias } }.map(
         \.lock)
-      guard let waiting = clauses.map(\.waiting).max() else { return nil }
+      guard let waiting = clauses.map(\.waiting).max(), let strength = clauses.map(\.strength).max() else { return nil }
       guard !range.isSubquery else {
         throw SQLError.unsupported(
           "locking the rows of a subquery in FROM", hint: "Put the locking clause into the subquery.")
       }
       guard let scan = range.scan else { return nil }
-      var lock = RowLock(isExclusive: clauses.contains(where: \.isExclusive), waiting: waiting)
+      var lock = RowLock(strength: strength, waiting: waiting)
       plan.forEach { node in
         guard case .join(let join) = node.operation else { return }
         let conditions = join.kind == .inner ? [] : join.conditions
@@ -308,12 +308,12 @@ struct SelectBinder {
           lock.joinColumns.formUnion(columns)
         }
       }
-      let clause = lock.isExclusive ? "FOR UPDATE" : "FOR SHARE"
+      let clause = strength.clause
       guard !range.isNullable else {
         throw SQLError(.featureNotSupported, "\(clause) cannot be applied to the nullable side of an outer join")
       }
       binder.need(.update, on: .table(scan.table))
-      binder.lockedTables.append((scan.table, "SELECT " + clause))
+      binder.lockedTables.append(LockedTable(table: scan.table, command: "SELECT " + clause, isWritten: false))
       return (scan, lock)
     }
     if !locks.isEmpty { plan = Plan(.lock(locks, recheck: recheck), plan) }

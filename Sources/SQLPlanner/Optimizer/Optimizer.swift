@@ -95,13 +95,13 @@ package final class Optimizer {
 
   /// Returns whether a plan reads no row, or one by its primary key. If that row is changed without any further condition, the scan
   /// is marked as locking it.
-  private static func accessesOneRow(_ plan: inout Plan, isChanged: Bool = false) -> Bool {
+  private static func accessesOneRow(_ plan: inout Plan, lock: RowLock.Strength? = nil) -> Bool {
     switch plan.operation {
     case .scan(var scan):
       guard scan.access.isPoint, scan.access.index == nil, !scan.access.prefix.contains(where: \.isList) else {
         return false
       }
-      scan.locksRow = isChanged
+      scan.rowLock = lock
       plan.operation = .scan(scan)
       return true
     case .modify(let change):
@@ -110,7 +110,7 @@ package final class Optimizer {
         case .scan(let scan) = plan.inputs[0].inputs[0].operation,
         conditions.count == scan.access.prefix.count
       else { return false }
-      return accessesOneRow(&plan.inputs[0].inputs[0], isChanged: true)
+      return accessesOneRow(&plan.inputs[0].inputs[0], lock: change.values == nil ? .update : .noKeyUpdate)
     case .filter, .project, .limit:
       return !plan.expressions.contains(where: \.isVolatile) && accessesOneRow(&plan.inputs[0])
     default: return false

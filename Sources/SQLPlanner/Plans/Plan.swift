@@ -257,8 +257,8 @@ package struct Scan {
   package var access = Access()
   /// Whether the entries of the index have all the columns that are read.
   package var isIndexOnly = false
-  /// Whether the one row that is read is certain to be changed, so that it can be locked instead of read.
-  package var locksRow = false
+  /// Set if the one row that is read is certain to be changed, so that it can be locked instead of read.
+  package var rowLock: RowLock.Strength?
   /// Set by the optimizer if the shards can do more than return stored rows.
   package var pushdown: Pushdown?
 

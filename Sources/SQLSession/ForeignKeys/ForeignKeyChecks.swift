@@ -5,13 +5,14 @@ import FSSQLExecutor
 import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
+import FSTables
 
 /// Enforces foreign keys for one transaction. Writers note the key values that they add or remove, and these are checked at the
 /// end of the statement, or at the commit if the constraint is deferred.
 ///
 /// Both sides end in the same test: if a value is not in the referenced table, no referencing row may have it. A transaction that
-/// adds a reference locks the value for share, and one that removes the value locks it exclusively. Both then read the latest
-/// committed state, so the second one sees the first.
+/// adds a reference locks the referenced row FOR KEY SHARE, and one that removes the value has locked it FOR UPDATE. Both then read the
+/// latest committed state, so the second one sees the first.
 ///
 /// The values of a large statement move to a temporary file in parts, each of which is then handled like a statement of its own.
 package final class ForeignKeyChecks {
@@ -53,8 +54,8 @@ package final class ForeignKeyChecks {
   /// The referenced tables that are locked as a whole. Never iterated.
   private var lockedParents: Set<OID> = []
 
-  /// Beyond this many values, the transaction locks the descriptor of each referenced table instead. Every check of either
-  /// side locks that descriptor first, so none can run beside the transaction.
+  /// Cluster version 1 limits a transaction's locks. Beyond this many values, it locks the descriptor of each referenced table instead.
+  /// Every check of either side locks that descriptor first, so none can run beside the transaction.
   private static let lockedValuesMax = 20_000
   /// The values whose locks and rows travel in one request.
   private static let prefetchedValuesMax = 64
@@ -239,8 +240,8 @@ package final class ForeignKeyChecks {
 
   /// Adds nothing before the session has checked the foreign key once, with the descriptors locked.
   private func add(_ event: Event, to prefetch: inout Prefetch) {
-    guard event.kind == .referenced, prefetch.read.count + event.values.count <= Self.prefetchedValuesMax,
-      let reference = cachedReference(for: event), !lockedParents.contains(reference.tables[1]),
+    guard event.kind == .referenced, prefetch.parents.count + event.values.count <= Self.prefetchedValuesMax,
+      let reference = cachedReference(for: event), session.directory.clusterVersion >= .second,
       reference.addParents(of: event.values, to: &prefetch)
     else { return }
     for key in session.transaction.unlockedDescriptors(among: reference.tables)
@@ -323,6 +324,15 @@ package final class ForeignKeyChecks {
     try checkDeferred { !self.isDeferred($0) }
   }
 
+  private func firstVersionLocking(_ event: Event, parent: OID) throws -> Reference.Locking {
+    lockedValues += event.count
+    if lockedValues > Self.lockedValuesMax, !lockedParents.contains(parent) {
+      try session.transaction.lockDescriptors([parent], .update)
+      lockedParents.insert(parent)
+    }
+    return lockedParents.contains(parent) ? .table : .values
+  }
+
   private func run(_ event: Event) throws {
     let transaction = session.transaction
     guard let tables = cachedReference(for: event)?.tables ?? find(event).map({ [event.child, $0.key.parent] }) else {
@@ -333,23 +343,19 @@ package final class ForeignKeyChecks {
       add(event, to: &prefetch)
       try transaction.storage.prefetch(prefetch)
     }
-    try transaction.lockDescriptors(tables)
-    let parent = tables[1]
-    lockedValues += event.count
-    if lockedValues > Self.lockedValuesMax, !lockedParents.contains(parent) {
-      try transaction.lockDescriptors([parent], .update)
-      lockedParents.insert(parent)
-    }
+    if event.writesChild { try transaction.lockDescriptors([event.child], .share) }
+    try transaction.lockDescriptors(tables, .keyShare)
+    let locking =
+      session.directory.clusterVersion >= .second ? .rows : try firstVersionLocking(event, parent: tables[1])
     // Locking may have loaded a newer catalog.
     guard let reference = try cachedReference(for: event) ?? addReference(for: event) else { return }
-    let locks = !lockedParents.contains(parent)
     for part in event.spilled {
       let reservation = try MemoryReservation(session.memory, bytes: part.memoryBytes)
       defer { reservation.releaseAll() }
-      try reference.handle(event.kind, try part.read(), replacements: [], locks: locks)
+      try reference.handle(event.kind, try part.read(), replacements: [], locking)
     }
     guard !event.values.isEmpty else { return }
-    try reference.handle(event.kind, event.values, replacements: event.replacements, locks: locks)
+    try reference.handle(event.kind, event.values, replacements: event.replacements, locking)
   }
 
   /// Returns nil if the foreign key has been dropped.

@@ -27,6 +27,9 @@ struct ForeignKeyEvent {
 
   var count: Int { spilled.reduce(values.count) { $0 + $1.count } }
 
+  /// Whether the event's action changes the referencing table.
+  var writesChild: Bool { isImmediate && (kind == .deleted ? options.onDelete : options.onUpdate) != .restrict }
+
   /// A cascading update must see all of a statement's changes at once, because a new value may be another row's old one.
   var canSpill: Bool { !values.isEmpty && replacements.isEmpty }
 

@@ -14,6 +14,16 @@ import FSTables
 ///
 /// Values are in the order of the key's columns. The referencing table is searched by statements, which can use any of its indexes.
 package final class Reference {
+  /// How the checks keep referenced values from being removed.
+  enum Locking {
+    /// They lock the referenced rows FOR KEY SHARE.
+    case rows
+    /// Cluster version 1 has no such mode. They lock a key that stands for each value.
+    case values
+    /// Also at version 1: the transaction has locked the whole referenced table.
+    case table
+  }
+
   private let key: ForeignKeyDescriptor
   private let child: TableDescriptor
   private let parent: TableDescriptor
@@ -21,10 +31,13 @@ package final class Reference {
   let tables: [OID]
   /// The referenced index.
   private let layout: TableLayout
+  /// The rows of the referenced table. Nil if the index is its primary key.
+  private let indexedRows: TableLayout?
   /// For each column of that index, the position among the key's. Nil if the order is the same.
   private let order: [Int]?
   private unowned(unsafe) let session: SessionState
 
+  private static var keyShare: SessionLock { SessionLock(.keyShare, ignoresSnapshot: true) }
   private static let statementsMax = 256
   /// The bytes of a key with which its lock starts.
   private static let lockPrefixBytes = 64
@@ -40,6 +53,7 @@ package final class Reference {
     self.session = session
     tables = [child.oid, parent.oid]
     layout = try session.transaction.layout(of: parent, index: index)
+    indexedRows = index.oid == parent.primaryKey?.oid ? nil : try session.transaction.layout(of: parent)
     let positions = index.columns.compactMap { key.parentColumns.firstIndex(of: $0.id) }
     order = positions.elementsEqual(positions.indices) ? nil : positions
   }
@@ -49,8 +63,7 @@ package final class Reference {
     return layout.uniqueKey(order.map { values[$0] })
   }
 
-  /// Returns a key next to a referenced one that is never stored. It is locked instead of the row, so that the row's other
-  /// columns can still be updated.
+  /// Returns the key for `Locking.values`, which is next to the referenced one and never has a row.
   ///
   /// It is the start of the key, the byte FF, and the key's hash, encoded as a key of a `KeyValueTable`.
   private static func lock(for key: [UInt8]) -> [UInt8] {
@@ -66,37 +79,48 @@ package final class Reference {
     return lock
   }
 
-  /// Runs the check or the action for some values of an event. With `locks`, it locks them first.
-  func handle(_ kind: ForeignKeyEvent.Kind, _ list: [[Datum]], replacements: [[Datum]], locks: Bool) throws {
-    guard kind != .referenced else { return try checkParents(of: list, locks: locks) }
-    try handleRemoval(of: list, isDeleted: kind == .deleted, replacements: replacements, locks: locks)
+  /// Runs the check or the action for some values of an event.
+  func handle(_ kind: ForeignKeyEvent.Kind, _ list: [[Datum]], replacements: [[Datum]], _ locking: Locking) throws {
+    guard kind != .referenced else { return try checkParents(of: list, locking) }
+    // The rows are locked FOR UPDATE already. But a transaction that began at cluster version 1 may have locked only the values.
+    if locking != .table { try lockValues(list.compactMap(parentKey), .update) }
+    try handleRemoval(of: list, isDeleted: kind == .deleted, replacements: replacements)
   }
 
-  /// Throws 23503 if a row has one of the values, and the referenced table does not. With `locks`, the values cannot be
-  /// removed from that table any more.
-  private func checkParents(of list: [[Datum]], locks: Bool) throws {
+  /// Throws 23503 if a row has one of the values, and the referenced table does not. Otherwise the values cannot be removed from that
+  /// table any more.
+  private func checkParents(of list: [[Datum]], _ locking: Locking) throws {
     #if PLANTED_BUGS
-      let locks = locks && !PlantedBug.referenceNotLocked.isPlanted
+      let locking = PlantedBug.referenceNotLocked.isPlanted ? .table : locking
     #endif
-    let list = session.transaction.storage.hasPrefetchedRows ? list.filter { !hasPrefetchedParent($0) } : list
-    if list.count == 1, try hasParent(list[0], locks: locks) { return }
+    let storage = session.transaction.storage
+    let list = storage.hasPrefetchedRows ? list.filter { !hasPrefetchedParent($0) } : list
     guard !list.isEmpty else { return }
-    let missing = try missingParents(among: list, locks: locks)
+    if list.count == 1, locking == .rows, indexedRows == nil, let key = parentKey(list[0]),
+      try storage.lock(key: key, Self.keyShare) != nil
+    {
+      return
+    }
+    let missing = try missingParents(among: list) { keys in
+      if locking == .rows { return try lockParents(keys) }
+      if locking == .values { try lockValues(keys, .share) }
+      return try storage.getLatest(keys)
+    }
     // Like PostgreSQL, this reports the first value, unless its row has been changed again.
     for values in [missing.prefix(1), missing.dropFirst()] {
       if let orphan = try firstReferenced(among: Array(values)) { throw try orphaned(orphan) }
     }
   }
 
-  /// Adds the locks and the reads that `checkParents` needs and has not prefetched yet. Returns whether there are any.
+  /// Adds the rows that `checkParents` is going to lock, if their keys are known. Returns whether there are any.
   func addParents(of list: [[Datum]], to prefetch: inout Prefetch) -> Bool {
     #if PLANTED_BUGS
       if PlantedBug.referenceNotLocked.isPlanted { return false }
     #endif
+    guard indexedRows == nil else { return false }
     let storage = session.transaction.storage
     let keys = list.compactMap(parentKey).filter { !storage.hasPrefetchedRow($0) }
-    prefetch.locked += keys.map(Self.lock)
-    prefetch.read += keys
+    prefetch.parents += keys
     return !keys.isEmpty
   }
 
@@ -104,18 +128,28 @@ package final class Reference {
     parentKey(values).map(session.transaction.storage.hasPrefetchedRow) ?? false
   }
 
-  private func hasParent(_ values: [Datum], locks: Bool) throws -> Bool {
-    guard let key = parentKey(values) else { return false }
+  /// Locks the rows that have these keys in the referenced index. Returns what the index then stores under each key.
+  ///
+  /// An index entry is not locked, because a writer locks it after its row. It is read again instead, once the row is locked.
+  private func lockParents(_ keys: [[UInt8]]) throws -> [[UInt8]?] {
     let storage = session.transaction.storage
-    if locks { _ = try storage.lock(key: Self.lock(for: key), SessionLock(.share)) }
-    return try key.withUnsafeBytes { try storage.getLatest($0) { _ in } }
+    guard let indexedRows else { return try storage.lock(keys, Self.keyShare) }
+    var locked = [[UInt8]?](repeating: nil, count: keys.count)
+    while true {
+      let entries = try storage.getLatest(keys)
+      let rows = try entries.map { try $0.map(indexedRows.rowKey) }
+      let unlocked = zip(rows, locked).compactMap { row, earlier in row == earlier ? nil : row }
+      if unlocked.isEmpty { return entries }
+      _ = try storage.lock(unlocked, Self.keyShare)
+      locked = rows
+    }
   }
 
-  /// Returns the values that the referenced table does not have now, in their order. With `locks`, the others cannot be removed
-  /// any more. Each key is read once, and in ascending order.
-  package func missingParents(among list: [[Datum]], locks: Bool) throws -> [[Datum]] {
+  /// Returns the values that the referenced table does not have, in their order.
+  ///
+  /// - Parameter read: Returns what is stored under each of some keys. It gets each key once, and in ascending order.
+  package func missingParents(among list: [[Datum]], read: ([[UInt8]]) throws -> [[UInt8]?]) throws -> [[Datum]] {
     session.charge(work: 32 * list.count)
-    let storage = session.transaction.storage
     var probes = list.indices.compactMap { position in parentKey(list[position]).map { (key: $0, position: position) } }
     probes.sort { withBytes($0.key, $1.key) { $0.order($1) < 0 } }
     var keys: [[UInt8]] = []
@@ -125,24 +159,22 @@ package final class Reference {
       if keys.last != probe.key { keys.append(probe.key) }
       numbers[probe.position] = keys.count - 1
     }
-    if locks { try takeLocks(for: keys, .share) }
     var exists: [Bool] = []
     for part in keys.chunks(ofCount: Batch.sizeMax) {
       try session.checkInterrupt()
-      exists += try storage.getLatest(part).map { $0 != nil }
+      exists += try read(part).map { $0 != nil }
     }
     return zip(list, numbers).compactMap { values, number in number.map { exists[$0] } == true ? nil : values }
   }
 
-  private func takeLocks(for keys: [[UInt8]], _ mode: LockMode) throws {
+  private func lockValues(_ keys: [[UInt8]], _ mode: LockMode) throws {
     _ = try session.transaction.storage.lock(keys.map(Self.lock), SessionLock(mode))
   }
 
   /// Applies the action for values that were removed from the referenced table, or checks that nothing refers to them. One
   /// statement covers all values, so a referencing table without a suitable index is read once.
-  private func handleRemoval(of list: [[Datum]], isDeleted: Bool, replacements: [[Datum]], locks: Bool) throws {
+  private func handleRemoval(of list: [[Datum]], isDeleted: Bool, replacements: [[Datum]]) throws {
     session.charge(work: 16 * list.count)
-    if locks { try takeLocks(for: list.compactMap(parentKey), .update) }
     let columns = key.columns.map { Quoting.identifier(child.column($0).name) }
     // An action needs privileges of the table's owner, not of the client.
     func authorize(_ privileges: Privileges) throws {
@@ -166,7 +198,8 @@ package final class Reference {
     case .setDefault, .noAction, .restrict:
       if action == .setDefault { try assign { _ in "DEFAULT" } }
       // Except with RESTRICT, another row may have taken the place of the removed one.
-      let missing = action == .restrict ? list : try missingParents(among: list, locks: false)
+      let missing =
+        action == .restrict ? list : try missingParents(among: list) { try session.transaction.storage.getLatest($0) }
       if let used = try firstReferenced(among: missing) { throw try stillReferenced(used) }
     }
   }

@@ -10,26 +10,23 @@ import FSTables
 
 /// Rows that a statement is going to need. Fetching them in one request, or with its row locks, saves round trips.
 package struct Prefetch {
-  /// These are locked for share, one list after the other.
+  /// These are locked FOR KEY SHARE, one list after the other.
   package var descriptors: [[UInt8]] = []
-  package var locked: [[UInt8]] = []
-  /// The latest versions of these are read afterwards.
-  package var read: [[UInt8]] = []
+  package var parents: [[UInt8]] = []
 
   package init() {}
 
   fileprivate var calls: [SessionCall] {
-    let parts: [(keys: [[UInt8]], read: SessionRead)] = [
-      (descriptors, .locked(.share)), (locked, .locked(.share)), (read, .latest),
-    ]
-    return parts.filter { !$0.keys.isEmpty }.map { .inspect($0.keys, $0.read) }
+    var calls: [SessionCall] = descriptors.isEmpty ? [] : [.inspect(descriptors, .locked(.keyShare))]
+    if !parents.isEmpty { calls.append(.lock(parents, SessionLock(.keyShare, ignoresSnapshot: true))) }
+    return calls
   }
 }
 
 struct PrefetchedRow {
   let key: [UInt8]
   let row: [UInt8]?
-  let isLocked: Bool
+  let isDescriptor: Bool
 }
 
 extension StorageTransaction {
@@ -111,16 +108,18 @@ extension StorageTransaction {
   /// lock, and may throw `StaleCatalog`.
   package func lock(_ key: [UInt8], _ mode: LockMode, expecting row: [UInt8]?) -> Bool {
     mustCommit = true
-    if mode == .share, prefetched.contains(where: { $0.isLocked && $0.key == key && $0.row == row }) { return true }
+    if mode == .keyShare, prefetched.contains(where: { $0.isDescriptor && $0.key == key && $0.row == row }) {
+      return true
+    }
     if beginDirectLocks()?.lock(key, mode, expecting: row, in: slot) == true { return true }
     expect(key, row: row, .locked(mode))
     return false
   }
 
-  /// Locks a table's schema key for a schema change. Throws 55P03 unless it `waits`.
-  package func lockSchemaKey(of table: TableID, waits: Bool) throws {
+  /// Locks a table's schema key for a schema change. Throws 55P03.
+  package func lockSchemaKey(of table: TableID, _ lock: SessionLock) throws {
     mustCommit = true
-    try execute([.lockSchemaKey(table, waits: waits)])
+    try execute([.lockSchemaKey(table, lock)])
   }
 
   // MARK: - Prefetching
@@ -132,9 +131,9 @@ extension StorageTransaction {
     _ = try execute([], prefetching: calls)
   }
 
-  /// Whether the current statement has read this row after the locks of its `Prefetch`, and has not written it since.
+  /// Whether the current statement has locked and found this parent of its `Prefetch`, and has not written it since.
   package func hasPrefetchedRow(_ key: [UInt8]) -> Bool {
-    prefetched.contains { !$0.isLocked && $0.row != nil && $0.key == key }
+    prefetched.contains { !$0.isDescriptor && $0.row != nil && $0.key == key }
   }
 
   package var hasPrefetchedRows: Bool { !prefetched.isEmpty }
@@ -143,11 +142,14 @@ extension StorageTransaction {
   private func execute(_ calls: [SessionCall], prefetching extra: [SessionCall]) throws -> [SessionResult] {
     let results = try execute(calls + extra)
     prefetched = []
-    for case (.inspect(let keys, let read), let result) in zip(extra, results.dropFirst(calls.count)) {
-      let isLocked = if case .locked = read { true } else { false }
-      // The contents of the other rows are not needed.
-      prefetched += zip(keys, result.rows).map { key, row in
-        PrefetchedRow(key: key, row: isLocked ? row : row.map { _ in [] }, isLocked: isLocked)
+    for (call, result) in zip(extra, results.dropFirst(calls.count)) {
+      if case .inspect(let keys, _) = call {
+        prefetched += zip(keys, result.rows).map { PrefetchedRow(key: $0, row: $1, isDescriptor: true) }
+      } else if case .lock(let keys, _) = call {
+        // The contents of parents are not needed.
+        prefetched += zip(keys, result.rows).map {
+          PrefetchedRow(key: $0, row: $1 == nil ? nil : [], isDescriptor: false)
+        }
       }
     }
     return results
@@ -155,7 +157,7 @@ extension StorageTransaction {
 
   // MARK: - Writes
 
-  /// Writes rows that are locked for update.
+  /// Writes rows that are locked in a mode that allows it.
   package func write(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws {
     guard !changes.isEmpty else { return }
     writeCount += 1

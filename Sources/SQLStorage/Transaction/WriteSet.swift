@@ -13,6 +13,8 @@ package final class WriteSet {
     let key: [UInt8]
     /// The current row: the locked version, or the last write.
     var row: [UInt8]?
+    /// Nil if the row has only been read.
+    var mode: LockMode?
     var isWritten = false
   }
 
@@ -69,38 +71,68 @@ package final class WriteSet {
     try memory?.resize(to: byteCount)
   }
 
-  /// Locks keys for update. For new keys, an existing row is a duplicate and not a serialization failure.
+  /// Locks keys, or upgrades their locks. For new keys, an existing row is a duplicate and not a serialization failure.
   ///
-  /// `prefetching` is called only if the locks need a request.
-  package func lock(_ keys: [[UInt8]], areNew: Bool = false, prefetching: () -> Prefetch = { Prefetch() }) throws {
+  /// Deleting a table's row or changing one of its keys needs `update`. `prefetching` is called only if the locks need a request.
+  package func lock(
+    _ keys: [[UInt8]], _ mode: LockMode = .noKeyUpdate, areNew: Bool = false,
+    prefetching: () -> Prefetch = { Prefetch() }
+  ) throws {
     defer { missing.recycle() }
-    for key in keys where position(of: key) == nil { missing.append(key) }
+    var hasUpgrades = false
+    for key in keys {
+      if let position = position(of: key) {
+        if entries[position].mode?.covers(mode) == true { continue }
+        hasUpgrades = true
+      }
+      missing.append(key)
+    }
     guard !missing.isEmpty else { return }
     let storage = storage
     if entries.isEmpty { writeCountAtLock = storage.writeCount }
-    try storage.lock(missing, Self.request(isNew: areNew, in: storage), prefetching: prefetching) { index, row in
-      // A key may be listed twice.
-      if missing.count == 1 || position(of: missing[index]) == nil { try add(missing[index], row) }
+    let request = SessionLock(mode, ignoresSnapshot: areNew && storage.isolation == .repeatableRead)
+    try storage.lock(missing, request, prefetching: prefetching) { index, row in
+      // A key may also be listed twice.
+      let position = hasUpgrades || missing.count > 1 ? position(of: missing[index]) : nil
+      try note(missing[index], row, mode, at: position)
     }
   }
 
-  /// Locks one key for update, and returns its current row.
-  @discardableResult package func lock(_ key: [UInt8], isNew: Bool = false) throws -> [UInt8]? {
-    if let position = position(of: key) { return entries[position].row }
+  /// Locks one key, and returns its current row.
+  @discardableResult package func lock(_ key: [UInt8], _ mode: LockMode) throws -> [UInt8]? {
+    if let position = position(of: key) {
+      if entries[position].mode?.covers(mode) != true { try lock([key], mode) }
+      return entries[position].row
+    }
     let storage = storage
     if entries.isEmpty { writeCountAtLock = storage.writeCount }
-    let row = try storage.lock(key: key, Self.request(isNew: isNew, in: storage))
-    try add(key, row)
+    let row = try storage.lock(key: key, SessionLock(mode))
+    try add(key, row, mode)
     return row
   }
 
-  private static func request(isNew: Bool, in storage: StorageTransaction) -> SessionLock {
-    SessionLock(.update, ignoresSnapshot: isNew && storage.isolation == .repeatableRead)
+  /// Locks those keys that have no row, and reads the others. Returns the keys that are not locked.
+  @discardableResult package func lockIfAbsent(_ keys: [[UInt8]]) throws -> [[UInt8]] {
+    let wanted = keys.filter { key in position(of: key).flatMap { entries[$0].mode } == nil }
+    let storage = storage
+    if entries.isEmpty { writeCountAtLock = storage.writeCount }
+    var request = SessionLock(.noKeyUpdate)
+    request.skipsExisting = true
+    try storage.lock(wanted, request, prefetching: { Prefetch() }) { index, row in
+      try note(wanted[index], row, row == nil ? .noKeyUpdate : nil, at: position(of: wanted[index]))
+    }
+    return wanted.filter { self[$0] != nil }
   }
 
-  private func add(_ key: [UInt8], _ row: [UInt8]?) throws {
+  private func note(_ key: [UInt8], _ row: [UInt8]?, _ mode: LockMode?, at position: Int?) throws {
+    guard let position else { return try add(key, row, mode) }
+    if entries[position].mode == nil { entries[position].row = row }
+    entries[position].mode = mode
+  }
+
+  private func add(_ key: [UInt8], _ row: [UInt8]?, _ mode: LockMode?) throws {
     try reserve(key.count + (row?.count ?? 0) + 128)
-    entries.append(Entry(key: key, row: row))
+    entries.append(Entry(key: key, row: row, mode: mode))
     guard entries.count > Self.searchedMax else { return }
     while positions.isEmpty, sortedCount < entries.count,
       sortedCount == 0 || compare(sortedCount - 1, with: entries[sortedCount].key) < 0
@@ -151,11 +183,13 @@ package final class WriteSet {
     return nil
   }
 
-  /// The row of a locked key.
+  /// The row of a key that has been locked or read.
   package subscript(key: [UInt8]) -> [UInt8]? { position(of: key).flatMap { entries[$0].row } }
 
   package func write(_ key: [UInt8], _ row: [UInt8]?) throws {
-    guard let position = position(of: key) else { preconditionFailure("a key is locked before it is written") }
+    guard let position = position(of: key), entries[position].mode != nil else {
+      preconditionFailure("a key is locked before it is written")
+    }
     entries[position].row = row
     entries[position].isWritten = true
     try reserve((row?.count ?? 0) + 64)
@@ -168,9 +202,9 @@ package final class WriteSet {
     for entry in entries where entry.isWritten { changes.append((entry.key, entry.row)) }
     let storage = storage
     // Other writes, such as the chunks of a large value, may have filled the transaction's buffer. If one of these rows had an
-    // earlier write there, that is now an intent, which has replaced the lock.
+    // earlier write there, that is now an intent, which has replaced the lock and keeps its mode.
     if storage.writeCount != writeCountAtLock {
-      let request = SessionLock(.update, ignoresSnapshot: true)
+      let request = SessionLock(.noKeyUpdate, ignoresSnapshot: true)
       try storage.lock(changes.map { $0.key }, request, prefetching: { Prefetch() }) { _, _ in }
     }
     try storage.write(changes)

@@ -76,11 +76,16 @@ extension Parser {
       case PG_QUERY__LOCK_WAIT_POLICY__LockWaitError: .fails
       default: .waits
       }
+    let strength: RowLock.Strength =
+      switch clause.strength {
+      case PG_QUERY__LOCK_CLAUSE_STRENGTH__LCS_FORKEYSHARE: .keyShare
+      case PG_QUERY__LOCK_CLAUSE_STRENGTH__LCS_FORSHARE: .share
+      case PG_QUERY__LOCK_CLAUSE_STRENGTH__LCS_FORNOKEYUPDATE: .noKeyUpdate
+      default: .update
+      }
     return Syntax.Locking(
       tables: try nodes(clause.n_locked_rels, clause.locked_rels).map { try name($0.pointee.range_var) },
-      lock: RowLock(
-        isExclusive: clause.strength.rawValue > PG_QUERY__LOCK_CLAUSE_STRENGTH__LCS_FORSHARE.rawValue, waiting: waiting)
-    )
+      lock: RowLock(strength: strength, waiting: waiting))
   }
 
   private static func source(_ pointer: Node) throws -> Syntax.Source {

@@ -389,13 +389,26 @@ package enum JoinKind: Sendable {
 package struct RowLock: Sendable {
   package enum Waiting: Comparable, Sendable { case waits, skips, fails }
 
-  package var isExclusive: Bool
+  package enum Strength: Comparable, Sendable {
+    case keyShare, share, noKeyUpdate, update
+
+    package var clause: String {
+      switch self {
+      case .keyShare: "FOR KEY SHARE"
+      case .share: "FOR SHARE"
+      case .noKeyUpdate: "FOR NO KEY UPDATE"
+      case .update: "FOR UPDATE"
+      }
+    }
+  }
+
+  package var strength: Strength
   package var waiting = Waiting.waits
   /// Set by the binder: the columns on which outer joins and lateral items depend. Those are not evaluated again for a changed row.
   package var joinColumns: Set<ColumnID> = []
 
-  package init(isExclusive: Bool, waiting: Waiting = .waits, joinColumns: Set<ColumnID> = []) {
-    self.isExclusive = isExclusive
+  package init(strength: Strength, waiting: Waiting = .waits, joinColumns: Set<ColumnID> = []) {
+    self.strength = strength
     self.waiting = waiting
     self.joinColumns = joinColumns
   }

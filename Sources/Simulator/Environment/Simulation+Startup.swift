@@ -234,8 +234,12 @@ extension Simulation {
     if variant % 3 == 0 { settings.bufferBytes = variant % 2 == 0 ? 0 : 500 }
     if traits.focus == .locks, options.seed % 2 == 1 { settings.bufferBytes = 0 }
     if variant % 4 == 1 { (settings.commandRows, settings.readSetMax) = (1, 2) }
+    if options.seed % 3 == 2, [.tables, .runs, .mixed].contains(traits.focus) {
+      settings.bufferedLocksMax = 1 + Int(variant % 3)
+    }
     // The following timeouts abort transactions in a healthy cluster.
     guard traits.focus != .planned else { return settings }
+    if traits.focus == .advisory { settings.laneLeaseTime = AdvisoryLockWorkload.leaseTime }
     if variant % 5 < 2 { settings.silentChecksMax = variant % 5 == 0 ? 1 : 4 }
     if variant % 7 < 3 { settings.statusRetention = .seconds(variant % 7 == 0 ? 1 : 15) }
     return settings

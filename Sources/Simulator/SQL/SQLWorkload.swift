@@ -25,7 +25,8 @@ final class TransferLog {
 /// - Rows of `items` are inserted, changed and deleted while one of its indexes is repeatedly created and dropped. At any
 ///   snapshot, each index has exactly the rows of the table. Its columns change too.
 /// - An INSERT of many items fails if it repeats a key.
-/// - Each row of `notes` refers to an existing item.
+/// - Each row of `notes` refers to existing items, by their primary key and by a unique column.
+/// - A transaction that commits has seen no change of the items that its row locks forbid.
 /// - A query has the same result with the result cache as without it, and with partial aggregates as from single rows.
 final class SQLWorkload {
   private unowned let clients: SQLClients
@@ -33,6 +34,7 @@ final class SQLWorkload {
   let conversions: ConversionWorkload
   private(set) lazy var planned = PlannedChangeWorkload(clients)
   private lazy var locks = LockWorkload(clients)
+  private lazy var advisoryLocks = AdvisoryLockWorkload(clients)
   private lazy var epochs = EpochWorkload(clients)
   private lazy var runs = RunWorkload(clients, log: log.runs)
   private lazy var largeValues = LargeValueWorkload(clients)
@@ -60,7 +62,8 @@ final class SQLWorkload {
       create table if not exists accounts (id integer primary key, balance integer not null);
       create table if not exists ledger (number serial, transfer integer, source integer, target integer);
       create table if not exists items (id integer primary key, tag integer not null, code integer unique);
-      create table if not exists notes (id integer primary key, item integer references items on update cascade on delete cascade);
+      create table if not exists notes (id integer primary key, item integer references items on update cascade on delete cascade,
+        item_code integer references items (code) on update cascade on delete set null);
       \(SequenceWorkload.schema);
       \(EpochWorkload.schema);
       \(LargeValueWorkload.schema);
@@ -85,12 +88,14 @@ final class SQLWorkload {
     case .runs: try runs.act(connection)
     case .values: try largeValues.act(connection)
     case .access: try conversions.act(connection)
+    case .advisory: try advisoryLocks.act(connection)
     case .planned: planned.act(connection)
     }
   }
 
   private func useTables(_ connection: SQLConnection) throws(SQLError) {
-    switch below(16) {
+    switch below(17) {
+    case 16: try holdRowLocks(connection)
     case 0..<3: try transfer(connection)
     case 3..<8: try connection.query(change())
     case 8..<11: try changeInBlock(connection)
@@ -105,8 +110,10 @@ final class SQLWorkload {
     if below(7) == 0 { return try sequences.act(connection) }
     if below(8) == 0 { return try runs.act(connection) }
     if below(7) == 0 { return try largeValues.act(connection) }
+    if below(20) == 0 { return try advisoryLocks.act(connection) }
     if below(12) == 0 { return try load(connection) }
-    switch below(26) {
+    switch below(27) {
+    case 26: try holdRowLocks(connection)
     case 0..<5: try transfer(connection)
     case 5..<9: try connection.query(change())
     case 9..<14: try changeInBlock(connection)
@@ -141,12 +148,35 @@ final class SQLWorkload {
     world.counters.count(.sqlCommitted)
   }
 
+  /// Locks some items, has another session change one of them, and reads them again.
+  private func holdRowLocks(_ connection: SQLConnection) throws(SQLError) {
+    let mode = clients.pick(["key share", "key share", "share", "no key update", "update"])
+    let select = "select id, code\(mode == "key share" ? "" : ", tag") from items"
+    try connection.query("begin")
+    let before = try connection.query("\(select) where id % 3 = \(below(3)) order by id for \(mode)")
+    // With the seed's `bufferedLocksMax`, a further lock moves the earlier ones to their shards.
+    try connection.query("select from accounts where id = 0 for key share")
+    let ids = before.isEmpty ? ["-1"] : before.map { $0[0] }
+    let assignment = clients.pick(["tag = \(below(Self.tags))", "code = \(below(4 * Self.items))"])
+    let update = "update items set \(assignment) where id = \(clients.pick(ids))"
+    clients.inAnotherSession { (other) throws(SQLError) in try other.query(update) }
+    connection.sleep(.milliseconds(below(100)))
+    let after = try connection.query("\(select) where id in (\(ids.joined(separator: ", "))) order by id")
+    try connection.query("commit")
+    require(
+      before == after || log.mayHaveLosses, "a row lock excludes changes", "for \(mode): \(before), then \(after)")
+  }
+
   private func change() -> String {
     let (id, tag, code) = (below(Self.items), below(Self.tags), below(8) == 0 ? "null" : "\(below(4 * Self.items))")
     return switch below(10) {
     case 8, 9:
-      "insert into notes select \(below(Self.items)), id from items where id = \(id) on conflict (id) do update set item = excluded.item"
-    case 0, 1: "insert into items values (\(id), \(tag), \(code)) on conflict (id) do update set tag = excluded.tag"
+      """
+      insert into notes select \(below(Self.items)), id, (select code from items where id = \(below(Self.items))) from items
+      where id = \(id) on conflict (id) do update set item = excluded.item, item_code = excluded.item_code
+      """
+    case 0: "insert into items values (\(id), \(tag), \(code)) on conflict (code) do update set tag = excluded.tag"
+    case 1: "insert into items values (\(id), \(tag), \(code)) on conflict (id) do update set tag = excluded.tag"
     case 2: "insert into items values (\(id), \(tag), \(code)) on conflict do nothing"
     case 3: "update items set tag = \(tag), code = \(code) where id = \(id)"
     case 4: "update items set id = \(below(Self.items)) where id = \(id)"
@@ -186,7 +216,7 @@ final class SQLWorkload {
     switch below(22) {
     case 0: try connection.query("truncate items cascade")
     case 1: try connection.query("begin; create index on items (code, tag); rollback")
-    case 2..<5: try connection.query("drop index if exists by_tag")
+    case 2..<5: try connection.query("drop index \(clients.pick(["", "concurrently"])) if exists by_tag")
     case 5: try connection.query("alter table items add column if not exists extra integer not null default 7")
     case 6: try connection.query("alter table items drop column if exists extra")
     case 7: try connection.query("alter table items alter column tag type \(clients.pick(["numeric", "integer"]))")
@@ -237,7 +267,11 @@ final class SQLWorkload {
     let coded = rows.filter { $0[2] != "null" }
     try compare("code in (\((0..<4 * Self.items).map(String.init).joined(separator: ", ")))", with: coded)
     require(Set(coded.map { $0[2] }).count == coded.count, "a unique column has no duplicates", "\(coded)")
-    let orphans = try connection.query("select * from notes where item + 0 not in (select id + 0 from items)")
+    let orphans = try connection.query(
+      """
+      select * from notes where item + 0 not in (select id + 0 from items)
+      or item_code is not null and item_code + 0 not in (select coalesce(code, -1) from items)
+      """)
     require(orphans.isEmpty, "a foreign key holds", "\(orphans)")
     let sum = try connection.query("select sum(balance) from accounts")
     require(sum == [["0"]], "transfers preserve the total", "\(sum)")
@@ -314,6 +348,7 @@ final class SQLWorkload {
     try runs.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     try conversions.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     log.finalConversions = try conversions.convertedTables(connection)
+    try advisoryLocks.checkAtTheEnd(connection)
     if clients.focus == .planned { try planned.checkAtTheEnd(connection) }
     let plannedTables = clients.focus == .planned ? PlannedChangeWorkload.tables.count : 0
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.

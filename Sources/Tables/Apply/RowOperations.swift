@@ -19,6 +19,11 @@ struct RowOperations {
 
   func batch(_ reader: inout ByteReader, _ version: Timestamp) throws(PrepareFailure) -> CommandResult {
     guard let count = try? reader.read(UInt16.self) else { return .malformed }
+    if count >= SortedBatch.operationsMin,
+      try SortedBatch(area: area, operations: reader, count: Int(count)).stage(at: version)
+    {
+      return .batch(Array(repeating: .created(version), count: Int(count)))
+    }
     var outcomes: [RowOutcome] = []
     outcomes.reserveCapacity(Int(count))
     area.buffers.staging.isBatch = true
@@ -81,13 +86,15 @@ struct RowOperations {
   }
 
   @inline(never)
-  private func outcomeIfLocked(_ view: OperationView) throws(PrepareFailure) -> RowOutcome? {
+  func outcomeIfLocked(_ view: OperationView) throws(PrepareFailure) -> RowOutcome? {
     try staging { () throws(PageMissing) -> RowOutcome? in
       #if PLANTED_BUGS
         if PlantedBug.tableLockIgnored.isPlanted, try locks.lockHolder(of: view.table) != nil { return nil }
       #endif
       if try locks.isSealed(view.table) { return .tableNotFound }
-      return try transactions.writer(of: view.stateKey).map { .locked(by: $0.id.begin) }
+      if let writer = try transactions.writer(of: view.stateKey) { return .locked(by: writer.id.begin) }
+      let holder = try StoredLockLookup(area.applied)?.holder(of: view.stateKey, conflictingWith: .update)
+      return holder.map { .locked(by: $0.begin) }
     }
   }
 

@@ -145,7 +145,11 @@ package struct DirectReader {
     #endif
     do throws(PageMissing) {
       if SchemaEpoch.isSchemaKey(key) { return try SchemaEpoch.row(in: applied) }
-      if checksIntents, try transactions.writer(of: key) != nil { return nil }
+      if checksIntents {
+        guard try transactions.writer(of: key) == nil,
+          try StoredLockLookup(applied)?.holder(of: key, conflictingWith: .update) == nil
+        else { return nil }
+      }
       guard let stored = try applied.get(key) else {
         if let since, try applied.snapshot(at: since).nextTombstone(key) != nil { return nil }
         return LockableRow(state: RowState(version: nil, storedBytes: 0, row: nil, isOwn: false), bytes: nil)

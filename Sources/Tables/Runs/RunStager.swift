@@ -11,7 +11,7 @@ import FSStore
 /// No lock has confirmed the rows. The run is therefore merged with the shard's intents and rows, in one pass over each:
 ///
 ///     the row has                                      put or delete      insert
-///     an intent of another transaction                 the command stops before this entry
+///     an intent or stored lock of another transaction  the command stops before this entry
 ///     an intent of this run                            nothing to do: the command is a repetition
 ///     an earlier intent of this transaction            stored             a duplicate, unless that intent deletes the row
 ///     a committed version                              stored             a duplicate
@@ -101,8 +101,10 @@ private struct RunMerge {
   private let isListed: Bool
   private var storedIntents: ForwardProbe
   private var storedRows: ForwardProbe
+  private let storedLocks: StoredLockLookup?
 
   init(_ run: RunRequest, _ request: ShardRequest, isListed: Bool, in applied: ShardView) throws(PageMissing) {
+    storedLocks = try StoredLockLookup(applied)
     storedIntents = try ForwardProbe(kind: TransactionKey.intentKind, in: applied)
     storedRows = try ForwardProbe(kind: StateKey.rowKind, in: applied)
     response = RunResponse(applied.shard, count: 0)
@@ -136,6 +138,7 @@ private struct RunMerge {
   }
 
   @inline(__always) private mutating func verdict(on entry: SortedRun.Entry) throws(PageMissing) -> Verdict {
+    if try storedLocks?.holder(of: entry.key, conflictingWith: .update, besides: begin) != nil { return .blocked }
     // Whether the transaction's latest earlier intent writes the row. The intents of a row are ordered by generation.
     var hasOwnRow: Bool?
     try storedIntents.advance(to: entry.key)

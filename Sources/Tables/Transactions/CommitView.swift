@@ -8,13 +8,16 @@ struct RowWriteView {
   let row: UnsafeRawBufferPointer?
   let generation: UInt32
   let releasesLock: Bool
+  let mode: LockMode
 
   init(from reader: inout ByteReader) throws(DecodeError) {
     key = try reader.readKeyBytes()
     version = try reader.readTimestamp()
     row = try reader.readBool() ? try reader.readSized(limit: ReplicatedRow.bytesMax) : nil
     generation = try reader.read()
-    releasesLock = try reader.readBool()
+    let flags = try reader.read(UInt8.self)
+    releasesLock = flags & 1 != 0
+    mode = try LockMode.decode(flags >> 1) ?? .update
   }
 
   /// Reads a list of writes. Throws unless their keys ascend.
@@ -35,6 +38,7 @@ struct RowWriteView {
   var copied: RowWrite {
     var write = RowWrite(key: Array(key), version: version, row: row.map { Array($0) }, generation: generation)
     write.releasesLock = releasesLock
+    write.mode = mode
     return write
   }
 }
@@ -43,15 +47,15 @@ struct RowWriteView {
 struct RowCheckView {
   let key: UnsafeRawBufferPointer
   let version: Timestamp?
-  let isLocked: Bool
+  let mode: LockMode?
 
   init(from reader: inout ByteReader) throws(DecodeError) {
     key = try reader.readKeyBytes()
     version = try reader.readTimestamp()
-    isLocked = try reader.readBool()
+    mode = try LockMode.decode(try reader.read())
   }
 
-  var copied: RowCheck { RowCheck(key: Array(key), version: version, isLocked: isLocked) }
+  var copied: RowCheck { RowCheck(key: Array(key), version: version, mode: mode) }
 }
 
 /// A view of an encoded `ShardRequest.Action.commit`, so that applying it copies no key and no row.

@@ -91,6 +91,11 @@ struct OnePhaseCommit {
       return try SchemaEpoch.admits(check.version, of: StateKey.table(of: check.key), in: area.applied)
         ? nil : .spansShards
     }
+    if check.mode?.isValidatedByHolder == true {
+      // The leader has checked the lock, under which the row may change but not vanish.
+      guard check.version != nil, try area.applied.get(check.key) == nil else { return nil }
+      return .conflict(Conflict(.changed, key: Array(check.key)))
+    }
     if area.totals.transactions.participants > 0, let other = try transactions.writer(of: check.key),
       other.blocksRead(at: nil)
     {

@@ -2,20 +2,26 @@ import FSPrimitives
 import FSSchema
 import FSStore
 
+/// The first byte of an intent. It says what happens to the row, and in which mode the intent locks the row.
+enum IntentTag {
+  static var delete: UInt8 { 0 }
+  /// A `ReplicatedRow` follows.
+  static var replicated: UInt8 { 2 }
+  private static var modeOffset: UInt8 { 0x10 }
+
+  /// A row follows.
+  static func put(_ mode: LockMode) -> UInt8 { mode == .update ? 1 : modeOffset + mode.rawValue }
+
+  /// Returns nil for an invalid tag.
+  static func mode(of tag: UInt8) -> LockMode? { tag <= replicated ? .update : LockMode(rawValue: tag &- modeOffset) }
+}
+
 /// Stores and resolves the intents on single rows (Docs/Decisions/0105). TransactionEntries.swift has their layout.
 ///
 /// A command handles hundreds of rows in key order. It allocates nothing for a row, and looks up no staged change unless a row
 /// occurs twice. The store finds each entry beside the previous one of its kind (`SlotHints`).
 struct RowIntents {
   let area: StagingArea
-
-  /// The first byte of an intent.
-  private enum Tag: UInt8 {
-    case delete = 0
-    case put = 1
-    /// A `ReplicatedRow` follows.
-    case replicated = 2
-  }
 
   private var versions: VersionWriter { VersionWriter(area: area) }
   private var replicatedRows: ReplicatedRowWriter { ReplicatedRowWriter(area: area) }
@@ -55,13 +61,13 @@ struct RowIntents {
 
   /// Returns false if the intent replaces one from an earlier copy of the request.
   private func store(_ write: RowWrite, isReplicated: Bool, _ begin: Timestamp) throws(PrepareFailure) -> Bool {
-    let tag: Tag = write.row == nil ? .delete : isReplicated ? .replicated : .put
+    let tag = write.row == nil ? IntentTag.delete : isReplicated ? IntentTag.replicated : IntentTag.put(write.mode)
     var isNew = true
     try write.key.withBytes { (row) throws(PrepareFailure) in
       try TransactionKey.withIntent(row, begin, write.generation) { (key) throws(PrepareFailure) in
         let old = try area.appliedValue(key).map { (hash: entryHash(key: key, value: $0), bytes: $0.count) }
         let start = area.buffers.staging.appendRawValue { bytes in
-          bytes.appendLittleEndian(tag.rawValue)
+          bytes.appendLittleEndian(tag)
           write.row?.withBytes { bytes.appendBytes($0) }
         }
         try put(key, valueStart: start, old: old?.hash)
@@ -133,10 +139,10 @@ struct RowIntents {
     _ intent: UnsafeRawBufferPointer, to row: UnsafeRawBufferPointer, mayBeStaged: Bool, at timestamp: Timestamp,
     _ version: Timestamp
   ) throws(PrepareFailure) -> Int {
-    guard intent[0] != Tag.replicated.rawValue else {
-      return try replicatedRows.writeReplicated(row, intent.rest(1), at: timestamp, version)
+    guard intent[0] != IntentTag.replicated else {
+      return try replicatedRows.writeReplicated(row, intent.rest(1), mayBeStaged: mayBeStaged, at: timestamp, version)
     }
-    let new = intent[0] == Tag.delete.rawValue ? nil : intent.rest(1)
+    let new = intent[0] == IntentTag.delete ? nil : intent.rest(1)
     return try versions.writeLate(row, new, mayBeStaged: mayBeStaged, at: timestamp, version)
   }
 }

@@ -33,7 +33,8 @@ extension ShardRequest {
       writer.write(7, key: write.key)
       writer.writeList(write.rows) { $1.encode(into: &$0) }
       writer.writeSized(write.anchor)
-      writer.writeVarint((write.prepares ? 1 : 0) | (write.isReplicated ? 2 : 0))
+      let kind: UInt64 = write.storesLocks ? 4 : write.isReplicated ? 2 : 0
+      writer.writeVarint(kind | (write.prepares ? 1 : 0))
     case .stage(let run):
       writer.write(RunRequest.tag)
       run.encode(into: &writer)
@@ -136,9 +137,10 @@ extension ShardRequest.Action {
     case 6: self = .checkActive(try reader.readKey())
     case 7:
       let (key, rows) = (try reader.readKey(), try RowWriteView.list(from: &reader, atLeast: 0))
-      let (anchor, flags) = (try reader.readKey(), try reader.readCount(0...3))
+      let (anchor, flags) = (try reader.readKey(), try reader.readCount(0...4))
       var write = WriteRequest(key: key, rows: rows.map { $0.copied }, anchor: anchor, prepares: flags & 1 != 0)
       write.isReplicated = flags & 2 != 0
+      write.storesLocks = flags & 4 != 0
       self = .write(write)
     case RunRequest.tag: self = .stage(try RunRequest(from: &reader))
     case CommitView.tag: self = try CommitView(from: &reader).copied
@@ -174,27 +176,44 @@ extension LockRequest {
   fileprivate func encode(into writer: inout ByteWriter) {
     writer.writeList(rows) { writer, row in
       writer.writeSized(row.key)
-      writer.write(row.options.rawValue << 1 | (row.isHeld ? 1 : 0))
+      let flags: UInt8 = row.options.rawValue << 1 | (row.isHeld ? 1 : 0)
+      guard row.mode != nil || row.upgradedMode != nil else { return writer.write(flags) }
+      writer.write(flags | 16)
+      writer.write(row.mode?.rawValue ?? 0)
+      writer.write(row.upgradedMode?.rawValue ?? 0)
     }
     writer.write(mode.rawValue)
     writer.write(generation)
     writer.writeTimestamp(since)
-    writer.write(UInt8((returnsRows ? 1 : 0) | (waits ? 0 : 2)))
+    let flags: UInt8 = (returnsRows ? 1 : 0) | (waits ? 0 : 2)
+    switch queueing {
+    case .untilGranted: writer.write(flags)
+    case .briefly(let milliseconds):
+      writer.write(flags | 4)
+      writer.write(milliseconds)
+    case .outsideQueue: writer.write(flags | 8)
+    }
   }
 
   fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
     let rows = try reader.readList(1...TransactionLimits.keysMax) { (reader) throws(DecodeError) in
       let key = try reader.readKey()
-      let flags = UInt8(try reader.readCount(0...15))
-      return Row(key: key, isHeld: flags & 1 != 0, options: Row.Options(rawValue: flags >> 1))
+      let flags = UInt8(try reader.readCount(0...31))
+      var row = Row(key: key, isHeld: flags & 1 != 0, options: Row.Options(rawValue: flags >> 1 & 7))
+      guard flags & 16 != 0 else { return row }
+      row.mode = try LockMode.decode(try reader.read())
+      row.upgradedMode = try LockMode.decode(try reader.read())
+      return row
     }
     guard let mode = LockMode(rawValue: try reader.read()) else { throw .invalid("an unknown lock mode") }
     let (generation, since, flags) = (
       try reader.read(UInt32.self), try reader.readTimestamp(), try reader.read(UInt8.self)
     )
-    guard flags < 4 else { throw .invalid("unknown lock flags") }
+    guard flags < 12 else { throw .invalid("unknown lock flags") }
     self.init(rows: rows, mode: mode, generation: generation, since: since, returnsRows: flags & 1 != 0)
     waits = flags & 2 == 0
+    if flags & 4 != 0 { queueing = .briefly(milliseconds: try reader.read(UInt16.self)) }
+    if flags & 8 != 0 { queueing = .outsideQueue }
   }
 }
 
@@ -202,7 +221,7 @@ extension RowCheck {
   fileprivate func encode(into writer: inout ByteWriter) {
     writer.writeSized(key)
     writer.writeTimestamp(version)
-    writer.writeBool(isLocked)
+    writer.write(mode?.rawValue ?? 0)
   }
 
   fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
@@ -222,7 +241,8 @@ extension RowWrite {
         row.withBytes { fields.writeBytes($0) }
       }
       fields.write(generation)
-      fields.write(UInt8(releasesLock ? 1 : 0))
+      let modeCode: UInt8 = mode == .update ? 0 : mode.rawValue
+      fields.write(modeCode << 1 | (releasesLock ? 1 : 0))
     }
   }
 }

@@ -149,13 +149,6 @@ package struct ShardRequest: Equatable, Sendable {
   }
 }
 
-package enum LockMode: UInt8, Sendable {
-  /// Excludes writers. Several transactions can hold it.
-  case share = 1
-  /// Excludes writers and all other locks.
-  case update = 2
-}
-
 package struct LockRequest: Equatable, Sendable {
   package struct Row: Equatable, Sendable {
     /// How a row differs from the others of its request. They require cluster version 2.
@@ -164,8 +157,8 @@ package struct LockRequest: Equatable, Sendable {
 
       package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-      /// The row is locked for share.
-      package static var shares: Options { Options(rawValue: 1) }
+      /// The row stays locked only if it does not exist, or if it was locked before.
+      package static var skipsExisting: Options { Options(rawValue: 1) }
       /// A change since the snapshot is no conflict.
       package static var ignoresSnapshot: Options { Options(rawValue: 2) }
       /// The row is not locked. Its latest version is read once the other rows are.
@@ -176,8 +169,13 @@ package struct LockRequest: Equatable, Sendable {
     /// Whether the transaction locked the row before. The request fails if that lock has been lost.
     package var isHeld: Bool
     package var options: Options
+    /// Replaces the request's mode. It requires cluster version 2, like `upgradedMode`.
+    package var mode: LockMode?
+    /// Set for an upgrade: the mode that is held. The lock returns to it while the request waits for an intent or a stored lock.
+    package var upgradedMode: LockMode?
 
-    package init(key: [UInt8], isHeld: Bool, options: Options = []) {
+    package init(key: [UInt8], isHeld: Bool, options: Options = [], mode: LockMode? = nil) {
+      self.mode = mode
       self.key = key
       self.isHeld = isHeld
       self.options = options
@@ -185,8 +183,22 @@ package struct LockRequest: Equatable, Sendable {
 
     /// Returns the row's lock in a request for `requested`, or nil if it gets none.
     package func mode(in requested: LockMode) -> LockMode? {
-      options.contains(.onlyReads) ? nil : options.contains(.shares) ? .share : requested
+      options.contains(.onlyReads) ? nil : mode ?? requested
     }
+
+    /// Returns whether `Options.skipsExisting` leaves the row unlocked.
+    package func isSkipped(_ state: RowState) -> Bool {
+      options.contains(.skipsExisting) && !isHeld && state.row != nil
+    }
+  }
+
+  /// How a request waits for the holders of conflicting locks. The last two require cluster version 2 (Docs/Decisions/0115).
+  package enum Queueing: Equatable, Sendable {
+    case untilGranted
+    /// It leaves a row's queue after this time, and the row is then a conflict.
+    case briefly(milliseconds: UInt16)
+    /// It locks and reads nothing, and delays nobody. The response is `done` once the present holders of its first row are gone.
+    case outsideQueue
   }
 
   /// They are locked in this order.
@@ -200,6 +212,7 @@ package struct LockRequest: Equatable, Sendable {
   package var returnsRows: Bool
   /// If false, a row that another transaction has locked or written is a conflict.
   package var waits = true
+  package var queueing = Queueing.untilGranted
 
   package init(rows: [Row], mode: LockMode, generation: UInt32, since: Timestamp?, returnsRows: Bool) {
     (self.rows, self.mode, self.generation) = (rows, mode, generation)
@@ -212,10 +225,13 @@ package struct RowCheck: Equatable, Sendable {
   package var key: [UInt8]
   /// The version that the transaction saw; nil if there was no row.
   package var version: Timestamp?
-  package var isLocked: Bool
+  /// The mode that the transaction must still hold; nil if it has only read the row.
+  package var mode: LockMode?
 
-  package init(key: [UInt8], version: Timestamp?, isLocked: Bool) {
-    (self.key, self.version, self.isLocked) = (key, version, isLocked)
+  package init(key: [UInt8], version: Timestamp?, mode: LockMode?) {
+    self.key = key
+    self.version = version
+    self.mode = mode
   }
 }
 
@@ -230,6 +246,8 @@ package struct RowWrite: Equatable, Sendable {
   package var generation: UInt32
   /// Whether the intent replaces the row's lock in the leader's memory.
   package var releasesLock = false
+  /// The mode of the row's lock, which an intent records.
+  package var mode = LockMode.update
 
   package init(key: [UInt8], version: Timestamp?, row: [UInt8]?, generation: UInt32) {
     (self.key, self.version, self.row, self.generation) = (key, version, row, generation)
@@ -248,6 +266,8 @@ package struct WriteRequest: Equatable, Sendable {
   package var prepares: Bool
   /// Whether the rows are `ReplicatedRow`s. They need no locks, and only the anchor's version is checked.
   package var isReplicated = false
+  /// Whether the rows are not written, and only their locks are stored (`StoredLocks`). It requires cluster version 2.
+  package var storesLocks = false
 
   package init(key: [UInt8], rows: [RowWrite], anchor: [UInt8], prepares: Bool) {
     (self.key, self.rows, self.anchor, self.prepares) = (key, rows, anchor, prepares)

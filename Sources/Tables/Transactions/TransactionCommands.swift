@@ -17,6 +17,7 @@ struct TransactionCommands {
   let isFenced: Bool
 
   private var rowIntents: RowIntents { RowIntents(area: area) }
+  private var storedLocks: StoredLocks { StoredLocks(area: area) }
   private var locks: TableLockLookup { TableLockLookup(applied: area.applied) }
   private var lockCommands: TableLockCommands { TableLockCommands(area: area) }
   private var idempotency: IdempotentWrites { IdempotentWrites(area: area) }
@@ -44,7 +45,7 @@ struct TransactionCommands {
     switch request.action {
     case .write(let write):
       guard write.rows.allSatisfy({ area.state.owns($0.key) }) else { return .transaction(id, .wrongShard) }
-      guard write.isReplicated ? replicatedRows.areValidReplicated(write.rows) : areValid(write.rows) else {
+      guard write.isReplicated ? replicatedRows.areValidReplicated(write.rows) : isValid(write) else {
         return .malformed
       }
       guard write.isReplicated == isFenced else { return .transaction(id, .fenced) }
@@ -83,9 +84,11 @@ struct TransactionCommands {
     return .transaction(id, response)
   }
 
-  private func areValid(_ writes: [RowWrite]) -> Bool {
-    !area.catalog.isSystemCatalog
-      && writes.allSatisfy { write in
+  private func isValid(_ request: WriteRequest) -> Bool {
+    guard !area.catalog.isSystemCatalog else { return false }
+    // A lock needs no key that a row could have.
+    return request.storesLocks
+      || request.rows.allSatisfy { write in
         withBytes(write.key, write.row ?? []) { area.state.isValidWrite(of: write.row == nil ? nil : $1, at: $0) }
       }
   }
@@ -105,10 +108,14 @@ struct TransactionCommands {
       guard own.id == id, !own.isDecided, try transactions.recordedStatus(of: id) == nil else {
         return Conflict(.aborted, key: write.key)
       }
-      return try rowIntents.conflict(with: write, of: id)
+      return try write.storesLocks ? storedLocks.conflict(with: write.rows) : rowIntents.conflict(with: write, of: id)
     }
     if let obstacle { return .conflict(obstacle) }
-    try rowIntents.store(write, for: &own)
+    if write.storesLocks {
+      try storedLocks.store(write.rows, for: &own)
+    } else {
+      try rowIntents.store(write, for: &own)
+    }
     if write.prepares {
       own.preparedAt = own.preparedAt ?? version
       own.discarded = request.discarded
@@ -194,6 +201,10 @@ struct TransactionCommands {
     try rowIntents.resolve(of: &own, countMax: countMax, version)
     if own.hasRuns, own.intents == before {
       try RunResolver(area: area).resolveExtent(of: &own, intentsMax: countMax, version)
+    }
+    // Readers wait for the other intents, so stored locks come after them.
+    if own.storedLocks > 0, before - own.storedLocks == own.lockedTables.count {
+      try storedLocks.remove(of: &own, countMax: countMax)
     }
     if own.intents == own.lockedTables.count {
       try lockCommands.resolveTableLocks(of: &own, max(0, countMax - Int(before - own.intents)))

@@ -9,11 +9,13 @@ import FSStore
 //     2C                                                         the horizon: records up to this begin may be gone
 //     2C 00                                                      the `SchemaEpoch`
 //     2C | transaction id                                        a `TransactionRecord`
-//     34 | state key without its kind | begin 8 | generation 4   an intent: 00 deletes the row, 01 | row writes it
+//     34 | state key without its kind | begin 8 | generation 4   an intent: an `IntentTag`, and the row unless it is deleted
 //     35 | begin 8 | generation 4 | state key                    nothing; lists a transaction's intents in order
 //     36 | begin 8                                               a `Participant`
 //     37 | table id 4                                            a `TableLock`
 //     38 | begin 8 | table id 4                                  a `RunExtent`; covers the intents that are not listed
+//     39 | state key without its kind | begin 8                  a stored lock (`StoredLocks`): its mode
+//     3A | begin 8 | state key                                   nothing; lists a transaction's stored locks
 //
 // Numbers in keys are big-endian. All intents on one row belong to one transaction. Records are copied by a split and
 // transferred by a merge. A shard that has participants cannot be split, merged into its neighbour or closed, and a
@@ -100,11 +102,12 @@ enum TransactionKey {
     case recordKind:
       key.elementsEqual(horizon) || key.elementsEqual(schemaEpoch)
         ? value.count == 8 : key.count == 1 + TransactionID.byteCount && TransactionRecord(value) != nil
-    case intentKind: key.count >= StateKey.rowPrefixBytes + writerBytes && (value.first ?? 3) <= 2
+    case intentKind: key.count >= StateKey.rowPrefixBytes + writerBytes && value.first.flatMap(IntentTag.mode) != nil
     case listKind: key.count >= 1 + writerBytes + StateKey.rowPrefixBytes && value.isEmpty
     case participantKind: key.count == 9 && Participant(value) != nil
     case TableLock.kind: TableLock.isEntry(key, value)
     case RunExtent.kind: RunExtent.isEntry(key, value)
+    case StoredLocks.kind, StoredLocks.listKind: StoredLocks.isEntry(key, value)
     default: false
     }
   }
@@ -174,7 +177,8 @@ extension TransactionRecord {
 /// A shard's part in a transaction that has stored intents there. It exists until the intents are resolved and, at the
 /// anchor, until all other participants have recorded the commit.
 ///
-///     id 16 | anchor, lowest, highest: sized | intents 8 | prepared at 8 | decided 1 | committed at 8
+///     id 16 | anchor, lowest, highest: sized | intents 8 | prepared at 8 | flags 1 (1: decided, 2: has stored locks)
+///         | with stored locks, their number 8 | committed at 8
 ///         | discarded generations | keys of the other participants | with table locks or runs, the locked tables
 ///         | with runs, their attempt 4
 package struct Participant: Equatable, Sendable {
@@ -184,8 +188,9 @@ package struct Participant: Equatable, Sendable {
   /// The routing prefixes (`StateKey.routingPrefix`) of the lowest and the highest key with an intent.
   package internal(set) var lowest: [UInt8]
   var highest: [UInt8]
-  /// Includes one for each of `lockedTables`, and for each `RunExtent`.
+  /// Includes one for each of `lockedTables`, for each `RunExtent` and for each stored lock.
   package internal(set) var intents: UInt64 = 0
+  package internal(set) var storedLocks: UInt64 = 0
   var lockedTables: [TableID] = []
   /// The timestamp of the first prepare. The commit timestamp is not lower.
   var preparedAt: Timestamp?
@@ -215,7 +220,7 @@ package struct Participant: Equatable, Sendable {
     #if PLANTED_BUGS
       if PlantedBug.readIgnoresPrepared.isPlanted { return false }
     #endif
-    guard intents > 0, let preparedAt, !isDecided || committedAt != nil else { return false }
+    guard intents > storedLocks, let preparedAt, !isDecided || committedAt != nil else { return false }
     return committedAt ?? preparedAt <= timestamp ?? Timestamp(.max)
   }
 
@@ -251,7 +256,8 @@ package struct Participant: Equatable, Sendable {
     for key in [anchor, lowest, highest] { writer.writeSized(key) }
     writer.write(intents)
     writer.writeTimestamp(preparedAt)
-    writer.writeBool(isDecided)
+    writer.write(UInt8((isDecided ? 1 : 0) | (storedLocks > 0 ? 2 : 0)))
+    if storedLocks > 0 { writer.write(storedLocks) }
     writer.writeTimestamp(committedAt)
     writer.writeGenerations(discarded)
     writer.writeKeys(others)
@@ -267,7 +273,10 @@ package struct Participant: Equatable, Sendable {
       id = try TransactionID(from: &reader)
       (anchor, lowest, highest) = (try reader.readKey(), try reader.readKey(), try reader.readKey())
       (intents, preparedAt) = (try reader.read(), try reader.readTimestamp())
-      (isDecided, committedAt) = (try reader.readBool(), try reader.readTimestamp())
+      let flags = try reader.readCount(0...3)
+      isDecided = flags & 1 != 0
+      if flags & 2 != 0 { storedLocks = try reader.read() }
+      committedAt = try reader.readTimestamp()
       discarded = try reader.readGenerations()
       others = try reader.readKeys(0...TransactionLimits.participantsMax)
       if !reader.isAtEnd {

@@ -55,6 +55,19 @@ struct TransactionLookup {
     return try participant(begunAt: TransactionKey.writer(ofIntent: key).begin)
   }
 
+  /// Returns whether the result of `writer(of:)` has locked the row in a mode that conflicts with `mode`.
+  func excludes(_ writer: Participant, _ mode: LockMode, from row: [UInt8]) throws(PageMissing) -> Bool {
+    guard !mode.allowsWrite, !writer.lockedTables.contains(StateKey.table(of: row)) else { return true }
+    let prefix = [TransactionKey.intentKind] + row.dropFirst()
+    let cursor = try applied.cursor()
+    var isOn = try cursor.seek(atOrAfter: prefix)
+    while isOn, try cursor.key().starts(with: prefix) {
+      if mode.conflicts(with: IntentTag.mode(of: try cursor.value()[0]) ?? .update) { return true }
+      isOn = try cursor.next()
+    }
+    return false
+  }
+
   /// Returns another transaction whose intents in `range` a read at `timestamp` may have to wait for.
   func blocker(in range: KeyRange, at timestamp: Timestamp?, besides own: TransactionID? = nil)
     throws(PageMissing) -> Participant?

@@ -107,6 +107,7 @@ struct TransactionReader {
 
   private func readLocked(_ lock: LockRequest, _ request: ShardRequest) throws(PageMissing) -> ShardResponse {
     let keys = lock.rows.map { $0.key }
+    let storedLocks = try StoredLockLookup(applied)
     let writers = try WriterSearch(rowCount: keys.count, in: applied)
     return try readEach(keys) { (index) throws(PageMissing) in
       let key = keys[index]
@@ -118,8 +119,17 @@ struct TransactionReader {
       }
       let options = lock.rows[index].options
       let writer = try writers.writer(of: key)
-      if let writer, writer.id != request.transaction, !options.contains(.onlyReads) || writer.blocksRead(at: nil) {
-        return .stop(.blocked(by: writer.id, key: key))
+      let mode = lock.rows[index].mode(in: lock.mode)
+      if let writer, writer.id != request.transaction {
+        // Even with a compatible mode, the latest version depends on the outcome of a writer that is committing.
+        var isBlocked = writer.blocksRead(at: nil) && (lock.waits || writer.isDecided)
+        if !isBlocked, let mode { isBlocked = try transactions.excludes(writer, mode, from: key) }
+        if isBlocked { return .stop(.blocked(by: writer.id, key: key)) }
+      }
+      if let mode,
+        let holder = try storedLocks?.holder(of: key, conflictingWith: mode, besides: request.transaction.begin)
+      {
+        return .stop(.blocked(by: holder, key: key))
       }
       var state = try state(of: key, at: nil, hasIntent: writer?.id == request.transaction, request)
       if options.isDisjoint(with: [.onlyReads, .ignoresSnapshot]), let since = lock.since,
@@ -244,6 +254,13 @@ struct TransactionReader {
     let others = try WriterSearch(rowCount: checks.count, besides: id, in: applied)
     let response = try readEach(checks.map(\.key)) { (index) throws(PageMissing) in
       let key = checks[index].key
+      if checks[index].mode?.isValidatedByHolder == true {
+        // The leader has checked the lock, under which the row may change but not vanish.
+        if checks[index].version != nil, !SchemaEpoch.isSchemaKey(key), try applied.getInOrder(key) == nil {
+          return .stop(.conflict(Conflict(.changed, key: key)))
+        }
+        return .row(RowState(version: nil, storedBytes: 0, row: nil, isOwn: false))
+      }
       if SchemaEpoch.isSchemaKey(key) {
         let epoch = try SchemaEpoch.row(in: applied).state
         return epoch.version == checks[index].version ? .row(epoch) : .stop(.conflict(Conflict(.lockLost, key: key)))

@@ -69,7 +69,7 @@ struct ReadSet {
     guard !rows.isEmpty else { return [] }
     return rows.filter { !isLocked($0.key) }.map {
       SizedCheck(
-        check: RowCheck(key: $0.key, version: $0.value.version, isLocked: false), storedBytes: $0.value.storedBytes)
+        check: RowCheck(key: $0.key, version: $0.value.version, mode: nil), storedBytes: $0.value.storedBytes)
     }
   }
 }
@@ -86,6 +86,7 @@ struct SizedCheck {
 extension SizedCheck {
   /// The check of a row that is locked but not written.
   init(locked key: [UInt8], _ entry: WriteBuffer.Entry) {
-    self.init(check: RowCheck(key: key, version: entry.version, isLocked: true), storedBytes: entry.storedBytes)
+    self.init(
+      check: RowCheck(key: key, version: entry.version, mode: entry.checkedMode), storedBytes: entry.storedBytes)
   }
 }

@@ -24,16 +24,16 @@ final class StatementRunner {
   private let lane: Lane
   private let client: ShardClient
   private let coordinator: TransactionCoordinator
+  private let spiller: LockSpiller
 
-  /// The rows that one transaction may have locked without having written them.
-  static let locksMax = 100_000
   /// The requests to shards that one page of a scan may take.
   private static let scanRequestsMax = 64
 
-  init(lane: Lane, client: ShardClient, coordinator: TransactionCoordinator) {
+  init(lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, spiller: LockSpiller) {
     self.lane = lane
     self.client = client
     self.coordinator = coordinator
+    self.spiller = spiller
   }
 
   /// The rows of one statement.
@@ -91,8 +91,9 @@ final class StatementRunner {
     _ keys: [[UInt8]], at timestamp: Timestamp?, isTracked: Bool, in transaction: Transaction, until deadline: Instant,
     then done: @escaping (Result<[RowState], Problem>) -> Void
   ) {
+    let stored = unwritten(keys, in: transaction)
     collect(keys, in: transaction, then: done) {
-      fetch($0, at: timestamp, isTracked: isTracked, in: transaction, into: $1, until: deadline, then: $2)
+      fetch(stored, at: timestamp, isTracked: isTracked, in: transaction, into: $0, until: deadline, then: $1)
     }
   }
 
@@ -101,9 +102,27 @@ final class StatementRunner {
     _ keys: [[UInt8]], _ request: SessionLock, in transaction: Transaction, until deadline: Instant,
     then done: @escaping (Result<[RowState], Problem>) -> Void
   ) {
-    collect(keys, in: transaction, then: done) {
-      lock($0, request, in: transaction, into: $1, until: deadline, then: $2)
+    guard !transaction.mustSpillLocks else {
+      return spiller.spill(transaction) { [self] problem in
+        if let problem { return done(.failure(problem)) }
+        lock(keys, request, in: transaction, until: deadline, then: done)
+      }
     }
+    let needed = sorted(keys).filter { key in
+      guard let entry = transaction.buffer[key] else { return true }
+      return !entry.isWritten || !entry.mode.covers(request.mode)
+    }
+    collect(keys, in: transaction, then: done) {
+      lock(needed, transaction.supported(request), in: transaction, into: $0, until: deadline, then: $1)
+    }
+  }
+
+  /// Locks rows in memory again, so that they can be written although their locks have been stored. The stored locks keep their modes.
+  func relock(
+    _ keys: [[UInt8]], in transaction: Transaction, until deadline: Instant, then done: @escaping ShardClient.Completion
+  ) {
+    let request = transaction.supported(SessionLock(.noKeyUpdate, ignoresSnapshot: true))
+    lock(sorted(keys), request, in: transaction, into: nil, until: deadline, then: done)
   }
 
   /// Locks or reads rows in the given order, each as its options say, and returns them by their keys. The transaction must not have
@@ -118,10 +137,23 @@ final class StatementRunner {
     // Rows that fit on their own must not fail because of those that travel with them.
     found.bytesMax = 2 * TableLimits.pageBytesMax
     // An earlier attempt may have locked some of them.
-    let rows = rows.map { LockRequest.Row(key: $0.key, isHeld: transaction.buffer[$0.key] != nil, options: $0.options) }
+    let rows = rows.map { Self.completed($0, .update, in: transaction) }
     lock(rows: rows, SessionLock(.update), in: transaction, into: found, until: deadline) { problem in
       done(problem.map { .failure($0) } ?? .success(found.byKey))
     }
+  }
+
+  /// Adds to a row of a request for `mode` what the transaction already holds.
+  private static func completed(_ wanted: LockRequest.Row, _ mode: LockMode, in transaction: Transaction)
+    -> LockRequest.Row
+  {
+    guard let entry = transaction.buffer[wanted.key] else { return wanted }
+    var row = wanted
+    row.isHeld = true
+    guard transaction.hasAllLockModes, let mode = row.mode(in: mode), !entry.mode.covers(mode) else { return row }
+    row.upgradedMode = entry.mode
+    if entry.isWritten { row.options.insert(.ignoresSnapshot) }
+    return row
   }
 
   private func unwritten(_ keys: [[UInt8]], in transaction: Transaction) -> [[UInt8]] {
@@ -131,10 +163,10 @@ final class StatementRunner {
   /// Takes the rows that the transaction has written from its buffer, and the others from `read`.
   private func collect(
     _ keys: [[UInt8]], in transaction: Transaction, then done: @escaping (Result<[RowState], Problem>) -> Void,
-    read: ([[UInt8]], Found, @escaping ShardClient.Completion) -> Void
+    read: (Found, @escaping ShardClient.Completion) -> Void
   ) {
     let found = Found()
-    read(unwritten(keys, in: transaction), found) { problem in
+    read(found) { problem in
       done(problem.map { .failure($0) } ?? .success(Self.states(of: keys, among: found, in: transaction)))
     }
   }
@@ -200,7 +232,10 @@ final class StatementRunner {
     _ keys: [[UInt8]], _ wanted: SessionLock, in transaction: Transaction, into found: Found?, until deadline: Instant,
     then done: @escaping ShardClient.Completion
   ) {
-    let rows = keys.map { LockRequest.Row(key: $0, isHeld: transaction.buffer[$0] != nil) }
+    let options: LockRequest.Row.Options = wanted.skipsExisting ? .skipsExisting : []
+    let rows = keys.map {
+      Self.completed(LockRequest.Row(key: $0, isHeld: false, options: options), wanted.mode, in: transaction)
+    }
     lock(rows: rows, wanted, in: transaction, into: found, until: deadline, then: done)
   }
 
@@ -209,9 +244,6 @@ final class StatementRunner {
     until deadline: Instant,
     then done: @escaping ShardClient.Completion
   ) {
-    guard transaction.buffer.count + rows.count <= Self.locksMax else {
-      return done(Problem(.tooLarge, "A transaction can lock \(Self.locksMax) rows without writing them. Lock fewer."))
-    }
     let runs = client.partition(rows, countMax: TransactionLimits.keysMax, key: { $0.key }, bytes: { $0.key.count })
     let generation = transaction.buffer.generation
     var failure: Problem?
@@ -224,6 +256,7 @@ final class StatementRunner {
           since: wanted.ignoresSnapshot ? nil : transaction.snapshot,
           returnsRows: found != nil)
         request.waits = wanted.waits
+        if let patience = wanted.patienceMilliseconds { request.queueing = .briefly(milliseconds: patience) }
         return transaction.request(.lock(request))
       } take: { [self] response, rows in
         guard case .rows(let states, let shard) = response else { return nil }
@@ -234,11 +267,14 @@ final class StatementRunner {
           return rows.count
         }
         for (row, state) in zip(rows, states) {
-          if let held = transaction.buffer[row.key], held.version != state.version {
+          let held = transaction.buffer[row.key]
+          if let held, !held.mode.isValidatedByHolder, held.version != state.version {
             failure = Problem(Conflict(.changed, key: row.key, committedAt: state.version), lane.catalog)
           }
-          if let mode = row.mode(in: wanted.mode) { transaction.buffer.noteLocked(row.key, mode, state) }
-          found?.add(row.key, state)
+          if let mode = row.mode(in: wanted.mode), !row.isSkipped(state) {
+            transaction.buffer.noteLocked(row.key, mode, state)
+          }
+          if held?.isWritten != true { found?.add(row.key, state) }
         }
         if found?.isTooLarge == true { failure = failure ?? Self.tooManyBytes }
         if transaction.end != nil {
@@ -338,6 +374,12 @@ final class StatementRunner {
     if isWanted: @escaping () -> Bool,
     then done: @escaping (Result<WriteOutcome, Problem>) -> Void
   ) {
+    guard !transaction.mustSpillLocks else {
+      return spiller.spill(transaction) { [self] problem in
+        if let problem { return done(.failure(problem)) }
+        write(operations, in: transaction, until: deadline, if: isWanted, then: done)
+      }
+    }
     let found = operations.contains { $0.kind == .patch } ? Found() : nil
     let keys = sorted(operations.map(\.key)).filter { key in
       guard let entry = transaction.buffer[key], entry.mode == .update else { return true }

@@ -30,6 +30,8 @@ final class Transaction {
   var usedAt: Instant
   /// When the transaction began, or last stored a part of a run. `transaction-timeout` counts from then.
   var progressAt: Instant
+  /// The oldest timestamp at which the transaction may still read. A session at read committed clears it between statements.
+  var oldestRead: Timestamp?
   /// Whether a statement is running.
   var isBusy = false
   var isCommitting = false
@@ -41,6 +43,12 @@ final class Transaction {
   var freesSpace = false
   /// `Catalog.linkEpoch` when the transaction began.
   var linkEpoch: UInt64 = 0
+  /// Whether the transaction began at cluster version 2, and so may use all modes and options of locks.
+  var hasAllLockModes = false
+  /// The number of rows in `buffer` at which `LockSpiller` stores the locks in their shards.
+  var lockSpillThreshold = Int.max
+  /// Whether a row that is missing from `buffer` may have a stored lock.
+  var hasStoredLocks = false
   var end: TransactionEnd?
   /// The repetitions of a running commit, which are called when it ends.
   var waitingForEnd: [(TransactionEnd) -> Void] = []
@@ -78,11 +86,18 @@ final class Transaction {
     beganAt = now
     usedAt = now
     progressAt = now
+    oldestRead = id.begin
     buffer = WriteBuffer(seed: seed)
   }
 
   /// The timestamp of all reads, or nil if each statement has its own.
   var snapshot: Timestamp? { isolation == .readCommitted ? nil : id.begin }
+  /// The oldest timestamp whose row versions and stored tables the transaction needs, or nil if it needs none.
+  var oldestSnapshot: Timestamp? {
+    // Intents that were rolled back can be in a table that no lock protects any more, and the commit has to reach them.
+    guard isolation == .readCommitted, buffer.discarded.isEmpty else { return id.begin }
+    return isInteractive && !isBusy ? nil : oldestRead
+  }
   /// Whether reads are validated at commit.
   var tracksReads: Bool { isolation == .serializable && !isReadOnly }
   /// A request reports the end of a transaction and tracks its reads. A direct read does neither.
@@ -97,6 +112,17 @@ final class Transaction {
     request.freesSpace = freesSpace
     if let runs { request.intentsMax = runs.intentsMax }
     return request
+  }
+
+  var mustSpillLocks: Bool { buffer.count >= lockSpillThreshold }
+
+  /// Returns a lock that covers the wanted one, and that all nodes understand.
+  func supported(_ wanted: SessionLock) -> SessionLock {
+    guard !hasAllLockModes else { return wanted }
+    var lock = wanted
+    lock.mode = wanted.mode.inFirstVersion
+    lock.skipsExisting = false
+    return lock
   }
 
   func noteLocks(in shard: ShardID) { if !lockedShards.contains(shard) { lockedShards.append(shard) } }

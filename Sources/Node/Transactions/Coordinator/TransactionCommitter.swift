@@ -86,7 +86,7 @@ final class TransactionCommitter {
       weight += sized.weight
       checks.append(sized.check)
     }
-    let reads = transaction.reads.checks { transaction.buffer[$0] != nil }
+    let reads = transaction.reads.checks { transaction.buffer.validatesVersion(of: $0) }
     if !reads.isEmpty {
       weight += reads.reduce(0) { $0 + $1.weight }
       checks += reads.map(\.check)
@@ -122,7 +122,7 @@ final class TransactionCommitter {
         done(problem.map { .aborted($0) } ?? .committed(transaction.id.begin))
       }
     }
-    let reads = transaction.reads.checks { transaction.buffer[$0] != nil }
+    let reads = transaction.reads.checks { transaction.buffer.validatesVersion(of: $0) }
     if !reads.isEmpty {
       checks.rows += reads
       checks.rows.sort { [UInt8].precedes($0.check.key, $1.check.key) }

@@ -44,6 +44,7 @@ final class TransactionCoordinator {
   /// Oldest first.
   var transactions: [Transaction] { active.values.sorted { $0.id.begin < $1.id.begin } }
   var oldestBegin: Timestamp? { active.keys.lazy.map(\.begin).min() }
+  var oldestSnapshot: Timestamp? { active.values.lazy.compactMap(\.oldestSnapshot).min() }
   func transaction(_ id: TransactionID) -> Transaction? { active[id] }
   func end(of id: TransactionID) -> TransactionEnd? { ended[id] }
 
@@ -93,6 +94,8 @@ final class TransactionCoordinator {
       id: id, user: user, isolation: isolation, isReadOnly: isReadOnly, firstNewTable: firstNewTable, now: lane.now,
       seed: lane.settings.seed)
     transaction.linkEpoch = lane.catalog.linkEpoch
+    transaction.hasAllLockModes = lane.catalog.clusterVersion >= .second
+    transaction.lockSpillThreshold = settings.lockSpillCount
     active[id] = transaction
     lane.hooks.startTransactionTimer()
     return transaction
@@ -107,7 +110,7 @@ final class TransactionCoordinator {
     transaction.countedBytes = bytes
   }
 
-  /// Whether the transactions hold far more memory than they should. Locks and read sets cannot be moved to the shards.
+  /// Whether the transactions hold far more memory than they should. Read sets cannot be moved to the shards.
   var isOverMemory: Bool { memoryBytes > 2 * settings.memoryBytes }
 
   /// Aborts a transaction that holds more than its share while memory is short, and returns the reason.

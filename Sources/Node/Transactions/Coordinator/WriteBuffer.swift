@@ -18,21 +18,24 @@ final class WriteBuffer {
   }
 
   struct Entry {
-    var mode: LockMode
+    fileprivate(set) var mode: LockMode
     let lockedIn: UInt32
     /// The committed row when it was locked. See `RowState`.
     fileprivate(set) var version: Timestamp?
-    let storedBytes: Int
-    fileprivate let origin: Timestamp?
+    fileprivate(set) var storedBytes: Int
+    fileprivate var origin: Timestamp?
     /// Whether the transaction saw a row when it took the lock, and whether that was its own intent.
-    fileprivate let exists: Bool
-    fileprivate let isIntent: Bool
+    fileprivate var exists: Bool
+    fileprivate var isIntent: Bool
     fileprivate(set) var write: Write?
     /// The writes that a rollback to a savepoint can restore, oldest first. There is at most one for each generation.
     /// Nil is cheaper to copy than an empty array.
     fileprivate var earlierWrites: [Write]?
 
     var isWritten: Bool { write != nil }
+
+    /// The mode that a commit requires of a row that is not written. With the row's version, any mode that excludes writers will do.
+    var checkedMode: LockMode { mode.isValidatedByHolder ? mode : .share }
 
     /// The row when it was locked. Its contents are not kept.
     var base: RowState {
@@ -52,14 +55,16 @@ final class WriteBuffer {
   enum LockState {
     case unlocked(Gap)
     /// See `Entry.version`.
-    case locked(version: Timestamp?)
-    case written
+    case locked(LockMode, version: Timestamp?)
+    case written(LockMode)
   }
 
   private var entries: OrderedKeyMap<Entry>
   private var savepoints: [(name: String, generation: UInt32)] = []
   /// The undo log: each row's first write after each savepoint, oldest first.
   private var undoLog: [(generation: UInt32, position: Int)] = []
+  /// The upgrades of locks after a savepoint, oldest first, each with the mode that it replaced.
+  private var upgrades: [(generation: UInt32, key: [UInt8], mode: LockMode)] = []
   private(set) var generation: UInt32 = 0
   private(set) var discarded: [Range<UInt32>] = []
   /// The generations below this one may have intents.
@@ -87,15 +92,42 @@ final class WriteBuffer {
   func lockState(of key: UnsafeRawBufferPointer) -> LockState {
     switch entries.locate(key) {
     case .gap(let gap): .unlocked(gap)
-    case .element(let position): entries[position].isWritten ? .written : .locked(version: entries[position].version)
+    case .element(let position):
+      entries[position].isWritten
+        ? .written(entries[position].mode) : .locked(entries[position].mode, version: entries[position].version)
     }
   }
 
   func noteLocked(_ key: [UInt8], _ mode: LockMode, _ state: RowState) {
     switch key.withBytes({ entries.locate($0) }) {
     case .gap(let gap): noteFirstLock(key, mode, state, at: gap)
-    case .element(let position): if mode == .update { entries[position].mode = mode }
+    case .element(let position): noteRepeatedLock(at: position, mode, state)
     }
+  }
+
+  private func noteRepeatedLock(at position: Int, _ mode: LockMode, _ state: RowState) {
+    let held = entries[position].mode
+    if held.isValidatedByHolder {
+      // The earlier lock has allowed other transactions to change the row.
+      entries[position].version = state.version
+      entries[position].storedBytes = state.storedBytes
+      entries[position].origin = state.origin
+      entries[position].exists = state.row != nil
+      entries[position].isIntent = state.isOwn
+    }
+    guard !held.covers(mode) else { return }
+    if let savepoint = savepoints.last, entries[position].lockedIn < savepoint.generation {
+      upgrades.append((generation, entries.key(at: position), held))
+    }
+    entries[position].mode = held.joined(with: mode)
+  }
+
+  /// Returns whether the row is locked in a mode that allows `write`.
+  func canWrite(_ key: [UInt8]) -> Bool { position(of: key).map { entries[$0].mode.allowsWrite } ?? false }
+
+  /// Returns whether the row's lock is checked together with its version, so that a read of the row needs no check.
+  func validatesVersion(of key: [UInt8]) -> Bool {
+    position(of: key).map { !entries[$0].mode.isValidatedByHolder } ?? false
   }
 
   /// Like `noteLocked`, for a row that `lockState` has just found to be unlocked.
@@ -112,9 +144,9 @@ final class WriteBuffer {
     if let position = position(of: key) { entries[position].version = version }
   }
 
-  /// Buffers a write of a row that is locked for update.
+  /// Buffers a write of a row for which `canWrite` is true.
   func write(_ key: [UInt8], _ row: [UInt8]?) {
-    guard let position = position(of: key), entries[position].mode == .update else {
+    guard let position = position(of: key), entries[position].mode.allowsWrite else {
       preconditionFailure("a row is locked before it is written")
     }
     // An earlier write is needed only if a savepoint lies in between.
@@ -155,10 +187,12 @@ final class WriteBuffer {
       let version = entries[position].version
       let storedBytes = entries[position].storedBytes
       if let write = entries[position].write {
-        let row = RowWrite(key: key, version: version, row: write.row, generation: write.generation)
+        var row = RowWrite(key: key, version: version, row: write.row, generation: write.generation)
+        row.mode = entries[position].mode
         written(SizedWrite(write: row, storedBytes: storedBytes))
       } else {
-        locked(SizedCheck(check: RowCheck(key: key, version: version, isLocked: true), storedBytes: storedBytes))
+        let check = RowCheck(key: key, version: version, mode: entries[position].checkedMode)
+        locked(SizedCheck(check: check, storedBytes: storedBytes))
       }
       next = entries.next(after: position)
     }
@@ -293,6 +327,13 @@ final class WriteBuffer {
     return rounds
   }
 
+  /// Removes the entry of a lock that its shard has stored, unless the row has been written or the lock upgraded meanwhile.
+  func noteStored(_ lock: RowWrite) {
+    guard let position = position(of: lock.key), !entries[position].isWritten, lock.mode.covers(entries[position].mode)
+    else { return }
+    removeEntry(at: position)
+  }
+
   private func removeEntry(at position: Int) {
     assert(!entries[position].isWritten, "the writes of an entry are removed first")
     byteCount -= entries.key(at: position).count + Self.entryBytes
@@ -318,12 +359,15 @@ final class WriteBuffer {
   func release(savepoint name: String) -> Bool {
     guard let index = index(ofSavepoint: name) else { return false }
     savepoints.removeSubrange(index...)
-    if savepoints.isEmpty { undoLog.removeAll(keepingCapacity: true) }
+    if savepoints.isEmpty {
+      undoLog.removeAll(keepingCapacity: true)
+      upgrades = []
+    }
     return true
   }
 
-  /// Undoes everything since a savepoint, which remains. Returns the undone generations and the rows that are no longer
-  /// locked, or nil if there is no such savepoint.
+  /// Undoes everything since a savepoint, which remains. Returns the undone generations and the rows that others can
+  /// change again, or nil if there is no such savepoint.
   func rollBack(toSavepoint name: String) -> (
     generations: Range<UInt32>, unlocked: [(key: [UInt8], base: RowState)]
   )? {
@@ -335,8 +379,16 @@ final class WriteBuffer {
     }
     var unlocked: [(key: [UInt8], base: RowState)] = []
     while let newest = entries.newest, entries[newest].lockedIn >= undone.lowerBound {
-      unlocked.append((entries.key(at: newest), entries[newest].base))
+      if !entries[newest].mode.isValidatedByHolder { unlocked.append((entries.key(at: newest), entries[newest].base)) }
       removeEntry(at: newest)
+    }
+    while let last = upgrades.last, last.generation >= undone.lowerBound {
+      upgrades.removeLast()
+      guard let position = position(of: last.key) else { continue }
+      if last.mode.isValidatedByHolder, !entries[position].mode.isValidatedByHolder {
+        unlocked.append((last.key, entries[position].base))
+      }
+      entries[position].mode = last.mode
     }
     if storedBefore > undone.lowerBound {
       discarded = discarded.filter { $0.lowerBound < undone.lowerBound } + [undone]
@@ -372,6 +424,7 @@ struct SizedWrite {
 extension SizedWrite {
   init(_ key: [UInt8], _ entry: WriteBuffer.Entry, _ write: WriteBuffer.Write) {
     self.write = RowWrite(key: key, version: entry.version, row: write.row, generation: write.generation)
+    self.write.mode = entry.mode
     storedBytes = entry.storedBytes
   }
 }

@@ -10,6 +10,9 @@ struct LockWait {
   /// Nil for a request outside a transaction.
   let transaction: TransactionID?
   let key: [UInt8]
+  /// The requested mode. Nil for a wait for an intent or a stored lock.
+  let mode: LockMode?
+  /// The transactions that the request waits for.
   let holders: [TransactionID]
   let since: Instant
 
@@ -27,8 +30,8 @@ final class LockCounter {
 
 /// The row locks of one shard and the requests that wait there, in the leader's memory.
 ///
-/// Requests for a row are granted in order of arrival, except that a holder who upgrades its lock goes first. The
-/// dictionaries are iterated only in sorted order, so that simulations are repeatable.
+/// A request is granted once it conflicts with no holder and no earlier waiter. A holder that upgrades its lock waits only for the
+/// other holders. The dictionaries are iterated only in sorted order, so that simulations are repeatable.
 final class LockTable {
   typealias Holder = RowLocks.Holder
 
@@ -37,6 +40,8 @@ final class LockTable {
       case lock(LockMode, generation: UInt32)
       /// The intent of the transaction with this begin, whose ID may not be known.
       case intent(Timestamp, TransactionID?)
+      /// The transactions whose locks conflicted with the mode when the request arrived. It is in no queue.
+      case holders([TransactionID], LockMode)
       /// The shard is about to be split, merged or closed.
       case drain
     }
@@ -45,6 +50,14 @@ final class LockTable {
     let key: [UInt8]
     let cause: Cause
     let since: Instant
+
+    /// The mode that the request wants, if it waits for a lock in memory.
+    var mode: LockMode? {
+      switch cause {
+      case .lock(let mode, _), .holders(_, let mode): mode
+      case .intent, .drain: nil
+      }
+    }
   }
 
   private let locks: RowLocks
@@ -55,7 +68,7 @@ final class LockTable {
   private(set) var waiters: [RequestHandle: Waiter] = [:]
   /// The waiters for each transaction's intents.
   private var parked: [Timestamp: [RequestHandle]] = [:]
-  /// The keys whose first waiter may be able to proceed.
+  /// The keys for which a waiter may be able to proceed.
   private var released: Deque<[UInt8]> = []
   /// Lock requests that have their locks and wait for earlier writes to be applied.
   var barriers: [(handle: RequestHandle, barrier: WriteBarrier)] = []
@@ -87,10 +100,10 @@ final class LockTable {
 
   func isHeld(_ key: UnsafeRawBufferPointer) -> Bool { locks.find(key).map { locks.hasHolders($0) } ?? false }
   func isHeld(_ key: [UInt8], by id: TransactionID) -> Bool { find(key).map { isHeld($0, by: id) } ?? false }
-  /// Like the other `isHeld`, for a caller that checks many keys of one transaction.
-  func isHeld(_ key: [UInt8], by holder: Holder?) -> Bool {
-    guard let holder, let lock = find(key) else { return false }
-    return locks.isHeld(lock, by: holder)
+  /// Returns the mode in which a transaction holds a lock, or nil if it does not.
+  func mode(of key: [UInt8], heldBy holder: Holder?) -> LockMode? {
+    guard let holder, let lock = find(key) else { return nil }
+    return locks.mode(of: lock, heldBy: holder)
   }
   private func isHeld(_ lock: RowLocks.Index, by id: TransactionID) -> Bool {
     holder(id).map { locks.isHeld(lock, by: $0) } ?? false
@@ -100,7 +113,44 @@ final class LockTable {
     locks.count == 0 || locks.find(key).map { locks.admits(id, .update, to: $0) } ?? true
   }
 
-  func holders(of key: [UInt8]) -> [TransactionID] { find(key).map { locks.holders(of: $0) } ?? [] }
+  /// Returns the first `countMax` holders whose modes conflict with `mode`, oldest grant first.
+  func holders(
+    of key: [UInt8], conflictingWith mode: LockMode = .update, besides own: TransactionID? = nil, countMax: Int = .max
+  ) -> [TransactionID] {
+    guard let lock = find(key) else { return [] }
+    var found: [TransactionID] = []
+    for grant in locks.grants(of: lock) where found.count < countMax && grant.mode.conflicts(with: mode) {
+      if grant.holder != own, !found.contains(grant.holder) { found.append(grant.holder) }
+    }
+    return found
+  }
+
+  /// Returns at most `countMax` transactions that a request for a lock waits for.
+  ///
+  /// Earlier waiters count only if no holder conflicts. Otherwise each waiter in the queue of a deadlocked row would be part of a cycle.
+  func blockers(of handle: RequestHandle, countMax: Int) -> [TransactionID] {
+    if let waiter = waiters[handle], case .holders(let awaited, let wanted) = waiter.cause {
+      let remaining = awaited.filter { mode(of: waiter.key, heldBy: holder($0))?.conflicts(with: wanted) == true }
+      return Array(remaining.prefix(countMax))
+    }
+    guard let waiter = waiters[handle], case .lock(let mode, _) = waiter.cause, let lock = find(waiter.key) else {
+      return []
+    }
+    let holding = holders(of: waiter.key, conflictingWith: mode, besides: waiter.transaction, countMax: countMax)
+    guard holding.isEmpty else { return holding }
+    let earlier = locks[queueOf: lock].prefix { $0.handle != handle }.filter { $0.mode.conflicts(with: mode) }
+    let waiting = earlier.prefix(countMax).compactMap { waiters[$0.handle]?.transaction }
+    guard waiting.isEmpty else { return waiting.filter { $0 != waiter.transaction } }
+    // A write outside a transaction is not in the wait graph. It waits for all holders.
+    return earlier.isEmpty ? [] : holders(of: waiter.key, besides: waiter.transaction, countMax: countMax)
+  }
+
+  /// Returns the grants on the keys that match, in an order that depends on the seed.
+  func grants(where matches: ([UInt8]) -> Bool) -> [(key: [UInt8], transaction: TransactionID, mode: LockMode)] {
+    locks.all.filter { matches(locks.key(of: $0)) }.flatMap { lock in
+      locks.grants(of: lock).map { (key: locks.key(of: lock), transaction: $0.holder, mode: $0.mode) }
+    }
+  }
 
   /// Returns nil if the transaction has acquired no lock here.
   func holder(_ id: TransactionID) -> Holder? {
@@ -120,9 +170,8 @@ final class LockTable {
   /// Acquires or upgrades a lock if that needs no wait.
   func acquire(_ row: LockRequest.Row, _ mode: LockMode, for id: TransactionID, generation: UInt32) -> Bool {
     let lock = findOrAdd(row.key)
-    guard locks[queueOf: lock].isEmpty || isHeld(lock, by: id), locks.admits(id, mode, to: lock) else {
-      return false
-    }
+    let followsWaiter = locks[queueOf: lock].contains { $0.mode.conflicts(with: mode) }
+    guard !followsWaiter || isHeld(lock, by: id), locks.admits(id, mode, to: lock) else { return false }
     // A lock that the coordinator does not know of is left from a failed statement, perhaps before a savepoint.
     locks.grant(lock, mode, to: activeHolder(id), generation: generation, keepsGeneration: row.isHeld)
     return true
@@ -152,14 +201,15 @@ final class LockTable {
     removeWaiter(handle)
     waiters[handle] = waiter
     switch waiter.cause {
-    case .lock:
+    case .lock(let mode, _):
       // The lock is gone if it was free, and only this request was queued for it.
       let lock = findOrAdd(waiter.key)
       if !locks.hasHolders(lock) { released.append(waiter.key) }
       let isUpgrade = waiter.transaction.map { isHeld(lock, by: $0) } ?? false
-      if isUpgrade { locks[queueOf: lock].insert(handle, at: 0) } else { locks[queueOf: lock].append(handle) }
+      let position = isUpgrade ? locks[queueOf: lock].prefix { $0.isUpgrade }.count : locks[queueOf: lock].count
+      locks[queueOf: lock].insert(RowLocks.Queued(handle: handle, mode: mode, isUpgrade: isUpgrade), at: position)
     case .intent(let begin, _): parked[begin, default: []].append(handle)
-    case .drain: break
+    case .holders, .drain: break
     }
   }
 
@@ -168,7 +218,7 @@ final class LockTable {
     if case .intent(let begin, _) = waiter.cause {
       parked[begin]?.removeAll { $0 == handle }
       if parked[begin]?.isEmpty == true { parked[begin] = nil }
-    } else if let lock = find(waiter.key), let index = locks[queueOf: lock].firstIndex(of: handle) {
+    } else if let lock = find(waiter.key), let index = locks[queueOf: lock].firstIndex(where: { $0.handle == handle }) {
       locks[queueOf: lock].remove(at: index)
       settle(lock)
     }
@@ -191,21 +241,33 @@ final class LockTable {
   func nextGranted(isWaiting: (RequestHandle) -> Bool) -> RequestHandle? {
     while let key = released.first {
       let found = find(key)
-      guard let lock = found, let handle = locks[queueOf: lock].first, let waiter = waiters[handle],
-        case .lock(let mode, let generation) = waiter.cause,
-        !isWaiting(handle) || locks.admits(waiter.transaction, mode, to: lock)
-      else {
+      guard let lock = found, let position = firstReady(in: lock, isWaiting: isWaiting) else {
         released.removeFirst()
         if let found { removeIfUnused(found) }
         continue
       }
-      waiters[handle] = nil
-      locks[queueOf: lock].removeFirst()
-      guard isWaiting(handle) else { continue }
+      let handle = locks[queueOf: lock].remove(at: position).handle
+      guard let waiter = waiters.removeValue(forKey: handle), case .lock(let mode, let generation) = waiter.cause,
+        isWaiting(handle)
+      else { continue }
       if let id = waiter.transaction {
         locks.grant(lock, mode, to: activeHolder(id), generation: generation, keepsGeneration: true)
       }
       return handle
+    }
+    return nil
+  }
+
+  /// Returns the position of the first request in a lock's queue that can be granted or dropped.
+  private func firstReady(in lock: RowLocks.Index, isWaiting: (RequestHandle) -> Bool) -> Int? {
+    var earlier = LockModes()
+    for (position, queued) in locks[queueOf: lock].enumerated() {
+      if queued.isUpgrade || !earlier.conflict(with: queued.mode),
+        !isWaiting(queued.handle) || locks.admits(waiters[queued.handle]?.transaction, queued.mode, to: lock)
+      {
+        return position
+      }
+      earlier.insert(queued.mode)
     }
     return nil
   }
@@ -219,7 +281,17 @@ final class LockTable {
     }
   }
 
-  /// Releases the locks that a transaction has acquired in these generations.
+  /// Takes back the locks and upgrades that a request has been granted for these rows.
+  func undo(_ rows: [LockRequest.Row], of id: TransactionID) {
+    release(rows.lazy.filter { !$0.isHeld }.map { $0.key }, of: id)
+    for row in rows {
+      guard let mode = row.upgradedMode, let lock = find(row.key) else { continue }
+      locks.downgrade(lock, of: id, to: mode)
+      settle(lock)
+    }
+  }
+
+  /// Releases the locks that a transaction has acquired in these generations, and undoes its upgrades in them.
   func release(of id: TransactionID, generations: Range<UInt32>) {
     guard let holder = holder(id) else { return }
     while let lock = locks.revokeNewest(from: holder, in: generations) { settle(lock) }
@@ -254,7 +326,8 @@ final class LockTable {
     locks.checkInvariants(holders: holders.values)
     for lock in locks.all {
       let key = locks.key(of: lock)
-      precondition(locks[queueOf: lock].allSatisfy { waiters[$0]?.key == key }, "every queued request is a waiter")
+      precondition(
+        locks[queueOf: lock].allSatisfy { waiters[$0.handle]?.key == key }, "every queued request is a waiter")
     }
   }
 }

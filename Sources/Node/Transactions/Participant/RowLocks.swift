@@ -15,6 +15,9 @@ import FSTables
 ///     holder ─────────────────►  grant                    the grants of one transaction, highest generation first
 ///
 /// Releasing follows the holder's list, so it hashes no key and visits only what it releases.
+///
+/// An upgrade in a later generation adds a second grant, so releasing that generation restores the earlier mode. A holder's newest
+/// grant on a lock covers its older ones, and comes first in both lists.
 final class RowLocks {
   /// Identifies a lock for as long as it exists.
   typealias Index = Int32
@@ -36,14 +39,23 @@ final class RowLocks {
     init(_ id: TransactionID) { self.id = id }
   }
 
+  /// A request in the queue of a lock.
+  struct Queued {
+    let handle: RequestHandle
+    let mode: LockMode
+    /// Whether the transaction already held the lock in another mode. It then waits only for holders.
+    let isUpgrade: Bool
+  }
+
   private struct Lock {
     var key: [UInt8] = []
     var hash: UInt64 = 0
-    var mode = LockMode.share
+    /// The modes of all grants, and perhaps of some that have been revoked.
+    var modes = LockModes()
     var firstGrant: Index?
     /// The next lock of the bucket or, in an unused slot, the next unused one.
     var next: Index?
-    var queue: [RequestHandle] = []
+    var queue: [Queued] = []
   }
 
   private struct Grant {
@@ -51,6 +63,7 @@ final class RowLocks {
     let lock: Index
     /// The holder's generation when it acquired the lock.
     let generation: UInt32
+    var mode: LockMode
     var previousOfLock: Index?
     /// In an unused slot, the next unused one.
     var nextOfLock: Index?
@@ -172,7 +185,7 @@ final class RowLocks {
   func key(of lock: Index) -> [UInt8] { locks[Int(lock)].key }
 
   /// The requests that wait for a lock, in the order in which they will get it.
-  subscript(queueOf lock: Index) -> [RequestHandle] {
+  subscript(queueOf lock: Index) -> [Queued] {
     @inline(__always) _read { yield locks[Int(lock)].queue }
     @inline(__always) _modify { yield &locks[Int(lock)].queue }
   }
@@ -182,16 +195,21 @@ final class RowLocks {
   func hasHolders(_ lock: Index) -> Bool { locks[Int(lock)].firstGrant != nil }
   func isHeld(_ lock: Index, by holder: Holder) -> Bool { grant(of: lock, to: holder) != nil }
 
-  /// Returns the holders of a lock, oldest grant first.
-  func holders(of lock: Index) -> [TransactionID] {
-    var holders: [TransactionID] = []
+  /// Returns nil if the holder does not hold the lock.
+  func mode(of lock: Index, heldBy holder: Holder) -> LockMode? {
+    grant(of: lock, to: holder).map { grants[Int($0)].mode }
+  }
+
+  /// Returns the grants of a lock, oldest first. A holder that has upgraded may have several.
+  func grants(of lock: Index) -> [(holder: TransactionID, mode: LockMode)] {
+    var found: [(holder: TransactionID, mode: LockMode)] = []
     var next = locks[Int(lock)].firstGrant
     while let grant = next {
-      holders.append(grants[Int(grant)].holder)
+      found.append((grants[Int(grant)].holder, grants[Int(grant)].mode))
       next = grants[Int(grant)].nextOfLock
     }
-    holders.reverse()
-    return holders
+    found.reverse()
+    return found
   }
 
   /// A descriptor has many holders, and a large transaction many locks. Both lists are therefore searched side by side, until the
@@ -210,17 +228,32 @@ final class RowLocks {
 
   /// Returns whether no other holder conflicts with a mode. `id` is nil for a write outside a transaction.
   func admits(_ id: TransactionID?, _ wanted: LockMode, to lock: Index) -> Bool {
-    guard let first = locks[Int(lock)].firstGrant else { return true }
-    if locks[Int(lock)].mode == .share, wanted == .share { return true }
-    return grants[Int(first)].holder == id && grants[Int(first)].nextOfLock == nil
+    guard locks[Int(lock)].modes.conflict(with: wanted) else { return true }
+    var modes = LockModes()
+    var next = locks[Int(lock)].firstGrant
+    while let grant = next {
+      let mode = grants[Int(grant)].mode
+      if mode.conflicts(with: wanted), grants[Int(grant)].holder != id { return false }
+      modes.insert(mode)
+      next = grants[Int(grant)].nextOfLock
+    }
+    // The next request need not visit the grants for a mode that has been revoked.
+    locks[Int(lock)].modes = modes
+    return true
   }
 
-  /// Grants or upgrades a lock that admits the holder. An existing grant takes the new generation unless `keepsGeneration` is set.
-  func grant(_ lock: Index, _ mode: LockMode, to holder: Holder, generation: UInt32, keepsGeneration: Bool) {
-    if !hasHolders(lock) || mode == .update { locks[Int(lock)].mode = mode }
-    if let existing = grant(of: lock, to: holder) {
-      if keepsGeneration { return }
-      remove(existing, of: holder)
+  /// Grants or upgrades a lock that admits the holder. Existing grants take the new generation unless `keepsGeneration` is set.
+  func grant(_ lock: Index, _ wanted: LockMode, to holder: Holder, generation: UInt32, keepsGeneration: Bool) {
+    let existing = grant(of: lock, to: holder)
+    let mode = existing.map { grants[Int($0)].mode.joined(with: wanted) } ?? wanted
+    locks[Int(lock)].modes.insert(mode)
+    if let existing {
+      if !keepsGeneration {
+        _ = revoke(lock, from: holder)
+      } else if mode == grants[Int(existing)].mode || generation <= grants[Int(existing)].generation {
+        grants[Int(existing)].mode = mode
+        return
+      }
     }
     // Only a delayed request has a lower generation than the holder's newest grant.
     var newer: Index?
@@ -231,7 +264,7 @@ final class RowLocks {
     }
     let first = locks[Int(lock)].firstGrant
     let grant = Grant(
-      holder: holder.id, lock: lock, generation: generation, previousOfLock: nil, nextOfLock: first,
+      holder: holder.id, lock: lock, generation: generation, mode: mode, previousOfLock: nil, nextOfLock: first,
       newerOfHolder: newer, olderOfHolder: older)
     let index = unusedGrant ?? Index(grants.count)
     if unusedGrant == nil {
@@ -246,14 +279,26 @@ final class RowLocks {
     if let newer { grants[Int(newer)].olderOfHolder = index } else { holder.newestGrant = index }
   }
 
-  /// Takes a lock from a holder. Returns false if it did not hold it. The lock itself remains until `removeIfUnused`.
-  func revoke(_ lock: Index, from holder: Holder) -> Bool {
-    guard let grant = grant(of: lock, to: holder) else { return false }
-    remove(grant, of: holder)
-    return true
+  /// Weakens a holder's grants on a lock to at most `mode`.
+  func downgrade(_ lock: Index, of id: TransactionID, to mode: LockMode) {
+    var next = locks[Int(lock)].firstGrant
+    while let grant = next {
+      if grants[Int(grant)].holder == id, grants[Int(grant)].mode.covers(mode) { grants[Int(grant)].mode = mode }
+      next = grants[Int(grant)].nextOfLock
+    }
   }
 
-  /// Like `revoke`, for the holder's newest lock among those of these generations, or of all. Returns nil if there is none.
+  /// Takes a lock from a holder. Returns false if it did not hold it. The lock itself remains until `removeIfUnused`.
+  func revoke(_ lock: Index, from holder: Holder) -> Bool {
+    var wasHeld = false
+    while let grant = grant(of: lock, to: holder) {
+      remove(grant, of: holder)
+      wasHeld = true
+    }
+    return wasHeld
+  }
+
+  /// Like `revoke`, for the holder's newest grant among those of these generations, or of all. Returns nil if there is none.
   func revokeNewest(from holder: Holder, in generations: Range<UInt32>?) -> Index? {
     var next = holder.newestGrant
     while let grant = next, let generations, grants[Int(grant)].generation >= generations.upperBound {
@@ -264,7 +309,7 @@ final class RowLocks {
     return grants[Int(grant)].lock
   }
 
-  /// Returns the holder's locks, newest first.
+  /// Returns the lock of each of the holder's grants, newest first.
   func locks(of holder: Holder) -> [Index] {
     var held: [Index] = []
     var next = holder.newestGrant
@@ -321,9 +366,13 @@ final class RowLocks {
     precondition(all.count == count, "every lock is in a bucket")
     var grantCount = 0
     for lock in all {
-      let holderCount = self.holders(of: lock).count
-      precondition(locks[Int(lock)].mode == .share || holderCount <= 1, "an update lock has one holder")
-      grantCount += holderCount
+      let held = grants(of: lock)
+      for (holder, mode) in held {
+        precondition(
+          held.allSatisfy { $0.holder == holder || !$0.mode.conflicts(with: mode) }, "no two holders of a lock conflict"
+        )
+      }
+      grantCount += held.count
     }
     precondition(holders.reduce(0) { $0 + locks(of: $1).count } == grantCount, "every holder lists its locks")
   }

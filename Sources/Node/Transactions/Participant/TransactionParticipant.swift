@@ -14,12 +14,12 @@ import FSTables
 /// - A transaction's command is proposed only while all its locks in the shard are held.
 /// - A run is proposed only while no other transaction has locked its rows, and counts as a write that took no locks.
 final class TransactionParticipant {
-  private let lane: Lane
+  let lane: Lane
   private let spaceBudget: SpaceBudget
-  private let router: RequestRouter
+  let router: RequestRouter
   private let readPath: ReadPath
   private let proposer: Proposer
-  private let client: ShardClient
+  let client: ShardClient
   private let leases: CatalogLeaseGrantor
 
   private var locking: [Replica] = []
@@ -119,6 +119,7 @@ final class TransactionParticipant {
   // MARK: - Locks
 
   private func acquire(_ replica: Replica, _ handle: RequestHandle, _ lock: LockRequest, for id: TransactionID) {
+    if case .outsideQueue = lock.queueing { return awaitHolders(replica, handle, lock, for: id) }
     let (locks, rows) = (locks(of: replica), lock.rows.prefix { replica.machine.owns($0.key) })
     if let lost = rows.first(where: { $0.isHeld && !locks.isHeld($0.key, by: id) }) {
       return router.finish(handle, Reply(.conflict(Conflict(.lockLost, key: lost.key))))
@@ -133,7 +134,8 @@ final class TransactionParticipant {
         continue
       }
       guard lock.waits else { return router.finish(handle, Reply(.conflict(Conflict(.locked, key: row.key)))) }
-      return wait(replica, handle, id, row.key, .lock(mode, generation: lock.generation))
+      wait(replica, handle, id, row.key, .lock(mode, generation: lock.generation))
+      return limitWait(replica, handle, lock, on: row.key)
     }
     var barrier = replica.proposals.unlockedWrites
     if replica.hasPassed(&barrier) { return readPath.read(replica, handle) }
@@ -196,7 +198,7 @@ final class TransactionParticipant {
     wait(replica, handle, nil, StateKey.rowPrefix(table.id), .intent(begin, nil))
   }
 
-  private func wait(
+  func wait(
     _ replica: Replica, _ handle: RequestHandle, _ id: TransactionID?, _ key: [UInt8], _ cause: LockTable.Waiter.Cause
   ) {
     guard router.requests[handle] != nil else { return }
@@ -207,7 +209,7 @@ final class TransactionParticipant {
     if case .intent = cause { lane.hooks.watchIntents(replica) }
   }
 
-  private func isWaiting(_ handle: RequestHandle) -> Bool { router.requests[handle]?.stage == .waitingForLock }
+  func isWaiting(_ handle: RequestHandle) -> Bool { router.requests[handle]?.stage == .waitingForLock }
 
   private func grantSoon(_ replica: Replica) {
     guard replica.locks?.hasReleased == true else { return }
@@ -227,6 +229,7 @@ final class TransactionParticipant {
   func unlock(_ replica: Replica, _ id: TransactionID, generations: Range<UInt32>?) {
     guard let locks = replica.locks else { return }
     if let generations {
+      withdrawRequests(of: id, generations: generations, in: replica)
       locks.release(of: id, generations: generations)
       return grantSoon(replica)
     }
@@ -253,8 +256,8 @@ final class TransactionParticipant {
     grantSoon(replica)
   }
 
-  /// Like `finished`, for a decided transaction whose runs may take long to resolve. Its remaining intents protect their rows
-  /// without locks. Waiters try again from time to time, because their rows may be free long before the last one.
+  /// Like `finished`, for a decided transaction whose runs or stored locks may take long to resolve. Its remaining intents protect
+  /// their rows without locks. Waiters try again from time to time, because their rows may be free long before the last one.
   func resolvingRuns(of id: TransactionID, in replica: Replica) {
     guard let locks = replica.locks else { return }
     locks.releaseAll(of: id)
@@ -325,19 +328,23 @@ final class TransactionParticipant {
       guard let locks = replica.locks else { return [] }
       return locks.handles { $0.cause != .drain }.filter(isWaiting).compactMap { handle in
         guard let waiter = locks.waiters[handle] else { return nil }
-        var holders = Array(
-          locks.holders(of: waiter.key).lazy.filter { $0 != waiter.transaction }.prefix(Self.holdersMax))
+        var holders = queuesBriefly(handle) ? [] : locks.blockers(of: handle, countMax: Self.holdersMax)
         if case .intent(let begin, let id) = waiter.cause { holders = (id ?? locks.writers[begin]).map { [$0] } ?? [] }
         return LockWait(
-          replica: replica, handle: handle, transaction: waiter.transaction, key: waiter.key, holders: holders,
-          since: waiter.since)
+          replica: replica, handle: handle, transaction: waiter.transaction, key: waiter.key, mode: waiter.mode,
+          holders: holders, since: waiter.since)
       }
     }
   }
 
+  /// Returns the locks in memory on the keys that match, in all shards that this lane leads.
+  func grants(where matches: ([UInt8]) -> Bool) -> [(key: [UInt8], transaction: TransactionID, mode: LockMode)] {
+    locking.flatMap { $0.locks?.grants(where: matches) ?? [] }
+  }
+
   func fail(_ wait: LockWait, _ conflict: Conflict) { fail(wait.replica, wait.handle, conflict) }
 
-  private func fail(_ replica: Replica, _ handle: RequestHandle, _ conflict: Conflict) {
+  func fail(_ replica: Replica, _ handle: RequestHandle, _ conflict: Conflict) {
     replica.locks?.removeWaiter(handle)
     if isWaiting(handle) { router.finish(handle, Reply(.conflict(conflict))) }
     grantSoon(replica)
@@ -356,9 +363,15 @@ final class TransactionParticipant {
       lock.rows = Array(lock.rows.prefix { $0.options.contains(.onlyReads) || locks.isHeld($0.key, by: id) })
       guard !lock.rows.isEmpty else { return .wrongShard }
       request.action = .lock(lock)
+      let response = try replica.machine.read(request, store: lane.store)
+      guard case .rows(let states, _) = response else { return response }
+      for (row, state) in zip(lock.rows, states) where row.isSkipped(state) { locks.release([row.key], of: id) }
+      grantSoon(replica)
+      return response
     case .check(let checks, _, _):
       let owned = checks.prefix { replica.machine.owns($0.key) }
-      if let conflict = lostLock(among: owned.filter(\.isLocked).map(\.key), of: id, replica) { return conflict }
+      let locked = owned.compactMap { check in check.mode.map { (key: check.key, mode: $0) } }
+      if !locked.isEmpty, let conflict = held(by: id, in: replica).firstLost(among: locked) { return conflict }
     case .takeSnapshot(let read):
       guard replica.isLeader, !lane.catalog.isFenced else { return .declined }
       let latest = replica.latestTimestamp()
@@ -368,7 +381,9 @@ final class TransactionParticipant {
         read, for: id, at: latest, latestVersion: replica.latestVersion, store: lane.store)
     case .leaseVersion(let key): return try leases.grant(on: key, in: replica, to: id)
     case .revokeLeases(let key):
-      if let conflict = lostLock(among: [key], of: id, replica) { return conflict }
+      if let conflict = held(by: id, in: replica).firstLost(among: [(key: key, mode: LockMode.share)]) {
+        return conflict
+      }
       return try leases.revoke(on: key, in: replica, for: id)
     default: break
     }
@@ -384,7 +399,7 @@ final class TransactionParticipant {
     guard case .shard(let request)? = router.requests[handle]?.operation else { return }
     // The other transaction may need the lock again to rewrite its row.
     if case .lock(let lock) = request.action {
-      replica.locks?.release(lock.rows.filter { !$0.isHeld }.map(\.key), of: request.transaction)
+      replica.locks?.undo(lock.rows, of: request.transaction)
       grantSoon(replica)
       guard lock.waits else {
         return router.finish(handle, Reply(.conflict(Conflict(.locked, key: key, other: other))))
@@ -394,10 +409,8 @@ final class TransactionParticipant {
     wait(replica, handle, request.transaction, key, .intent(other.begin, other))
   }
 
-  private func lostLock(among keys: [[UInt8]], of id: TransactionID, _ replica: Replica) -> ShardResponse? {
-    guard !keys.isEmpty else { return nil }
-    let locks = locks(of: replica)
-    return keys.first { !locks.isHeld($0, by: id) }.map { .conflict(Conflict(.lockLost, key: $0)) }
+  private func held(by id: TransactionID, in replica: Replica) -> HeldLocks {
+    HeldLocks(of: id, in: locks(of: replica))
   }
 
   // MARK: - Commands
@@ -421,17 +434,20 @@ final class TransactionParticipant {
         return wait(replica, handle, id, write.key, .drain)
       }
       if write.isReplicated {
+        if let other = write.predecessor(of: id, among: (try? replica.machine.participants(lane.store)) ?? []) {
+          return blocked(replica, handle, by: other, on: write.key)
+        }
         switch leases.admission(ofReplicated: write.rows, in: replica) {
         case .admitted: break
         case .notStandby: obstacle = .fenced
         case .tooEarly: return router.finish(handle, Reply(.overloaded))
         }
       } else {
-        obstacle = lostLock(among: write.rows.map(\.key), of: id, replica)
+        obstacle = held(by: id, in: replica).firstLost(among: write.rows.lazy.map { (key: $0.key, mode: $0.mode) })
       }
     case .commit(let writes, let checks):
       let fits = writes.count == 1 || writes.count <= 2 * spaceBudget.storableRows(of: request, at: replica)
-      obstacle = fits ? obstacleToCommit(writes, checks, of: id, in: replica) : .spansShards
+      obstacle = fits ? held(by: id, in: replica).obstacleToCommit(writes, checks, in: replica.machine) : .spansShards
     default: request.intentsMax = min(request.intentsMax, spaceBudget.resolvableIntents(at: replica))
     }
     if let obstacle { return client.respond(to: handle, with: obstacle) }
@@ -476,28 +492,6 @@ final class TransactionParticipant {
     }
     lane.commands.transaction(request)
     proposer.appendTransaction(replica, handle, holdsLocks: holdsLocks)
-  }
-
-  /// Returns the response to a commit in one phase if the shard does not own all its rows, or a lock has been lost.
-  private func obstacleToCommit(_ writes: [RowWrite], _ checks: [RowCheck], of id: TransactionID, in replica: Replica)
-    -> ShardResponse?
-  {
-    let machine = replica.machine
-    let locks = locks(of: replica)
-    let holder = locks.holder(id)
-    var lost: [UInt8]?
-    // A locked row is almost always owned. Applying makes the final decision.
-    for write in writes where !locks.isHeld(write.key, by: holder) {
-      guard machine.owns(write.key) else { return .spansShards }
-      lost = lost ?? write.key
-    }
-    // The schema epoch stands for the lock on a schema key, which may be in another shard.
-    for check in checks
-    where !SchemaEpoch.isSchemaKey(check.key) && (!check.isLocked || !locks.isHeld(check.key, by: holder)) {
-      guard machine.owns(check.key) else { return .spansShards }
-      if check.isLocked { lost = lost ?? check.key }
-    }
-    return lost.map { .conflict(Conflict(.lockLost, key: $0)) }
   }
 
   /// Whether all rows that the request stores belong to SQL's catalogs, its access policy or its audit log.

@@ -168,7 +168,7 @@ final class TransactionResolver {
       for slot in 0..<min(slotsMax, Int((found.intents - 1) / perCommand) + 1) {
         run(.resolve(slot: slot), id, in: replica) { send(id, resolve, intentsMax: intentsMax, then: $0) }
       }
-      if found.hasRuns { participant.resolvingRuns(of: id, in: replica) }
+      if found.hasRuns || found.storedLocks > 0 { participant.resolvingRuns(of: id, in: replica) }
     }
     guard !found.others.isEmpty else { return }
     run(.notify, id, in: replica) { done in

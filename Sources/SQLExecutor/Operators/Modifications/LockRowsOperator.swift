@@ -4,8 +4,9 @@ import FSSQLPlanner
 import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
+import FSTables
 
-/// FOR UPDATE and FOR SHARE of one table. It locks the table's rows in each batch, and replaces them with their latest versions
+/// The locking clause of one table. It locks the table's rows in each batch, and replaces them with their latest versions
 /// (`RowRefresher`). A query that locks several tables has one step for each, in the same operator.
 ///
 /// With SKIP LOCKED, a batch that cannot be locked at once is locked row by row, and the rows that others hold are dropped.
@@ -39,7 +40,12 @@ final class LockRowsOperator: UnaryOperator {
       let layout = try targets[position].layout.resolve(context.environment)
       let target = targets[position]
       let keys = (0..<count).map { target.refresher.keys[$0].bytes }
-      let latest = try lock(keys, of: target)
+      var latest = try lock(keys, LockMode(target.lock.strength), of: target)
+      if target.lock.strength == .keyShare {
+        for row in 0..<count where latest[row] != target.refresher.storedRows[row].bytes {
+          latest[row] = try keySharedVersion(of: row, latest: latest[row], target, layout)
+        }
+      }
       if !target.joinColumns.isEmpty { try requireSameJoinColumns(keys, latest, of: target, layout) }
       count = try target.refresher.refresh(with: latest, layout)
     }
@@ -47,17 +53,41 @@ final class LockRowsOperator: UnaryOperator {
   }
 
   /// Returns nil for a row that is gone or was skipped.
-  private func lock(_ keys: [[UInt8]], of target: Target) throws -> [[UInt8]?] {
+  private func lock(_ keys: [[UInt8]], _ mode: LockMode, of target: Target) throws -> [[UInt8]?] {
     let waiting = target.lock.waiting
-    let request = SessionLock(target.lock.isExclusive ? .update : .share, waits: waiting == .waits)
+    let request = SessionLock(mode, waits: waiting == .waits, ignoresSnapshot: mode == .keyShare)
     do { return try context.environment.storage.lock(keys, request) } catch let error as SQLError
       where error.state == .lockNotAvailable && waiting != .waits
     {
       guard waiting == .skips else {
         throw SQLError(.lockNotAvailable, "could not obtain lock on row in relation \"\(target.table.name)\"")
       }
-      return keys.count == 1 ? [nil] : try keys.flatMap { try lock([$0], of: target) }
+      return keys.count == 1 ? [nil] : try keys.flatMap { try lock([$0], mode, of: target) }
     }
+  }
+
+  /// Returns the result of FOR KEY SHARE for a row that has changed since it was read, or nil if the row is gone or was skipped.
+  ///
+  /// As in PostgreSQL, a change of other columns than the keys is ignored at every isolation level. Throws 40001.
+  private func keySharedVersion(of row: Int, latest: [UInt8]?, _ target: Target, _ layout: TableLayout) throws
+    -> [UInt8]?
+  {
+    let key = target.refresher.keys[row].bytes
+    let seen = target.refresher.storedRows[row].bytes
+    if let latest, try haveSameKeys(seen, latest, at: key, layout) { return seen }
+    let isReadCommitted = context.environment.storage.isolation == .readCommitted
+    if isReadCommitted, latest.map({ layout.hasPointers($0) }) != true { return latest }
+    // FOR SHARE reports a change since the snapshot, and keeps the large values of this version while they are read.
+    return try lock([key], .share, of: target)[0]
+  }
+
+  private func haveSameKeys(_ first: [UInt8], _ second: [UInt8], at key: [UInt8], _ layout: TableLayout) throws -> Bool
+  {
+    let positions = layout.table.keyColumnPositions
+    let ids = positions.map { layout.table.columns[$0].id }
+    let values = try [first, second].map { try layout.decodeInline(key: key, row: $0) }
+    let pointers = try [first, second].map { try layout.pointers(in: $0).filter { ids.contains($0.column) } }
+    return pointers[0] == pointers[1] && positions.allSatisfy { values[0][$0].isIdentical(to: values[1][$0]) }
   }
 
   private func requireSameJoinColumns(_ keys: [[UInt8]], _ latest: [[UInt8]?], of target: Target, _ layout: TableLayout)

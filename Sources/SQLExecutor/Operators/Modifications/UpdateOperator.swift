@@ -2,6 +2,7 @@ import FSEncoding
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
+import FSTables
 import FSVectors
 
 /// UPDATE, and DELETE, which is an update without new values. For each batch of the input it takes these steps:
@@ -74,7 +75,7 @@ final class UpdateOperator: ModifyOperator {
   private func lockRows(count: Int) throws -> Int {
     let writes = context.writes
     for row in 0..<count { keys.append(refresher.keys[row].bytes) }
-    try writes.lock(keys)
+    try writes.lock(keys, values == nil ? .update : .noKeyUpdate)
     for key in keys {
       latest.append(!context.changedKeys.isEmpty && context.changedKeys.contains(key) ? nil : writes[key])
     }

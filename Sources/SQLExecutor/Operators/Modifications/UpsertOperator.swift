@@ -1,13 +1,14 @@
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
+import FSTables
 import FSVectors
 
 /// INSERT with ON CONFLICT.
 ///
-/// For each new row it locks the keys that the row has in the arbiters, which are unique indexes. If none of them exists, the row
-/// is inserted. Otherwise it is skipped, or the existing row is locked and updated. Rows are handled in order, so a row can
-/// conflict with an earlier one of the same statement.
+/// For each new row it looks up the keys that the row has in the arbiters, which are unique indexes. If none of them exists, they are
+/// locked and the row is inserted. Otherwise it is skipped, or the existing row is locked and updated. Rows are handled in order, so a
+/// row can conflict with an earlier one of the same statement.
 ///
 /// The changes of a batch are written together, so that their keys in other indexes are locked by few requests. They are pending
 /// until the batch ends, or until a row depends on one of them.
@@ -27,6 +28,8 @@ final class UpsertOperator: ModifyOperator {
     let unchanged: [Int]
     /// Decodes the columns whose large values the statement needs.
     let used: TupleDecoder
+    /// As in PostgreSQL, it depends on whether a key column is assigned, and not on the values.
+    let mode: LockMode
   }
 
   /// One expression for each of the table's columns.
@@ -48,10 +51,13 @@ final class UpsertOperator: ModifyOperator {
     update = try conflict.values.map { values in
       let rows = VectorSet(modification.columns + conflict.excluded)
       let compiler = plans.expressions(for: rows)
+      let unchanged = modification.unchangedPositions
+      let keepsKeys = modification.table.keyColumnPositions.allSatisfy { unchanged.contains($0) }
       return Update(
         rows: rows, condition: try Conjunction(conflict.condition.map { [$0] } ?? [], compiler),
-        values: try ExpressionList(values, compiler), unchanged: modification.unchangedPositions,
-        used: TupleDecoder(modification.table, positions: conflict.usedPositions ?? Array(values.indices)))
+        values: try ExpressionList(values, compiler), unchanged: unchanged,
+        used: TupleDecoder(modification.table, positions: conflict.usedPositions ?? Array(values.indices)),
+        mode: keepsKeys ? .noKeyUpdate : .update)
     }
     try super.init(input, modification, output: VectorSet(modification.columns))
   }
@@ -69,10 +75,9 @@ final class UpsertOperator: ModifyOperator {
       let existing = Set(zip(keys, try context.environment.storage.get(keys)).compactMap { $1 == nil ? nil : $0 })
       candidates.removeAll { $0.keys.contains { existing.contains($0.key) } }
     }
-    try context.writes.lock(candidates.flatMap { $0.keys.map { $0.key } })
+    try lockArbiters(of: candidates)
     // A query of WITH or a volatile function can run between two rows, and must find the earlier one changed.
     defersChanges = candidates.count > 1 && !context.holdsWrites && !context.runsRowByRow
-    if defersChanges, update != nil { try context.writes.lock(try candidates.compactMap(conflictingRow)) }
     var affected = 0
     do {
       for candidate in candidates {
@@ -87,6 +92,30 @@ final class UpsertOperator: ModifyOperator {
     }
     try writePending()
     return affected
+  }
+
+  /// Locks the candidates' keys that do not exist and, for DO UPDATE, the rows that have the others.
+  ///
+  /// An update or a delete locks a row before its index entries, so waiting for a row with its entry locked could deadlock. An entry that
+  /// exists is therefore only read. Once its row is locked, the entry cannot change, and a second read shows whether it already has.
+  private func lockArbiters(of candidates: [Candidate]) throws {
+    let writes = context.writes
+    var rows: [[UInt8]] = []
+    var entries: [[UInt8]] = []
+    for candidate in candidates {
+      for (key, isPrimary) in candidate.keys { if isPrimary { rows.append(key) } else { entries.append(key) } }
+    }
+    guard let mode = update?.mode else {
+      try writes.lockIfAbsent(rows + entries)
+      return
+    }
+    try writes.lock(rows, mode)
+    while !entries.isEmpty {
+      let existing = try writes.lockIfAbsent(entries)
+      try writes.lock(try existing.compactMap { try writes[$0].map(writer.primary.rowKey) }, mode)
+      let latest = try context.environment.storage.getLatest(existing)
+      entries = zip(existing, latest).compactMap { key, entry in entry == writes[key] ? nil : key }
+    }
   }
 
   private func candidate(_ row: [Datum]) throws -> Candidate {
@@ -133,7 +162,7 @@ final class UpsertOperator: ModifyOperator {
         .cardinalityViolation, "ON CONFLICT DO UPDATE command cannot affect row a second time",
         hint: "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.")
     }
-    guard let stored = try context.writes.lock(key) else { throw writer.primary.corruption }
+    guard let stored = try context.writes.lock(key, update.mode) else { throw writer.primary.corruption }
     context.environment.noteValue(bytes: stored.count)
     let layout = writer.primary
     var old = try layout.decodeInline(key: key, row: stored)

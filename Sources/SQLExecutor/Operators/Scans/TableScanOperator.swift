@@ -39,7 +39,7 @@ final class TableScanOperator: Operator {
   private let returnsStoredRow: Bool
   private let isWhole: Bool
   private let isSmall: Bool
-  private let locksRow: Bool
+  private let rowLock: LockMode?
   private let isIndexOnly: Bool
   private var table: ResolvedLayout
   /// Nil if the scan reads the table itself.
@@ -78,7 +78,7 @@ final class TableScanOperator: Operator {
     returnsStoredRow = scan.returnsStoredRow
     isWhole = scan.access.isWhole
     isSmall = scan.statistics?.rows ?? 0 < Double(Batch.sizeMax)
-    locksRow = scan.locksRow
+    rowLock = scan.rowLock.map { LockMode($0) }
     isIndexOnly = scan.isIndexOnly
     table = ResolvedLayout(scan.table, index: nil)
     if scan.access.search == nil, let used = scan.access.index { index = ResolvedLayout(scan.table, index: used) }
@@ -243,7 +243,7 @@ final class TableScanOperator: Operator {
   private func decodeBlock(_ decoder: BlockDecoder, _ environment: any ExecutionEnvironment) throws -> Int {
     let rows = try decoder.decodeRows(into: batches.vectors)
     guard !rows.pointers.isEmpty, environment.readsLatest else { return batches.accept(rows, of: decoded, environment) }
-    guard !locksRow else { return batches.accept(rows, of: decoded, from: .lockedRow, environment) }
+    guard rowLock == nil else { return batches.accept(rows, of: decoded, from: .lockedRow, environment) }
     // The row could change before its large values have been read, so the statement starts again with a snapshot.
     try environment.switchToSnapshot()
     decoder.beginBlock()
@@ -260,10 +260,10 @@ final class TableScanOperator: Operator {
   // MARK: - Points
 
   private func readPoints(from next: Int, _ environment: any ExecutionEnvironment) throws -> Int {
-    let locks = locksRow && environment.readsLatest
-    let end = min(next + (locks ? 1 : blockRows), keys.points.count)
+    let mode = rowLock != nil && environment.readsLatest ? rowLock : nil
+    let end = min(next + (mode != nil ? 1 : blockRows), keys.points.count)
     state = end < keys.points.count ? .points(next: end) : .finished
-    guard !locks else { return try lockRow(keys.points[next], environment) }
+    if let mode { return try lockRow(keys.points[next], mode, environment) }
     guard end > next + 1 else {
       let point = keys.points[next]
       var visited = VisitedRow.none
@@ -288,10 +288,10 @@ final class TableScanOperator: Operator {
     return try decodeNewBlock(decoder, environment)
   }
 
-  private func lockRow(_ point: [UInt8], _ environment: any ExecutionEnvironment) throws -> Int {
+  private func lockRow(_ point: [UInt8], _ mode: LockMode, _ environment: any ExecutionEnvironment) throws -> Int {
     // The lock keeps its key, which therefore gets a buffer of its own.
     let key = point.withBytes { [UInt8](copying: $0) }
-    guard let row = try context.writes.lock(key) else { return 0 }
+    guard let row = try context.writes.lock(key, mode) else { return 0 }
     if row.count > SQLLimits.smallValueBytes { environment.noteValue(bytes: row.count) }
     let visited = try withBytes(key, row) { try visitPoint(key: $0, row: $1, copiesStored: false) }
     if case .decoded = visited, returnsStoredRow { appendStored(key: key, row: row) }
