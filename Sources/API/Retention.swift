@@ -29,6 +29,11 @@ package struct Retention: Sendable {
   /// Returns the name of a table, which may have been dropped. Returns nil once it has been removed.
   package func name(of table: TableID) -> String? { catalog.table(table)?.name }
 
+  /// Returns the name of the table that a shard belongs to. Returns nil for a shared shard.
+  package func tableName(of shard: ShardID) -> String? {
+    catalog.isShared(shard) ? nil : catalog.table(of: shard)?.name
+  }
+
   /// Returns the first table with this name that may have readable changes after a cursor.
   package func firstTable(named name: String, after cursor: Timestamp) -> (table: Table, createdAt: Timestamp)? {
     for id in catalog.retained + [catalog.table(named: name)?.id].compactMap(\.self) {

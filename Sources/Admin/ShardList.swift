@@ -16,6 +16,13 @@ package struct ShardList: Decodable {
     package var replicas: [Replica]?
     /// The group's name, while the table is in a shared shard.
     package var colocation: String?
+    /// For a table or an index of SQL, the values of `start` as in a URL path.
+    package var startKey: String?
+
+    private enum CodingKeys: String, CodingKey {
+      case id, table, start, leader, replicas, colocation
+      case startKey = "start_key"
+    }
   }
 
   package var shards: [Shard]
@@ -28,7 +35,8 @@ extension Cluster {
     // An import sends no new batch while it waits, and can do without the boundaries.
     request.timeoutMilliseconds = 2000
     let shards = try Cluster.decode(ShardList.self, send(request).body, of: request.path).shards
-    ranges.cuts = shards.dropFirst().map { Array($0.start) }
+    // SQL encodes keys differently from the row API.
+    ranges.cuts = shards.dropFirst().filter { $0.startKey == nil }.map { Array($0.start) }
     return ranges
   }
 }

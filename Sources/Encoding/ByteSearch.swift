@@ -9,6 +9,18 @@ extension UnsafeRawBufferPointer {
 
   @inlinable @inline(__always) package func containsByte(_ byte: UInt8) -> Bool { offset(of: byte) < count }
 
+  /// Whether the bytes contain a text. The search stops only where it finds the text's byte at `anchor`.
+  package func contains(text: StaticString, rareByteAt anchor: Int = 0) -> Bool {
+    let wanted = UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
+    var position = anchor
+    while position < count {
+      position = offset(of: wanted[anchor], from: position)
+      if self[(position - anchor)...].starts(with: wanted) { return true }
+      position += 1
+    }
+    return false
+  }
+
   /// Returns the offset of the first byte in `start..<end` whose lane `matches` sets, or `end` if there is none.
   @inlinable @inline(__always)
   package func firstOffset(from start: Int, to end: Int, where matches: (SIMD16<UInt8>) -> SIMDMask<SIMD16<Int8>>)

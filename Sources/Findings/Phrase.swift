@@ -1,6 +1,7 @@
 /// The parts of sentences that several findings use.
 package enum Phrase {
-  /// Returns the name with which a stored table was created. SQL stores a table or an index as `sql.TOKEN.ID.NONCE.NAME`.
+  /// Returns the name with which a stored table was created. SQL stores a table or an index as `sql.TOKEN.ID.NONCE.NAME`,
+  /// and a node of release 1.0 reports that name.
   package static func tableName(_ stored: String?) -> String {
     guard let stored else { return "(dropped)" }
     let parts = stored.split(separator: ".", maxSplits: 4, omittingEmptySubsequences: false)
@@ -11,7 +12,7 @@ package enum Phrase {
   package static func row(_ key: String?, of stored: String?, named name: String? = nil) -> String {
     let name = name ?? tableName(stored)
     guard let key, !key.isEmpty else { return "a row of table \(name)" }
-    return "the \(name == stored ? "key" : "stored key") `\(key)` of table \(name)"
+    return "the \(tableName(stored) == stored ? "key" : "stored key") `\(key)` of table \(name)"
   }
 
   static func duration(milliseconds: UInt64) -> String {

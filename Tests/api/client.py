@@ -104,6 +104,10 @@ class Client:
             raise Problem(f"{method} {path} at n{self.node}", response)
         return response
 
+    def stored_name(self, table):
+        """Returns the name under which a table or an index of SQL is stored."""
+        return self.using({"fs-schema": "fs_storage"}).call("GET", f"/v1/shards?table={table}").json["shards"][0]["table"]
+
     # -- rows
 
     def row(self, method, key, body=None):
@@ -262,7 +266,9 @@ class Database:
         self._run_job(table, position, "merge", None)
 
     def _run_job(self, table, position, action, body):
-        job = retrying(self.client.call, "POST", f"/v1/shards/{self.shards(table)[position]['id']}/{action}", body).json
+        # A table that is given by its stored name is split at a stored key.
+        client = self.client.using({"fs-schema": "fs_storage"}) if table.startswith("sql.") else self.client
+        job = retrying(client.call, "POST", f"/v1/shards/{self.shards(table)[position]['id']}/{action}", body).json
         path = f"/v1/jobs/{job['id']}"
         self.cluster.wait(lambda: "waits_for" not in self.client.call("GET", path).json, f"the end of {job}")
         ended = self.client.call("GET", path).json

@@ -22,11 +22,14 @@ CHECKS = ("tls", "faults", "encryption", "certificates", "audit", "roles", "gran
 class SecurityTest(unittest.TestCase):
     """One cluster for each class. Commands run as admin, unless they are given a user's environment."""
 
+    settings = {}
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster("security")
         cls.addClassCleanup(cls.cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
         cls.place = pathlib.Path(cls.cluster.directory)
+        cls.cluster.settings = dict(cls.settings)
         cls.cluster.start()
         cls.cluster.wait_ready()
 
@@ -164,7 +167,7 @@ class AccessCommands(SecurityTest):
 
 
 class AuditStorage:
-    """Changes the stored audit log, as an intruder with a superuser's rights could."""
+    """Changes the stored audit log, as an intruder who controls a node could."""
 
     def __init__(self, cluster):
         self.cluster = cluster
@@ -203,6 +206,9 @@ class AuditStorage:
 
 
 class AuditCommands(SecurityTest):
+    # For `AuditStorage`.
+    settings = {1: {"FILESTORED_FAULTS": "on"}}
+
     def records(self, *options, **more):
         return [json.loads(line) for line in self.fscluster("audit", "--json", *options, **more).stdout.splitlines()]
 

@@ -55,7 +55,7 @@ class Case(unittest.TestCase):
         return [row[0] for row in self.sql.execute("select md5(body) from docs order by k")]
 
     def storage(self):
-        return self.client.call("GET", "/v1/tables/docs").json["storage"]
+        return self.client.stored_name("docs")
 
     def stored_keys(self):
         client = self.client.using({"fs-schema": "fs_storage", "accept": "application/x-ndjson"})
@@ -122,7 +122,7 @@ class Values:
         self.assertEqual(self.feed("subscription=late"), expected)
         # The sweeper removes the second table. It keeps the first, because no change has the value of its row 2.
         self.sql.execute("create table marker (k integer)")
-        marker = self.client.call("GET", "/v1/tables/marker").json["storage"]
+        marker = self.client.stored_name("marker")
         self.sql.execute("drop table docs, marker")
         storage = self.client.using({"fs-schema": "fs_storage"})
         self.cluster.wait(lambda: marker not in storage.call("GET", "/v1/tables").body.decode(), "the sweeper has run")

@@ -14,7 +14,8 @@ COLUMNS = [{"name": "k", "type": "int64"}, {"name": "v", "type": "int64"}]
 @marks.full
 class ManyTables(TransactionCase):
     def setUp(self):
-        self.database = Database(self.addCleanup)
+        # Only a node that accepts faults lets a client create tables with the names of SQL's storage.
+        self.database = Database(self.addCleanup, {1: {"FILESTORED_FAULTS": "on"}})
         self.cluster = self.database.cluster
         self.storage = self.database.client.using({"fs-schema": "fs_storage"})
 

@@ -1,8 +1,8 @@
 """Clients that never retry, while an operator transfers, splits, merges, detaches and moves the shards of their tables."""
 
-import base64
 import collections
 import concurrent.futures
+import contextlib
 import itertools
 import os
 import random
@@ -19,6 +19,8 @@ KINDS = {"detach", "split", "merge", "transfer", "move between nodes", "move bet
 ROWS = 8
 # A COPY of this many rows is stored as runs.
 COPY_ROWS = 400
+# One advisory lock is held through all changes, and the clients take turns with the other.
+LASTING_LOCK, CONTENDED_LOCK = 1, 2
 
 
 class Case(unittest.TestCase):
@@ -65,8 +67,7 @@ class Case(unittest.TestCase):
         (spare,) = {"n1", "n2", "n3", "n4"} - set(lanes)
         action, body = {
             "detach": ("detach", {"table": stored}),
-            # This is the encoding of a small integer.
-            "split": ("split", {"at": base64.urlsafe_b64encode(bytes([0x81, ROWS // 2])).decode().rstrip("=")}),
+            "split": ("split", {"at": str(ROWS // 2)}),
             "merge": ("merge", None),
             "transfer": ("leader", {"to": min(set(lanes) - {leader})}),
             "move between nodes": ("move", {"from": leader, "to": spare}),
@@ -82,7 +83,7 @@ class Case(unittest.TestCase):
 
 
 class Clients:
-    """Transactions and loads on one pair of tables. Any error ends its client, and `check` raises it.
+    """Transactions, advisory locks and loads on one pair of tables. Any error ends its client, and `check` raises it.
 
     Each holder of a row's lock increments the row, so the value that a lock returns must be the number of its earlier holders. It is
     lower if one of them still holds the lock. Rows are locked in key order, so there are no deadlocks.
@@ -92,17 +93,29 @@ class Clients:
         self.counters, self.loads = counters, loads
         self.holders = collections.Counter()
         self.commits = [0] * len(connections)
+        self._advisory_holder = threading.Lock()
         self._mutex, self._is_over = threading.Lock(), threading.Event()
         self._threads = concurrent.futures.ThreadPoolExecutor(len(connections))
         self._workers = [self._threads.submit(self._run, *client) for client in enumerate(connections)]
 
     def _run(self, number, connection):
         while not self._is_over.is_set():
-            with connection.transaction():
+            with self._advisory_lock(connection) if number % 2 else contextlib.nullcontext(), connection.transaction():
                 (self._increment if number else self._copy)(connection)
             self.commits[number] += 1
             if number == 0:
                 self._is_over.wait(random.uniform(0, 0.4))
+
+    @contextlib.contextmanager
+    def _advisory_lock(self, connection):
+        assert connection.execute("select pg_try_advisory_lock(%s)", [LASTING_LOCK]).fetchone() == (False,), "an advisory lock was lost"
+        connection.execute("select pg_advisory_lock(%s)", [CONTENDED_LOCK])
+        try:
+            assert self._advisory_holder.acquire(blocking=False), "an advisory lock is held twice"
+            yield
+            self._advisory_holder.release()
+        finally:
+            assert connection.execute("select pg_advisory_unlock(%s)", [CONTENDED_LOCK]).fetchone() == (True,)
 
     def _increment(self, connection):
         for key in sorted(random.sample(range(1, ROWS + 1), 2)):
@@ -140,11 +153,13 @@ class Clients:
 class PlannedChanges(Case):
     def test_clients_that_never_retry_see_no_error(self):
         self.sql.execute("create table receipts (id serial primary key)")
+        self.sql.execute("select pg_advisory_lock(%s)", [LASTING_LOCK])
         connections = [self.connect(node) for node in (1, 2, 3, 4, 1)]
         self.changes, transactions = collections.Counter(), 0
         for number in itertools.takewhile(lambda _: self.changes.total() < CHANGES, itertools.count()):
             transactions += self.run_round(number, connections)
         self.assertEqual(self.sql.execute("select count(*) from receipts").fetchone(), (transactions,))
+        self.assertEqual(self.sql.execute("select pg_advisory_unlock(%s)", [LASTING_LOCK]).fetchone(), (True,))
         for kind in KINDS:
             self.assertGreaterEqual(self.changes[kind], CHANGES / 10, kind)
 
@@ -191,10 +206,10 @@ class PlannedChanges(Case):
             self.assertLess(time.monotonic(), end, "every client commits")
             time.sleep(0.02)
 
-    def test_an_advisory_lock_delays_only_a_move_of_its_leader(self):
+    def test_a_transactions_advisory_lock_delays_only_a_move_of_its_leader(self):
         self.sql.execute("create table t (id integer primary key)")
         holder = self.connect(2)
-        holder.execute("select pg_advisory_lock(1)")
+        holder.execute("begin; select pg_advisory_xact_lock(1)")
         for kind in "detach", "split", "merge":
             self.wait_for_end(self.request(kind, self.stored("t")))
 
@@ -209,5 +224,5 @@ class PlannedChanges(Case):
         job = start_move()
         self.sql.execute("create table u (id integer)")
         self.assertEqual(self.sql.execute("select pg_try_advisory_lock(1)").fetchone(), (False,))
-        self.assertEqual(holder.execute("select pg_advisory_unlock(1)").fetchone(), (True,))
+        holder.execute("commit")
         self.wait_for_end(job)

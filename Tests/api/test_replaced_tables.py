@@ -50,7 +50,7 @@ def stored_tables():
 
 
 def storage(table):
-    return admin.call("GET", f"/v1/tables/{table}").json["storage"]
+    return admin.stored_name(table)
 
 
 def wait_for_removal(*names):

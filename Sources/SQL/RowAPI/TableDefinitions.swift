@@ -49,7 +49,7 @@ struct TableDefinitions {
     let schema = try session.cachedNames.creationSchema(for: Syntax.Name(schema: call.schemaName, name: name))
     try session.access.require(anyOf: .create, on: session.securable(schema))
     try session.access.require("must be superuser to create a table whose name FileStore uses") {
-      $0.isSuperuser || !StorageName.isStored(name) && name != StorageName.restoreMarker
+      $0.isSuperuser || !StorageName.isStored(name) && !name.hasPrefix(StorageName.restoreMarker)
     }
     guard call.find(name) == nil else { return }
     try recording("CREATE TABLE", name) { try ObjectAccess(session).dropped(Securable(nativeTable: name)) }
@@ -180,7 +180,7 @@ struct TableDefinitions {
       "primary_key": .array(key.map { .string(table.column($0).name) }),
       "partition": .string("range"), "shards": .number(Array("1".utf8)),
       "replicas": .number(Array(String(stored?.replicas ?? 3).utf8)),
-      "indexes": indexes.isEmpty ? nil : .array(indexes), "storage": .string(table.storage),
+      "indexes": indexes.isEmpty ? nil : .array(indexes), "storage": .string("sql"),
     ]).bytes
   }
 }

@@ -81,7 +81,7 @@ final class CatalogObject: Sendable {
     case .schema: groups.append(.schemas)
     case .enumeration(let type): groups += [.enums, .enums(in: type.schema)]
     case .table(let table):
-      groups += (table.constraintNames + [table.storage]).map(ObjectGroup.named)
+      groups += (table.constraintNames + [table.storage] + table.indexes.compactMap(\.storage)).map(ObjectGroup.named)
       if table.conversion != nil { groups.append(.convertedTables) }
     default: break
     }

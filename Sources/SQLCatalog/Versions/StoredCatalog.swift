@@ -131,6 +131,23 @@ package final class StoredCatalog: Sendable {
     index.candidates(for: ObjectName(database: name)).lazy.compactMap(\.database).first { $0.name == name }
   }
 
+  package func schemaName(_ oid: OID) -> String? { index[oid]?.schema?.name }
+
+  /// Returns the name of the stored table that has the rows of a table, or the entries of an index.
+  package func storage(of name: String, inSchema schemaName: String) -> String? {
+    guard let schema = schema(named: schemaName), let oid = relation(named: name, in: schema.oid)?.identity.oid,
+      let table = (index[oid] ?? index.table(withPart: oid))?.table
+    else { return nil }
+    return table.indexes.first { $0.oid == oid }?.storage ?? table.storage
+  }
+
+  /// Returns the table whose rows, or one of whose indexes, are in the stored table with this name.
+  package func table(owning storage: String) -> TableDescriptor? {
+    index.members(of: .named(storage)).lazy.compactMap(\.table).first { table in
+      table.storage == storage || table.indexes.contains { $0.storage == storage }
+    }
+  }
+
   /// Returns the table whose rows are in the stored table with this name.
   package func table(storedIn storage: String) -> TableDescriptor? {
     index.members(of: .named(storage)).lazy.compactMap(\.table).first { $0.storage == storage }

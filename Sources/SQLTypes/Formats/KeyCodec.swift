@@ -1,7 +1,8 @@
 import FSEncoding
 import FSPrimitives
 
-/// Encodes values so that comparing the bytes gives their order, and equal values have equal bytes. Keys are never decoded.
+/// Encodes values so that comparing the bytes gives their order, and equal values have equal bytes. Only
+/// `KeyPrinter` reads keys.
 ///
 /// No encoding is a prefix of another, so components can be concatenated. The first byte is 01 or FE for null, and otherwise
 /// lies between them. Docs/Formats-sql.md has the layout.

@@ -35,6 +35,14 @@ import FSEncoding
     part.withBytes { appendEscaped($0, to: &out) }
   }
 
+  /// Returns the column `key` of an encoded key, or the start of that column for the start of a key.
+  package static func key(inEncoded encoded: [UInt8]) -> [UInt8] {
+    var rest = encoded[...]
+    var key: [UInt8] = []
+    while let byte = rest.popFirst(), byte != 0 || rest.popFirst() == 0xFF { key.append(byte) }
+    return key
+  }
+
   /// Returns the row for a value of at most `valueBytesMax` bytes.
   package static func row(_ value: [UInt8]) -> [UInt8] {
     let isWide = value.count > RowFormat.narrowDataMax

@@ -43,6 +43,7 @@ extension Route {
       query.includesKeys ? .superuser : query.includesDetails ? .administration : .monitoring
     case .linkIdentity, .warnings: .monitoring
     case .faults, .profile: .administration
+    case .restore, .restoreStorage: .superuser
     }
   }
 }
@@ -59,8 +60,10 @@ extension Operation {
   func rule(in scope: TableScope?) -> AccessRule {
     switch self {
     case .get, .scan, .lookup, .lookups, .read, .snapshot, .follower:
-      if scope == .storage { return .backup }
-      return scope == nil && namesOnlySystemTables ? .roles([.monitor, .backup]) : .tables
+      guard scope == .storage || scope == nil && namesOnlySystemTables else { return .tables }
+      // The link's record has the token for the witness.
+      guard allSatisfyTables({ name, _ in name != "fs_link" }) else { return .superuser }
+      return scope == .storage ? .backup : .roles([.monitor, .backup])
     // The node rejects these for its system tables, which SQL does not know.
     case .put, .patch, .delete, .batch, .write, .idempotent, .createTable, .alterTable, .dropTable:
       return scope == .storage || scope == nil && namesOnlySystemTables ? .superuser : .tables
@@ -69,7 +72,8 @@ extension Operation {
     case .transaction(let call):
       if call.action == .list { return .monitoring }
       return call.statement == nil ? .login : scope == .storage ? .superuser : .tables
-    case .listShards(let table): return .shards(of: table)
+    // In another schema, the name is not that of a table of the row API.
+    case .listShards(let table): return .shards(of: scope == nil ? table : nil)
     case .clusterStatus, .nodesStatus: return .roles([.monitor, .backup])
     case .listJobs, .link(.status), .upgrade(.status): return .monitoring
     case .diagnostics(let request): return request.kind == .metrics ? .monitoring : .superuser
@@ -81,13 +85,13 @@ extension Operation {
     case .subscription(.acknowledge(let name, _)), .subscription(.drop(let name)):
       return .subscription(name, or: [.administration])
     case .revoke, .setNode, .removeNode, .changeMembers, .job, .transferLeadership, .recover, .link(.pause),
-      .link(.switchOver), .link(.promote), .upgrade:
+      .link(.switchOver), .link(.promote), .link(.failover(.setSequenceMargin)), .link(.failover(.disable)), .upgrade:
       return .administration
     // A user who chooses the other cluster can read or replace all data.
-    case .link(.follow), .link(.unlink): return .superuser
+    case .link(.follow), .link(.unlink), .link(.failover(.enable)): return .superuser
     // Only nodes, and the holders of join tokens and link tokens, make these requests.
     case .link(.attach), .link(.peer), .join, .scoped, .shard, .changes, .subscription, .linkCommand, .linkActivity,
-      .latestVersion, .takeTimestamps, .shardAdmin, .upgradeCommand:
+      .latestVersion, .takeTimestamps, .shardAdmin, .upgradeCommand, .lease:
       return .superuser
     }
   }

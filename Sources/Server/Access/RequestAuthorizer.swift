@@ -107,6 +107,7 @@ final class RequestAuthorizer {
     let isRead = view.method == .get || view.method == .head
     let rule = route.rule(in: scope, isRead: isRead)
     let operation = route.firstOperation(typed: typed)
+    if case .restoreStorage = route { scope = .storage }
     // The administrator waits only to learn what has to be audited, and only while the node can read the policy.
     if caller.isAdministrator, rule == .tables || scope == .storage || !isRead, !access.lease.isValid(at: now),
       !cannotReadPolicy
@@ -132,7 +133,8 @@ final class RequestAuthorizer {
           access.auditor.recordOnce(
             .tableAccess, operation?.isWrite == true ? "write stored tables" : "read stored tables", user: caller.user,
             address: connection.address)
-        } else if route.isClusterOperation(isRead: isRead),
+        }
+        if route.isClusterOperation(isRead: isRead),
           !recordBeforehand(action, by: caller, view, handle, connection, session)
         {
           return false
@@ -161,8 +163,10 @@ final class RequestAuthorizer {
     _ action: String, by caller: Caller, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession
   ) -> Bool {
+    let hasToken = Self.auditedPath(view) == "/v1/replication/witness"
     let body =
-      view.body.isEmpty || CallFraming.hasCallType(view) ? nil : String(decoding: view.body.prefix(512), as: UTF8.self)
+      view.body.isEmpty || hasToken || CallFraming.hasCallType(view)
+      ? nil : String(decoding: view.body.prefix(512), as: UTF8.self)
     let (number, since) =
       connection.auditedRequests.removeValue(forKey: handle.rawValue)
       ?? (
@@ -218,6 +222,7 @@ extension Route {
     case .operation(let operation): operation
     case .stream(let query, _, _, _): typed.map(Operation.read) ?? .scan(query)
     case .feed(let options): .feed(.open(options))
+    case .restoreStorage(let operation, _): operation
     default: nil
     }
   }
@@ -229,6 +234,7 @@ extension Route {
     case .operation(.feed(.subscribe)), .operation(.recover): true
     case .operation(let operation): operation.isWrite && ![.tables, .login].contains(operation.rule(in: nil))
     case .certificates, .encryption, .faults: !isRead
+    case .restore(let call): call.step == .begin
     default: false
     }
   }

@@ -22,7 +22,9 @@ final class DoctorHandler {
     guard session.waitingBytes <= limits.admission.connectionBufferedBytesMax else {
       return replies.respond(.overloaded("this connection has too many unread responses"), to: handle, session)
     }
-    laneRequests.respond(to: handle, connection, gathering: { $0.diagnostics.report(query, ClientWorkload(of: $0)) }) {
+    laneRequests.respond(
+      to: handle, connection, reportsTables: true, gathering: { $0.diagnostics.report(query, ClientWorkload(of: $0)) }
+    ) {
       Reply(outcome: .result, body: Diagnostics.merge($0))
     }
   }

@@ -1,8 +1,10 @@
 import FSAPI
 import FSEncoding
 import FSFindings
+import FSNode
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLSession
 import FSTransport
 
 /// Serves `GET /v1/warnings`: gathers the workload reports of all nodes, and applies `WorkloadRules` to them.
@@ -12,12 +14,14 @@ import FSTransport
 final class WarningHandler {
   private static let requestsMax = 16
 
+  private let node: Node
   private let lanes: Lanes
   private let clock: TurnClock
   private let sql: SQLSessions
   private var requests = 0
 
-  init(lanes: Lanes, clock: TurnClock, sql: SQLSessions) {
+  init(node: Node, lanes: Lanes, clock: TurnClock, sql: SQLSessions) {
+    self.node = node
     self.lanes = lanes
     self.clock = clock
     self.sql = sql
@@ -33,13 +37,18 @@ final class WarningHandler {
       lanes.respond(reply, to: request)
     }
     requests += 1
-    let fiber = try? sql.start(.service, deliver: deliver) { fiber, _, _ in
-      fiber.reply(WarningHandler.gather(on: fiber, snapshotAgeSeconds: snapshotAgeSeconds))
+    let fiber = try? sql.start(.service, deliver: deliver) { [hasQuorum = node.knowsSystemLeader] fiber, engine, _ in
+      let session = SessionState(engine: engine, host: fiber, user: Role.administratorName, processID: 0)
+      let names = hasQuorum ? StorageNames(refreshingIn: session) : StorageNames(cachedIn: engine)
+      fiber.reply(
+        WarningHandler.gather(on: fiber, ReportTranslator(names: names), snapshotAgeSeconds: snapshotAgeSeconds))
     }
     if fiber == nil { deliver(.replied(rejection)) }
   }
 
-  private static func gather(on fiber: SessionFiber, snapshotAgeSeconds: UInt64) -> Reply {
+  private static func gather(on fiber: SessionFiber, _ translator: ReportTranslator, snapshotAgeSeconds: UInt64)
+    -> Reply
+  {
     let call = SessionCall.perform(.diagnostics(DiagnosticRequest(.workload, of: nil)))
     guard case .reply(let reply)? = fiber.execute(SessionRequest(.main, [call])).results.first else {
       return Reply(Problem(.notReady, "This node has failed or is stopping. Use another node."))
@@ -52,7 +61,7 @@ final class WarningHandler {
     var reports: [WorkloadReport] = []
     var missing: [String] = []
     for answer in answers {
-      if answer.reply.problem == nil, let report = WorkloadReport(body: answer.reply.body) {
+      if answer.reply.problem == nil, let report = WorkloadReport(body: translator.translate(answer.reply.body)) {
         reports.append(report)
       } else {
         missing.append(answer.node.description)

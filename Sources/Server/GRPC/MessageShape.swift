@@ -69,6 +69,7 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
   private static let shard: Self = [
     "id": .unsigned, "table": .string, "start": .string, "end": .string, "leader": .string,
     "replicas": .message(["node": .string, "role": .string]), "epoch": .unsigned, "colocation": .string,
+    "start_key": .string, "end_key": .string,
   ]
 
   static let job: Self = [

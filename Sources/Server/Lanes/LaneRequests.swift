@@ -17,12 +17,14 @@ final class LaneRequests {
 
   /// Responds with a reply that is made from the results of all lanes.
   func respond<Value: Sendable>(
-    to handle: StreamHandle, _ connection: Connection, gathering body: @escaping @Sendable (Server) -> Value,
+    to handle: StreamHandle, _ connection: Connection, reportsTables: Bool = false,
+    gathering body: @escaping @Sendable (Server) -> Value,
     _ combine: @escaping ([Value]) -> Reply
   ) {
-    let request = PendingRequest(handle, of: connection, at: now)
+    var request = PendingRequest(handle, of: connection, at: now)
+    request.reportsTables = reportsTables
     do throws(Problem) {
-      try lanes.gather(body) { [lanes] in lanes.respond(combine($0), to: request) }
+      try lanes.gather(body) { [lanes, request] in lanes.respond(combine($0), to: request) }
     } catch { lanes.respond(Reply(error), to: request) }
   }
 

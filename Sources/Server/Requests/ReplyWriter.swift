@@ -1,5 +1,6 @@
 import FSAPI
 import FSNode
+import FSSQLSession
 import FSTransport
 
 /// Responds to requests over HTTP and gRPC, counts the responses, and logs the errors that an operator must see.
@@ -9,13 +10,15 @@ import FSTransport
 final class ReplyWriter {
   private let log: ThrottledLog
   private let counters: EdgeCounters
+  private let engine: SQLEngine
   let http: Responder
   let grpc: CallResponder
   private let shedResponder = ShedResponder()
 
-  init(log: ThrottledLog, counters: EdgeCounters, http: Responder) {
+  init(log: ThrottledLog, counters: EdgeCounters, engine: SQLEngine, http: Responder) {
     self.log = log
     self.counters = counters
+    self.engine = engine
     self.http = http
     grpc = CallResponder(http)
   }
@@ -33,6 +36,7 @@ final class ReplyWriter {
     _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, sqlState: String? = nil,
     to handle: StreamHandle, _ session: ServerSession
   ) {
+    let problem = withUsersNames(problem, handle, session)
     count(status: Int(problem.code.status))
     if problem.code == .overloaded { counters.overloaded += 1 }
     let id =
@@ -45,6 +49,16 @@ final class ReplyWriter {
       log.write(
         .error, "request failed with an internal error", ["request_id": "\(id)", "detail": "\(problem.detail)"])
     }
+  }
+
+  /// A request reaches a stored table only through SQL's catalog, so the lane has cached the table's name.
+  private func withUsersNames(_ problem: Problem, _ handle: StreamHandle, _ session: ServerSession) -> Problem {
+    // A name that was not found is the client's own text.
+    guard problem.code != .tableNotFound, problem.mentionsStorage, session.request(handle)?.inspectsStorage == false
+    else {
+      return problem
+    }
+    return StorageNames(cachedIn: engine).translate(problem)
   }
 
   /// Rejects a request that the scheduler has not admitted.
@@ -60,6 +74,7 @@ final class ReplyWriter {
 
   /// Aborts a scan or a watch that has begun. Most clients show only a transport error, so the cause is also logged.
   func abortLines(_ problem: Problem, cursor: [UInt8]?, _ handle: StreamHandle, _ session: ServerSession) {
+    let problem = withUsersNames(problem, handle, session)
     let id = http.abortLines(problem, cursor: cursor, of: handle, in: session)
     log.write(
       problem.code == .internalError ? .error : .info, "aborted a stream",

@@ -54,7 +54,8 @@ final class RequestSubmitter {
       PendingRequest(
         connection: connection.number, slot: Int32(connection.slot), kind: kind, isStream: false,
         isConditionalRead: kind == .read && head.ifNoneMatch != nil,
-        isUnrestricted: connection.cachedToken.isAdministrator, stream: handle, startedAt: startedAt))
+        isUnrestricted: connection.cachedToken.isAdministrator,
+        reportsTables: kind == .other && operation.reportsTables, stream: handle, startedAt: startedAt))
     var request = Request(
       id: id, deadline: now + timeout, operation: operation, isDirect: head.route != nil, trace: trace)
     guard admission.submit(&request, kind, slot: connection.slot),

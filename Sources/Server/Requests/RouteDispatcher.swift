@@ -33,6 +33,7 @@ final class RouteDispatcher {
   private let warnings: WarningHandler
   private let encryption: EncryptionHandler
   private let probes: ProbeHandler
+  private let names: NameService
   /// The setting `faults`.
   private let allowsFaults: Bool
 
@@ -42,7 +43,7 @@ final class RouteDispatcher {
     laneRequests: LaneRequests, scans: ScanHandler, watches: ShardWatchHandler, feeds: FeedHandler,
     statements: StatementHandler, accessCalls: AccessCallHandler, joins: JoinHandler, replication: ReplicationHandler,
     certificates: CertificateHandler, doctor: DoctorHandler, encryption: EncryptionHandler, probes: ProbeHandler,
-    warnings: WarningHandler, allowsFaults: Bool
+    warnings: WarningHandler, names: NameService, allowsFaults: Bool
   ) {
     self.clock = clock
     self.log = log
@@ -66,6 +67,7 @@ final class RouteDispatcher {
     self.warnings = warnings
     self.encryption = encryption
     self.probes = probes
+    self.names = names
     self.allowsFaults = allowsFaults
   }
 
@@ -127,7 +129,18 @@ final class RouteDispatcher {
   ) -> Bool {
     var scope = view.scope
     guard authorizer.authorize(route, typed: typed, &scope, view, handle, connection, session) else { return false }
+    if head.method != .get, rejectsChangeOfStorage(route, view, handle, session) { return false }
     start(route, typed: typed, in: scope, head, view, handle, connection, session)
+    return true
+  }
+
+  @inline(never) private func rejectsChangeOfStorage(
+    _ route: Route, _ view: RequestView, _ handle: StreamHandle, _ session: ServerSession
+  ) -> Bool {
+    guard case .operation(let operation) = route, operation.changesStoredTable else { return false }
+    // Other schemas have no stored tables. With fault injection, a test may damage them.
+    guard view.scope == nil || view.scope == .storage && !allowsFaults else { return false }
+    replies.respond(.storedTableIsReadOnly, to: handle, session)
     return true
   }
 
@@ -164,6 +177,9 @@ final class RouteDispatcher {
     case .operation(.listSubscriptions(nil)):
       submitter.submit(
         authorizer.subscriptionListing(view, connection), head, view.startedAt, handle, connection, session)
+    case .operation(.listShards(let table)):
+      names.submit(.listShards(table: table), head, view, handle, connection, session)
+    case .operation(.job(let job)): names.submit(.job(job), head, view, handle, connection, session)
     case .operation(var operation):
       if let scope { operation = operation.scoped(scope) }
       submitter.submit(operation, head, view.startedAt, handle, connection, session)
@@ -183,6 +199,11 @@ final class RouteDispatcher {
       feeds.open(options, in: scope, head, handle, connection, session)
     case .sql(let request): statements.run(request, head, view, handle, connection, session)
     case .access(let call): accessCalls.serve(call, head, view, handle, connection, session)
+    case .restore(let call): accessCalls.serve(call, head, view, handle, connection, session)
+    case .restoreStorage(let operation, var key):
+      key?.user = identities.user(view, connection)
+      let write: Operation = key.map { .idempotent($0, operation) } ?? operation
+      submitter.submit(.scoped(.storage, write), head, view.startedAt, handle, connection, session)
     case .probe(let probe): probes.serve(probe, handle, connection, session)
     case .openAPI: describeAPI(to: handle, connection, session)
     case .linkIdentity: replication.describeIdentity(to: handle, session)
@@ -208,7 +229,7 @@ final class RouteDispatcher {
   }
 
   @inline(never) private func listTransactions(_ handle: StreamHandle, _ connection: Connection) {
-    laneRequests.respond(to: handle, connection, gathering: { $0.node.transactionListJSON }) {
+    laneRequests.respond(to: handle, connection, reportsTables: true, gathering: { $0.node.transactionListJSON }) {
       Reply(outcome: .result, body: LaneReports.merge($0))
     }
   }

@@ -1,5 +1,6 @@
 import FSNode
 import FSPrimitives
+import FSSQLSession
 import FSSchema
 import FSTables
 import FSTransport
@@ -17,6 +18,8 @@ private final class ShardWatch {
   var lineHash: UInt64 = 0
   /// Whether the stream's buffer is full.
   var isFull = false
+  /// Whether the list may have stored names that the client has not asked for.
+  var showsUsersNames = false
 
   init(_ connection: Connection, _ handle: StreamHandle, table: String?, timeout: Nanoseconds) {
     self.connection = connection
@@ -39,12 +42,16 @@ final class ShardWatchHandler {
   private let authorizer: RequestAuthorizer
   private let replies: ReplyWriter
   private let submitter: RequestSubmitter
+  private let names: NameService
+  /// The list of all shards with users' names. It follows `Node.routesGeneration` with a delay.
+  private var translated: (generation: UInt64, line: Lines.Value)?
+  private var isTranslating = false
   private var watches: [ShardWatch] = []
   private(set) var nextCheck = Instant.never
 
   init(
     node: Node, clock: TurnClock, limits: EdgeLimits, availability: Availability, connections: ConnectionTable,
-    authorizer: RequestAuthorizer, replies: ReplyWriter, submitter: RequestSubmitter
+    authorizer: RequestAuthorizer, replies: ReplyWriter, submitter: RequestSubmitter, names: NameService
   ) {
     self.node = node
     self.clock = clock
@@ -54,6 +61,7 @@ final class ShardWatchHandler {
     self.authorizer = authorizer
     self.replies = replies
     self.submitter = submitter
+    self.names = names
   }
 
   private var now: Instant { clock.now }
@@ -77,7 +85,11 @@ final class ShardWatchHandler {
     let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
     replies.count(status: 200)
     replies.http.beginLines(handle, snapshot: nil, of: session)
-    watches.append(ShardWatch(connection, handle, table: table, timeout: timeout))
+    let watch = ShardWatch(connection, handle, table: table, timeout: timeout)
+    watch.showsUsersNames = table == nil && session.request(handle)?.inspectsStorage == false
+    // A table may have been renamed since, which does not change the routes.
+    if watch.showsUsersNames { translated = nil }
+    watches.append(watch)
     if nextCheck == .never { nextCheck = now }
   }
 
@@ -121,10 +133,32 @@ final class ShardWatchHandler {
     return true
   }
 
+  private var hasStoredTables: Bool {
+    node.table(named: KeyValueTable.catalogName) != nil || node.table(named: AccessPolicy.tableName) != nil
+  }
+
+  private func updateTranslation() {
+    let generation = node.routesGeneration
+    guard translated?.generation != generation, !isTranslating else { return }
+    isTranslating = true
+    names.translate(node.knownShardsJSON(table: nil)) { [unowned self] json in
+      translated = (generation, (json + [UInt8(ascii: "\n")], json.withUnsafeBytes { stableHash($0) }))
+      isTranslating = false
+    }
+  }
+
   /// Returns the next line, or nil if no change affects this watch and no keepalive is due.
   private func nextLine(of watch: ShardWatch, _ lines: inout Lines) -> [UInt8]? {
     let newline = [UInt8(ascii: "\n")]
-    if watch.generation != node.routesGeneration {
+    if watch.showsUsersNames, hasStoredTables {
+      updateTranslation()
+      if let (generation, line) = translated {
+        watch.generation = generation
+        if exchange(&watch.lineHash, with: line.hash) != line.hash { return line.bytes }
+      }
+      // The first line is always a list.
+      if watch.wroteAt == .zero { return nil }
+    } else if watch.generation != node.routesGeneration {
       watch.generation = node.routesGeneration
       let name = watch.table.map(Name.init)
       if lines[name] == nil {

@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSRing
+import FSSQLSession
 import FSTransport
 import Logging
 
@@ -25,17 +26,24 @@ final class Tracing: Sendable {
   @inline(never)
   func sample(_ operation: Operation, _ view: RequestView?, receivedAt: Instant, now: Instant) -> RequestTrace? {
     switch operation {
-    case .join, .link: nil
+    case .join, .link, .lease: nil
     default: sampler.sample(view?.traceParent, at: now).map { RequestTrace(parent: $0, receivedAt: receivedAt) }
     }
   }
 
   /// Exports the spans that the node has ended in this turn. The node knows only when the turn began, so the spans of
   /// requests are extended to now, when their replies are sent.
-  func export(ofTurn spans: [TraceSpan]) {
+  func export(ofTurn spans: [TraceSpan], namedBy engine: SQLEngine) {
     var spans = spans
     let now = bootTime()
     for index in spans.indices where spans[index].kind == .server { spans[index].end = now }
+    let names = StorageNames(cachedIn: engine)
+    for index in spans.indices {
+      guard case .text(let table)? = spans[index].attributes.first(where: { $0.key == .table })?.value,
+        case let name = names.name(of: table), name != table
+      else { continue }
+      spans[index].set(.table, .text(name))
+    }
     exporter.add(spans)
   }
 

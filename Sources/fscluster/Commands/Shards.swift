@@ -2,6 +2,7 @@ import ArgumentParser
 import FSAdmin
 import FSSchema
 import FSTables
+import FileStoreClient
 
 /// `fscluster shards [TABLE]`: lists shards and their placement.
 struct Shards: ParsableCommand {
@@ -10,30 +11,45 @@ struct Shards: ParsableCommand {
     discussion: "A replica in parentheses is still receiving its data and does not vote yet. "
       + "A shard that colocated tables share is listed for each of them, with its total size and load.")
 
-  @Argument(help: "List only the shards of this table.") var table: String?
+  @Argument(help: "List only the shards of this table or index: [[database.]schema.]name.") var table: String?
   @Flag(help: "Print the result as JSON.") var json = false
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws(CommandError) {
-    if let table, let error = Name(table).tableNameError { throw .usage(error) }
     let shards = try ShardLine.all(Cluster(connection.clientConfiguration()), of: table)
     if json { return Console.out(Console.json(["shards": shards])) }
     for line in ShardLine.table(shards) { Console.out(line) }
   }
 }
 
-/// `fscluster split SHARD --at KEY`
+/// `fscluster split TABLE|SHARD --at KEY`
 struct Split: ParsableCommand {
   static let configuration = CommandConfiguration(abstract: "Split a shard in two.")
 
-  @Argument(help: "The shard ID.") var shard: UInt64
+  @Argument(help: "A shard ID, or a table or index: [[database.]schema.]name.") var target: String
   @Option(
     parsing: .unconditional,
     help: ArgumentHelp("The new shard's first key or key prefix, written as in a URL path.", valueName: "key"))
   var at: String
   @OptionGroup var options: JobOptions
 
-  func run() throws(CommandError) { try options.perform("/v1/shards/\(shard)/split", ["at": at]) }
+  func run() throws(CommandError) {
+    if let shard = UInt64(target) { return try options.perform("/v1/shards/\(shard)/split", ["at": at]) }
+    let cluster = try Cluster(options.connection.clientConfiguration())
+    let shards = try cluster.decode(ShardList.self, "/v1/shards?table=" + URLText.encoded(target)).shards
+    // Only the cluster can encode the key. A shard that does not contain it rejects the request, and starts no job.
+    var rejection: ClientProblem?
+    for shard in shards {
+      let request = Cluster.jobRequest(.post, "/v1/shards/\(shard.id)/split", ["at": at])
+      let response = try cluster.response(to: request)
+      guard let problem = response.problem else {
+        return try options.finish(Cluster.decode(JobInfo.self, response.body, of: request.path), cluster)
+      }
+      guard ["invalid-argument", "conflict"].contains(problem.code) else { throw Cluster.error(problem) }
+      if rejection?.code != "conflict" { rejection = problem }
+    }
+    throw rejection.map(Cluster.error) ?? .failed("the table has no shards", next: "See `fscluster shards`.")
+  }
 }
 
 /// `fscluster detach TABLE`
@@ -42,11 +58,10 @@ struct Detach: ParsableCommand {
     abstract: "Move a colocated table to a shard of its own.",
     discussion: "The table stays available. It cannot return to its colocation group.")
 
-  @Argument(help: "The table's name.") var table: String
+  @Argument(help: "The table or index: [[database.]schema.]name.") var table: String
   @OptionGroup var options: JobOptions
 
   func run() throws(CommandError) {
-    if let error = Name(table).tableNameError { throw .usage(error) }
     let cluster = try Cluster(options.connection.clientConfiguration())
     let shards = try cluster.decode(ShardList.self, "/v1/shards?table=" + URLText.encoded(table)).shards
     guard let shard = shards.first, shard.colocation != nil else {

@@ -63,23 +63,28 @@ struct VerifyStandby: ParsableCommand {
     var (report, progress) = (Report(timestamp: timestamp), ProgressMeter(title: "verifying", unit: "rows"))
     defer { progress.clear() }
     report.differences = copies.filter { !names.contains($0) && !current.contains($0) }.map {
-      "\(Pretty.printable($0)): only the standby has this table"
+      "\(Pretty.printable(standby.cluster.usersName(of: $0))): only the standby has this table"
     }
     for name in names where current.contains(name) {
       guard copies.contains(name) else {
-        report.differences.append("\(Pretty.printable(name)): only the primary has this table")
+        report.differences.append(
+          "\(Pretty.printable(primary.cluster.usersName(of: name))): only the primary has this table")
         continue
       }
       var (original, copy) = (
         RowReader(primary.cluster, name, at: timestamp), RowReader(standby.cluster, name, at: snapshot)
       )
+      let rowsBefore = report.rows
       while case let rows = (try original.next(), try copy.next()), rows.0 != nil || rows.1 != nil {
         guard rows.0 == rows.1 else {
           let texts = [rows.0, rows.1].map {
             $0.map { String(decoding: $0.text.prefix(200), as: UTF8.self) } ?? "no further row"
           }
-          report.differences.append(
-            Pretty.printable("\(name): the primary has \(texts[0]), and the standby \(texts[1])"))
+          let difference =
+            name.hasPrefix(KeyValueTable.namePrefix)
+            ? "row \(report.rows - rowsBefore + 1), in the order of the key, differs or is missing"
+            : "the primary has \(texts[0]), and the standby \(texts[1])"
+          report.differences.append(Pretty.printable("\(primary.cluster.usersName(of: name)): \(difference)"))
           break
         }
         report.rows += 1
@@ -97,6 +102,15 @@ extension Cluster {
   /// Decodes the descriptions of all tables, in which SQL's tables and indexes appear as they are stored.
   func storedTables<Description: Decodable>(_ type: Description.Type) throws(CommandError) -> [Description] {
     try Cluster.decode(TableListing<Description>.self, storedTableListing(), of: "/v1/tables").tables
+  }
+
+  /// Returns the name that a stored table has in SQL, or else the given name.
+  fileprivate func usersName(of stored: String) -> String {
+    var request = ClientRequest(.get, "/v1/shards?table=" + URLText.encoded(stored))
+    // With any schema of SQL, the response has SQL's name instead of repeating the request's.
+    request.headers = [Header("fs-schema", "pg_catalog")]
+    let list = try? Cluster.decode(ShardList.self, send(request).body, of: request.path)
+    return list?.shards.first?.table ?? stored
   }
 
   /// Returns the names of the users' tables.

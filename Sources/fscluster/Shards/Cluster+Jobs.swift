@@ -17,9 +17,13 @@ extension Cluster {
     throws(CommandError)
     -> JobInfo
   {
+    try Cluster.decode(JobInfo.self, send(Cluster.jobRequest(method, path, fields)).body, of: path)
+  }
+
+  static func jobRequest(_ method: ClientRequest.Method, _ path: String, _ fields: [String: String]) -> ClientRequest {
     var request = ClientRequest(method, path, body: fields.isEmpty ? [] : Array(Console.json(fields).utf8))
     request.timeoutMilliseconds = 10_000
-    return try Cluster.decode(JobInfo.self, send(request).body, of: path)
+    return request
   }
 
   /// Returns the job once it has ended or `isEnough` returns true. Temporary request failures do not end the wait.
@@ -95,7 +99,12 @@ struct JobOptions: ParsableArguments {
   /// Starts a job and waits for it to finish.
   func perform(_ path: String, _ fields: [String: String] = [:]) throws(CommandError) {
     let cluster = try Cluster(connection.clientConfiguration())
-    let job = try cluster.wait(for: cluster.sendJobRequest(.post, path, fields), seconds: wait.seconds)
+    try finish(cluster.sendJobRequest(.post, path, fields), cluster)
+  }
+
+  /// Waits for a job to finish, and prints the result.
+  func finish(_ begun: JobInfo, _ cluster: Cluster) throws(CommandError) {
+    let job = try cluster.wait(for: begun, seconds: wait.seconds)
     Console.out(json ? Console.json(job) : job.line)
     guard job.state == "done" else { throw job.cancelledError }
   }

@@ -39,18 +39,23 @@ struct JobInfo: Codable {
   var state: String
   var shards: [UInt64]
   var nodes: [String]
+  /// The table that a detach moves.
+  var table: String?
   /// Why the job was started and, if it was cancelled, why.
   var reason: String
   /// The condition that the job is waiting for; nil once the job has ended.
   var waitsFor: String?
 
   enum CodingKeys: String, CodingKey {
-    case id, kind, state, shards, nodes, reason
+    case id, kind, state, shards, nodes, table, reason
     case waitsFor = "waits_for"
   }
 
   var isOver: Bool { state == "done" || state == "cancelled" }
-  var subject: String { (shards.map { "shard \($0)" } + nodes).joined(separator: ", ") }
+  var subject: String {
+    let tables = table.map { ["table \(Pretty.printable($0))"] } ?? []
+    return (tables + shards.map { "shard \($0)" } + nodes).joined(separator: ", ")
+  }
   var line: String { "job \(id), \(kind) (\(subject)): \(state)" }
 
   var cancelledError: CommandError {

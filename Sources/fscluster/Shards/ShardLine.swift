@@ -33,7 +33,7 @@ struct ShardLine: Encodable {
         ?? []
       return ShardLine(
         id: shard.id, table: shard.table,
-        start: shard.start.isEmpty ? nil : BoundText.text(Array(shard.start), types: types),
+        start: shard.start.isEmpty ? nil : shard.startKey ?? BoundText.text(Array(shard.start), types: types),
         leader: shard.leader, replicas: shard.replicas, bytes: report?.bytes,
         requestsPerSecond: report?.requestsPerSecond, colocation: shard.colocation, note: report?.note)
     }

@@ -1,12 +1,9 @@
 // Combines the shard list with the replicas that the nodes report.
 
-const catalog = /^sql\.(\w+\.)?catalog$/;
-const services = new Map([["sql.access", "Roles and privileges"], ["sql.audit", "Audit log"]]);
+const catalog = /(^|\.)pg_catalog\.catalog$/;
+const services = new Map([["pg_catalog.access", "Roles and privileges"], ["pg_catalog.audit", "Audit log"]]);
 const isInternal = (table) => catalog.test(table) || services.has(table);
-
-/** SQL stores a table or an index as `sql.TOKEN.ID.NONCE.NAME` (Docs/Formats-sql.md). */
-const displayName = (table) =>
-  catalog.test(table) ? "SQL catalog" : services.get(table) ?? table.replace(/^sql\.\w+\.\d+\.\w+\./, "");
+const displayName = (table) => (catalog.test(table) ? "SQL catalog" : services.get(table) ?? table);
 
 /**
  * Returns one `{ id, label, tables, names, leader, bytes, load, rows, note, replicas }` for each shard. `list` is the

@@ -41,16 +41,15 @@ async function loadRelation(database, schema, name) {
   return { ...relation, columns, definitions, viewText: view[0]?.text };
 }
 
-/** Returns the name under which the table is stored, and the shard list. Returns false if the user may not see them. */
+/** Returns the shard list, and the table's name in it. Returns false if the user may not see them. */
 async function loadStorage(database, schema, name) {
   const headers = { "fs-database": byteString(database), "fs-schema": byteString(schema) };
   try {
-    const table = await get(`/v1/tables/${encodeURIComponent(name)}`, { headers });
-    const stored = table.storage ?? table.name;
-    const list = await get("/v1/shards");
-    if (list.shards.some((shard) => shard.table === stored)) return { stored, list };
+    const own = await get(`/v1/shards?table=${encodeURIComponent(name)}`, { headers });
+    const listed = own.shards[0]?.table;
+    const all = await get("/v1/shards");
     // With very many tables, the whole list names only one for each database.
-    return { stored, list: await get(`/v1/shards?table=${encodeURIComponent(stored)}`) };
+    return { listed, list: all.shards.some((shard) => shard.table === listed) ? all : own };
   } catch (error) {
     if (error.status >= 400 && error.status < 500) return false;
     throw error;
@@ -83,10 +82,10 @@ function relationPage({ monitor, load }, database, schema, name) {
     ],
   });
   const shards = shardTable();
-  const shardCard = ({ stored, list }, nodes) =>
+  const shardCard = ({ listed, list }, nodes) =>
     card(
       { title: "Shards", flush: true },
-      shards.view(describeShards(list, nodes).filter((shard) => shard.tables.includes(stored))),
+      shards.view(describeShards(list, nodes).filter((shard) => shard.tables.includes(listed))),
     );
   const browse = () => openInEditor(`select * from ${quoteName(schema)}.${quoteName(name)} limit 100;`, database);
   const content = (found) => [

@@ -1,0 +1,80 @@
+import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSchema
+
+/// Rewrites the JSON of the node's listings and reports, in which SQL's tables have their stored names and keys.
+///
+/// All reports use the same members for these: `table`, and beside it `key`, `start`, `end` and `colocation`. So a new report needs
+/// no code here.
+struct ReportTranslator {
+  let names: StorageNames
+
+  /// Whether `translate` may change a report.
+  static func mentionsStorage(_ json: [UInt8]) -> Bool { json.withBytes { $0.contains(text: "sql.", rareByteAt: 1) } }
+
+  func translate(_ json: [UInt8]) -> [UInt8] {
+    guard Self.mentionsStorage(json), let report = json.withBytes({ try? JSONValue(parsing: $0) }) else { return json }
+    return translate(report).bytes
+  }
+
+  private func translate(_ value: JSONValue) -> JSONValue {
+    switch value {
+    case .array(let elements): .array(elements.map(translate))
+    case .object(let members): .object(members.flatMap { translate($0, of: value) })
+    default: value
+    }
+  }
+
+  /// Returns the members that replace one.
+  private func translate(_ member: JSONValue.Member, of object: JSONValue) -> [JSONValue.Member] {
+    func text(_ value: String, as name: String = member.name) -> JSONValue.Member {
+      JSONValue.Member(name: name, value: .string(value))
+    }
+    guard case .string(let value) = member.value else {
+      return [
+        JSONValue.Member(name: member.name, value: member.name == "keys" ? keys(of: object) : translate(member.value))
+      ]
+    }
+    switch member.name {
+    case "table": return [text(names.name(of: value))]
+    case "colocation": return [text(names.name(ofGroup: value))]
+    case "key": return [text(names.text(ofPathKey: value, in: object.table))]
+    case "start", "end":
+      guard StorageName.isStored(object.table), let bound = Array(value.utf8).withBytes(Base64.standard.decode) else {
+        return [member]
+      }
+      let key = bound.isEmpty ? "" : names.text(ofKey: KeyValueTable.key(inEncoded: bound), in: object.table)
+      return [member, text(key, as: member.name + "_key")]
+    // It only joins the reports of different nodes.
+    case "object": return [text(StorageName.isStored(value) ? String(withText(value) { stableHash($0) }) : value)]
+    case "reason", "waits_for", "note", "problem", "failure": return [text(names.translate(sentence: value))]
+    default: return [member]
+    }
+  }
+
+  /// `GET /v1/diagnostics` keeps keys apart from their tables, in lists of the same order.
+  private func keys(of report: JSONValue) -> JSONValue {
+    guard case .object(let lists) = report.member("keys") else { return report.member("keys") }
+    return .object(
+      lists.map { list in
+        let owners = (list.name == "rows" ? report.member("load") : report).member(list.name)
+        guard case .array(let keys) = list.value, case .array(let entries) = owners else { return list }
+        let texts = zip(keys, entries).map { key, entry -> JSONValue in
+          guard case .string(let path) = key else { return key }
+          return .string(names.text(ofPathKey: path, in: entry.table))
+        }
+        return JSONValue.Member(name: list.name, value: .array(texts))
+      })
+  }
+}
+
+extension JSONValue {
+  fileprivate func member(_ name: String) -> JSONValue {
+    guard case .object(let members) = self else { return .null }
+    return members.first { $0.name == name }?.value ?? .null
+  }
+
+  fileprivate var table: String { if case .string(let name) = member("table") { name } else { "" } }
+}
