@@ -22,12 +22,18 @@ struct LinkClusters: ParsableCommand {
   var bandwidth: String?
   @Option(help: ArgumentHelp("The new file for a former primary's writes.", valueName: "file"), completion: .file())
   var save = "unreplicated.ndjson"
+  @Option(
+    help: ArgumentHelp(
+      "Also save them as they are stored, with SQL's catalog, roles and audit log.", valueName: "file"),
+    completion: .file())
+  var saveStored: String?
   @Flag(help: "Undo a former primary's writes even if they cannot be saved.") var discard = false
   @Flag(inversion: .prefixedNo, help: "Wait until the first copy is complete.") var wait = true
   @OptionGroup var confirmation: DatacenterCommand.Confirmation
   @OptionGroup var options: DatacenterCommand.Options
 
   private static let identityPath = LinkStatus.path + "/identity"
+  private static let discardAdvice = "Export the tables that you need, and then pass --discard."
 
   func run() throws(CommandError) {
     // `--token` may be the link token, and then does not identify this command to the standby.
@@ -103,11 +109,9 @@ struct LinkClusters: ParsableCommand {
   }
 
   private func prepareFailback(_ site: LinkedCluster, _ status: LinkStatus) throws(CommandError) {
-    let (kept, advice) = (
-      status.handoverTimestamp.flatMap { UInt64($0) }, "Export the tables that you need, and then pass --discard."
-    )
+    let kept = status.handoverTimestamp.flatMap { UInt64($0) }
     guard discard || kept != nil else {
-      throw .failed("after a reclaim, it is not known which writes the primary lacks", next: advice)
+      throw .failed("after a reclaim, it is not known which writes the primary lacks", next: Self.discardAdvice)
     }
     try confirmation.confirm(
       [
@@ -115,10 +119,21 @@ struct LinkClusters: ParsableCommand {
         discard ? "Later writes are undone, and not saved." : "Later writes are saved to \(save), and undone.",
         "This cluster then follows the new primary.",
       ], by: "failback")
-    guard !discard, let kept else { return }
+    guard let kept else { return }
+    if let saveStored { try saveChanges(of: site, after: kept, to: saveStored, asStored: true) }
+    if !discard { try saveChanges(of: site, after: kept, to: save, asStored: false) }
+  }
+
+  private func saveChanges(of site: LinkedCluster, after kept: UInt64, to path: String, asStored: Bool)
+    throws(CommandError)
+  {
     var feed = ChangeStream.Options()
-    (feed.subscription, feed.after, feed.follows, feed.showsStorage) = ("fs_link", kept, false, true)
-    let (file, stream) = (try OutputFile(save, flags: O_EXCL), try? ChangeStream(site.configuration, feed))
+    feed.subscription = "fs_link"
+    feed.after = kept
+    feed.follows = false
+    feed.showsStorage = asStored
+    let file = try OutputFile(path, flags: O_EXCL)
+    let stream = try? ChangeStream(site.configuration, feed)
     var count = 0
     do {
       guard let stream else { throw FileStoreError.closed }
@@ -128,9 +143,9 @@ struct LinkClusters: ParsableCommand {
       }
       guard fsync(file.descriptor) == 0 else { throw file.lastError }
     } catch {
-      unlink(save)
-      throw error as? CommandError ?? .failed("the writes cannot be saved: \(error)", next: advice)
+      unlink(path)
+      throw error as? CommandError ?? .failed("the writes cannot be saved: \(error)", next: Self.discardAdvice)
     }
-    Console.note("Saved \(Pretty.count(count, "change")) to \(save).")
+    Console.note("Saved \(Pretty.count(count, "change")) to \(path).")
   }
 }
