@@ -38,6 +38,8 @@ package struct ClientConfiguration: Sendable {
   /// Whether `endpoints` has the nodes of two linked clusters. All requests then go to whichever is the primary.
   package var followsPrimary = false
   package var identity: ClientIdentity
+  /// Added to every request.
+  package var headers: [Header] = []
   /// What a node's certificate must identify. By default it must name the endpoint's host.
   package var expectation: Channel.Expectation?
   /// The timeout for opening a connection, including the TLS handshake.

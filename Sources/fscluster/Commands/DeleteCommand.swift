@@ -13,12 +13,14 @@ struct DeleteCommand: ParsableCommand {
   @OptionGroup var syntax: KeySyntax
   @Option(help: ArgumentHelp("Delete only if the row has this version.", valueName: "etag")) var ifMatch: UInt64?
   @Flag(help: "Print the result as JSON.") var json = false
+  @OptionGroup var scope: ScopeOptions
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws(CommandError) {
     let key = try syntax.key(values)
     let conditions: [Header] = ifMatch.map { [Header.ifMatch($0)] } ?? []
-    _ = try Cluster(connection.clientConfiguration()).write(.delete, key, in: table.name, conditions: conditions)
+    _ = try Cluster(scope.applied(to: connection.clientConfiguration())).write(
+      .delete, key, in: table.name, conditions: conditions)
     Console.out(json ? Console.json(["result": "deleted"]) : "deleted")
   }
 }

@@ -28,6 +28,7 @@ struct Export: ParsableCommand {
     help: ArgumentHelp("How long the snapshot stays pinned if the export is killed or suspended.", valueName: "time"))
   var lease = "60s"
   @Flag(help: "Print the result as JSON, on standard error if rows go to standard output.") var json = false
+  @OptionGroup var scope: ScopeOptions
   @OptionGroup var connection: ConnectionOptions
 
   func validate() throws {
@@ -49,7 +50,7 @@ struct Export: ParsableCommand {
     }
     let isCSV = format.map { $0 == .csv } ?? (FileFormat(fileName: file) == .csv)
     let dialect = try Dialect(isCSV ? .csv : .ndjson, fileName: file, delimiter: fields.delimiter, null: fields.null)
-    let configuration = try connection.clientConfiguration()
+    let configuration = try scope.applied(to: connection.clientConfiguration())
     let cluster = try Cluster(configuration)
     let path = URLText.tablePath(table)
     let shape = try TableShape.parse(

@@ -18,11 +18,12 @@ struct GetCommand: ParsableCommand {
   @OptionGroup var syntax: KeySyntax
   @Flag(help: "Also print the row's version, for --if-match.") var etag = false
   @OptionGroup var format: RowOutputOptions
+  @OptionGroup var scope: ScopeOptions
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws(CommandError) {
     let target = try syntax.key(values).target(in: table.name, parameters: format.parameters())
-    let response = try Cluster(connection.clientConfiguration()).access(ClientRequest(.get, target))
+    let response = try Cluster(scope.applied(to: connection.clientConfiguration())).access(ClientRequest(.get, target))
     var output = RowOutput(isJSON: format.json)
     let version = response.version ?? ""
     let row: [UInt8] =

@@ -43,6 +43,7 @@ struct Import: ParsableCommand {
   @Option(help: ArgumentHelp("Write each acknowledged key with its line to this file.", valueName: "file"))
   var acked: String?
   @Flag(help: "Print the result as JSON.") var json = false
+  @OptionGroup var scope: ScopeOptions
   @OptionGroup var connection: LocationOptions
 
   func validate() throws {
@@ -70,7 +71,7 @@ struct Import: ParsableCommand {
     var options = ConversionOptions(bytes: bytes, isLossy: lossy)
     if let timeZone { options.timeZone = try SourceTimeZone(timeZone) }
     let names = try columns.map { (list) throws(CommandError) in try ColumnNames(list: list, option: "--columns") }
-    let cluster = try Cluster(connection.clientConfiguration())
+    let cluster = try Cluster(scope.applied(to: connection.clientConfiguration()))
     let source = try ImportSource(path: file, dialect: dialect, hasHeader: hasHeader, columns: names)
     let state = source.identity.map {
       ImportState(table: table, file: $0, options: readingOptions, position: source.reader.position)

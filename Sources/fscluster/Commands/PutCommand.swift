@@ -20,6 +20,7 @@ struct PutCommand: ParsableCommand {
   @Flag(help: "Write only if the row does not exist.") var ifAbsent = false
   @Option(help: ArgumentHelp("Write only if the row has this version.", valueName: "etag")) var ifMatch: UInt64?
   @Flag(help: "Print the result as JSON, one object per row.") var json = false
+  @OptionGroup var scope: ScopeOptions
   @OptionGroup var connection: ConnectionOptions
 
   private struct Written: Encodable {
@@ -35,7 +36,7 @@ struct PutCommand: ParsableCommand {
   }
 
   func run() throws(CommandError) {
-    let cluster = try Cluster(connection.clientConfiguration())
+    let cluster = try Cluster(scope.applied(to: connection.clientConfiguration()))
     let rows = try RowInput.objects(in: row == "-" ? RowInput.read(row) : Array(row.utf8))
     guard !rows.isEmpty else { throw .usage("no row was given", next: "Pass a JSON object, or pipe it in.") }
     guard ifMatch == nil || rows.count == 1 else { throw .usage("--if-match applies to one row, not \(rows.count)") }

@@ -31,6 +31,7 @@ struct ScanCommand: ParsableCommand {
   @Flag(help: "Print the rows in descending order.") var reverse = false
   @Option(help: ArgumentHelp("The maximum number of rows (default: all).", valueName: "number")) var limit: Int?
   @OptionGroup var format: RowOutputOptions
+  @OptionGroup var scope: ScopeOptions
   @OptionGroup var connection: ConnectionOptions
 
   func validate() throws {
@@ -39,7 +40,7 @@ struct ScanCommand: ParsableCommand {
 
   func run() throws(CommandError) {
     let (range, columns) = (try rangeParameters(), try format.parameters())
-    let cluster = try Cluster(connection.clientConfiguration())
+    let cluster = try Cluster(scope.applied(to: connection.clientConfiguration()))
     var output = RowOutput(isJSON: format.json)
     let wanted = limit ?? Int.max
     var count = 0

@@ -57,11 +57,13 @@ struct Subscriptions: ParsableCommand {
     @Argument(help: "The subscription's name.") var name: String
     @Option(help: "The table (default: all tables, including future ones).") var table: String?
     @Flag(help: "Print the result as JSON.") var json = false
+    @OptionGroup var scope: ScopeOptions
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws(CommandError) {
       let body = Array(Console.json(["name": name, "table": table]).utf8)
-      let response = try send(ClientRequest(.post, path, body: body), connection)
+      let response = try send(
+        ClientRequest(.post, path, body: body), scope.applied(to: connection.clientConfiguration()))
       let created = try Cluster.decode(Entry.self, response.body, of: path)
       Console.out(json ? Console.json(created) : "created \(Pretty.printable(name)) at \(created.cursor)")
     }
@@ -75,15 +77,15 @@ struct Subscriptions: ParsableCommand {
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws(CommandError) {
-      _ = try send(ClientRequest(.delete, URLText.subscriptionPath(name)), connection)
+      _ = try send(ClientRequest(.delete, URLText.subscriptionPath(name)), connection.clientConfiguration())
       Console.out("dropped \(Pretty.printable(name))")
     }
   }
 
-  private static func send(_ request: ClientRequest, _ connection: ConnectionOptions) throws(CommandError)
+  private static func send(_ request: ClientRequest, _ configuration: ClientConfiguration) throws(CommandError)
     -> ClientResponse
   {
-    let response = try Cluster(connection.clientConfiguration()).response(to: request)
+    let response = try Cluster(configuration).response(to: request)
     guard let problem = response.problem else { return response }
     var error = Cluster.error(problem)
     if problem.status == 404 { error.outcome = .notFound }

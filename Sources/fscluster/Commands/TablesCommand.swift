@@ -20,12 +20,15 @@ struct TablesCommand: ParsableCommand {
       commandName: "list", abstract: "List the tables, without system tables.")
 
     @Flag(help: "Print the descriptions as JSON.") var json = false
+    @OptionGroup var scope: ScopeOptions
     @OptionGroup var connection: ConnectionOptions
 
     private struct Listing: Decodable { var tables: [TableShape] }
 
     func run() throws(CommandError) {
-      let body = try Cluster(connection.clientConfiguration()).send(ClientRequest(.get, "/v1/tables")).body
+      let body = try Cluster(scope.applied(to: connection.clientConfiguration())).send(
+        ClientRequest(.get, "/v1/tables")
+      ).body
       if json { return Console.out(String(decoding: body, as: UTF8.self)) }
       let tables = try Cluster.decode(Listing.self, body, of: "/v1/tables").tables
       guard !tables.isEmpty else { return Console.out("No tables.") }
@@ -45,10 +48,11 @@ struct TablesCommand: ParsableCommand {
 
     @OptionGroup var table: TableName
     @Flag(help: "Print the description as JSON, which `tables create --schema` accepts.") var json = false
+    @OptionGroup var scope: ScopeOptions
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws(CommandError) {
-      let cluster = try Cluster(connection.clientConfiguration())
+      let cluster = try Cluster(scope.applied(to: connection.clientConfiguration()))
       let body = try cluster.access(ClientRequest(.get, table.path), notFound: "table-not-found").body
       if json { return Console.out(String(decoding: body, as: UTF8.self)) }
       body.withBytes { Describe.lines(JSONPart($0)) }.forEach(Console.out)
@@ -97,6 +101,7 @@ struct TablesCommand: ParsableCommand {
     var replicas: UInt32?
     @OptionGroup var sharding: ShardingOptions
     @Flag(help: "Print the new table's description as JSON.") var json = false
+    @OptionGroup var scope: ScopeOptions
     @OptionGroup var connection: LocationOptions
 
     func validate() throws {
@@ -114,7 +119,7 @@ struct TablesCommand: ParsableCommand {
       if let replicas { set("replicas", .number(Array(String(replicas).utf8))) }
       for member in sharding.members { set(member.name, member.value) }
       let request = ClientRequest(.post, "/v1/tables", body: JSONValue.object(members).bytes)
-      let body = try Cluster(connection.clientConfiguration()).access(request).body
+      let body = try Cluster(scope.applied(to: connection.clientConfiguration())).access(request).body
       Console.out(json ? String(decoding: body, as: UTF8.self) : "created table \(Pretty.printable(table.name))")
     }
 
@@ -165,10 +170,11 @@ struct TablesCommand: ParsableCommand {
     @OptionGroup var table: TableName
     @Flag(help: "Do not ask for confirmation.") var yes = false
     @Flag(help: "Print the result as JSON.") var json = false
+    @OptionGroup var scope: ScopeOptions
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws(CommandError) {
-      let cluster = try Cluster(connection.clientConfiguration())
+      let cluster = try Cluster(scope.applied(to: connection.clientConfiguration()))
       let name = Pretty.printable(table.name)
       if !yes {
         _ = try cluster.access(ClientRequest(.get, table.path), notFound: "table-not-found")

@@ -21,6 +21,7 @@ struct WatchCommand: ParsableCommand {
   @Flag(inversion: .prefixedNo, help: "Wait for further changes after the present ones.") var follow = true
   @Option(help: ArgumentHelp("Read this subscription, and acknowledge what was printed.", valueName: "name"))
   var subscription: String?
+  @OptionGroup var scope: ScopeOptions
   @OptionGroup var connection: ConnectionOptions
 
   private static let acknowledgementInterval = Duration.seconds(1)
@@ -36,7 +37,7 @@ struct WatchCommand: ParsableCommand {
       table, subscription, after, snapshot
     )
     options.follows = follow
-    let configuration = try connection.clientConfiguration()
+    let configuration = try scope.applied(to: connection.clientConfiguration())
     let (cluster, stream) = (
       try Cluster(configuration),
       try Self.reporting { () throws(FileStoreError) in try ChangeStream(configuration, options) }
