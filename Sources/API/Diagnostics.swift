@@ -15,7 +15,7 @@ package struct DiagnosticRequest: Equatable, Sendable {
     package static let statementStatistics = Kind(2)
     package static let slowStatements = Kind(3)
     package static let events = Kind(4)
-    /// The sessions, the transactions and the lock waits.
+    /// The sessions, the transactions and the lock waits. With any argument, also the locks that are held.
     package static let activity = Kind(5)
     /// Commands, whose report is an empty JSON object. The argument of the last two is a session's pid in decimal.
     package static let resetStatementStatistics = Kind(6)

@@ -147,6 +147,13 @@ package struct TableDescriptor: Codable, Sendable {
     return position
   }
 
+  /// Returns the unique index through which a foreign key can refer to these columns.
+  package func referenceableIndex(on columns: [UInt16]) -> IndexDescriptor? {
+    allIndexes.first {
+      $0.isUnique && $0.isValid && $0.expressions.isEmpty && $0.columns.map(\.id).sorted() == columns.sorted()
+    }
+  }
+
   /// Changes the secondary index or the primary key with this OID.
   package mutating func updateIndex(_ oid: OID, _ change: (inout IndexDescriptor) throws -> Void) rethrows {
     if let position = indexes.firstIndex(where: { $0.oid == oid }) {
@@ -182,9 +189,11 @@ extension TableDescriptor {
   /// Native tables get three OIDs each, from this one on: for the table, its primary key's index, and the constraint.
   package static let firstNativeOID: OID = 0x7000_0000
 
+  package static func oid(ofNative table: Table) -> OID { firstNativeOID &+ 3 &* table.id.rawValue }
+
   init(native table: Table, _ context: any TypeContext) {
     let description = table.description
-    let oid = Self.firstNativeOID &+ 3 &* table.id.rawValue
+    let oid = Self.oid(ofNative: table)
     let columns = description.columns.map { column in
       let type = SQLType(column.type)
       let value = Datum(column.defaultValue)

@@ -48,9 +48,9 @@ package struct ClusterReport {
   private static let bytesPerByte = 8
 
   /// Asks all nodes. The session gets a warning for each node that does not reply.
-  package init(_ kind: DiagnosticRequest.Kind, _ session: SessionState) throws {
+  package init(_ kind: DiagnosticRequest.Kind, argument: [UInt8] = [], _ session: SessionState) throws {
     memory = MemoryReservation(session.memory)
-    let body = try Self.send(DiagnosticRequest(kind, of: nil), session).body
+    let body = try Self.send(DiagnosticRequest(kind, of: nil, argument: argument), session).body
     try memory.add(body.count * Self.bytesPerByte)
     guard let answers = try? DiagnosticAnswer.decodeAll(body) else {
       throw SQLError(.internalError, "could not read the reports of the nodes")
@@ -91,13 +91,20 @@ package struct ClusterActivity {
   package let sessions: [ClusterReport.Record]
   package let transactions: [ClusterReport.Record]
   package let lockWaits: [ClusterReport.Record]
+  /// The awaited locks with their `LockTarget`s, and the held ones if they were requested.
+  package let locks: [ClusterReport.Record]
   /// Never iterated.
   private var transactionsByID: [String: ClusterReport.Record] = [:]
   /// Never iterated.
   private var waitsByProcessID: [Int64: [ClusterReport.Record]] = [:]
 
-  package init(_ session: SessionState) throws {
-    let report = try ClusterReport(.activity, session)
+  package init(_ session: SessionState, includesHeldLocks: Bool = false) throws {
+    let report = try ClusterReport(.activity, argument: includesHeldLocks ? [1] : [], session)
+    for lane in report.records("omitted_locks") {
+      guard let count = lane.integer("count"), count > 0 else { continue }
+      session.notify("\(count) more locks on node \(lane.node) are not listed", .warning, severity: .warning)
+    }
+    locks = report.records("locks")
     sessions = report.records("sessions")
     transactions = report.records("transactions")
     lockWaits = report.records("lock_waits")
@@ -110,6 +117,12 @@ package struct ClusterActivity {
   /// Returns the waiting transaction, or nil for a request outside a transaction.
   package func waiter(of wait: ClusterReport.Record) -> ClusterReport.Record? {
     wait.text("transaction_id").flatMap { transactionsByID[$0] }
+  }
+
+  package func processID(ofTransaction id: String?) -> Int64? { id.flatMap { transactionsByID[$0] }?.integer("pid") }
+
+  package func processID(ofLock lock: ClusterReport.Record) -> Int64? {
+    lock.integer("pid") ?? processID(ofTransaction: lock.text("transaction_id"))
   }
 
   package func waits(of processID: Int64?) -> [ClusterReport.Record] {

@@ -10,8 +10,7 @@ extension FunctionTable {
     add("pg_cancel_backend", [.int4], .bool, .volatile) { try Self.signal(.cancelStatement, $0) }
     add("pg_terminate_backend", [.int4], .bool, .volatile) { try Self.signal(.terminateSession, $0) }
     add("pg_blocking_pids", [.int4], SQLType.int4.array ?? .anyArray, .volatile) { call in
-      let activity = try ClusterActivity(call.session)
-      return activity.blockingProcessIDs(activity.waits(of: call[0].int))
+      try BlockerCache.blockers(of: call[0].int, call.session)
     }
     add("fs_reset_statement_statistics", [], .void, .volatile) { call in
       guard try call.session.access.allows({ $0.has(.administration) }) else {

@@ -2,6 +2,7 @@ import FSAPI
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLTypes
+import FSSchema
 
 // The system tables that gather their rows from all nodes (Docs/Operating/Statements.md).
 
@@ -37,6 +38,7 @@ extension SystemTable {
       "node:text transaction_id:text pid:int4 user_name:name table_name:text wait_ms:float8 blocked_by:_text blocking_pids:_int4",
       rows: lockWaits),
     SystemTable("pg_stat_progress_copy", rows: copies),
+    LockListing.table,
   ]
 
   private static func table(
@@ -60,6 +62,9 @@ extension SystemTable {
   @Sendable private static func sessions(_ session: SessionState, _ columns: [Field]) throws -> [Row] {
     let activity = try ClusterActivity(session)
     let databases = try session.databases()
+    let awaited = Dictionary(activity.locks.map { (activity.processID(ofLock: $0), LockTarget($0).kind) }) { first, _ in
+      first
+    }
     return activity.sessions.filter { session.access.canSee(rowOf: $0.text("usename")) }.map { record in
       var row = record.row(columns)
       row["datid"] = databases.first { $0.name == record.text("datname") }.map { .integer($0.oid) } ?? .null
@@ -67,10 +72,12 @@ extension SystemTable {
       row["backend_type"] = .text("client backend")
       if record.text("state") != "active" {
         (row["wait_event_type"], row["wait_event"]) = (.text("Client"), .text("ClientRead"))
-      } else if let wait = activity.waits(of: record.integer("pid")).first {
-        (row["wait_event_type"], row["wait_event"]) = (
-          .text("Lock"), .text(table(of: wait) == nil ? "object" : "tuple")
-        )
+      } else if case let processID = record.integer("pid"),
+        awaited[processID] != nil || !activity.waits(of: processID).isEmpty
+      {
+        row["wait_event_type"] = .text("Lock")
+        // A node of release 1.0 does not report the kind.
+        row["wait_event"] = .text((awaited[processID] ?? .tuple).rawValue)
       }
       return row
     }
@@ -109,23 +116,18 @@ extension SystemTable {
 
   @Sendable private static func lockWaits(_ session: SessionState, _ columns: [Field]) throws -> [Row] {
     let activity = try ClusterActivity(session)
+    let names = StorageNames(within: session)
     return activity.lockWaits.compactMap { wait in
       let waiter = activity.waiter(of: wait)
       guard session.access.canSee(rowOf: waiter?.text("user_name")) else { return nil }
       var row = wait.row(columns)
       row["pid"] = waiter?.integer("pid").map(Datum.int) ?? .null
       row["user_name"] = waiter?.text("user_name").map(Datum.text) ?? .null
-      row["table_name"] = table(of: wait).map(Datum.text) ?? .null
+      row["table_name"] =
+        wait.text("table_name").map { KeyValueTable.isMetadata($0) ? .null : .text(names.name(of: $0)) } ?? .null
       row["blocked_by"] = .list(wait.texts("blocked_by").map(Datum.text), of: .text)
       row["blocking_pids"] = activity.blockingProcessIDs([wait])
       return row
     }
-  }
-
-  /// Returns the name with which the table or index of a lock was created, or nil for a lock in the catalog.
-  private static func table(of wait: ClusterReport.Record) -> String? {
-    guard let stored = wait.text("table_name"), StorageName.isStored(stored) else { return wait.text("table_name") }
-    guard StorageName.parse(stored)?.id != nil else { return nil }
-    return stored.utf8.split(separator: UInt8(ascii: "."), maxSplits: 4).dropFirst(4).first.map { String(utf8: $0) }
   }
 }

@@ -1,11 +1,16 @@
 import FSAPI
 import FSEncoding
 import FSNode
+import FSSQLSession
 import FSSQLTypes
+import FSTables
 import Logging
 
 /// Produces the reports that other nodes and SQL's monitoring views request from this node, and logs slow statements.
 final class DiagnosticReporter {
+  /// Keeps the report of a node within `DiagnosticRequest.reportBytesMax`.
+  private static let listedLocksMax = 24_000
+
   private let node: Node
   private let inbox: Inbox
   private let lanes: Lanes
@@ -28,7 +33,10 @@ final class DiagnosticReporter {
       switch query.kind {
       case .metrics: try Exposition.gather(from: lanes) { finish(Reply(outcome: .text, body: $0)) }
       case .activity:
-        try lanes.gather({ $0.reporter.activity }) { finish(Reply(outcome: .result, body: LaneReports.merge($0))) }
+        let includesHeld = !query.argument.isEmpty
+        try lanes.gather({ $0.reporter.activity(includesHeldLocks: includesHeld) }) {
+          finish(Reply(outcome: .result, body: LaneReports.merge($0)))
+        }
       case .workload:
         try lanes.gather({ $0.diagnostics.workload(ClientWorkload(of: $0)) }) {
           finish(Reply(outcome: .result, body: Diagnostics.merge($0)))
@@ -38,12 +46,35 @@ final class DiagnosticReporter {
     } catch { finish(Reply(error)) }
   }
 
-  private var activity: [UInt8] {
+  private func activity(includesHeldLocks: Bool) -> [UInt8] {
     let activity = node.transactionActivity
     var json = JSONObjectWriter()
     json.add("sessions", lanes.isFirst ? sql.engine.monitor.sessionRows : [])
     json.add("transactions", activity.transactions.map { $0.row(processID: $0.session.flatMap(sql.processID)) })
     json.add("lock_waits", activity.waits.map(\.row))
+    let locks = node.listLocks(includesHeld: includesHeldLocks)
+    let countMax = Self.listedLocksMax / lanes.count
+    json.add("locks", locks.prefix(countMax).compactMap(row))
+    var omitted = JSONObjectWriter()
+    omitted.add("count", UInt64(clamping: locks.count - countMax))
+    json.add("omitted_locks", [omitted.finish()])
+    return json.finish()
+  }
+
+  private func row(_ lock: ListedLock) -> [UInt8]? {
+    guard let table = node.catalog.table(StateKey.table(of: lock.key)) else { return nil }
+    var json = JSONObjectWriter()
+    LockTarget(lock.key, in: table).add(to: &json)
+    switch lock.owner {
+    case .transaction(let id): json.add("transaction_id", id.description)
+    case .session(let id): json.add("pid", integer: sql.processID(of: id))
+    case .request: break
+    }
+    json.add("mode", integer: lock.mode?.rawValue)
+    if let wait = lock.wait {
+      json.add("wait_us", wait.time.rawValue / 1_000)
+      json.add("blocked_by", wait.blockers.prefix(1).map(\.description))
+    }
     return json.finish()
   }
 
