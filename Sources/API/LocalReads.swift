@@ -15,6 +15,9 @@ package protocol LocalReads: BlockReads {
   /// execute requests that only read, even if it has no transaction.
   func takeLocalSnapshot(of tables: [TableID], in slot: SessionRequest.Slot) -> Timestamp?
 
+  /// The direct call for `SessionCall.releaseSnapshot`. It never declines.
+  func releaseSnapshot(in slot: SessionRequest.Slot)
+
   /// Reads a row, including the transaction's own writes. Visits nil if there is no row, and returns false to decline.
   func get(
     _ key: UnsafeRawBufferPointer, at timestamp: Timestamp?, in slot: SessionRequest.Slot,

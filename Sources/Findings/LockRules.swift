@@ -1,7 +1,7 @@
 /// Finds the heads of the chains of lock waits.
 ///
 /// A wait is reported by the leader of the locked key's shard, and its two transactions by their coordinators. The rules join
-/// these by transaction ID. A session holds each advisory lock in a separate transaction, so a chain is followed by session.
+/// these by transaction ID. Each advisory lock of a session has an ID of its own, so a chain is followed by session.
 package struct LockRules {
   private typealias Holder = WorkloadReport.Holder
 

@@ -20,13 +20,14 @@ struct RetentionRules {
     var old: [(node: String, holder: WorkloadReport.Holder)] = []
     for report in reports {
       for holder in report.transactions + (report.readers ?? []) where holder.ageMs >= ageMilliseconds {
-        old.append((report.node, holder))
+        if !holder.isAdvisoryLock || holder.holdsSnapshot != false { old.append((report.node, holder)) }
       }
     }
     old.sort { $0.holder.ageMs > $1.holder.ageMs }
     var seen = Set<String>()
     return old.filter { seen.insert($0.holder.identity).inserted }.map { node, holder in
       let age = Phrase.duration(milliseconds: holder.ageMs)
+      let effect = holder.holdsSnapshot == false ? "It blocks the garbage collection of transaction records." : effect
       return Finding(
         kind: .oldSnapshot, nodes: [node],
         cause: "\(holder.title) of user \(holder.user) \(Self.activity(of: holder)) for \(age). \(effect)",

@@ -18,6 +18,8 @@ package struct WorkloadReport: Decodable {
     var locks: UInt64?
     /// How long the session's current request to its node has been running.
     var requestMs: UInt64?
+    /// False for an advisory lock, and for a read committed transaction between two statements.
+    var holdsSnapshot: Bool?
   }
 
   struct LockWait: Decodable {

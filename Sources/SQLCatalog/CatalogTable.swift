@@ -18,7 +18,9 @@ package enum CatalogKey: Hashable, Sendable {
   case retired(OID)
   /// The `IndexBuildProgress` of the index with this OID.
   case build(OID)
-  /// Only ever locked, as an advisory lock.
+  /// The record of an unfinished restore of one object. Needs cluster version 2.
+  case restore(UInt32)
+  /// Only ever locked, as an advisory lock. See also `AdvisoryLock.queueKey`.
   case advisory(String)
   /// Only ever locked, by a transaction that creates an object with this name.
   case name(schema: OID, String)
@@ -43,6 +45,7 @@ package enum CatalogKey: Hashable, Sendable {
     case .build(let oid): "build/\(oid)"
     case .advisory(let key): "advisory/\(key)"
     case .name(let schema, let name): "name/\(schema)/\(name)"
+    case .restore(let id): "restore/\(id)"
     case .claim(let id): "claim/\(id)"
     case .counter(let id): "counter/\(id)"
     case .droppedDatabase(let token): "dropped/\(token)"
@@ -60,6 +63,7 @@ package enum CatalogKey: Hashable, Sendable {
     case ("object", let oid?): self = parts.count == 2 ? .object(oid) : .statistics(oid)
     case ("retired", let id?): self = .retired(id)
     case ("build", let oid?): self = .build(oid)
+    case ("restore", let id?): self = .restore(id)
     case ("claim", let id?): self = .claim(id)
     case ("counter", let id?): self = .counter(id)
     case ("dropped", _): self = .droppedDatabase(parts[parts.count - 1])
@@ -85,7 +89,9 @@ package struct CatalogTable: Equatable {
   package var droppedDatabases: KeyRange { range("dropped/") }
   package var claims: KeyRange { range("claim/") }
   package var counters: KeyRange { range("counter/") }
+  package var restores: KeyRange { range("restore/") }
   package var builds: KeyRange { range("build/") }
+  package var advisoryQueues: KeyRange { range("advisory/") }
 
   private func range(_ start: String) -> KeyRange {
     KeyRange(lower: prefix + start.utf8, upper: prefixEnd(prefix + start.utf8))

@@ -18,7 +18,8 @@
 // either has changed, the request fails with `StaleCatalog` before it has any effect. The catalog is then loaded, and the
 // statement is planned again.
 //
-// - State/: the engine, the session, the transaction, settings, cursors and advisory locks.
+// - State/: the engine, the session, the transaction, settings and cursors.
+// - AdvisoryLocks/: the advisory locks of a session and of its transaction.
 // - Catalog/: loading a catalog, committing changes of it, and what they leave for the sweeper.
 // - Statement/: prepared statements, portals, contexts and the timer.
 // - PlanCache/: the plans that the sessions of a lane share, and the scopes in which they are valid.

@@ -165,7 +165,7 @@ final class MemoryHost: SessionHost {
         failure = .mismatch
       }
     }
-    return SessionReply(results: results, failure: failure, directory: node.directory, oldestTransaction: nil)
+    return SessionReply(results: results, failure: failure, directory: node.directory, oldestSnapshot: nil)
   }
 
   private func execute(_ call: SessionCall, _ transaction: inout Transaction) -> SessionResult? {
@@ -181,7 +181,7 @@ final class MemoryHost: SessionHost {
     case .inspect(let keys, _): return states(read(keys))
     case .getLatest(let keys): return states(keys.map { node.rows[$0] })
     case .lock(let keys, let lock):
-      if lock.mode == .update { transaction.locks.formUnion(keys) }
+      if lock.mode.allowsWrite { transaction.locks.formUnion(keys) }
       return .rows(read(keys))
     case .scan(let range, let limit, _):
       let stored = node.rows.rows(in: range)
@@ -229,7 +229,8 @@ final class MemoryHost: SessionHost {
     case .createTable(let description): node.create(description)
     case .dropTable(let name): node.setTables(node.directory.tables.filter { $0.name != name })
     case .takeLeaderSnapshot, .revokeLeases, .useSnapshot, .refreshDirectory, .storeWrites, .setAnchor: break
-    case .lockSchemaKey, .raiseSchemaEpoch: break
+    case .lockSchemaKey, .awaitHolders, .raiseSchemaEpoch: break
+    case .advisory, .releaseSnapshot: break
     case .perform(.diagnostics(let request)): return .reply(node.answer(request))
     case .join, .commitOnce, .perform: preconditionFailure("only the row API makes these calls")
     }

@@ -123,6 +123,9 @@ class Standby(Case):
 
     def test_sql_continues_after_a_promotion(self):
         self.passes(self.west, *self.link_options(self.east))
+        holder = postgres.connect(self.east.cluster)
+        self.addCleanup(holder.close)
+        holder.execute("select pg_advisory_lock(1)")
         with postgres.connect(self.east.cluster, target_session_attrs="read-write") as primary:
             primary.execute("create table t (id serial primary key, name text unique); insert into t (name) values ('a'), ('b')")
         with self.assertRaisesRegex(psycopg.OperationalError, "read-only"):
@@ -134,6 +137,7 @@ class Standby(Case):
         self.east.cluster.kill_all()
         self.passes(self.west, "promote", "--yes")
         with postgres.connect(self.west.cluster, 2, target_session_attrs="read-write") as promoted:
+            self.assertEqual(promoted.execute("select pg_try_advisory_lock(1)").fetchone(), (True,))
             self.assertGreater(promoted.execute("insert into t (name) values ('c') returning id").fetchone()[0], 2)
             self.assertRaises(psycopg.errors.UniqueViolation, promoted.execute, "insert into t (name) values ('a')")
 

@@ -309,6 +309,17 @@ class UpgradeFromPreviousRelease(Case):
         self.assertEqual(self.execute(site, 2, "select count(*) from shelf"), [(9,)])
         site.cluster.wait_equal(1)
 
+    def test_an_advisory_lock_from_before_the_finalization_excludes_later_ones(self):
+        with self.previous_release():
+            site = self.site()
+        self.restart(site, OLD)
+        with postgres.connect(site.cluster, 1) as early, postgres.connect(site.cluster, 2) as late:
+            early.execute("select pg_advisory_lock(1), pg_advisory_lock_shared(2)")
+            self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD)
+            self.assertEqual(late.execute("select pg_try_advisory_lock(1), pg_try_advisory_lock_shared(2)").fetchone(), (False, True))
+            self.assertEqual(early.execute("select pg_try_advisory_lock(2), pg_advisory_unlock(1)").fetchone(), (False, True))
+            late.execute("select pg_advisory_lock(1)")
+
     def test_no_definition_calls_a_function_that_the_previous_release_lacks(self):
         with self.previous_release():
             site = self.site()

@@ -123,10 +123,10 @@ class Warnings(Case):
         snapshot = self.client.call("POST", "/v1/snapshots", {"keep": "1h"}).json["snapshot"]
         self.addCleanup(self.client.call, "DELETE", f"/v1/snapshots/{snapshot}")
         self.shows(
-            rf"Session {idle} of user admin is idle in a transaction .*garbage collection.*pg_terminate_backend\({idle}\)",
-            rf"Session {locker} of user admin has held or awaited an advisory lock",
+            rf"Session {idle} of user admin is idle in a transaction .*garbage collection of transaction records.*pg_terminate_backend\({idle}\)",
             rf"Session {reader_pid} of user admin is running a statement",
             rf"Snapshot {snapshot} of user admin .*snapshots release {snapshot}", age=1, also=(self.status,))
+        self.assertNotIn(f"Session {locker} ", str(self.api(1)))
         self.assertEqual(self.api(600), [])
         self.fails("invalid-argument", self.api, "soon")
         reader.cancel()

@@ -32,7 +32,7 @@ struct DiagnosticsRenderer {
     guard includesKeys else { return }
     var keys = JSONObjectWriter()
     keys.add("rows", load.rows.map { lane.catalog.describe(StateKey.rowPrefix($0.table) + $0.key).key ?? "" })
-    keys.add("lock_waits", workload.waits.map { lane.catalog.describe($0.key).key ?? "" })
+    keys.add("lock_waits", workload.awaitedKeys.map { lane.catalog.describe($0).key ?? "" })
     json.add("keys", json: keys.finish())
   }
 

@@ -44,16 +44,22 @@ struct WorkloadRenderer {
 
   /// The longest waits, longest first.
   var waits: [LockWait] { Array(transactions.participant.waits.sorted { $0.since < $1.since }.prefix(Self.listMax)) }
+  private var waitingTickets: ArraySlice<AdvisoryTicket> {
+    transactions.advisoryLocks.waitingTickets.prefix(Self.listMax)
+  }
+  /// The state key of each element of `lock_waits`.
+  var awaitedKeys: [[UInt8]] { waits.map(\.key) + waitingTickets.map(\.key) }
 
   func add(to json: inout JSONObjectWriter) {
     let owners = sessions.owners
     let oldest = transactions.coordinator.transactions.filter { !$0.isReplicated }.prefix(Self.listMax).map {
       (transaction: $0, session: owners[$0.id].map(sessions.session))
     }
+    let tickets = transactions.monitor.contendedTickets.prefix(Self.listMax)
     json.add("leader", lane.system.leaderName)
-    json.add("transactions", oldest.map { self.json($0.transaction, of: $0.session) })
+    json.add("transactions", oldest.map { self.json($0.transaction, of: $0.session) } + tickets.map(holderJSON))
     json.add("readers", readers)
-    json.add("lock_waits", waits.map(self.json))
+    json.add("lock_waits", waits.map(self.json) + waitingTickets.map(waitJSON))
     json.add("object_names", objectNames(for: oldest.compactMap(\.session)))
     json.add("snapshots", lane.catalog.pins.prefix(lane.settings.me.node.isHost ? Self.listMax : 0).map(self.json))
     json.add("retained_bytes", replicaSet.retained.versionBytes)
@@ -77,7 +83,31 @@ struct WorkloadRenderer {
     json.add("state", transaction.isCommitting ? "committing" : isIdle ? "idle" : "running")
     json.add("age_ms", milliseconds(since: transaction.beganAt))
     json.add("locks", UInt64(transaction.buffer.count))
+    let holdsSnapshot = transaction.oldestSnapshot != nil || session?.slot(.main).hold.timestamp != nil
+    json.add("holds_snapshot", json: Array(String(holdsSnapshot).utf8))
     if let start = session?.requestStartedAt { json.add("request_ms", milliseconds(since: start)) }
+    return json.finish()
+  }
+
+  private func holderJSON(_ ticket: AdvisoryTicket) -> [UInt8] {
+    let client = context.client(of: ticket.session)
+    var json = JSONObjectWriter()
+    json.add("id", ticket.id.description)
+    if let client { json.add("pid", UInt64(clamping: client.processID)) }
+    json.add("origin", "advisory-lock")
+    json.add("user", ticket.request.user)
+    json.add("state", client?.isIdle == true ? "idle" : "running")
+    json.add("age_ms", milliseconds(since: ticket.since))
+    json.add("holds_snapshot", json: Array("false".utf8))
+    return json.finish()
+  }
+
+  private func waitJSON(_ ticket: AdvisoryTicket) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("transaction", ticket.id.description)
+    json.add("lock", "advisory")
+    json.add("blocked_by", ticket.blockers.prefix(Self.listMax).map(\.description))
+    json.add("wait_ms", milliseconds(since: ticket.since))
     return json.finish()
   }
 

@@ -102,7 +102,7 @@ final class HistoryGC {
     else { return }
     // All local snapshots of a shard without writes have the same timestamp. If they overlap, they would stop garbage
     // collection in the whole cluster. A command gives the next ones a newer timestamp.
-    let hasOldestSnapshot = !replica.isPlaceholder && lane.hooks.oldestTransaction == replica.latestTimestamp()
+    let hasOldestSnapshot = !replica.isPlaceholder && lane.hooks.oldestSnapshot == replica.latestTimestamp()
     guard isHistoryAging(replica) else {
       _ = replica.takeElapsed(lane.now)
       if hasOldestSnapshot { proposeAdvanceNow(replica) }
@@ -142,7 +142,7 @@ final class HistoryGC {
   private func oldestSnapshot(for replica: Replica) -> Timestamp? {
     let isProtected = lane.settings.historyRetention > .zero && !spaceBudget.isShortOfPages(replica)
     let pinned = replica === system ? nil : lane.catalog.pins.first?.version
-    return [pinned, isProtected ? lane.hooks.oldestTransaction : nil].compactMap { $0 }.min()
+    return [pinned, isProtected ? lane.hooks.oldestSnapshot : nil].compactMap { $0 }.min()
   }
 
   private func proposeRecordExpiry(_ replica: Replica) {

@@ -274,7 +274,7 @@ final class Applier {
       lane.statistics.commandsApplied += 1
       applyBudget -= 8 * Self.commandCost
     case .advanced, .expired, .recordsExpired, .tableRemoved, .jobSet, .jobRejected, .splitMergeApplied, .splitPending,
-      .partStaged, .definitionPending:
+      .partStaged, .definitionPending, .laneLeaseApplied:
       lane.statistics.internalCommandsApplied += 1
     case .purged:
       lane.statistics.internalCommandsApplied += 1

@@ -12,6 +12,8 @@ extension NodeSession: LocalReads {
     return timestamp
   }
 
+  func releaseSnapshot(in name: SessionRequest.Slot) { slot(name).releaseSnapshot() }
+
   func committedRow(_ key: UnsafeRawBufferPointer) -> DirectRow {
     components.directReads.row(key, at: nil)
   }

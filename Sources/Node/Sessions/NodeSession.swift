@@ -15,6 +15,7 @@ final class NodeSession: LocalSession {
     let monitor: TransactionMonitor
     let calls: SessionCalls
     let sequences: SequenceService
+    let advisoryLocks: AdvisoryLockService
     let directories: DirectoryCache
     let directReads: DirectReads
     let directWrites: DirectWrites
@@ -79,7 +80,9 @@ final class NodeSession: LocalSession {
   }
 
   private var slots: [TransactionSlot] { [main, autonomous] + advisory.sorted { $0.key < $1.key }.map(\.value) }
-  var ownedTransactions: [Transaction] { slots.compactMap(\.owned) }
+  var ownedTransactions: [Transaction] {
+    (slots.map(\.owned) + [components.advisoryLocks.transaction(of: id)]).compactMap { $0 }
+  }
 
   func rollBack(_ name: SessionRequest.Slot) {
     rollBack(slot(name))
@@ -95,8 +98,11 @@ final class NodeSession: LocalSession {
     if let transaction = slot.takeTransaction() { components.coordinator.rollBack(transaction) }
   }
 
-  /// Rolls back all transactions. The session has no request in progress.
-  func close() { for slot in slots { rollBack(slot) } }
+  /// Rolls back all transactions, and releases the advisory locks. The session has no request in progress.
+  func close() {
+    for slot in slots { rollBack(slot) }
+    components.advisoryLocks.close(id)
+  }
 
   func takeNewDirectory() -> TableDirectory? {
     components.directories.refresh()
@@ -122,6 +128,7 @@ final class NodeSession: LocalSession {
   var requestedKeys: [[UInt8]] {
     guard let run = current else { return [] }
     return run.request.calls.dropFirst(run.results.count).prefix(8).flatMap { call -> [[UInt8]] in
+      if case .awaitHolders(let key, _) = call { return [key] }
       if case .lockSchemaKey(let table, _) = call { return [SchemaEpoch.schemaKey(of: table)] }
       let keys = call.groupedAccess?.keys ?? []
       return Array(keys.prefix(1) + keys.dropFirst().suffix(1))
@@ -147,6 +154,7 @@ final class NodeSession: LocalSession {
     guard let run = current else { return }
     run.isCancelled = true
     if run.call?.isInterruptible == true { finish(run, .cancelled) }
+    components.advisoryLocks.cancel(id)
   }
 
   /// Ends the request in progress, because the node has failed or is closing.
@@ -158,6 +166,7 @@ final class NodeSession: LocalSession {
   private func proceed(_ run: Run) {
     guard let call = run.call else { return finish(run, nil) }
     guard !run.isCancelled || !call.isInterruptible else { return finish(run, .cancelled) }
+    if lane.isPrimaryWithoutLease, needsLease(run) { return finish(run, .problem(.standby(lane.catalog.link))) }
     let slot = slot(run.request.slot)
     switch call {
     case .begin, .beginWithoutSnapshot, .join: rollBackTransaction(in: slot)
@@ -172,6 +181,7 @@ final class NodeSession: LocalSession {
     let limits = SessionCalls.Limits(
       statement: run.limit, lock: run.request.lockTimeout.map { lane.now + $0 } ?? .never
     ) { [self] in current === run }
+    if case .advisory(let call) = call { return execute(call, of: run, limits) }
     if run.results.count + 1 < run.request.calls.count, call.groupedAccess != nil, proceedTogether(run, slot, limits) {
       return
     }
@@ -179,9 +189,17 @@ final class NodeSession: LocalSession {
     components.calls.execute(call, in: slot, limits) { [self] result in complete(run, result, commits: commits) }
   }
 
+  @inline(never) private func execute(_ call: AdvisoryCall, of run: Run, _ limits: SessionCalls.Limits) {
+    let transactions = { [main, autonomous] in [main.transaction, autonomous.transaction] }
+    components.advisoryLocks.execute(call, of: id, transactions: transactions, limits) { [self] failure in
+      complete(run, failure.map { .failure($0) } ?? .success(.done), commits: false)
+    }
+  }
+
   /// Handles the result of a call.
   private func complete(_ run: Run, _ result: Result<SessionResult, SessionFailure>, commits: Bool) {
     guard current === run else { return }
+    if lane.lacksLease, withholdSuccess(of: run, result, commits: commits) { return }
     if commits { rollBack(run.request.slot) }
     switch result {
     case .failure(let failure): finish(run, failure)
@@ -194,6 +212,30 @@ final class NodeSession: LocalSession {
         proceed(run)
       }
     }
+  }
+
+  /// Looks at all remaining calls, because they may be sent together.
+  @inline(never) private func needsLease(_ run: Run) -> Bool {
+    run.request.calls[run.results.count...].contains { $0.needsLease(in: lane.catalog) }
+  }
+
+  /// Ends the request if its call has written something, which a lane without a lease must not acknowledge. Returns whether it has.
+  @inline(never) private func withholdSuccess(
+    of run: Run, _ result: Result<SessionResult, SessionFailure>, commits: Bool
+  ) -> Bool {
+    guard case .success(let success) = result else { return false }
+    if commits {
+      guard let transaction = slot(run.request.slot).transaction,
+        transaction.writtenBytes > 0 || transaction.runs != nil
+      else { return false }
+      rollBack(run.request.slot)
+    } else {
+      guard case .perform(let operation)? = run.call, operation.needsPrimary, case .reply(let reply) = success,
+        reply.problem == nil
+      else { return false }
+    }
+    finish(run, .problem(.leaseEnded))
+    return true
   }
 
   /// Starts the next calls as one request to their shard. Returns false if they cannot be combined.
@@ -212,9 +254,9 @@ final class NodeSession: LocalSession {
     if case .advisory(let number) = run.request.slot, advisory[number]?.transaction == nil { advisory[number] = nil }
     components.directories.refresh()
     var reply = SessionReply(
-      results: run.results, failure: failure, directory: components.directories.directory, oldestTransaction: nil)
+      results: run.results, failure: failure, directory: components.directories.directory, oldestSnapshot: nil)
     if case .refreshDirectory = run.request.calls.first {
-      reply.oldestTransaction = components.monitor.oldestBegin
+      reply.oldestSnapshot = components.monitor.oldestSnapshot
       reply.retention = Retention(lane.catalog, isDiskFull: components.spaceBudget.lacksDiskSpace)
     }
     if run.request.reportsShards {
@@ -239,9 +281,12 @@ extension SessionCall {
   fileprivate var isInterruptible: Bool {
     switch self {
     case .expect, .get, .inspect, .getLatest, .lock, .scan, .evaluate, .checkUnchanged, .takeSnapshot,
-      .takeLeaderSnapshot, .revokeLeases, .refreshDirectory, .lockTable, .lockSchemaKey, .raiseSchemaEpoch,
+      .takeLeaderSnapshot, .revokeLeases, .refreshDirectory, .lockTable, .lockSchemaKey, .awaitHolders,
+      .raiseSchemaEpoch,
       .readRecords, .sequence, .awaitRuns:
       true
+    // A release has begun before it can be cancelled, and continues in the background.
+    case .advisory(.acquire), .advisory(.release): true
     case .perform(let operation): !operation.isWrite
     default: false
     }

@@ -12,7 +12,7 @@ final class SessionService {
     lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner, runs: RunSender,
     writePath: WritePath, monitor: TransactionMonitor, sequences: SequenceService, directReads: DirectReads,
     heldSnapshots: HeldSnapshots, leases: CatalogLeaseHolder, participant: TransactionParticipant,
-    spaceBudget: SpaceBudget
+    spaceBudget: SpaceBudget, advisoryLocks: AdvisoryLockService
   ) {
     let leaderSnapshots = LeaderSnapshots(lane: lane, client: client, heldSnapshots: heldSnapshots)
     let calls = SessionCalls(
@@ -21,7 +21,8 @@ final class SessionService {
     let directWrites = DirectWrites(lane: lane, reads: directReads, coordinator: coordinator, participant: participant)
     components = NodeSession.Components(
       lane: lane, client: client, coordinator: coordinator, monitor: monitor, calls: calls, sequences: sequences,
-      directories: DirectoryCache(lane: lane), directReads: directReads, directWrites: directWrites,
+      advisoryLocks: advisoryLocks, directories: DirectoryCache(lane: lane), directReads: directReads,
+      directWrites: directWrites,
       heldSnapshots: heldSnapshots, leases: leases, spaceBudget: spaceBudget)
   }
 

@@ -12,6 +12,17 @@ final class TransactionSlot {
   /// The transaction, unless it belongs to a client of the row API.
   var owned: Transaction? { isJoined ? nil : transaction }
 
+  /// Makes later reads use this timestamp, and protects it from garbage collection.
+  func use(_ timestamp: Timestamp) {
+    snapshot = timestamp
+    if let transaction, transaction.oldestRead == nil { transaction.oldestRead = timestamp }
+  }
+
+  func releaseSnapshot() {
+    hold.release()
+    owned?.oldestRead = nil
+  }
+
   /// Removes the transaction. Returns it if the slot owned it, and the caller must then roll it back.
   func takeTransaction() -> Transaction? {
     let previous = owned

@@ -11,6 +11,8 @@ package enum TransactionMessage: Equatable, Sendable {
   /// Revokes a lease on a catalog's version, and confirms that. Both require cluster version 2.
   case revokeLease(LeaseRevocation)
   case leaseRevoked(LeaseRevocation)
+  /// Asks the system shard's leader to propose a renewal. It requires cluster version 2.
+  case laneLease(LaneLeaseCommand)
 }
 
 /// Identifies one lease on a catalog's version.
@@ -48,10 +50,13 @@ package struct TransactionReport: Equatable, Sendable {
 
   /// The transactions that the node coordinates, oldest first. Its oldest local snapshot comes first if it is older.
   var active: [Timestamp] = []
-  /// The waits in the shards that the node leads.
+  /// The waits in the shards that the node leads, and those for advisory locks.
   var waits: [Wait] = []
+  /// The oldest snapshot in use, or `noSnapshot`. With nil, it is the first of `active`. It requires cluster version 2.
+  var oldestSnapshot: Timestamp?
 
   static let countMax = 1 << 16
+  static let noSnapshot = Timestamp(.max)
 
   var isEmpty: Bool { active.isEmpty && waits.isEmpty }
 }
@@ -60,7 +65,8 @@ extension TransactionMessage {
   func encode(into writer: inout ByteWriter) {
     switch self {
     case .report(let report):
-      writer.write(UInt8(1))
+      writer.write(UInt8(report.oldestSnapshot == nil ? 1 : 92))
+      if let snapshot = report.oldestSnapshot { writer.write(snapshot.rawValue) }
       writer.writeList(report.active) { $0.write($1.rawValue) }
       writer.writeList(report.waits) { writer, wait in
         writer.write(wait.waiter.rawValue)
@@ -73,6 +79,9 @@ extension TransactionMessage {
       guard let generations else { return }
       writer.write(generations.lowerBound)
       writer.write(generations.upperBound)
+    case .laneLease(let command):
+      writer.write(UInt8(93))
+      command.encode(into: &writer)
     case .revokeLease(let revocation):
       writer.write(UInt8(90))
       revocation.encode(into: &writer)
@@ -85,19 +94,21 @@ extension TransactionMessage {
   init(from reader: inout ByteReader) throws(DecodeError) {
     let kind: UInt8 = try reader.read()
     switch kind {
-    case 1:
+    case 1, 92:
+      let oldestSnapshot = kind == 92 ? Timestamp(try reader.read()) : nil
       let active = try reader.readList(0...TransactionReport.countMax) { (reader) throws(DecodeError) in
         Timestamp(try reader.read())
       }
       let waits = try reader.readList(0...TransactionReport.countMax) { (reader) throws(DecodeError) in
         TransactionReport.Wait(waiter: Timestamp(try reader.read()), holder: Timestamp(try reader.read()))
       }
-      self = .report(TransactionReport(active: active, waits: waits))
+      self = .report(TransactionReport(active: active, waits: waits, oldestSnapshot: oldestSnapshot))
     case 2, 3:
       let (shard, id) = (ShardID(try reader.read()), try TransactionID(from: &reader))
       self = .unlock(shard, id, generations: kind == 3 ? try reader.readGenerationRange() : nil)
     case 90: self = .revokeLease(try LeaseRevocation(from: &reader))
     case 91: self = .leaseRevoked(try LeaseRevocation(from: &reader))
+    case 93: self = .laneLease(try LaneLeaseCommand(from: &reader))
     default: throw .invalid("unknown transaction message")
     }
   }

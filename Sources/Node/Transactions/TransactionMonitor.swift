@@ -8,7 +8,7 @@ import FSTables
 /// Every node learns all long waits from the reports. In each cycle, the node on which the youngest transaction waits
 /// aborts it, so the nodes agree on one victim without a further message.
 ///
-/// Invariant: the timer runs only while there are transactions, local snapshots, locks or intents.
+/// Invariant: the timer runs only while there are transactions, local snapshots, locks, intents or requests for advisory locks.
 final class TransactionMonitor {
   private struct PeerReport {
     let node: NodeID
@@ -23,6 +23,7 @@ final class TransactionMonitor {
   private let resolver: TransactionResolver
   private let coordinator: TransactionCoordinator
   private let heldSnapshots: HeldSnapshots
+  private let advisoryLocks: AdvisoryLockService
 
   /// See `TransactionSettings.silentChecksMax`.
   private var silentChecksMax: Int
@@ -37,7 +38,7 @@ final class TransactionMonitor {
 
   init(
     lane: Lane, peerSet: PeerSet, participant: TransactionParticipant, resolver: TransactionResolver,
-    coordinator: TransactionCoordinator, heldSnapshots: HeldSnapshots
+    coordinator: TransactionCoordinator, heldSnapshots: HeldSnapshots, advisoryLocks: AdvisoryLockService
   ) {
     self.lane = lane
     self.peerSet = peerSet
@@ -45,6 +46,7 @@ final class TransactionMonitor {
     self.resolver = resolver
     self.coordinator = coordinator
     self.heldSnapshots = heldSnapshots
+    self.advisoryLocks = advisoryLocks
     silentChecksMax = lane.settings.transactions.silentChecksMax
   }
 
@@ -67,6 +69,11 @@ final class TransactionMonitor {
     if let held = heldSnapshots.oldest(heldFor: Self.interval), held < own.active.first ?? Timestamp(.max) {
       own.active.insert(held, at: 0)
     }
+    let advisoryWaits = advisoryLocks.edges(besides: own.waits + remoteWaits, olderThan: Self.interval)
+    own.waits += advisoryWaits.prefix(TransactionReport.countMax - own.waits.count)
+    if lane.catalog.clusterVersion >= .second, !own.isEmpty {
+      own.oldestSnapshot = ownOldestSnapshot ?? TransactionReport.noSnapshot
+    }
     if !own.isEmpty || hasReported {
       for peer in peerSet.peers { peerSet.send(.transactions(.report(own)), to: peer.node) }
     }
@@ -75,7 +82,9 @@ final class TransactionMonitor {
     admitBlockersAtGates(own)
     participant.sweep(silentChecksMax: silentChecksMax, isActive: isActive)
     resolver.sweep(silentChecksMax: silentChecksMax, isActive: isActive)
-    if hasReported || coordinator.count > 0 || !participant.isIdle || !resolver.isIdle || !heldSnapshots.isEmpty {
+    if hasReported || coordinator.count > 0 || !participant.isIdle || !resolver.isIdle || !heldSnapshots.isEmpty
+      || advisoryLocks.hasAcquisitions
+    {
       start()
     }
   }
@@ -100,10 +109,24 @@ final class TransactionMonitor {
     return (remote + [coordinator.oldestBegin, heldSnapshots.oldest(heldFor: .zero)].compactMap { $0 }).min()
   }
 
+  /// The oldest timestamp at which anything in the cluster may still read, with the same exception as `oldestBegin`.
+  var oldestSnapshot: Timestamp? {
+    let remote = reports.filter { lane.now - $0.receivedAt <= Self.snapshotLifetime }.map {
+      $0.report.oldestSnapshot ?? $0.report.active.first
+    }
+    return (remote + [ownOldestSnapshot]).compactMap { $0 }.filter { $0 != TransactionReport.noSnapshot }.min()
+  }
+
+  private var ownOldestSnapshot: Timestamp? {
+    [coordinator.oldestSnapshot, heldSnapshots.oldest(heldFor: .zero)].compactMap { $0 }.min()
+  }
+
   // MARK: - Deadlocks
 
-  private func waitGraph(_ own: TransactionReport) -> WaitGraph {
-    WaitGraph(own.waits + reports.filter { lane.now - $0.receivedAt <= Self.reportLifetime }.flatMap(\.report.waits))
+  private func waitGraph(_ own: TransactionReport) -> WaitGraph { WaitGraph(own.waits + remoteWaits) }
+
+  private var remoteWaits: [TransactionReport.Wait] {
+    reports.filter { lane.now - $0.receivedAt <= Self.reportLifetime }.flatMap(\.report.waits)
   }
 
   /// A shard cannot drain while its gate holds back a transaction that one of its lock holders waits for.
@@ -117,6 +140,7 @@ final class TransactionMonitor {
   private func breakDeadlocks(among waits: [LockWait], _ own: TransactionReport) {
     guard !own.waits.isEmpty else { return }
     var graph = waitGraph(own)
+    advisoryLocks.breakDeadlocks(in: &graph)
     for wait in waits {
       guard let waiter = wait.transaction?.begin,
         let holder = wait.holders.first(where: { graph.leads(from: $0.begin, backTo: waiter) })
@@ -128,6 +152,12 @@ final class TransactionMonitor {
   }
 
   // MARK: - Status
+
+  /// This lane's advisory tickets that wait in their queues, or that another ticket is known to wait for.
+  var contendedTickets: [AdvisoryTicket] {
+    let edges = remoteWaits + advisoryLocks.edges(besides: [], olderThan: .zero)
+    return advisoryLocks.tickets(awaitedIn: edges).filter(\.isGranted) + advisoryLocks.waitingTickets
+  }
 
   var gauges: TransactionGauges {
     TransactionGauges(
@@ -141,7 +171,11 @@ final class TransactionMonitor {
     json.add("node", lane.settings.me.node.host.description)
     json.add("oldest_snapshot", oldestBegin?.description)
     json.add("transactions", coordinator.transactions.map(self.json))
-    json.add("lock_waits", participant.waits.map(self.json))
+    let rowWaits = participant.waits.map { waitJSON(of: $0.transaction, for: $0.key, $0.holders, since: $0.since) }
+    let ticketWaits = advisoryLocks.waitingTickets.map {
+      waitJSON(of: $0.id, for: $0.key, $0.blockers, since: $0.since)
+    }
+    json.add("lock_waits", rowWaits + ticketWaits)
     return json.finish()
   }
 
@@ -157,14 +191,16 @@ final class TransactionMonitor {
     return json.finish()
   }
 
-  private func json(_ wait: LockWait) -> [UInt8] {
+  private func waitJSON(of waiter: TransactionID?, for stateKey: [UInt8], _ holders: [TransactionID], since: Instant)
+    -> [UInt8]
+  {
     var json = JSONObjectWriter()
-    let (table, key) = lane.catalog.describe(wait.key)
-    json.add("transaction", wait.transaction?.description)
+    let (table, key) = lane.catalog.describe(stateKey)
+    json.add("transaction", waiter?.description)
     json.add("table", table)
     json.add("key", key)
-    json.add("blocked_by", wait.holders.map(\.description))
-    json.add("wait_ms", UInt64((lane.now - wait.since).wholeMilliseconds))
+    json.add("blocked_by", holders.map(\.description))
+    json.add("wait_ms", UInt64((lane.now - since).wholeMilliseconds))
     return json.finish()
   }
 }

@@ -49,7 +49,7 @@ package final class StorageSweeper {
   /// The garbage of the previous sweep, and that of the current one, by name. Never iterated.
   private var garbage: [String: Garbage] = [:]
   private var stillGarbage: [String: Garbage] = [:]
-  private var oldestTransaction: Timestamp?
+  private var oldestSnapshot: Timestamp?
   private var retention = Retention()
   /// The last progress of each concurrent index build, and when it was first seen. Never iterated.
   private var stalledBuilds: [OID: (progress: [UInt8], since: Instant)] = [:]
@@ -75,7 +75,7 @@ package final class StorageSweeper {
     do {
       retention = try session.readRetention()
       let directory = session.engine.directory
-      oldestTransaction = session.oldestTransaction
+      oldestSnapshot = session.oldestSnapshot
       guard !directory.isStandby, directory.table(named: StorageName.restoreMarker) == nil else {
         needsSurvey = true
         return false
@@ -103,6 +103,7 @@ package final class StorageSweeper {
 
   /// Returns the candidates that the next sweep has to examine again.
   private func sweep(_ item: Work) throws -> [CatalogKey] {
+    if item.needsSurvey { try pruneAdvisoryQueues(of: item.database) }
     guard let table = CatalogTable(item.database, in: session.engine.directory),
       let allocator = try state(of: .allocator, in: table).row
     else { return [] }
@@ -131,6 +132,8 @@ package final class StorageSweeper {
         session.host.requestSweep()
       case (.droppedDatabase(let owner), _?):
         if try !removeStorage(ofDatabase: owner, in: table, now: now) { remaining.append(key) }
+      case (.restore(let id), let record?):
+        try ObjectRestore(session, id: id, in: item.database).endIfAbandoned(record: record)
       case (.build(let oid), let progress?):
         try removeIfAbandoned(index: oid, progress: progress, of: item.database)
         remaining.append(key)
@@ -146,7 +149,7 @@ package final class StorageSweeper {
     return try session.autonomously { storage in
       var candidates = stored.map(CatalogKey.claim)
       var inUse: Set<CatalogKey> = []
-      for range in [table.builds, table.claims, table.counters, table.droppedDatabases, table.retired] {
+      for range in [table.builds, table.claims, table.counters, table.droppedDatabases, table.restores, table.retired] {
         try storage.scan(range, .never) { page in
           for (key, value) in page.compactMap(table.decode) {
             switch key {
@@ -158,6 +161,16 @@ package final class StorageSweeper {
         }
       }
       return candidates.filter { !inUse.contains($0) }
+    }
+  }
+
+  /// Removes the advisory tickets that failed nodes have left, or that were copied from another cluster. They block nothing.
+  private func pruneAdvisoryQueues(of database: DatabaseDescriptor) throws {
+    guard session.directory.clusterVersion >= .second, let table = CatalogTable(database, in: session.directory) else {
+      return
+    }
+    try session.autonomously { storage in
+      try storage.scan(table.advisoryQueues, .never) { try session.perform(.advisory(.prune($0))) }
     }
   }
 
@@ -234,9 +247,9 @@ package final class StorageSweeper {
 
   // MARK: - Readers
 
-  /// Whether every transaction that could read the table has ended.
+  /// Whether every snapshot that could read the table has been released.
   private func isUnread(_ name: String, now: Timestamp) -> Bool {
-    garbage[name].map { $0.since < oldestTransaction ?? now } ?? false
+    garbage[name].map { $0.since < oldestSnapshot ?? now } ?? false
   }
 
   /// Whether garbage must be kept for a pinned snapshot.

@@ -81,6 +81,7 @@ final class StatementDispatcher {
         return result
       } catch let error as SQLError where isRetried && error.isTransient {
         blocks.rollBack()
+        guard session.advisoryLocks.allowsRetry(after: error, ofStatementAt: start) else { throw error }
         session.notices = []
         guard try session.pauseBeforeRetry(since: start) else { throw error }
         session.statement.counters.retries += 1

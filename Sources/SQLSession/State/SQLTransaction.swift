@@ -30,7 +30,7 @@ package final class SQLTransaction {
   package let storage: StorageTransaction
   /// In microseconds since 2000.
   package private(set) var startTime: Int64
-  private(set) var isReadOnly: Bool
+  package private(set) var isReadOnly: Bool
   /// The choice of DEFERRABLE or NOT DEFERRABLE, if one was made.
   private var deferral: Bool?
   /// The number of statements that have run with a snapshot.
@@ -219,7 +219,7 @@ package final class SQLTransaction {
 
   /// Arranges for the next request to check the catalog with which a plan was made, and to lock the tables that it changes.
   package func prepare(for plan: StatementPlan) throws {
-    for (_, command) in plan.lockedTables { try session.checkWritable(command) }
+    for locked in plan.lockedTables { try session.checkWritable(locked.command) }
     guard plan.usesCatalog else { return }
     let storage = storage
     let readsLatest = !plan.needsSnapshot && storage.isolation == .readCommitted
@@ -233,14 +233,15 @@ package final class SQLTransaction {
     // The lock on a descriptor shows that it is current, so a plan that uses nothing else needs no check of the version.
     if readsLatest, hasCheckedVersion, locksAllObjects(of: plan) { isCatalogChecked = true }
     expectCatalog(at: location)
-    for (table, _) in plan.lockedTables where table.native == nil {
+    for locked in plan.lockedTables where locked.table.native == nil {
+      let mode: LockMode = locked.isWritten ? .share : .keyShare
       // A transaction that may hold a descriptor must not wait for a schema key.
       if location.directory.hasDetachedTables, !catalogLocks.isUsed,
-        let id = location.directory.detachedTable(named: table.storage)
+        let id = location.directory.detachedTable(named: locked.table.storage)
       {
-        try descriptorLocks.lock(table.oid, bySchemaKeyOf: id, in: location.table, as: stored, storage)
+        try descriptorLocks.lock(locked.table.oid, mode, bySchemaKeyOf: id, in: location.table, as: stored, storage)
       } else {
-        descriptorLocks.lock(table.oid, .share, in: location.table, as: stored, storage)
+        descriptorLocks.lock(locked.table.oid, mode, in: location.table, as: stored, storage)
       }
     }
   }
@@ -358,9 +359,7 @@ package final class SQLTransaction {
   }
 
   /// Locks the descriptors of some tables, which are then current in `catalog`. A table may turn out to have been dropped.
-  ///
-  /// An update lock excludes the other callers of this function, such as all checks of foreign keys that involve the table. Unlike
-  /// `lockCatalogRows`, it does not exclude the remaining writers of a detached table.
+  /// A mode that is stronger than `share` requires `lockCatalogRows`.
   package func lockDescriptors(_ tables: [OID], _ mode: LockMode = .share) throws {
     for _ in 0..<Self.plansMax {
       notePendingLocks()
@@ -379,10 +378,13 @@ package final class SQLTransaction {
     return tables.compactMap { descriptorLocks.keyToLock($0, in: table, as: stored) }
   }
 
-  /// Locks rows of a catalog. An update lock on a table's descriptor also excludes all writers of the table.
+  /// Locks rows of a catalog. The lock on a table's descriptor is the lock on the table.
   package func lockCatalogRows(_ keys: [[UInt8]], _ lock: SessionLock) throws {
     try catalogLocks.lock(keys, lock, as: stored, storage, session)
   }
+
+  /// Makes the commit upgrade the lock on a written descriptor, without holding up newer writers behind older ones.
+  package func upgradeAtCommit(_ oid: OID, to mode: LockMode) { catalogLocks.deferUpgrade(of: oid, to: mode) }
 
   /// Writes rows of the catalog that are locked. They become visible in `catalog` with the next snapshot.
   package func writeCatalog(_ key: CatalogKey, _ value: [UInt8]?) throws {
@@ -524,17 +526,21 @@ package final class SQLTransaction {
     convertedNative = savepoints[position].convertedNative
     session.settingsVersion += 1
     descriptorLocks.forgetLocks()
-    catalogLocks.forgetExclusive()
+    catalogLocks.forgetLocks()
     needsReload = changesCatalog
     if changesCatalog { catalogWrites.rollBack(toCount: savepoints[position].catalogWriteCount) }
     policyChange = savepoints[position].policyChange
     foreignKeys.restore(savepoints[position].foreignKeys)
     session.cursors.rollBack(to: savepoints[position].number)
+    session.advisoryLocks.rollBack(to: savepoints[position].number)
   }
 
   /// Rolls back what cannot be continued after an error: the work since the last savepoint, or all if there is none.
   package func abandonFailedWork() {
-    guard let last = savepoints.last else { return storage.rollBack() }
+    guard let last = savepoints.last else {
+      storage.rollBack()
+      return session.advisoryLocks.transactionEnded()
+    }
     // If this fails, the client's ROLLBACK TO SAVEPOINT repeats it and reports the error.
     try? rollBack(toSavepoint: last.name)
   }
@@ -548,11 +554,14 @@ package final class SQLTransaction {
   package func commit(by end: (StorageTransaction) throws -> Void) throws {
     let session = session
     try foreignKeys.checkPending()
-    try session.advisoryLocks.verify()
+    if changesCatalog {
+      try catalogLocks.upgradeForCommit(of: catalogWrites.keys, in: catalogTable(), as: stored, storage, session)
+    }
     if changesPolicy { try policyChange.write(session) }
     if changesCatalog {
       try CatalogCommit(catalogTable(), in: self, session).writeVersion(changing: catalogWrites.keys)
     }
+    try session.advisoryLocks.verify()
     try end(storage)
     finish(with: session.settings.committed, hasCommitted: true)
     if !changedRows.isEmpty { noteCommitted(rows: changedRows) }

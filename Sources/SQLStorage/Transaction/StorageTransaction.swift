@@ -166,6 +166,17 @@ package final class StorageTransaction {
     footprint = nil
   }
 
+  /// At read committed, lets garbage collection pass the snapshots so far. The next read takes a new one.
+  package func releaseSnapshot() {
+    guard beginTimestamp != nil || holdsSnapshot, isolation == .readCommitted, outer == nil, fixedSnapshot == nil else {
+      return
+    }
+    needsSnapshot = true
+    forgetLocalSnapshot()
+    if let local = session.local { return local.releaseSnapshot(in: slot) }
+    _ = session.send(SessionRequest(slot, [.releaseSnapshot]))
+  }
+
   private func forgetLocalSnapshot() {
     localSnapshot = nil
     leaderScope = nil

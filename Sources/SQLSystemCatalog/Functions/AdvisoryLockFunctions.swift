@@ -18,7 +18,7 @@ extension FunctionTable {
           }
         }
         add("pg_advisory_unlock\(suffix)", parameters, .bool, .volatile) { call in
-          guard !call.session.advisoryLocks.release(name(call), mode) else { return .bool(true) }
+          guard try !call.session.advisoryLocks.release(name(call), mode) else { return .bool(true) }
           call.session.notify(
             "you don't own a lock of type \(mode == .update ? "Exclusive" : "Share")Lock", .warning, severity: .warning)
           return .bool(false)

@@ -93,10 +93,10 @@ extension Notice {
     case .removed, .becamePlaceholder, .logDiscarded, .split, .lanesInUse: .shard
     case .job: .job
     case .undecodable, .peerOutdated, .clusterVersionRaised: .peer
-    case .recoveryBegan, .transactionDamaged: .quorum
+    case .recoveryBegan, .transactionDamaged, .advisoryLocksLost: .quorum
     case .shortage, .checkpointFailed, .snapshotLacksSpace, .pinnedSnapshotReleased, .changesEvicted, .reencrypted:
       .disk
-    case .linkFailed, .linkCopiesAgain: .replication
+    case .linkFailed, .linkWorkerFailed, .linkCopiesAgain, .failover: .replication
     case .snapshotMade, .snapshotAbandoned, .snapshotOffered, .snapshotInstalled, .snapshotRejected, .stateDiverged,
       .replicaCorrupt, .salvage, .replicaRestored, .statesDiffer, .scrubDamage:
       .repair

@@ -82,6 +82,10 @@ struct NoticeLog {
       log.error(
         "not enough space for a snapshot: free disk space or raise disk-limit",
         metadata: ["shard": "\(shard)", "bytes": "\(bytes)"])
+    case .advisoryLocksLost(let sessions):
+      log.warning(
+        "ended the sessions that hold advisory locks, because this node's lease has ended",
+        metadata: ["sessions": "\(sessions.count)"])
     case .pinnedSnapshotReleased(let snapshot, let owner):
       log.warning(
         "released a pinned snapshot to free space for writes",
@@ -92,8 +96,11 @@ struct NoticeLog {
         metadata: ["shard": "\(shard)", "limit_bytes": "\(bytesMax)"])
     case .clusterVersionRaised(let version):
       log.info("the cluster version was raised", metadata: ["cluster_version": "\(version)"])
+    case .linkWorkerFailed(let node, let reason):
+      log.warning("the link continues without a node", metadata: ["peer": "\(node)", "reason": "\(reason)"])
     case .linkFailed(let reason):
       log.warning("the link to the other datacenter failed", metadata: ["reason": "\(reason)"])
+    case .failover(let event): log.warning("automatic failover", metadata: ["detail": "\(event)"])
     case .linkCopiesAgain:
       log.warning("this standby cannot continue from the primary's changes; copying it again")
     case .stateDiverged(let shard, let node, let index):

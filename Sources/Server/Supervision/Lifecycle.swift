@@ -95,7 +95,7 @@ final class Lifecycle {
 
   private func continueDraining(at now: Instant) {
     if case .finishingTransactions(let until) = clientDrain {
-      if sql.count > 0 || node.hasInteractiveTransactions(usedWithin: Self.clientPauseMax) {
+      if sql.count > 0 || node.hasAdvisoryLocks || node.hasInteractiveTransactions(usedWithin: Self.clientPauseMax) {
         guard now >= until || node.failure != nil else { return }
         log.warning("ending the transactions that are still open", metadata: ["sessions": "\(sql.count)"])
       }

@@ -40,8 +40,9 @@ enum InterestingState: Int, CaseIterable {
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
   case feedResumed, cursorTooOld, dropInFeed
   case sqlCommitted, indexChecked, cacheChecked, revocationChecked, sqlTableSplit, sqlStandbyChecked, tableConverted
-  case runCommitted, chunksChecked, largeValueInFeed, sqlQuery
+  case runCommitted, chunksChecked, largeValueInFeed, sqlQuery, advisoryLockHeld
   case linkedBatch, standbyRead, standbyCopiedAgain, switchedOver, promotionChecked, failedBack
+  case failedOver, promotedThroughWitness, standbyLost, witnessLost
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
   case statusFound, statusForgotten, readSkew, writeSkew
 
@@ -54,13 +55,16 @@ enum InterestingState: Int, CaseIterable {
   /// States that only runs with SQL reach.
   static let ofSQL: [InterestingState] = [
     .sqlCommitted, .indexChecked, .cacheChecked, .revocationChecked, .sqlTableSplit, .tableConverted,
-    .runCommitted, .chunksChecked, .largeValueInFeed, .sqlQuery,
+    .runCommitted, .chunksChecked, .largeValueInFeed, .sqlQuery, .advisoryLockHeld,
   ]
 
   /// States that runs with a standby must reach, and that no others do.
   static let ofStandby: [InterestingState] = [
     .linkedBatch, .standbyRead, .standbyCopiedAgain, .switchedOver, .promotionChecked, .failedBack,
   ]
+
+  /// The same for runs with a witness.
+  static let ofWitness: [InterestingState] = [.failedOver, .promotedThroughWitness, .standbyLost, .witnessLost]
 
   /// States that random fault plans rarely or never reach.
   static let ofScenarios: [InterestingState] = [
@@ -84,6 +88,7 @@ enum InterestingState: Int, CaseIterable {
     case .sqlTableSplit: "split SQL table checked"
     case .sqlStandbyChecked: "SQL tables checked on a standby"
     case .runCommitted: "load of runs committed"
+    case .advisoryLockHeld: "advisory lock verified by a commit"
     case .sqlQuery: "SQL query succeeded"
     case .sqlCommitted: "SQL transfer committed"
     case .indexChecked: "new index compared with its table"
@@ -99,6 +104,10 @@ enum InterestingState: Int, CaseIterable {
     case .switchedOver: "switchover"
     case .promotionChecked: "promoted standby compared with the old primary"
     case .failedBack: "failback"
+    case .failedOver: "automatic failover"
+    case .promotedThroughWitness: "manual promotion through the witness"
+    case .standbyLost: "all writes accepted without the standby"
+    case .witnessLost: "all writes accepted without the witness"
     case .dropInFeed: "dropped table in a change feed"
     case .transactionAbandoned: "intents of a silent coordinator discarded"
     case .statusFound: "transaction status queried"
@@ -220,17 +229,18 @@ extension SimulationCounters {
   /// plans reach.
   package func missing(
     in scenario: Scenario?, hasPlacement: Bool = true, hasTransactions: Bool = true, hasFeed: Bool = true,
-    hasStandby: Bool = false, hasSQL: Bool = false, hasLanes: Bool = true
+    hasStandby: Bool = false, hasWitness: Bool = false, hasSQL: Bool = false, hasLanes: Bool = true
   ) -> [String] {
     let linked = InterestingState.ofStandby + (hasSQL ? InterestingState.ofSQL + [.sqlStandbyChecked] : [])
-    if let required = hasStandby ? linked : scenario?.shows {
+    if let required = hasWitness ? InterestingState.ofWitness : hasStandby ? linked : scenario?.shows {
       return required.filter { states[$0.rawValue] == 0 }.map(\.name)
     }
     let excluded =
       (hasPlacement ? [] : InterestingState.ofPlacement) + (hasTransactions ? [] : InterestingState.ofTransactions)
       + (hasFeed ? [] : InterestingState.ofChanges) + (hasSQL ? [] : InterestingState.ofSQL)
       + (hasLanes ? [] : [.movedBetweenLanes, .laneDeleted])
-    let excused = (InterestingState.ofScenarios + InterestingState.ofStandby + [.sqlStandbyChecked] + excluded).map {
+    let ofLinks = InterestingState.ofStandby + InterestingState.ofWitness + [.sqlStandbyChecked]
+    let excused = (InterestingState.ofScenarios + ofLinks + excluded).map {
       "state: \($0.name)"
     }
     return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)

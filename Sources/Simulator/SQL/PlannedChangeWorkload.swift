@@ -7,8 +7,8 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// Runs read committed transactions that never retry, while an operator transfers, splits, merges, detaches and moves their shards.
-/// There are no faults, and rows are locked in one order, so any error is a violation.
+/// Runs read committed transactions and advisory locks that never retry, while an operator transfers, splits, merges, detaches and
+/// moves their shards. There are no faults, and rows are locked in one order, so any error is a violation.
 ///
 /// Each holder of a row's lock increments the row. The value that a lock returns must therefore be the number of its earlier holders.
 /// It is lower if one of them still holds the lock.
@@ -17,6 +17,8 @@ final class PlannedChangeWorkload {
   /// How often each row has been locked, by table and then by key.
   private var lockCounts = Array(repeating: 0, count: counterTables.count * rowsPerTable)
   private var loadedRows = 0
+  private lazy var advisoryLocks = AdvisoryLockWorkload(clients)
+  private lazy var tableLocks = TableLockWorkload(clients, table: Self.counterTables[0])
 
   private static let counterTables = ["counters_a", "counters_b", "counters_c"]
   private static let loadTable = "batches"
@@ -43,7 +45,16 @@ final class PlannedChangeWorkload {
   // MARK: - The clients
 
   func act(_ connection: SQLConnection) {
-    do throws(SQLError) { try runTransaction(connection) } catch {
+    do throws(SQLError) {
+      switch below(6) {
+      case 0: try advisoryLocks.holdLock(connection) { () throws(SQLError) in pause(connection) }
+      case 1:
+        try advisoryLocks.holdLock(connection, isForSession: true) { () throws(SQLError) in
+          try runTransaction(connection)
+        }
+      default: try runTransaction(connection)
+      }
+    } catch {
       guard !clients.isStopped else { return }
       world.fail(
         "a planned change aborts no transaction", "\(error.state.code) \(error.message): \(error.detail ?? "")")
@@ -51,6 +62,7 @@ final class PlannedChangeWorkload {
   }
 
   private func runTransaction(_ connection: SQLConnection) throws(SQLError) {
+    if below(10) == 0 { return try tableLocks.act(connection) }
     let rows = Set((0..<below(4)).map { _ in below(lockCounts.count) }).sorted()
     try connection.query("begin")
     for row in rows {

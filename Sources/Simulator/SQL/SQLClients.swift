@@ -121,6 +121,13 @@ final class SQLClients: ScriptedClient {
 
   func deliver(_ reply: SessionReply, to id: SessionID) { connections.first { $0.id == id }?.receive(reply) }
 
+  /// The other sessions continue, as if their node had been paused before it could end them.
+  func terminateSome(_ ids: [SessionID]) {
+    for connection in connections where ids.contains(connection.id) && random.chance(1, outOf: 2) {
+      connection.terminate()
+    }
+  }
+
   /// Called by a coroutine.
   func sleep(_ duration: Nanoseconds, _ coroutine: Coroutine) {
     guard !isStopped else { return }

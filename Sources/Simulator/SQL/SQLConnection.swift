@@ -182,7 +182,7 @@ extension SQLConnection: SessionHost {
       if clients.random.chance(1, outOf: 4) { yieldLane() }
     }
     let lost = SessionFailure.problem(Problem(.outcomeUnknown, "The process has ended."))
-    return reply.take() ?? SessionReply(results: [], failure: lost, directory: directory, oldestTransaction: nil)
+    return reply.take() ?? SessionReply(results: [], failure: lost, directory: directory, oldestSnapshot: nil)
   }
 
   /// A thread can stall after it has checked a lease, for as long as a schema change takes, and also after it has revoked one.

@@ -22,6 +22,8 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case values
   /// Roles, auditing and the conversion of native tables.
   case access
+  /// Advisory locks whose holders are paused and isolated.
+  case advisory
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
@@ -41,7 +43,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .runs: [RunWorkload.table]
     case .values: [LargeValueWorkload.table]
     case .planned: PlannedChangeWorkload.tables
-    case .mixed, .tables, .schema, .sequences, .access: []
+    case .mixed, .tables, .schema, .sequences, .advisory, .access: []
     }
   }
 

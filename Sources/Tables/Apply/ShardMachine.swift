@@ -266,6 +266,7 @@ import FSStore
     case .capture: return try ChangeCapture(area: area).setCapture(&reader, version)
     case .subscription: return try SubscriptionCommands(area: area).subscription(&reader, version)
     case .upgrade: return try UpgradeCommands(area: area, newestVersion: newestVersion).upgrade(&reader, version)
+    case .laneLease: return try LaneLeaseCommands(area: area).laneLease(&reader, version)
     case .markTime: return try ChangeCapture(area: area).markTime(&reader, version)
     case .link: return try LinkCommands(area: area).link(&reader, version)
     }
@@ -421,6 +422,8 @@ extension Catalog {
     case .closed(let id): close(id)
     case .subscriptionSet(let subscription): set(subscription)
     case .subscriptionRemoved(let name): removeSubscription(named: name)
+    case .laneLeaseSet(let lease): set(lease)
+    case .laneLeaseExpired(let id): removeLaneLease(id)
     case .clusterVersionSet(let version): clusterVersion = version
     case .changeHorizonSet(let timestamp): changeHorizon = timestamp
     case .linkSet(let record): link = record

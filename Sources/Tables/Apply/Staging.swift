@@ -50,6 +50,8 @@ struct Staging {
     indirect case subscriptionSet(Subscription)
     case subscriptionRemoved(String)
     case changeHorizonSet(Timestamp)
+    case laneLeaseSet(LaneLease)
+    case laneLeaseExpired(Timestamp)
     case clusterVersionSet(ClusterVersion)
     indirect case linkSet(LinkRecord)
     case changeTotalsSet(ChangeTotals)

@@ -24,12 +24,14 @@ import FSStore
     var link: LinkRecord?
     @exclusivity(unchecked) var isFenced = false
     @exclusivity(unchecked) var wasLinked = false
+    @exclusivity(unchecked) var leaseTerm: UInt64?
     var clusterVersion = ClusterVersion.first
     @exclusivity(unchecked) var directory = ShardDirectory()
     var nextTable = TableID.firstUserTable
     /// The first table id allocated in each generation after the first, in no particular order.
     var firstTables: [(generation: Generation, id: TableID)] = []
     @exclusivity(unchecked) var generation: UInt64 = 0
+    var laneLeases: [LaneLease] = []
 
     init(_ tables: [Table]) { self.tables = TableIndex(tables) }
 
@@ -40,7 +42,9 @@ import FSStore
       (directory, joins, firstTables) = (other.directory, other.joins, other.firstTables)
       (subscriptions, retained, changeHorizon) = (other.subscriptions, other.retained, other.changeHorizon)
       (link, isFenced, wasLinked) = (other.link, other.isFenced, other.wasLinked)
+      leaseTerm = other.leaseTerm
       clusterVersion = other.clusterVersion
+      laneLeases = other.laneLeases
       (nodes, pins, nextTable, generation) = (other.nodes, other.pins, other.nextTable, other.generation)
     }
   }
@@ -97,6 +101,11 @@ import FSStore
     get { parts.subscriptions }
     _modify { ensureUnique(); yield &parts.subscriptions }
   }
+  /// Sorted by ID. Changing one does not increment `generation`.
+  package private(set) var laneLeases: [LaneLease] {
+    get { parts.laneLeases }
+    _modify { ensureUnique(); yield &parts.laneLeases }
+  }
   /// The tables in the states `closing` and `retained`, sorted.
   package private(set) var retained: [TableID] {
     get { parts.retained }
@@ -119,10 +128,13 @@ import FSStore
       ensureUnique()
       (parts.link, parts.wasLinked) = (newValue, newValue != nil)
       parts.isFenced = newValue?.phase ?? .primary != .primary
+      parts.leaseTerm = newValue?.failover?.stage ?? .starting == .starting ? nil : newValue?.term
     }
   }
   /// Whether clients may not write, because the cluster is a standby or has been fenced.
   package var isFenced: Bool { parts.isFenced }
+  /// The link's term if automatic failover is on, so that acting as the primary needs a lease. Otherwise nil.
+  package var leaseTerm: UInt64? { parts.leaseTerm }
   /// A cheap form of `link != nil`.
   package var wasLinked: Bool { parts.wasLinked }
   /// Increases with each change of the link, such as of the cluster's role. Zero if it has never been linked.
@@ -289,6 +301,14 @@ import FSStore
   }
 
   mutating func removeSubscription(named name: String) { subscriptions.removeAll { Name($0.name) == Name(name) } }
+
+  /// Adds a lease, in place of any with the same ID.
+  mutating func set(_ lease: LaneLease) {
+    removeLaneLease(lease.id)
+    laneLeases.insert(lease, at: laneLeases.partition { $0.id >= lease.id })
+  }
+
+  mutating func removeLaneLease(_ id: Timestamp) { laneLeases.removeAll { $0.id == id } }
 
   /// Removes a table completely. In the system catalog, it must be in the state `leaving`.
   mutating func remove(_ id: TableID) {

@@ -8,7 +8,7 @@ import FSSchema
 //                         8 set node, 9 pin, 10 release, 11 close, 12 hold, 13 idempotent, 14 expire, 15 job,
 //                         16 split or merge, 17 join, 18 stage part, 19 check part, 20 conclude batch,
 //                         21 write part, 22 renew, 23 transaction, 24 expire records, 25 shared table, 26 capture,
-//                         27 subscription, 28 mark time, 29 link, 73 upgrade
+//                         27 subscription, 28 mark time, 29 link, 73 upgrade, 92 lane lease
 //
 //     operation:          one operation
 //     batch:     2, …     count, operations
@@ -43,6 +43,7 @@ import FSSchema
 //     mark time: 8        microseconds since 1970
 //     link:      …        a `LinkCommand`
 //     upgrade:   …        an `UpgradeCommand`
+//     lane lease: 29      a `LaneLeaseCommand`
 //
 // An operation:
 //
@@ -88,6 +89,7 @@ enum CommandKind: UInt8 {
   case markTime = 28
   case link = 29
   case upgrade = 73
+  case laneLease = 92
 }
 
 package enum OperationKind: UInt8, Sendable, CaseIterable {

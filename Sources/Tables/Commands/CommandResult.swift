@@ -141,6 +141,7 @@ package enum CommandResult: Hashable, Sendable {
   case linkSet
   /// The link's record is not the one that the command was based on. Nothing was changed.
   case linkChanged
+  case laneLeaseApplied
   case upgradeApplied
   /// A node was added, or the link changed, after the checks for finalizing. Nothing was changed.
   case upgradeOutdated
@@ -186,7 +187,7 @@ package enum CommandResult: Hashable, Sendable {
       .closed, .held, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied, .transaction,
       .recordsExpired, .definitionPending, .purged, .captured, .subscription, .tableRetained, .linkSet:
       nil
-    case .upgradeApplied: nil
+    case .upgradeApplied, .laneLeaseApplied: nil
     case .upgradeOutdated: Rejection(.conflict, "The nodes or the link changed while the upgrade was finalized: retry.")
     case .fenced: Rejection(.conflict, "The cluster is not the primary.", table: table)
     case .linkChanged: Rejection(.conflict, "The link changed concurrently: retry.")

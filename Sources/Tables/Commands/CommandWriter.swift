@@ -181,13 +181,26 @@ package struct CommandWriter {
   /// Encodes a typed write as an operation or a batch. A rejection of a batch identifies the failing operation.
   package mutating func write(_ write: TypedWrite, catalog: Catalog) throws(Rejection) {
     begin(write.isBatch ? .batch : .operation)
-    if write.isBatch { bytes.appendLittleEndian(UInt16(write.changes.count)) }
+    if write.isBatch { bytes.appendLittleEndian(UInt16(write.count)) }
+    if let rows = write.packed { return try append(rows, to: catalog.find(rows.table)) }
     for (position, change) in write.changes.enumerated() {
       do throws(Rejection) { try append(change, to: try catalog.find(change.table)) } catch {
         throw write.isBatch ? error.of(operation: position) : error
       }
       try checkBatchSize(at: position)
     }
+  }
+
+  private mutating func append(_ rows: PackedRows, to table: Table) throws(Rejection) {
+    try rows.forEach(first: rows.count) { (key, row) throws(Rejection) in
+      guard table.isValidKey(key), row.isEmpty || table.isValidRow(row) else {
+        throw Rejection(.invalidRow, "A row was not encoded for its table.", table: table.name)
+      }
+      _ = try operation(row.isEmpty ? .delete : .put, table, .none) { $0.appendBytes(key) }
+      bytes.appendLittleEndian(UInt32(row.count))
+      bytes.appendBytes(row)
+    }
+    try checkBatchSize(at: rows.count - 1)
   }
 
   private mutating func append(_ change: TypedWrite.Change, to table: Table) throws(Rejection) {
@@ -402,6 +415,14 @@ package struct CommandWriter {
     guard case .create = command else { return }
     InitialPlacement.append(initialVoters, to: &bytes)
     addsData = true
+  }
+
+  package mutating func laneLease(_ command: LaneLeaseCommand) {
+    begin(.laneLease)
+    var writer = ByteWriter(continuing: bytes)
+    command.encode(into: &writer)
+    bytes = writer.bytes
+    operations = 1
   }
 
   package mutating func upgrade(_ command: UpgradeCommand) {

@@ -1,0 +1,228 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLStorage
+import FSSQLTypes
+import FSTables
+
+/// A session's advisory locks (Docs/Decisions/0116).
+///
+/// A session-level lock is a replicated *ticket*, which the node keeps. A transaction-level lock is only a row lock on the key,
+/// unless the key has tickets; it then takes one too, until the transaction ends. The two kinds conflict because a ticket is
+/// added under that row lock, and a transaction looks for tickets after it has got the row lock.
+package final class AdvisoryLocks {
+  /// The reasons for keeping a ticket.
+  private struct Uses {
+    /// How often the lock has been acquired at the session's level.
+    var count = 0
+    var isInTransaction = false
+  }
+
+  private unowned(unsafe) let session: SessionState
+  /// The locks that have a ticket, or are in `unreplicated`. Iterated only if followed by a sort.
+  private var held: [AdvisoryLock: Uses] = [:]
+  /// The row locks of the current transaction. Never iterated.
+  private var rowLocks: Set<AdvisoryLock> = []
+  /// The transaction-level locks of both kinds, oldest first, each with the latest savepoint before it.
+  private var transactionLocks: [(lock: AdvisoryLock, savepoint: Cursors.SavepointNumber)] = []
+  private var unreplicated = UnreplicatedAdvisoryLocks()
+  private lazy var memory = MemoryReservation(session.memory)
+  /// When a session-level lock was last acquired or released.
+  private var changedAt: Instant?
+
+  /// The memory of one lock, here and in the node.
+  private static let lockBytes = 512
+  /// The node handles a call in one turn of its event loop.
+  private static let locksPerCall = 128
+
+  init(_ session: SessionState) { self.session = session }
+
+  package var isEmpty: Bool { held.isEmpty && rowLocks.isEmpty }
+  private var byteCount: Int { (held.count + rowLocks.count) * Self.lockBytes }
+
+  // MARK: - Acquiring
+
+  /// Returns false if the lock is taken and `waits` is not set. Throws 53200 if the node has no memory for another lock.
+  package func acquire(_ name: String, _ mode: LockMode, waits: Bool, isForSession: Bool) throws -> Bool {
+    // The cluster may have been promoted since the last request.
+    if session.isStandby { try session.perform(.refreshDirectory) }
+    guard !session.isStandby else {
+      throw SQLError(.readOnlyTransaction, "cannot acquire an advisory lock on a standby")
+    }
+    if CatalogTable(session.database, in: session.directory) == nil {
+      try session.requireCatalog(of: session.database)
+    }
+    let lock = try resolve(name, mode)
+    if !isForSession, rowLocks.contains(lock) || held[lock]?.isInTransaction == true { return true }
+    try memory.resize(to: byteCount + Self.lockBytes)
+    defer { memory.shrink(to: byteCount) }
+    guard isForSession else {
+      guard try acquireForTransaction(lock, waits: waits) else { return false }
+      transactionLocks.append((lock, session.cursors.latestSavepoint))
+      return true
+    }
+    guard try hold(lock, waits: waits) else { return false }
+    held[lock, default: Uses()].count += 1
+    changedAt = session.host.now
+    return true
+  }
+
+  private func resolve(_ name: String, _ mode: LockMode) throws -> AdvisoryLock {
+    // A statement that has changed a lock must not be planned and run again.
+    try session.transaction.checkPreconditions()
+    return AdvisoryLock(key: try session.transaction.catalogTable().key(.advisory(name)), isExclusive: mode == .update)
+  }
+
+  private func acquireForTransaction(_ lock: AdvisoryLock, waits: Bool) throws -> Bool {
+    if try held[lock] == nil && held[lock.inOtherMode] == nil && !wouldDisturbSharers(lock, waits: waits) {
+      let storage = session.transaction.storage
+      let outcome = try storage.lockTentatively(lock, waits: waits)
+      guard outcome != .unavailable else { return false }
+      try storage.settleTentativeLock(keeps: outcome == .locked)
+      if outcome == .locked {
+        rowLocks.insert(lock)
+        return true
+      }
+    }
+    guard try hold(lock, waits: waits) else { return false }
+    held[lock, default: Uses()].isInTransaction = true
+    return true
+  }
+
+  /// An exclusive attempt that is bound to fail takes no row lock, which could make a shared attempt fail too.
+  private func wouldDisturbSharers(_ lock: AdvisoryLock, waits: Bool) throws -> Bool {
+    try !waits && lock.isExclusive && session.perform(.getLatest([lock.queueKey])).rows[0] != nil
+  }
+
+  /// Takes a lock that does not depend on the transaction. After a success, the caller adds a use to `held`.
+  private func hold(_ lock: AdvisoryLock, waits: Bool) throws -> Bool {
+    guard held[lock] == nil else { return true }
+    let hasRowLock = rowLocks.contains(lock) || rowLocks.contains(lock.inOtherMode)
+    if try unreplicated.contains(lock.key) || !session.isFinalized(at: .second) {
+      if hasRowLock {
+        try session.require(.second, for: "a session lock on an advisory key that the transaction has locked")
+      }
+      let outcome = try hasRowLock ? .hasTickets : unreplicated.acquire(lock, waits: waits, session)
+      guard outcome == .hasTickets else { return outcome == .locked }
+      // The upgrade was finalized during the wait.
+      try session.require(.second, for: "this advisory lock")
+    }
+    return try hasRowLock
+      ? takeTicketUnderRowLock(lock, waits: waits) : takeTicket(lock, waits: waits, hasRowLock: false)
+  }
+
+  /// The node's own transaction would wait for the session's, so the session's takes the row lock in its place.
+  private func takeTicketUnderRowLock(_ lock: AdvisoryLock, waits: Bool) throws -> Bool {
+    let storage = session.transaction.storage
+    guard try storage.lockTentatively(lock, waits: waits) != .unavailable else { return false }
+    let isGranted = try takeTicket(lock, waits: waits, hasRowLock: true)
+    do {
+      // This fails if the row lock was lost before the ticket was stored.
+      _ = try storage.lock([lock.key], SessionLock(lock.mode))
+      try storage.settleTentativeLock(keeps: false)
+    } catch {
+      if isGranted { releaseTickets([lock]) }
+      throw error
+    }
+    return isGranted
+  }
+
+  private func takeTicket(_ lock: AdvisoryLock, waits: Bool, hasRowLock: Bool) throws -> Bool {
+    let request = AdvisoryRequest(lock, user: session.loginUser, waits: waits, hasRowLock: hasRowLock)
+    do { try session.perform(.advisory(.acquire(request))) } catch let error as SQLError
+      where !waits && error.state == .lockNotAvailable
+    {
+      return false
+    }
+    return true
+  }
+
+  // MARK: - Releasing
+
+  /// Returns false if the session does not hold the lock in this mode. Throws a fatal error if the lock has been lost.
+  package func release(_ name: String, _ mode: LockMode) throws -> Bool {
+    guard !held.isEmpty else { return false }
+    let lock = try resolve(name, mode)
+    guard held[lock]?.count ?? 0 > 0 else { return false }
+    try verify()
+    held[lock]?.count -= 1
+    changedAt = session.host.now
+    releaseUnused(among: [lock])
+    return true
+  }
+
+  /// Releases the locks of the session, but not those of its transaction.
+  package func releaseAll() {
+    guard !held.isEmpty else { return }
+    if held.count > Self.locksPerCall { session.leaveLane() }
+    let locks = held.keys.sorted {
+      $0.key == $1.key ? $0.isExclusive && !$1.isExclusive : $0.key.lexicographicallyPrecedes($1.key)
+    }
+    for lock in locks { held[lock]?.count = 0 }
+    changedAt = session.host.now
+    releaseUnused(among: locks)
+  }
+
+  /// Leaves all locks to the node, which releases them once the session has ended. Closing thus never waits for a shard.
+  package func close() { held = [:] }
+
+  @inline(__always) func transactionEnded() { if !transactionLocks.isEmpty { rollBack(to: 0) } }
+
+  /// Releases the transaction-level locks that were acquired after a savepoint. The node has released the row locks.
+  func rollBack(to savepoint: Cursors.SavepointNumber) {
+    var ended: [AdvisoryLock] = []
+    while let last = transactionLocks.last, last.savepoint >= savepoint {
+      transactionLocks.removeLast()
+      rowLocks.remove(last.lock)
+      held[last.lock]?.isInTransaction = false
+      ended.append(last.lock)
+    }
+    if !ended.isEmpty { releaseUnused(among: ended) }
+  }
+
+  private func releaseUnused(among locks: [AdvisoryLock]) {
+    var tickets: [AdvisoryLock] = []
+    for lock in locks {
+      guard let uses = held[lock], uses.count == 0, !uses.isInTransaction else { continue }
+      held[lock] = nil
+      if !unreplicated.contains(lock.key) {
+        tickets.append(lock)
+      } else if held[lock.inOtherMode] == nil {
+        unreplicated.release(lock.key)
+      }
+    }
+    releaseTickets(tickets)
+    memory.shrink(to: byteCount)
+  }
+
+  private func releaseTickets(_ locks: [AdvisoryLock]) {
+    for start in stride(from: 0, to: locks.count, by: Self.locksPerCall) {
+      // The call fails only if the node has stopped. Its lease then expires.
+      _ = try? session.perform(.advisory(.release(Array(locks[start...].prefix(Self.locksPerCall)))))
+    }
+  }
+
+  // MARK: - Checks
+
+  /// Throws a fatal error if a lock may have been lost.
+  @inline(__always) func verify() throws { if !held.isEmpty { try verifyHeldLocks() } }
+
+  private func verifyHeldLocks() throws {
+    do {
+      try unreplicated.verify()
+      try session.perform(.advisory(.verify))
+    } catch let error as SQLError where error.isTransient {
+      throw SQLError(
+        .connectionFailure, "terminating connection because an advisory lock was lost", detail: error.detail,
+        hint: "Connect again, and acquire the lock again."
+      ).with(severity: .fatal)
+    }
+  }
+
+  /// Whether a statement that began at `start` can be rolled back and repeated. A rollback neither undoes a change of
+  /// session-level locks, nor resolves a deadlock in which they take part.
+  package func allowsRetry(after error: SQLError, ofStatementAt start: Instant) -> Bool {
+    if let changedAt, changedAt >= start { return false }
+    return error.state != .deadlockDetected || held.isEmpty
+  }
+}
