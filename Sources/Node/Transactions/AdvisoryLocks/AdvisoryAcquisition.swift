@@ -39,6 +39,8 @@ final class AdvisoryAcquisition {
   /// Stands for the wait in the queue in the wait graph. It is younger than the session's transaction and than the blockers, so
   /// that the youngest member of a cycle is always a wait that can be ended.
   private(set) var waitID: Timestamp?
+  /// The ticket's position in its queue, and when it was first seen there.
+  private var place: (position: Int, since: Instant)
   /// The start of the current series of failures.
   private var failingSince: Instant?
   /// Nil once the call has ended.
@@ -64,14 +66,16 @@ final class AdvisoryAcquisition {
     queueKey = request.lock.queueKey
     held = components.tickets.ticket(for: request.lock.inOtherMode, of: session)
     startedAt = components.lane.now
+    place = (0, startedAt)
   }
 
   private var lane: Lane { components.lane }
   private var deadline: Instant { min(lane.now + Self.stepTime, limits.statement) }
   private var lockDeadline: Instant { request.waits ? limits.lock : .never }
-  /// Polling adds at most a sixteenth to a wait.
+  /// A sixteenth of the time for which the queue has not moved, plus about the time that the earlier waiters need at least.
   private var pollPause: Nanoseconds {
-    min(max(Nanoseconds((lane.now - startedAt).rawValue / 16), Self.pollPauses.lowerBound), Self.pollPauses.upperBound)
+    let backoff = min(Nanoseconds((lane.now - place.since).rawValue / 16), Self.pollPauses.upperBound)
+    return max(backoff, Self.pollPauses.lowerBound) + .milliseconds(UInt64(max(place.position - 1, 0)))
   }
 
   func start() {
@@ -172,6 +176,9 @@ final class AdvisoryAcquisition {
       let blockers = queue.blockers(of: ticket.entry, held: held?.id)
     else { return finish(.problem(Self.leaseLost)) }
     ticket.blockers = blockers
+    if let position = queue.entries.firstIndex(of: ticket.entry), position != place.position {
+      place = (position, lane.now)
+    }
     guard let youngest = blockers.map(\.begin).max() else { return finish(nil) }
     guard lane.now < lockDeadline else { return finish(.locked) }
     let next = { self.poll(for: ticket) }
