@@ -966,6 +966,7 @@ paths:
                   replicated_timestamp: *textOrNull
                   replicated_time: *textOrNull
                   lag_ms: *count
+                  lag_bytes: *count
                   copied_rows: *count
                   handover_timestamp: *textOrNull
                   handover_time: *textOrNull

@@ -17,6 +17,7 @@ package enum LinkCall: Equatable, Sendable {
   case switchOver
   /// With `force`, a former primary that is fenced, deposed or reverting takes its role back.
   case promote(force: Bool)
+  case failover(FailoverChange)
   /// Forgets the other cluster. A standby must be promoted first.
   case unlink
   /// An encoded `LinkRequest` of the other cluster. The reply's body is an encoded `LinkResponse`.
@@ -30,13 +31,15 @@ package enum LinkCall: Equatable, Sendable {
   }
 }
 
-/// A request from the other cluster's system leader.
+/// A request from a node of the other cluster.
 package struct LinkRequest: Equatable, Sendable {
   package enum Pull: Equatable, Sendable {
     case snapshot
     case after(Timestamp)
     /// Continues a round that did not fit into one response.
     case next(FeedCursor)
+    /// Asks for the size of the changes after `applied`. The primary must be at cluster version 2.
+    case backlog
   }
 
   package var clusterID: String
@@ -62,6 +65,8 @@ package struct LinkResponse: Equatable, Sendable {
     case created(TableDescription, lineage: Timestamp)
     case dropped(lineage: Timestamp)
     case row(lineage: Timestamp, key: [UInt8], ReplicatedRow)
+
+    package var isRow: Bool { if case .row = self { true } else { false } }
   }
 
   /// The responder's record, without its peer, and the URLs of its nodes.
@@ -69,13 +74,15 @@ package struct LinkResponse: Equatable, Sendable {
   package var endpoints: [String]
   package var clusterVersion = ClusterVersion.first
   package var events: [Event] = []
-  /// After a pull, exactly one of these is set, unless the responder is not the requester's primary.
+  /// After a pull of rows, exactly one of these is set, unless the responder is not the requester's primary.
   package var checkpoint: TimeMark?
   package var next: FeedCursor?
   /// For a standby that is switching over: the primary has no change after this timestamp, and will have none.
   package var fence: Timestamp?
   /// All revocations, if their hash is not the request's.
   package var revocations: [Revocation]?
+  /// The answer to `Pull.backlog`: an estimate of the bytes in the change indexes, which have the old and the new rows.
+  package var backlogBytes: UInt64?
 
   package init(record: LinkRecord, endpoints: [String]) {
     (self.record, self.endpoints) = (record, endpoints)
@@ -86,6 +93,12 @@ package struct LinkResponse: Equatable, Sendable {
 extension Problem {
   /// The error for a request that only the primary can serve.
   package static func standby(_ link: LinkRecord?, rejects requests: String = "writes") -> Problem {
+    if let link, link.phase == .primary, link.failover != nil {
+      return Problem(
+        .standby,
+        "This node has no lease as the primary, and the standby may have taken over. Try again, or try the other cluster: "
+          + "\(link.peer?.endpoints.joined(separator: ", ") ?? ""). `fscluster dc status` shows the reason.")
+    }
     let place = link?.peer.map { " Send them to the primary: \($0.endpoints.joined(separator: ", "))." } ?? ""
     let state =
       link?.phase == .fenced
@@ -116,6 +129,7 @@ extension LinkRequest {
     case .next(let cursor)?:
       writer.write(UInt8(3))
       cursor.encode(into: &writer)
+    case .backlog?: writer.write(UInt8(4))
     }
     return writer.bytes
   }
@@ -131,6 +145,7 @@ extension LinkRequest {
     case 1: pull = .snapshot
     case 2: pull = .after(try reader.readTimestamp() ?? .zero)
     case 3: pull = .next(try FeedCursor(from: &reader))
+    case 4: pull = .backlog
     default: throw .invalid("an unknown kind of pull")
     }
   }
@@ -153,6 +168,7 @@ extension LinkResponse {
         writer.writeSized(revocation.serial)
       }
     }
+    if let backlogBytes { writer.writeVarint(backlogBytes) }
     return writer.bytes
   }
 
@@ -164,8 +180,12 @@ extension LinkResponse {
     let flags = (try reader.readFlag(), try reader.readFlag(), try reader.readFlag())
     if flags.0 { checkpoint = try TimeMark(from: &reader) }
     if flags.1 { next = try FeedCursor(from: &reader) }
-    guard flags.2 else { return }
-    revocations = try reader.readList(0...reader.remaining) { (reader) throws(DecodeError) in
+    if flags.2 { revocations = try Self.readRevocations(&reader) }
+    if !reader.isAtEnd { backlogBytes = try reader.readVarint() }
+  }
+
+  private static func readRevocations(_ reader: inout ByteReader) throws(DecodeError) -> [Revocation] {
+    try reader.readList(0...reader.remaining) { (reader) throws(DecodeError) in
       guard let kind = Revocation.Kind(rawValue: try reader.read()) else { throw .invalid("unknown revocation kind") }
       return Revocation(kind, try reader.readText(limit: TableLimits.serialBytesMax))
     }

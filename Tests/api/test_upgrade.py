@@ -320,6 +320,21 @@ class UpgradeFromPreviousRelease(Case):
             self.assertEqual(early.execute("select pg_try_advisory_lock(2), pg_advisory_unlock(1)").fetchone(), (False, True))
             late.execute("select pg_advisory_lock(1)")
 
+    def test_a_link_works_in_both_directions_between_the_releases(self):
+        with self.previous_release():
+            old, new = self.site(), self.site()
+        self.restart(new, OLD)
+        old.create("accounts", CUTS)
+        token = self.fscluster(0, "dc", "token", site=old).strip()
+        self.fscluster(0, "dc", "link", "--primary", f"127.0.0.1:{old.cluster.ports[0]}", "--token", token, site=new)
+        for value, (primary, standby) in enumerate([(old, new), (new, old)]):
+            # The backlog has several pages in each shard.
+            self.fscluster(0, "dc", "pause", site=standby)
+            for first in range(0, 300, 20):
+                retrying(primary.client.on("accounts").write, dict.fromkeys(range(first, first + 20), value), 30_000)
+            self.fscluster(0, "dc", "switchover", "--yes", site=standby)
+            self.assertEqual(dict(retrying(standby.client.on("accounts").scan)), dict.fromkeys(range(300), value))
+
     def test_no_definition_calls_a_function_that_the_previous_release_lacks(self):
         with self.previous_release():
             site = self.site()

@@ -2,10 +2,11 @@
 //
 // A feed runs on the node that its client has connected to, and advances in *rounds*:
 //
-//     take a timestamp ─► catch up with the catalog ─► ask all shards how far their changes are final ─► read them
+//     take a timestamp ─► catch up with the catalog ─► ask the changed shards how far they are final ─► read them
 //
 // A round returns the changes between the previous checkpoint and the lowest of the answers, and ends with a checkpoint
 // at that timestamp. A shard lowers its answer to stay below prepared transactions, and to keep the round small.
+// `ChangeSurvey` finds the shards that need not be asked.
 //
 // # Invariants
 //
@@ -43,28 +44,32 @@ package struct ChangeSettings: Sendable {
 
 /// Serves the calls of change feeds.
 ///
-/// It has no state of its own. A feed's state is its cursor, which the caller holds between pages.
+/// It keeps only caches. A feed's state is its cursor, which the caller holds between pages.
 final class ChangeFeeds {
   private let lane: Lane
   private let router: RequestRouter
   private let client: ShardClient
   private let renderer: SubscriptionRenderer
+  let survey: ChangeSurvey
+  private var scope: FeedScope?
 
   /// The shards that a feed reads from at the same time.
   private static let readsMax = 4
   private static let tablesPerPage = 16
-  private static let linkShardsMax = TransactionLimits.participantsMax / 4
+  static let linkShardsMax = TransactionLimits.participantsMax / 4
   /// A snapshot is pinned for longer than a client may stop reading.
   private static let pinTime = Nanoseconds.seconds(90)
   private static let pinRenewalInterval = Nanoseconds.seconds(15)
-  /// Lengthens the pause after an empty round, which costs a request for each shard.
+  /// Lengthen the pause after an empty round, for each shard that it has polled and each of their tables.
   private static let idlePausePerShard = Nanoseconds.milliseconds(2)
+  private static let idlePausePerTable = Nanoseconds.microseconds(50)
 
-  init(lane: Lane, router: RequestRouter, client: ShardClient, renderer: SubscriptionRenderer) {
+  init(lane: Lane, router: RequestRouter, client: ShardClient, renderer: SubscriptionRenderer, survey: ChangeSurvey) {
     self.lane = lane
     self.router = router
     self.client = client
     self.renderer = renderer
+    self.survey = survey
   }
 
   private var settings: ChangeSettings { lane.settings.changes }
@@ -175,7 +180,7 @@ final class ChangeFeeds {
       run.refreshCatalog { [self] in
         let pending = lane.catalog.placements.filter { $0.state == .pending && run.cursor.table == nil }
         let tables = (placements(of: run.cursor).filter { $0.droppedAt == nil } + pending).map(\.table).sorted()
-        run.cover(lane.catalog.spans(of: tables), with: { .start(created) }, { _ in }, then: done)
+        run.cover(lane.catalog.shardParts(of: tables).map(\.span), with: { .start(created) }, { _ in }, then: done)
       }
     }
   }
@@ -224,9 +229,35 @@ final class ChangeFeeds {
 
   /// Returns the feed's tables that exist after its last checkpoint.
   private func placements(of cursor: FeedCursor) -> [InitialPlacement] {
-    let catalog = lane.catalog
-    return (cursor.table.map { catalog.placement($0).map { [$0] } ?? [] } ?? catalog.placements).filter {
-      $0.exists(after: cursor.after) && catalog.table($0.table)?.description.isParent == false
+    lane.catalog.placements(of: cursor.table, after: cursor.after)
+  }
+
+  private func currentScope() -> FeedScope {
+    if let scope, scope.describes(lane.system.machine) { return scope }
+    let new = FeedScope(of: lane.system.machine)
+    scope = new
+    return new
+  }
+
+  /// Finds out which of the feed's shards have changed. `done` gets nil if all are to be polled.
+  private func surveyShards(_ run: FeedRun, then done: @escaping (ChangeMap?) -> Void) {
+    let count = run.cursor.table.map { lane.catalog.servingShards(of: $0).count } ?? currentScope().shardCount
+    guard survey.isWorthwhile(forShards: count) else { return done(nil) }
+    survey.take { if run.isWanted { done($0) } }
+  }
+
+  /// Estimates the bytes of all tables' changes after a timestamp.
+  func measureBacklog(after timestamp: Timestamp, _ run: FeedRun, then done: @escaping (UInt64) -> Void) {
+    do throws(Rejection) { try lane.catalog.require(.second, for: "Measuring a standby's lag in bytes") } catch {
+      return run.fail(Problem(error, of: .linkActivity))
+    }
+    surveyShards(run) { [self] map in
+      var bytes: UInt64 = 0
+      run.cover(currentScope().spans(changedAfter: timestamp, in: map), with: { .measure(after: timestamp) }) {
+        bytes &+= $0.bytes ?? 0
+      } then: {
+        done(bytes)
+      }
     }
   }
 
@@ -261,24 +292,29 @@ final class ChangeFeeds {
       let present = TimeMark(latest, lane.wallTime)
       run.send(ChangeSpan([]), .resolve(after: after, through: latest)) { [self] response in
         run.awaitCatalog(response.catalogVersion) {
-          self.resolve(.init(through: response.resolved, marks: response.marks + [present]), begunAt: begunAt, run)
+          let round = FeedCursor.Round(through: response.resolved, marks: response.marks + [present])
+          self.surveyShards(run) { self.resolve(round, $0, begunAt: begunAt, run) }
         }
       }
     }
   }
 
   /// Asks the shards how far the round can go.
-  private func resolve(_ planned: FeedCursor.Round, begunAt: Instant, _ run: FeedRun) {
+  private func resolve(_ planned: FeedCursor.Round, _ map: ChangeMap?, begunAt: Instant, _ run: FeedRun) {
     if let problem = gap(before: run.cursor) { return run.fail(problem) }
-    let (after, tables) = (run.cursor.after, placements(of: run.cursor))
+    let after = run.cursor.after
+    // Usually no table has been created or dropped since the last checkpoint, and none has to be visited.
+    let isStable = run.cursor.table == nil && after >= currentScope().stableAfter
+    let tables = isStable ? [] : placements(of: run.cursor)
     var round = planned
     // A round ends at a drop, because a later table may have the same name.
     round.through = tables.compactMap(\.droppedAt).reduce(round.through, min)
     if run.cursor.isForLink { round.through = tables.map(\.createdAt).filter { $0 > after }.reduce(round.through, min) }
     // A replaced table has a round of its own for the drop, which its shards hold back until the catalog has it.
     let ending = tables.filter { $0.droppedAt == after + 1 }
-    let spans = lane.catalog.spans(
-      of: tables.filter { $0.createdAt <= round.through && $0.droppedAt != after + 1 }.map(\.table))
+    let existing = tables.filter { $0.createdAt <= round.through && $0.droppedAt != after + 1 }.map(\.table)
+    let parts = lane.catalog.shardParts(of: existing).filter { map?.mayHaveChanged($0.shard, after: after) ?? true }
+    let spans = isStable ? currentScope().spans(changedAfter: after, in: map) : parts.map(\.span)
     var changed: [(span: ChangeSpan, first: Timestamp)] = []
     run.cover(spans, with: { .resolve(after: after, through: round.through) }) { response in
       round.through = max(after, min(round.through, response.resolved))
@@ -299,8 +335,7 @@ final class ChangeFeeds {
         run.events += dropped.map { .dropped($0, round.mark(at: round.through)) }
         round.dropped = nil
       }
-      run.cursor.pollAt = nextPoll(after: round, isEmpty: isEmpty, shards: spans.count, begunAt: begunAt)
-      if isEmpty { run.cursor.pollAt = max(run.cursor.pollAt, lane.now + Self.pause(forTables: tables.count)) }
+      run.cursor.pollAt = nextPoll(after: round, isEmpty: isEmpty, polled: spans, begunAt: begunAt)
       if isEmpty, run.cursor.follows, run.cursor.pollAt < run.cursor.checkpointAt {
         run.cursor.after = round.through
       } else {
@@ -310,14 +345,18 @@ final class ChangeFeeds {
     }
   }
 
-  /// Returns the least pause after an empty round over this many tables. It bounds an idle feed's share of the lane's time.
-  static func pause(forTables count: Int) -> Nanoseconds { Nanoseconds(50_000 * UInt64(count)) }
+  /// Returns the least pause after an empty round that has polled this much. It bounds an idle feed's share of the lane's time.
+  static func pause(forShards shards: Int, tables: Int) -> Nanoseconds {
+    Nanoseconds(idlePausePerShard.rawValue * UInt64(shards) + idlePausePerTable.rawValue * UInt64(tables))
+  }
 
-  private func nextPoll(after round: FeedCursor.Round, isEmpty: Bool, shards: Int, begunAt: Instant) -> Instant {
+  private func nextPoll(after round: FeedCursor.Round, isEmpty: Bool, polled: [ChangeSpan], begunAt: Instant) -> Instant
+  {
     // A time mark after the round's end shows that the feed is behind.
     let isBehind = round.marks.count > 1 && round.marks[round.marks.count - 2].timestamp >= round.through
     guard isEmpty else { return isBehind ? lane.now : begunAt + settings.pollInterval }
-    return lane.now + max(settings.pollInterval, Nanoseconds(Self.idlePausePerShard.rawValue * UInt64(shards)))
+    let tables = polled.reduce(0) { $0 + $1.tables.count }
+    return lane.now + max(settings.pollInterval, Self.pause(forShards: polled.count, tables: tables))
   }
 
   // MARK: - Pages
@@ -388,33 +427,6 @@ extension FeedCursor.Round {
   /// Returns the timestamp with the time of the first mark that is not earlier.
   fileprivate func mark(at timestamp: Timestamp) -> TimeMark {
     TimeMark(timestamp, marks[min(marks.partition { $0.timestamp >= timestamp }, marks.count - 1)].time)
-  }
-}
-
-extension InitialPlacement {
-  /// Whether the table may have changes after the timestamp that can still be read.
-  fileprivate func exists(after timestamp: Timestamp) -> Bool {
-    !isDropping && state != .pending && droppedAt.map { $0 > timestamp } ?? true
-  }
-}
-
-extension Catalog {
-  /// Divides tables, which are sorted by ID, into one span for each of their shards.
-  fileprivate func spans(of tables: [TableID]) -> [ChangeSpan] {
-    var (spans, shared) = ([ChangeSpan](), [ShardID: Int]())
-    for table in tables {
-      guard let shard = sharedShard(of: table) else {
-        spans += servingShards(of: table).map { ChangeSpan([table], start: $0.span.start, end: $0.span.end) }
-        continue
-      }
-      if let index = shared[shard] {
-        spans[index].tables.append(table)
-      } else {
-        shared[shard] = spans.count
-        spans.append(ChangeSpan([table]))
-      }
-    }
-    return spans
   }
 }
 

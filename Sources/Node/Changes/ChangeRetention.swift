@@ -54,11 +54,13 @@ final class ChangeRetention {
 
   // MARK: - Change indexes
 
-  /// Has the leaders check their indexes.
+  /// Has the leaders check their indexes. A cursor that has advanced matters only to those with entries.
   private func subscriptionsChanged() {
+    let coversSameTables = seen.map(\.table) == lane.catalog.subscriptions.map(\.table)
     seen = lane.catalog.subscriptions
-    for replica in replicaSet.replicas where replica.machine.totals.changes.isActive && replica.isLeader {
-      replicaSet.touch(replica)
+    for replica in replicaSet.replicas where replica.isLeader {
+      let index = replica.machine.totals.changes
+      if index.bytes > 0 || index.isCapturing && !coversSameTables { replicaSet.touch(replica) }
     }
   }
 

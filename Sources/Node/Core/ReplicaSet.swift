@@ -23,6 +23,8 @@ final class ReplicaSet {
   private(set) var catalogSeen: UInt64?
   /// When the node started, or last created a replica.
   private(set) var replicaAddedAt: Instant
+  /// The shards whose replicas were active, added or removed since `takeUnreported`. Nil stands for all.
+  private var unreported: [ShardID]?
   /// A scratch buffer, empty between steps.
   private var prefetchQueue: [(shard: ShardID, replica: Unmanaged<Replica>)] = []
 
@@ -43,12 +45,14 @@ final class ReplicaSet {
       lane.fail("the log of shard \(replica.shard.rawValue) is damaged, and no other replica has a copy")
     }
     replicas.append(replica)
+    noteUnreported(replica)
     byShard[replica.shard] = .passUnretained(replica)
     touch(replica)
   }
 
   func remove(_ replica: Replica) {
     replica.isGone = true
+    noteUnreported(replica)
     if replica.isDamaged { readySet.corruptReplicas -= 1 }
     replica.releaseClaim(in: &readySet.claims)
     replicas.removeAll { $0 === replica }
@@ -99,11 +103,24 @@ final class ReplicaSet {
   func settle(_ replica: Replica) -> Bool {
     replica.scheduling.isTouched = false
     guard !replica.isGone else { return false }
+    if replica.scheduling.isReported { noteUnreported(replica) }
     if replica.raft.isQuiescent { replica.releaseBuffers() }
     replica.raft.evictHeldByAll()
     noteClaim(of: replica)
     noteSnapshotWork(replica)
     return true
+  }
+
+  @inline(never) private func noteUnreported(_ replica: Replica) {
+    replica.scheduling.isReported = false
+    unreported?.append(replica.shard)
+    if unreported?.count ?? 0 > 2 * replicas.count { unreported = nil }
+  }
+
+  /// Returns the shards whose replicas may have changed since the previous call, or nil if all may have.
+  func takeUnreported() -> [ShardID]? {
+    for replica in readySet.touched where replica.scheduling.isReported { noteUnreported(replica) }
+    return exchange(&unreported, with: [])
   }
 
   /// Ends the turn, after `settle` has been called for every touched replica.

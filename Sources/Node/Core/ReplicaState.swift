@@ -16,6 +16,8 @@ struct ReplicaScheduling {
   var isChanged = false
   var isListedForSnapshotWork = false
   var awaitsCatchUpTurn = false
+  /// Whether the replica has been inactive since `ChangeReporter` examined it.
+  var isReported = false
 }
 
 /// The state of `Applier` for one replica.

@@ -1,14 +1,14 @@
 // The link between a primary and a standby datacenter (Docs/Decisions/0053).
 //
-// The standby's system leader pulls the primary's change feed, round by round, and applies each round as one local
-// transaction that also records the round's checkpoint (`LinkRunner`). Reads on the standby are therefore ordinary reads,
+// The standby's system leader pulls the primary's change feed, round by round, and applies whole rounds in a local
+// transaction that also records their checkpoint (`LinkPipeline`). Reads on the standby are therefore ordinary reads,
 // and always see the primary's state at some checkpoint. Any node of the primary serves the pulls (`LinkService`).
 //
 // Every request and response carries its sender's `LinkRecord`, from which the other side derives its own next state.
 //
 // # Invariants
 //
-// 1. A standby becomes the primary without its operator's `promote` only after the primary has durably fenced itself for
+// 1. A standby becomes the primary without a promotion only after the primary has durably fenced itself for
 //    this attempt, and the standby has applied everything before the fence.
 // 2. A fence is lifted only by a later record of the standby, which can then no longer complete that attempt.
 // 3. A standby's rows and its `LinkProgress` change together.
@@ -25,16 +25,18 @@ final class LinkService {
   private let peerSet: PeerSet
   private let router: RequestRouter
   private let client: ShardClient
+  private let feeds: ChangeFeeds
   private let runner: LinkRunner
 
   private var acknowledgeAt = Instant.zero
 
   private static let acknowledgementInterval = Nanoseconds.seconds(1)
 
-  init(lane: Lane, peerSet: PeerSet, router: RequestRouter, runner: LinkRunner) {
+  init(lane: Lane, peerSet: PeerSet, router: RequestRouter, feeds: ChangeFeeds, runner: LinkRunner) {
     self.lane = lane
     self.peerSet = peerSet
     self.router = router
+    self.feeds = feeds
     self.runner = runner
     client = runner.client
   }
@@ -54,17 +56,20 @@ final class LinkService {
         case .peer(let bytes): try serve(bytes, run)
         case .attach(let peer, let token, let version): try attach(peer, at: version, token: token, run)
         case .unlink: try unlink(run)
+        case .failover(let wanted): try configure(wanted, run)
         default: change(to: try standbyRecord(after: call), run) { self.reportStatus(at: nil, run) }
         }
       } catch { run.fail(error) }
     }
   }
 
-  /// Replies to `linkActivity`: the number of copied rows plus one, or zero, as a varint, and then the sized problem.
+  /// Replies to `linkActivity`: the number of copied rows plus one, or zero, as a varint, and then the sized problem. At
+  /// cluster version 2, the backlog's bytes follow as a varint if they are known.
   func reportActivity(_ handle: RequestHandle) {
     var writer = ByteWriter()
     writer.writeVarint(runner.activity.copiedRows.map { $0 + 1 } ?? 0)
     writer.writeSized(runner.activity.problem ?? "")
+    if let bytes = runner.activity.backlogBytes { writer.writeVarint(bytes) }
     router.finish(handle, Reply(outcome: .result, body: writer.bytes))
   }
 
@@ -107,7 +112,18 @@ final class LinkService {
     }
   }
 
+  private func configure(_ wanted: FailoverChange, _ run: FeedRun) throws(Problem) {
+    let next = try record.applying(wanted, in: lane.settings.clusterID)
+    do throws(Rejection) {
+      if next != record { try lane.catalog.require(.second, for: "A witness or a sequence margin") }
+    } catch { throw Problem(error, of: .link(.failover(wanted))) }
+    change(to: next, run) { self.reportStatus(at: nil, run) }
+  }
+
   private func unlink(_ run: FeedRun) throws(Problem) {
+    guard record.failover == nil else {
+      throw .wrongPhase("Automatic failover is on. Run `fscluster dc witness --off` first.")
+    }
     guard record.phase == .primary || record.phase == .copying else {
       throw .wrongPhase(
         "Only a primary, or a standby without a complete copy, can be unlinked. Promote this one first.")
@@ -140,11 +156,8 @@ final class LinkService {
       (next.phase, next.session, next.isPaused) = (
         record.phase == .deposed ? .reverting : .copying, record.epoch + 1, false
       )
-    case (.promote(force: true), .fenced), (.promote(force: true), .deposed):
-      // The other cluster is lost too. If it returns, the higher term deposes it.
-      (next.phase, next.term, next.handover) = (.primary, record.term + 2, nil)
-    case (.promote(force: true), .reverting):
-      (next.phase, next.term, next.handover) = (.promoting, record.term + 1, nil)
+    case (.promote(force: true), .fenced), (.promote(force: true), .deposed), (.promote(force: true), .reverting):
+      next.requestPromotion()
     case (.promote, .reverting):
       throw .wrongPhase("This cluster is failing back. If the other one is lost, run `fscluster dc promote --reclaim`.")
     // The retry of a call that has succeeded.
@@ -155,7 +168,8 @@ final class LinkService {
     case (_, .deposed):
       throw .wrongPhase("This cluster was replaced as the primary. Run `fscluster dc link` to make it a standby.")
     case (_, .primary), (_, .fenced): throw .wrongPhase("This cluster is not a standby.")
-    case (.promote, .following), (.promote, .switching), (.promote, .promoting): next.phase = .promoting
+    case (.promote, .following), (.promote, .switching): next.requestPromotion()
+    case (.promote, .promoting): break
     case (_, .promoting): throw .wrongPhase("This cluster is being promoted.")
     case (.pause(let isPaused), let phase):
       (next.isPaused, next.phase) = (isPaused, phase == .switching ? .following : phase)
@@ -196,12 +210,23 @@ final class LinkService {
     json.add("handover_start", record.handover?.start.description)
     run.ask(.linkActivity) { [self] reply in
       let activity = try? decode(reply.body) { (reader) throws(DecodeError) in
-        (rows: try reader.readVarint(), problem: try reader.readText(limit: reader.remaining))
+        (
+          rows: try reader.readVarint(), problem: try reader.readText(limit: reader.remaining),
+          backlog: try reader.isAtEnd ? nil : reader.readVarint()
+        )
       }
       guard let activity else { return run.fail(.unexpectedResponse) }
+      if let bytes = activity.backlog { json.add("lag_bytes", bytes) }
       if activity.rows > 0 { json.add("copied_rows", activity.rows - 1) }
       json.add("problem", activity.problem.isEmpty ? nil : activity.problem)
-      router.finish(run.handle, Reply(outcome: .result, body: json.finish()))
+      json.add("sequence_margin", UInt64(record.sequenceMargin))
+      guard record.failover != nil else {
+        return router.finish(run.handle, Reply(outcome: .result, body: json.finish()))
+      }
+      run.ask(.lease(.status)) { [self] failover in
+        json.add("failover", json: failover.body)
+        router.finish(run.handle, Reply(outcome: .result, body: json.finish()))
+      }
     }
   }
 
@@ -225,6 +250,12 @@ final class LinkService {
       else { return finish(response, run) }
       if let conflict = request.versions.conflict(withPrimaryAt: response.clusterVersion) {
         return run.fail(.wrongPhase(conflict))
+      }
+      guard pull != .backlog else {
+        return feeds.measureBacklog(after: request.applied ?? .zero, run) { bytes in
+          response.backlogBytes = bytes
+          self.finish(response, run)
+        }
       }
       acknowledge(request.applied)
       // An earlier copy has failed, and would otherwise hold its pin until that expires.
@@ -310,7 +341,10 @@ final class LinkService {
 extension LinkRecord {
   /// The names for operators.
   var role: String { phase.isStandby ? "standby" : "primary" }
-  var state: String { isPaused && phase.isStandby ? "paused" : phase.rawValue }
+  var state: String {
+    if failover?.candidacy != nil { return Phase.promoting.rawValue }
+    return isPaused && phase.isStandby && phase != .promoting ? "paused" : phase.rawValue
+  }
 
   /// Whether only the other cluster can have issued the timestamp. A checkpoint may be one below an issued timestamp.
   func isForeign(_ timestamp: Timestamp) -> Bool {
@@ -347,6 +381,7 @@ extension LinkRecord {
       if other.phase == .promoting { isWanted = phase == .fenced }
       if isWanted || phase == .fenced { (next.phase, next.peerEpoch) = (isWanted ? .fenced : .primary, other.epoch) }
     }
+    if next.term != term || next.phase != phase { next.failover?.candidacy = nil }
     return next
   }
 

@@ -45,10 +45,7 @@ extension LinkSession {
     call(.linkCommand(.create(description, lineage: lineage), term)) { _ in done() }
   }
 
-  func table(_ lineage: Timestamp) -> TableID? {
-    if tables[lineage] == nil { tables[lineage] = lane.catalog.placement(lineage: lineage)?.table }
-    return tables[lineage]
-  }
+  func table(_ lineage: Timestamp) -> TableID? { lane.catalog.placement(lineage: lineage)?.table }
 
   private func settleTables(then done: @escaping () -> Void) {
     guard let progress, progress.session == record.session else { return done() }
@@ -63,7 +60,6 @@ extension LinkSession {
   }
 
   func drop(_ ids: [TableID], then done: @escaping () -> Void) {
-    if !ids.isEmpty { tables = [:] }
     each(ids) { id, next in
       self.call(.linkCommand(.drop(id), self.term), allowing: [.tableNotFound]) { _ in next() }
     } then: {
@@ -85,50 +81,53 @@ extension LinkSession {
 
   // MARK: - Rows
 
-  func write(_ events: ArraySlice<LinkResponse.Event>, then done: @escaping () -> Void) {
-    var rows: [(key: [UInt8], row: ReplicatedRow)] = []
-    for case .row(let lineage, let key, let row) in events {
-      guard let table = table(lineage) else {
-        return fail(Problem(.internalError, "The primary has sent a change of a table that the standby lacks."))
-      }
-      rows.append((StateKey.rowPrefix(table) + key, row))
-    }
-    write(rows, then: done)
-  }
-
-  /// Adds rows to the open transaction, or to a new one.
-  func write(_ rows: [(key: [UInt8], row: ReplicatedRow)], then done: @escaping () -> Void) {
-    guard !rows.isEmpty else { return done() }
-    begin { [self] transaction in
-      buffer(rows[...], in: transaction) { [self] problem in
+  /// Adds the rows of pages to the open transaction, or to a new one. The pages of one cursor must be in order.
+  func write(pages: [LinkPage], then done: @escaping () -> Void) {
+    let filled = pages.filter { $0.rowCount > 0 }
+    guard !filled.isEmpty else { return done() }
+    begin { [self] open in
+      runner.client.forEach(filled, width: RoundQueue.requestsMax) { [self] page, next in
+        store(rowCount: page.rowCount, in: open, by: { self.runner.workers.store(page, in: $0, then: $1) }, then: next)
+      } then: { [self] problem in
         if let problem { fail(problem) } else if !isStopped { done() }
       }
     }
   }
 
-  /// Buffers replicated rows in a transaction, and stores the buffer whenever it is full.
-  func buffer(
-    _ rows: ArraySlice<(key: [UInt8], row: ReplicatedRow)>, in transaction: Transaction,
+  /// Adds rows to the open transaction, or to a new one.
+  func write(_ rows: [LinkRow], then done: @escaping () -> Void) {
+    guard !rows.isEmpty else { return done() }
+    begin { [self] open in
+      store(rows, in: open) { [self] problem in
+        if let problem { fail(problem) } else if !isStopped { done() }
+      }
+    }
+  }
+
+  func store(_ rows: [LinkRow], in open: Transaction, then done: @escaping ShardClient.Completion) {
+    store(rowCount: rows.count, in: open, by: { self.runner.writer.store(rows, in: $0, then: $1) }, then: done)
+  }
+
+  /// Reserves generations for rows, has `body` store them, and adds their shards to the transaction.
+  private func store(
+    rowCount: Int, in open: Transaction, by body: (IntentTarget, @escaping (StoredIntents) -> Void) -> Void,
     then done: @escaping ShardClient.Completion
   ) {
-    guard transaction.end == nil else { return done(Problem(.conflict, "The standby's transaction was aborted.")) }
-    let coordinator = runner.coordinator
-    var rest = rows
-    while let (key, row) = rest.first, !coordinator.isBufferFull(transaction) {
-      var merged = transaction.buffer[key]?.write?.row?.withBytes { ReplicatedRow($0) } ?? ReplicatedRow(nil)
-      merged.change = row.change ?? merged.change
-      merged.records += row.records
-      guard case let bytes = merged.encoded, bytes.count <= ReplicatedRow.bytesMax else { break }
-      // The size of the old row is not known, but is likely to be similar.
-      let state = RowState(version: nil, storedBytes: bytes.count, row: nil, isOwn: false)
-      transaction.buffer.noteLocked(key, .update, state)
-      transaction.buffer.write(key, bytes)
-      rest = rest.dropFirst()
+    let aborted = Problem(.conflict, "The standby's transaction was aborted.")
+    guard open.end == nil, let anchor = open.anchor else { return done(aborted) }
+    guard let next = UInt32(exactly: Int(generation) + rowCount) else {
+      return done(.transactionTooLarge("write \(UInt32.max) rows"))
     }
-    coordinator.recount(transaction)
-    guard !rest.isEmpty else { return done(nil) }
-    coordinator.storeBuffer(of: transaction, until: deadline) { [self] problem in
-      if let problem { done(problem) } else { buffer(rest, in: transaction, then: done) }
+    let target = IntentTarget(transaction: open.id, anchor: anchor, generation: generation)
+    generation = next
+    body(target) { [writer = runner.writer] stored in
+      guard open.end == nil else {
+        writer.discard(stored, of: open.id)
+        return done(aborted)
+      }
+      for holder in stored.holders { open.noteIntents(in: holder.shard, key: holder.key) }
+      let shardsMax = TransactionLimits.participantsMax
+      done(open.participants.count > shardsMax ? .transactionTooLarge("write to \(shardsMax) shards") : stored.problem)
     }
   }
 
@@ -148,6 +147,7 @@ extension LinkSession {
       case .failure(let problem): fail(problem)
       case .success(let new):
         guard !isStopped, let table = lane.catalog.progressTable else { return runner.coordinator.rollBack(new) }
+        if transaction == nil { generation = 0 }
         (new.isReplicated, new.anchor) = (true, LinkProgress.stateKey(in: table))
         done(new)
       }

@@ -18,15 +18,13 @@ final class LinkSession {
   var progressVersion: Timestamp?
   /// The open transaction.
   var transaction: Transaction?
-  /// The tables by lineage. Never iterated.
-  var tables: [Timestamp: TableID] = [:]
+  /// The generation of its next intent.
+  var generation: UInt32 = 0
   private var revocationsHash: UInt64 = 0
-  private var savedAt = Instant.zero
 
   static let stepTime = Nanoseconds.seconds(10)
   /// How often an idle standby records its position, and a primary contacts the other cluster.
-  private static let heartbeatInterval = Nanoseconds.seconds(1)
-  private static let idlePausePerShardOwner = Nanoseconds.milliseconds(2)
+  static let heartbeatInterval = Nanoseconds.seconds(1)
 
   init(_ runner: LinkRunner, _ record: LinkRecord, term: Term, switchingSince: Instant) {
     (self.runner, lane, self.record, self.term, self.switchingSince) = (
@@ -95,36 +93,47 @@ final class LinkSession {
   }
 
   /// Sends a request to the other cluster. If its response changes this cluster's record, `done` is not called.
-  func exchange(
-    _ pull: LinkRequest.Pull?, onTooOld: (() -> Void)? = nil, then done: @escaping (LinkResponse, _ bytes: Int) -> Void
-  ) {
-    guard let peer = record.peer else { preconditionFailure("only a linked cluster contacts its peer") }
-    var request = LinkRequest(clusterID: lane.settings.clusterID, record: record, pull: pull)
-    (request.applied, request.revocationsHash) = (record.phase.isStandby ? position?.timestamp : nil, revocationsHash)
-    runner.send(request, to: peer) { [self] result in
-      guard !isStopped else { return }
-      do throws(Problem) {
-        let bytes = try result.get()
-        guard let response = try? decode(bytes, { (reader) throws(DecodeError) in try LinkResponse(from: &reader) })
-        else { throw .unexpectedResponse }
-        try record.checkSwitchover(at: lane.catalog.clusterVersion, to: response.record, at: response.clusterVersion)
-        var next = record.following(response.record)
-        // Changing the record would interrupt a copy or a switchover.
-        if pull == nil || response.checkpoint != nil, record.phase != .switching, transaction == nil,
-          runner.activity.copiedRows == nil
-        {
-          next.peer?.endpoints = response.endpoints
-        }
-        guard next == record else { return change { $0 = next } }
-        guard pull == nil || response.checkpoint != nil || response.next != nil else {
-          throw Problem(.conflict, "The other cluster is not the primary. Its state is `\(response.record.phase)`.")
-        }
-        runner.noteResponse()
-        revoke(response.revocations) { done(response, bytes.count) }
-      } catch {
-        if let onTooOld, error.code == .cursorTooOld { onTooOld() } else { fail(error) }
+  func exchange(_ pull: LinkRequest.Pull?, then done: @escaping (LinkResponse, _ bytes: Int) -> Void) {
+    request(pull) { [self] result in
+      switch result {
+      case .success(let page): accept(page.response, isPull: pull != nil) { done(page.response, page.byteCount) }
+      case .failure(let problem): fail(problem)
       }
     }
+  }
+
+  /// The first half of `exchange`.
+  func request(_ pull: LinkRequest.Pull?, mayUseWorker: Bool = false, then done: @escaping LinkClient.Completion) {
+    guard let peer = record.peer else { preconditionFailure("only a linked cluster contacts its peer") }
+    var request = LinkRequest(clusterID: lane.settings.clusterID, record: record, pull: pull)
+    request.applied = record.phase.isStandby ? position?.timestamp : nil
+    request.revocationsHash = revocationsHash
+    let deliver: LinkClient.Completion = { if !self.isStopped { done($0) } }
+    if mayUseWorker {
+      runner.workers.fetch(request, from: peer, then: deliver)
+    } else {
+      runner.remote.send(request, to: peer, then: deliver)
+    }
+  }
+
+  /// The second half of `exchange`: follows the other cluster's record and revocations.
+  func accept(_ response: LinkResponse, isPull: Bool, then done: @escaping () -> Void) {
+    do throws(Problem) {
+      try record.checkSwitchover(at: lane.catalog.clusterVersion, to: response.record, at: response.clusterVersion)
+    } catch { return fail(error) }
+    var next = record.following(response.record)
+    // Changing the record would interrupt a copy or a switchover.
+    if !isPull || response.checkpoint != nil, record.phase != .switching, transaction == nil,
+      runner.activity.copiedRows == nil
+    {
+      next.peer?.endpoints = response.endpoints
+    }
+    guard next == record else { return change { $0 = next } }
+    guard !isPull || response.checkpoint != nil || response.next != nil else {
+      return fail(Problem(.conflict, "The other cluster is not the primary. Its state is `\(response.record.phase)`."))
+    }
+    runner.noteResponse(response)
+    revoke(response.revocations, then: done)
   }
 
   private func revoke(_ revocations: [Revocation]?, then done: @escaping () -> Void) {
@@ -160,74 +169,16 @@ final class LinkSession {
     guard let position else { return SnapshotCopy(self).start { self.copied() } }
     guard completeGeneration == Generation(of: term) else { return copyAgain() }
     guard record.phase != .copying else { return change { $0.phase = .following } }
-    pull(.after(position.timestamp), LinkProgress(session: record.session, position: nil))
+    let pipeline = LinkPipeline(self, after: position.timestamp) { [self] ending in
+      switch ending {
+      case .drained: takeOver(isPlanned: true)
+      case .tooOld: copyAgain()
+      }
+    }
+    pipeline.advance()
   }
 
   private func copied() { if record.phase == .reverting { revert() } else { follow() } }
-
-  /// Applies the next part of a round. `round` collects its changes to tables.
-  private func pull(_ from: LinkRequest.Pull, _ round: LinkProgress) {
-    let sentAt = lane.now
-    exchange(from, onTooOld: copyAgain) { [self] response, bytes in
-      var round = round
-      each(Self.steps(of: response.events)) { [self] events, next in
-        switch events.first {
-        case .created(let description, let lineage)?:
-          round.published.append(lineage)
-          create(description, lineage: lineage, then: next)
-        case .dropped(let lineage)?:
-          round.dropped.append(lineage)
-          next()
-        default: write(events, then: next)
-        }
-      } then: { [self] in
-        let pause = (sentAt + self.pause(forBytes: bytes)) - lane.now
-        if let cursor = response.next { return after(pause) { self.pull(.next(cursor), round) } }
-        round.position = response.checkpoint
-        finish(round, fence: response.fence, pause: pause)
-      }
-    }
-  }
-
-  /// Separates the events of tables from the runs of rows between them.
-  static func steps(of events: [LinkResponse.Event]) -> [ArraySlice<LinkResponse.Event>] {
-    var (steps, start) = ([ArraySlice<LinkResponse.Event>](), 0)
-    for index in events.indices {
-      if case .row = events[index] { continue }
-      steps += (start < index ? [events[start..<index]] : []) + [events[index...index]]
-      start = index + 1
-    }
-    return start < events.count ? steps + [events[start...]] : steps
-  }
-
-  /// An empty round costs the primary a request for each shard, and a lookup for each table.
-  private var idlePause: Nanoseconds {
-    Nanoseconds(Self.idlePausePerShardOwner.rawValue * UInt64(lane.catalog.shardOwners.count))
-      + ChangeFeeds.pause(forTables: lane.catalog.capacity.stored)
-  }
-
-  private func finish(_ round: LinkProgress, fence: Timestamp?, pause: Nanoseconds) {
-    guard let checkpoint = round.position?.timestamp else { return fail(.unexpectedResponse) }
-    let isDrained = isDrained(checkpoint, fence: fence)
-    let isEmpty = transaction == nil && round.published.isEmpty && round.dropped.isEmpty
-    let proceed = { [self] in
-      if isDrained { return takeOver(isPlanned: true) }
-      let idle = max(lane.settings.changes.pollInterval, idlePause)
-      after(isEmpty && record.phase != .switching ? idle : pause) {
-        self.pull(.after(checkpoint), LinkProgress(session: self.record.session, position: nil))
-      }
-    }
-    if isEmpty, !isDrained, lane.now < savedAt + Self.heartbeatInterval { return proceed() }
-    savedAt = lane.now
-    commit(round, then: proceed)
-  }
-
-  private func isDrained(_ checkpoint: Timestamp, fence: Timestamp?) -> Bool {
-    #if PLANTED_BUGS
-      if PlantedBug.switchoverNotDrained.isPlanted { return record.phase == .switching }
-    #endif
-    return record.phase == .switching && fence.map { checkpoint >= $0 } == true
-  }
 
   private func copyAgain() {
     if let open = transaction.take() { runner.coordinator.rollBack(open) }
@@ -252,13 +203,26 @@ final class LinkSession {
             guard let start = lane.catalog.subscription(named: LinkRecord.subscription)?.cursor else {
               return fail(.unexpectedResponse)
             }
-            change {
-              ($0.phase, $0.term, $0.peerEpoch) = (.primary, record.term + 1, 0)
-              $0.handover = position.map { LinkRecord.Handover(kept: $0, start: start, isPlanned: isPlanned) }
-            }
+            becomePrimary(from: start, isPlanned: isPlanned)
           }
         }
       }
+    }
+  }
+
+  /// A promotion has already been recorded at the witness, and a switchover loses no value of a sequence.
+  private func becomePrimary(from start: Timestamp, isPlanned: Bool) {
+    let finish = { [self] in
+      change {
+        ($0.phase, $0.term, $0.peerEpoch) = (.primary, record.term + 1, 0)
+        $0.handover = position.map { LinkRecord.Handover(kept: $0, start: start, isPlanned: isPlanned) }
+        $0.failover?.candidacy = nil
+      }
+    }
+    guard isPlanned else { return SequenceMargin(self).apply(then: finish) }
+    guard record.failover != nil else { return finish() }
+    runner.witness.claimDrained(record) { [self] problem in
+      if let problem { fail(problem) } else if !isStopped { finish() }
     }
   }
 

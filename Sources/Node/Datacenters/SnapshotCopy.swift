@@ -32,7 +32,7 @@ final class SnapshotCopy {
   private func pull(_ from: LinkRequest.Pull, then done: @escaping () -> Void) {
     let sentAt = session.lane.now
     session.exchange(from) { [self] response, bytes in
-      session.each(LinkSession.steps(of: response.events)) { [self] events, next in
+      session.each(Self.steps(of: response.events)) { [self] events, next in
         guard case .created(let description, let lineage)? = events.first else { return take(events, then: next) }
         lineages.append(lineage)
         session.create(description, lineage: lineage, then: next)
@@ -43,6 +43,18 @@ final class SnapshotCopy {
         }
       }
     }
+  }
+
+  /// Separates the events of tables from the runs of rows between them.
+  private static func steps(of events: [LinkResponse.Event]) -> [ArraySlice<LinkResponse.Event>] {
+    var steps: [ArraySlice<LinkResponse.Event>] = []
+    var start = 0
+    for index in events.indices where !events[index].isRow {
+      if start < index { steps.append(events[start..<index]) }
+      steps.append(events[index...index])
+      start = index + 1
+    }
+    return start < events.count ? steps + [events[start...]] : steps
   }
 
   private func take(_ events: ArraySlice<LinkResponse.Event>, then done: @escaping () -> Void) {
@@ -108,7 +120,7 @@ final class SnapshotCopy {
       return session.write(rows, then: done)
     }
     session.beginTransaction { own in
-      session.buffer(rows[...], in: own) { problem in
+      session.store(rows, in: own) { problem in
         guard problem == nil, !session.isStopped else {
           session.runner.coordinator.rollBack(own)
           return problem.map(session.fail) ?? ()

@@ -71,11 +71,8 @@ final class UpgradeService {
     let (id, link) = (nextPoll(), catalog.link ?? LinkRecord())
     if let peer = link.peer, link.phase == .primary {
       survey.standby = .unreachable
-      linkRunner.send(LinkRequest(clusterID: lane.settings.clusterID, record: link), to: peer) { [self] result in
-        guard case .success(let bytes) = result,
-          let response = try? decode(bytes, { (reader) throws(DecodeError) in try LinkResponse(from: &reader) })
-        else { return }
-        surveys[id]?.standby = .at(response.clusterVersion)
+      linkRunner.remote.send(LinkRequest(clusterID: lane.settings.clusterID, record: link), to: peer) { [self] result in
+        if case .success(let page) = result { surveys[id]?.standby = .at(page.response.clusterVersion) }
       }
     } else if link.phase == .fenced || link.phase == .switching {
       survey.standby = .switchingOver

@@ -8,8 +8,8 @@ import FileStoreClient
 
 /// Sends the node's requests to the linked cluster: over HTTP/2, with this node's certificate.
 ///
-/// The node waits for one request at a time, so a thread with a blocking client is enough. It also decompresses the
-/// responses. The thread is started by the first request, and ends with this object.
+/// Each request in flight has a thread with a blocking client, which also decompresses the response. The threads prefer different
+/// nodes of the other cluster. They are started on demand, and end with this object.
 final class LinkTransport {
   private typealias Outcome = (id: UInt64, result: Result<[UInt8], Problem>)
   private typealias Job = (send: LinkSend, delay: Nanoseconds, finish: @Sendable (Outcome) -> Void)
@@ -27,8 +27,8 @@ final class LinkTransport {
 
   private let outcomes: BackgroundTasks<Outcome>
   private let identity: ClientIdentity
-  private let slot = Slot()
-  private var isRunning = false
+  /// The threads, each with the last request that it was given until that is answered.
+  private var threads: [(slot: Slot, request: UInt64?)] = []
 
   init(_ configuration: ServerConfiguration, ring: Ring) throws(SystemError) {
     outcomes = try BackgroundTasks(ring: ring, token: Token(.datacenter).rawValue)
@@ -36,38 +36,56 @@ final class LinkTransport {
   }
 
   deinit {
-    slot.condition.signal { slot.isClosed = true }
+    for (slot, _) in threads { slot.condition.signal { slot.isClosed = true } }
   }
 
   /// `injectedDelay` is for tests, and applies to both the request and the response.
   func send(_ send: LinkSend, injectedDelay: Nanoseconds) {
     let finish = outcomes.expect()
+    let index: Int
+    do throws(SystemError) { index = try chooseThread() } catch {
+      // The node retries the request, and that starts the thread again.
+      return finish((send.id, .failure(Problem(.notReady, "The request was not sent: \(error)."))))
+    }
+    threads[index].request = send.id
+    let slot = threads[index].slot
     let replaced = slot.condition.signal { exchange(&slot.job, with: (send, injectedDelay, finish)) }
     if let replaced { replaced.finish((replaced.send.id, .failure(Problem(.notReady, "The request was superseded.")))) }
-    guard !isRunning else { return }
-    do throws(SystemError) {
-      try DetachedThread.start { [slot, identity] in Self.work(slot, identity) }
-      isRunning = true
-    } catch {
-      // The node retries the request, and that starts the thread again.
-      slot.condition.withLock { slot.job = nil }
-      finish((send.id, .failure(Problem(.notReady, "The request was not sent: \(error)."))))
+  }
+
+  /// Returns the first idle thread, or a new one, or else the one with the oldest request.
+  private func chooseThread() throws(SystemError) -> Int {
+    if let idle = threads.firstIndex(where: { $0.request == nil }) { return idle }
+    guard threads.count < LinkSend.inFlightMax else {
+      let oldest = threads.compactMap(\.request).min()
+      return threads.firstIndex { $0.request == oldest } ?? 0
     }
+    let slot = Slot()
+    let number = threads.count
+    try DetachedThread.start { [identity] in Self.work(slot, number: number, identity) }
+    threads.append((slot, nil))
+    return number
   }
 
   /// Handles a completion with the token `datacenter`.
-  func complete(_ result: Int32) -> [NodeEvent] { outcomes.complete(result).map { .linkReplied(id: $0.id, $0.result) } }
+  func complete(_ result: Int32) -> [NodeEvent] {
+    let finished = outcomes.complete(result)
+    for index in threads.indices where finished.contains(where: { $0.id == threads[index].request }) {
+      threads[index].request = nil
+    }
+    return finished.map { .linkReplied(id: $0.id, $0.result) }
+  }
 
-  // MARK: - The thread
+  // MARK: - A thread
 
-  private static func work(_ slot: Slot, _ identity: ClientIdentity) {
+  private static func work(_ slot: Slot, number: Int, _ identity: ClientIdentity) {
     var connected: (peer: LinkRecord.Peer, client: Client)?
     while let (send, delay, finish) = nextJob(in: slot) {
       func travel() { if delay > .zero { slot.condition.wait(until: { false }, atMost: delay, then: {}) } }
       do throws(ClientError) {
         let client =
           if let connected, connected.peer == send.peer { connected.client } else {
-            try connect(to: send.peer, identity)
+            try connect(to: send.peer.preferringEndpoint(number), identity)
           }
         connected = (send.peer, client)
         var request = ClientRequest(.post, ReplicationRoutes.peerPath, body: send.payload, isSafeToRetry: true)

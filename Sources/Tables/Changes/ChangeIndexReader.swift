@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 import FSSchema
 import FSStore
@@ -31,8 +32,21 @@ struct ChangeIndexReader {
       let start = from.isEmpty ? ChangeKey.start(of: after + 1) : from
       return .response(try page(from: start, through, request))
     case .scan(let timestamp): return try scan(at: timestamp, request)
+    case .measure(let after):
+      var response = ChangeResponse(covered: request.span)
+      response.bytes = try bytes(after: after)
+      return .response(response)
     case .start: preconditionFailure("writes are applied, not read")
     }
+  }
+
+  private func bytes(after timestamp: Timestamp) throws(PageMissing) -> UInt64 {
+    let index = applied.totals.changes
+    guard timestamp > index.completeAfter || index.isTrimming else { return index.bytes }
+    let estimate = try withBytes(ChangeKey.start(of: timestamp + 1), [ChangeKey.kind + 1]) {
+      (start, end) throws(PageMissing) in try applied.store.estimatedBytes(applied.shard, from: start, to: end)
+    }
+    return min(estimate, index.bytes)
   }
 
   private func hasChanges(after timestamp: Timestamp) -> Bool {

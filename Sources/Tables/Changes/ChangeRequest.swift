@@ -49,6 +49,8 @@ package struct ChangeRequest: Equatable, Sendable {
     case read(after: Timestamp, through: Timestamp, from: [UInt8])
     /// Reads the first rows of the span, as of a timestamp. The span has one table.
     case scan(at: Timestamp)
+    /// Estimates the size of the whole shard's changes after a timestamp. It needs cluster version 2.
+    case measure(after: Timestamp)
   }
 
   package var span: ChangeSpan
@@ -86,7 +88,7 @@ package struct ChangeRequest: Equatable, Sendable {
   /// The timestamp through which the shard's state must be complete before the request runs.
   package var readTimestamp: Timestamp? {
     switch action {
-    case .start: nil
+    case .start, .measure: nil
     case .resolve(_, let timestamp), .read(_, let timestamp, _), .scan(let timestamp): timestamp
     }
   }
@@ -109,6 +111,8 @@ package struct ChangeResponse: Equatable, Sendable {
   package var changes: [RowChange] = []
   /// For `read`: where the next page of `covered` starts, or nil after the last one.
   package var next: [UInt8]?
+  /// For `measure`.
+  package var bytes: UInt64?
 
   package init(covered: ChangeSpan) { self.covered = covered }
 }
@@ -150,6 +154,7 @@ extension ChangeRequest {
       write(3, after, through)
       writer.writeSized(from)
     case .scan(let timestamp): write(4, timestamp)
+    case .measure(let after): write(5, after)
     }
   }
 
@@ -165,6 +170,7 @@ extension ChangeRequest {
         after: first, through: try reader.readTimestamp() ?? .zero,
         from: Array(try reader.readSized(limit: ChangeKey.bytesMax)))
     case 4 where span.tables.count == 1: action = .scan(at: first)
+    case 5: action = .measure(after: first)
     default: throw .invalid("an unknown request of a change feed")
     }
     guard (1...Self.entriesLimit).contains(entriesMax), (1...Self.bytesLimit).contains(bytesMax),
@@ -187,6 +193,7 @@ extension ChangeResponse {
       for etag in [change.beforeETag, change.etag] { writer.writeTimestamp(etag) }
     }
     writer.writeSized(next ?? [])
+    if let bytes { writer.writeVarint(bytes) }
     return writer.bytes
   }
 
@@ -205,5 +212,6 @@ extension ChangeResponse {
     }
     let next = try reader.readSized(limit: ChangeKey.bytesMax)
     self.next = next.isEmpty ? nil : Array(next)
+    if !reader.isAtEnd { bytes = try reader.readVarint() }
   }
 }

@@ -18,8 +18,34 @@ package struct ReplicatedRow: Equatable, Sendable {
   /// Several of these are written separately if together they exceed this size.
   package static let bytesMax = TableLimits.rowBytesMax + 32
   fileprivate static let putTag: UInt8 = 1
+  /// Upper bounds on a varint, and on the fields other than the row and the records.
+  private static let lengthBytesMax = 5
+  private static let headerBytesMax = 9 + 2 * lengthBytesMax
 
   package init(_ change: Change?, records: [[UInt8]] = []) { (self.change, self.records) = (change, records) }
+
+  /// Adds a later change of the same row. Returns false, without an effect, if the result might exceed `bytesMax`.
+  package mutating func absorb(_ later: ReplicatedRow) -> Bool {
+    let net = later.change ?? change
+    var bytes = Self.headerBytesMax
+    if case .put(let row, _)? = net { bytes += row.count }
+    for record in records { bytes += record.count + Self.lengthBytesMax }
+    for record in later.records { bytes += record.count + Self.lengthBytesMax }
+    guard bytes <= Self.bytesMax else { return false }
+    change = net
+    records += later.records
+    return true
+  }
+
+  /// Decodes a put without records, which is the usual case, without copying its row. Returns nil for anything else.
+  static func plainPut(in bytes: UnsafeRawBufferPointer) -> (row: UnsafeRawBufferPointer, etag: Timestamp)? {
+    var reader = ByteReader(bytes)
+    do throws(DecodeError) {
+      guard try reader.read(UInt8.self) == putTag, let etag = try reader.readTimestamp() else { return nil }
+      let row = try reader.readSized(limit: TableLimits.rowBytesMax)
+      return try reader.read(UInt8.self) == 0 && reader.isAtEnd ? (row, etag) : nil
+    } catch { return nil }
+  }
 
   package var encoded: [UInt8] {
     var writer = ByteWriter()
@@ -59,6 +85,17 @@ extension WriteRequest {
   var addsData: Bool {
     guard isReplicated else { return rows.contains { $0.row != nil } }
     return rows.contains { $0.key != anchor && $0.row?.first == ReplicatedRow.putTag }
+  }
+
+  /// Returns an older transaction that has begun to commit or has ended, and may still have intents on the rows. A standby's
+  /// next round waits for it, because no lock orders the two.
+  package func predecessor(of id: TransactionID, among participants: [Participant]) -> TransactionID? {
+    guard let last = rows.last else { return nil }
+    let range = KeyRange(lower: key, upper: last.key + [0])
+    return participants.first { other in
+      other.id.begin < id.begin && other.intents > 0 && (other.isDecided || other.preparedAt != nil)
+        && other.mayHaveIntents(in: range)
+    }?.id
   }
 }
 

@@ -14,17 +14,24 @@ struct ReplicatedRowWriter {
     writes.allSatisfy { write in
       guard let table = area.state.table(StateKey.table(of: write.key)), !table.id.isSystem,
         write.key.withBytes({ table.isValidKey($0.rest(StateKey.rowPrefixBytes)) }),
-        let replicated = write.row?.withBytes({ ReplicatedRow($0) })
+        let encoded = write.row
       else { return false }
+      if encoded.withBytes({ ReplicatedRow.plainPut(in: $0).map { table.isValidRow($0.row) } }) == true { return true }
+      guard let replicated = encoded.withBytes({ ReplicatedRow($0) }) else { return false }
       guard case .put(let row, _)? = replicated.change else { return true }
       return row.withBytes { table.isValidRow($0) }
     }
   }
 
   /// Applies a replicated intent of a transaction that has committed at `timestamp`. Returns the size of the old row.
+  /// See `VersionWriter.writeLate` for `mayBeStaged`.
   func writeReplicated(
-    _ key: UnsafeRawBufferPointer, _ intent: UnsafeRawBufferPointer, at timestamp: Timestamp, _ version: Timestamp
+    _ key: UnsafeRawBufferPointer, _ intent: UnsafeRawBufferPointer, mayBeStaged: Bool, at timestamp: Timestamp,
+    _ version: Timestamp
   ) throws(PrepareFailure) -> Int {
+    if let (row, etag) = ReplicatedRow.plainPut(in: intent) {
+      return try versions.writeLate(key, row, etag: etag, mayBeStaged: mayBeStaged, at: timestamp, version)
+    }
     guard let replicated = ReplicatedRow(intent) else {
       preconditionFailure("a replicated intent was validated when it was stored")
     }

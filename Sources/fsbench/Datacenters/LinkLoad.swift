@@ -63,7 +63,11 @@ final class LinkLoad {
     let first = try Self.readProbe(writer) + 1
     var (acknowledged, lags) = ([Double](), Latencies())
     var seen = 0
-    let load = Background { [address, plan] () throws(BenchError) in _ = try Self.write(at: address, plan) }
+    let load = Background { [address, plan] () throws(BenchError) in
+      let result = try Self.write(at: address, plan)
+      // A machine that cannot keep up the planned rate understates the lag.
+      note("writes per second while the lag was measured: \(BenchMeasurement.number(result.perSecond))")
+    }
     let deadline = Clock.wall.seconds + plan.secondsMax
     while load.isRunning || seen < acknowledged.count {
       guard Clock.wall.seconds < deadline else { throw .failed("the standby does not catch up") }

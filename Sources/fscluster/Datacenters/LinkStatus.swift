@@ -4,6 +4,30 @@ import Glibc
 
 /// The response to `GET /v1/replication`.
 struct LinkStatus: Codable {
+  struct Failover: Codable {
+    var state: String
+    var witness: String
+    var witnessEndpoints: [String]
+    var maxDataLossMilliseconds: UInt64
+    var leaseMilliseconds: UInt64?
+    var problem: String?
+
+    enum CodingKeys: String, CodingKey {
+      case state, witness, problem
+      case witnessEndpoints = "witness_endpoints"
+      case maxDataLossMilliseconds = "max_data_loss_ms"
+      case leaseMilliseconds = "lease_ms"
+    }
+
+    var rows: [[String]] {
+      var rows = [["failover", "automatic, " + state], ["witness", witnessEndpoints.joined(separator: ",")]]
+      rows.append(["max-data-loss", "\(maxDataLossMilliseconds / 1000)s"])
+      if let leaseMilliseconds { rows.append(["lease", leaseMilliseconds > 0 ? "valid" : "expired"]) }
+      if let problem { rows.append(["problem", Pretty.printable(problem)]) }
+      return rows
+    }
+  }
+
   var role: String
   var state: String
   var term: UInt64
@@ -13,18 +37,23 @@ struct LinkStatus: Codable {
   var replicatedTimestamp: String?
   var replicatedTime: String?
   var lagMilliseconds: UInt64?
+  var lagBytes: UInt64?
   var handoverTimestamp: String?
   var handoverTime: String?
   var copiedRows: Int?
+  var sequenceMargin: UInt32?
+  var failover: Failover?
   var problem: String?
 
   enum CodingKeys: String, CodingKey {
-    case role, state, term, peer, problem
+    case role, state, term, peer, problem, failover
+    case sequenceMargin = "sequence_margin"
     case peerEndpoints = "peer_endpoints"
     case peerAuthority = "peer_authority"
     case replicatedTimestamp = "replicated_timestamp"
     case replicatedTime = "replicated_time"
     case lagMilliseconds = "lag_ms"
+    case lagBytes = "lag_bytes"
     case handoverTimestamp = "handover_timestamp"
     case handoverTime = "handover_time"
     case copiedRows = "copied_rows"
@@ -42,10 +71,11 @@ struct LinkStatus: Codable {
     if let replicatedTimestamp, let replicatedTime {
       rows += [["replicated", "\(replicatedTimestamp) (\(replicatedTime))"], ["lag", lag]]
     }
+    if let lagBytes { rows.append(["backlog", Pretty.bytes(lagBytes)]) }
     if let handoverTimestamp, let handoverTime { rows.append(["handover", "\(handoverTimestamp) (\(handoverTime))"]) }
     if let copiedRows { rows.append(["copied", Pretty.count(copiedRows, "row")]) }
     if let problem { rows.append(["problem", Pretty.printable(problem)]) }
-    return Pretty.table(rows)
+    return Pretty.table(rows + (failover?.rows ?? [["failover", "manual"]]))
   }
 
   func print(asJSON json: Bool) {
@@ -76,6 +106,8 @@ struct LinkedCluster {
     return try Cluster.decode(LinkStatus.self, response.body, of: path)
   }
 
+  func setSequenceMargin(_ values: UInt32) throws(CommandError) { try post("sequence-margin", ["values": "\(values)"]) }
+
   func other() throws(CommandError) -> LinkedCluster {
     let status = try status()
     guard let peer = status.peer, let authority = status.peerAuthority else {
@@ -94,6 +126,11 @@ struct LinkedCluster {
         "neither cluster is a standby", next: "After a promotion, run `fscluster dc link` on the former primary.")
     }
     return site
+  }
+
+  /// Waits briefly until a new primary with automatic failover accepts writes.
+  func waitForLease() throws(CommandError) -> LinkStatus {
+    try wait(seconds: 5) { $0.failover?.leaseMilliseconds != 0 }
   }
 
   /// Polls until `isDone`, and shows each new problem and the progress of a copy. Returns the last status, also after `seconds`.

@@ -40,6 +40,10 @@ extension FuzzTarget {
       .statusRequest(id: 4), .statusReply(id: 5, status),
       .diagnosticRequest(id: 6, .metrics, argument: [7]), .diagnosticReply(id: 6, Reply(outcome: .text, body: [8])),
       .stateHash(Node.systemShard, StateHash(index: LogIndex(256), hash: 7)), .checkpointing(.seconds(5)), .alive,
+      .changeReport(
+        .report(id: 8, ChangeReport(incarnation: Incarnation(1), start: .init(), entries: [.init(shard: ShardID(100))]))
+      ),
+      .linkWork(LinkWorkMessage(page: 9, body: .fetch(LinkRequest(clusterID: "c", record: LinkRecord())))),
       .trace(.forward(id: 7, parent: SpanContext(traceHigh: 1, traceLow: 2, span: 3))),
       .forward(Node.systemShard, id: 1, remaining: .seconds(1), .job(.split(ShardID(100), at: "m"))),
       .forward(

@@ -62,6 +62,7 @@ function details(link) {
     ["Other cluster", h("code", {}, link.peer)],
     link.replicated_time && ["Replicated up to", `${format.dateTime(link.replicated_time)} UTC`],
     link.replicated_timestamp && ["Timestamp", h("code", {}, link.replicated_timestamp)],
+    link.lag_bytes !== undefined && ["Backlog", format.bytes(link.lag_bytes)],
     link.copied_rows !== undefined && ["Rows copied", format.integer(link.copied_rows)],
     link.handover_time && ["Last change of roles", `${format.dateTime(link.handover_time)} UTC`],
   ]);

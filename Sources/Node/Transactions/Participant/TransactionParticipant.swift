@@ -133,6 +133,9 @@ final class TransactionParticipant {
       guard let mode = row.mode(in: lock.mode), !locks.acquire(row, mode, for: id, generation: lock.generation) else {
         continue
       }
+      if mayPassQueue(row.key, mode), locks.acquirePastQueue(row, mode, for: id, generation: lock.generation) {
+        continue
+      }
       guard lock.waits else { return router.finish(handle, Reply(.conflict(Conflict(.locked, key: row.key)))) }
       wait(replica, handle, id, row.key, .lock(mode, generation: lock.generation))
       return limitWait(replica, handle, lock, on: row.key)
@@ -141,6 +144,12 @@ final class TransactionParticipant {
     if replica.hasPassed(&barrier) { return readPath.read(replica, handle) }
     locks.barriers.append((handle, barrier))
     router.setStage(.waitingForLock, of: handle)
+  }
+
+  /// As in PostgreSQL, a delete that waits for a row's KEY SHARE locks delays neither new references nor updates of the row.
+  private func mayPassQueue(_ key: [UInt8], _ mode: LockMode) -> Bool {
+    guard mode == .keyShare || mode == .noKeyUpdate, !SchemaEpoch.isSchemaKey(key) else { return false }
+    return lane.catalog.table(StateKey.table(of: key)).map { !KeyValueTable.isMetadata($0.name) } ?? false
   }
 
   /// Whether a lock can be granted without a request, in a shard that can serve reads. The applied state must have all earlier
