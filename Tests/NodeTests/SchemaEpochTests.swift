@@ -47,7 +47,8 @@ import Testing
 
     func changeSchema() throws {
       let calls: [SessionCall] = [
-        .begin(.readCommitted, user: "ada"), .lockSchemaKey(table.id, waits: false), .raiseSchemaEpoch(table.id),
+        .begin(.readCommitted, user: "ada"), .lockSchemaKey(table.id, SessionLock(.update, waits: false)),
+        .raiseSchemaEpoch(table.id),
         .commit,
       ]
       #expect(try run(calls, by: 9).failure == nil)
@@ -68,8 +69,33 @@ import Testing
     let world = try World()
     try world.beginToDelete(20, by: 1)
     let reply = try world.run(
-      [.begin(.readCommitted, user: "ada"), .lockSchemaKey(world.table.id, waits: false)], by: 2)
+      [.begin(.readCommitted, user: "ada"), .lockSchemaKey(world.table.id, SessionLock(.update, waits: false))], by: 2)
     #expect(reply.failure == .locked)
+  }
+
+  @Test func aBriefRequestLeavesTheQueue() throws {
+    let world = try World()
+    try world.beginToDelete(20, by: 1)
+    var brief = SessionLock(.noKeyUpdate)
+    brief.patienceMilliseconds = 10
+    let reply = try world.run([.begin(.readCommitted, user: "ada"), .lockSchemaKey(world.table.id, brief)], by: 2)
+    #expect(reply.failure == .locked)
+    try world.beginToDelete(21, by: 3)
+  }
+
+  @Test func aWaitOutsideTheQueueIgnoresNewerWriters() throws {
+    let world = try World()
+    let machine = world.harness.machines[0]
+    try world.beginToDelete(20, by: 1)
+    machine.sessionReplies = []
+    let calls: [SessionCall] = [.begin(.readCommitted, user: "ada"), .awaitHolders(world.schemaKey, .noKeyUpdate)]
+    world.harness.start(calls, in: SessionID(2), on: machine)
+    for _ in 0..<40 { world.harness.pass(.milliseconds(5)) }
+    #expect(machine.sessionReplies.isEmpty)
+    try world.beginToDelete(21, by: 3)
+    try world.run([.commit], by: 1)
+    for _ in 0..<40 { world.harness.pass(.milliseconds(5)) }
+    #expect(machine.sessionReplies.map(\.failure) == [nil, nil])
   }
 
   @Test(arguments: [false, true]) func aWriterThatHasLostItsLockFailsOnlyAfterASchemaChange(changes: Bool) throws {

@@ -77,6 +77,11 @@ import Testing
     try expect(.resolve(a, committedAt: seven), "0b", Golden.a, Golden.seven)
     try expect(.forget(a), "0c", Golden.a)
     try expect(.raiseSchemaEpoch(a, to: seven), "5c", Golden.a, Golden.seven)
+    var yielding = lock
+    yielding.queueing = .briefly(milliseconds: 10)
+    try expect(.lock(yielding), "03", "01", Golden.a, "01", "02", "04000000", Golden.seven, "04", "0a00")
+    yielding.queueing = .outsideQueue
+    try expect(.lock(yielding), "03", "01", Golden.a, "01", "02", "04000000", Golden.seven, "08")
     var group = lock
     group.rows = [
       LockRequest.Row(key: b, isHeld: true, options: [.skipsExisting, .ignoresSnapshot], mode: .keyShare),

@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// Raises the schema epoch in each shard of a table, for a transaction that has locked the table's schema key for update
+/// Raises the schema epoch in each shard of a table, for a transaction that has locked the table's schema key against writers
 /// (Docs/Decisions/0092).
 ///
 /// The shards are visited in key order, so the first one always has the highest epoch. Nothing has to be undone if the transaction

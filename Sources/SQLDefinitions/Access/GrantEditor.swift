@@ -57,7 +57,7 @@ struct GrantEditor {
   private func lockObjects(of grant: Syntax.Grant) throws -> [Securable] {
     let found = try resolve(grant.target)
     let changed = try grantableObjects(among: found, grant)
-    try SchemaEditor(session).lock(changed.map { .object($0) }, SessionLock(.share))
+    try SchemaEditor(session).lock(changed.map { .object($0) }, SessionLock(.accessShare))
     let current = try resolve(grant.target)
     guard current.map(\.oid) == found.map(\.oid), try grantableObjects(among: current, grant) == changed else {
       throw SQLError.droppedConcurrently

@@ -17,7 +17,7 @@ struct TableConverter {
   private var session: SessionState { editor.session }
   private var transaction: SQLTransaction { editor.transaction }
 
-  init(_ editor: SchemaEditor) { self.editor = editor }
+  init(_ editor: SchemaEditor) { self.editor = editor.locking(.exclusive) }
 
   /// Returns the new table, or `old` itself if it is not native. The caller has locked its descriptor.
   ///
@@ -25,6 +25,8 @@ struct TableConverter {
   func convert(_ old: TableDescriptor) throws -> TableDescriptor {
     guard let native = old.native else { return old }
     try session.access.requireOwnership(of: session.securable(.table(old)))
+    // The caller's lock may admit transactions that are creating views of the table.
+    try editor.lock([.object(old.oid)])
     transaction.convertedNative.append(native)
     var table = try descriptor(replacing: old)
     try redirectDependents(of: old, to: table)

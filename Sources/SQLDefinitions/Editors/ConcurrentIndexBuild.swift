@@ -9,7 +9,7 @@ import FSTables
 
 /// CREATE INDEX CONCURRENTLY and REINDEX CONCURRENTLY, in short transactions that let writers continue.
 ///
-/// 1. The index is added as invalid. That commit waits for the table's writers, and all later ones maintain the index.
+/// 1. The index is added as invalid. That commit waits for the table's older writers, and all later ones maintain the index.
 /// 2. Each step locks some rows for share, and writes the entries of their latest versions.
 /// 3. The index becomes valid. A rebuilt one takes the place of the original.
 ///
@@ -18,7 +18,8 @@ package struct ConcurrentIndexBuild {
   private let session: SessionState
   private let database: DatabaseDescriptor
 
-  private static let rowsPerStep = 250
+  /// A step's locks and entries fit in one command, so that it can commit in one phase. Writers wait while it is applied.
+  private static let rowsPerStep = 100
   private static let removed = SQLError(.objectNotInPrerequisiteState, "the index was dropped while it was being built")
 
   package init(_ session: SessionState, database: DatabaseDescriptor) {
@@ -52,8 +53,10 @@ package struct ConcurrentIndexBuild {
     }
   }
 
-  private func change<Result>(_ body: (SchemaEditor) throws -> Result) throws -> Result {
-    try session.inOwnTransaction(on: database) { try body(SchemaEditor(session)) }
+  private func change<Result>(removesStorage: Bool = false, _ body: (SchemaEditor) throws -> Result) throws -> Result {
+    try session.inOwnTransaction(on: database) {
+      try body(SchemaEditor(session).locking(.besideWriters(removesStorage: removesStorage)))
+    }
   }
 
   private func addCopy(of oid: OID, in table: OID) throws -> OID {
@@ -90,7 +93,7 @@ package struct ConcurrentIndexBuild {
           count = min(2 * count, Self.rowsPerStep)
         } catch let error as SQLError where error.state == .lockNotAvailable && count > 1 { count = max(1, count / 4) }
       }
-      try change { editor in
+      try change(removesStorage: original != nil) { editor in
         try editor.updateTable(table) { try publish(oid, in: &$0, replacing: original, editor) }
         try report(nil, oid)
       }

@@ -1,8 +1,10 @@
+import FSAPI
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
+import FSTables
 
 /// Adds and validates constraints.
 struct ConstraintEditor {
@@ -102,7 +104,8 @@ struct ConstraintEditor {
   private func addForeignKey(_ given: String?, _ syntax: Syntax.ForeignKey, to oid: OID, isValidated: Bool) throws
     -> ForeignKeyDescriptor
   {
-    guard let parent = try editor.lockTable(syntax.parent, for: .privilege(.references)) else {
+    let parentEditor = editor.locking(.againstWriters)
+    guard let parent = try parentEditor.lockTable(syntax.parent, for: .privilege(.references)) else {
       preconditionFailure("a missing table is an error")
     }
     let child = try editor.lockTable(oid)
@@ -114,9 +117,7 @@ struct ConstraintEditor {
     }
     let named = try syntax.parentColumns.map { parent.columns[try parent.position(of: $0)].id }
     let parentColumns = named.isEmpty ? parent.primaryKey?.columns.map(\.id) ?? [] : named
-    let index = parent.allIndexes.first {
-      $0.isUnique && $0.isValid && $0.expressions.isEmpty && $0.columns.map(\.id).sorted() == parentColumns.sorted()
-    }
+    let index = parent.referenceableIndex(on: parentColumns)
     guard let index, Set(parentColumns).count == parentColumns.count else {
       throw SQLError(
         .invalidForeignKey, "there is no unique constraint matching given keys for referenced table \"\(parent.name)\"")
@@ -131,7 +132,7 @@ struct ConstraintEditor {
       isValidated: isValidated)
     try checkTypes(of: key, child, parent)
     try editor.updateTable(oid) { $0.foreignKeys.append(key) }
-    try editor.updateTable(parent.oid) { parent in
+    try parentEditor.updateTable(parent.oid) { parent in
       if !parent.referencedBy.contains(oid) { parent.referencedBy.append(oid) }
       parent.revision &+= 1
     }
@@ -170,7 +171,7 @@ struct ConstraintEditor {
 
   func validate(_ name: String, of oid: OID) throws {
     if let key = try editor.lockTable(oid).foreignKeys.first(where: { $0.name == name }) {
-      _ = try editor.lockTable(key.parent)
+      try editor.lock([.object(key.parent)], SessionLock(.keyShare))
     }
     try editor.updateTable(oid) { table in
       if let position = table.checks.firstIndex(where: { $0.name == name }) {

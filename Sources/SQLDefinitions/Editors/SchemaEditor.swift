@@ -4,6 +4,7 @@ import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
+import FSTables
 
 /// Runs one schema change within the session's transaction.
 ///
@@ -11,6 +12,8 @@ import FSSchema
 /// transactions see nothing before the commit.
 package struct SchemaEditor {
   let session: SessionState
+  /// Applies to `lockRelation`, `lockTable` and all writes of descriptors.
+  private var schemaLock = SchemaLock.exclusive
 
   /// The OIDs that one autonomous transaction reserves.
   private static let oidsPerReservation: OID = 16
@@ -20,6 +23,13 @@ package struct SchemaEditor {
   var names: NameResolver { session.cachedNames }
 
   package init(_ session: SessionState) { self.session = session }
+
+  /// Returns an editor that locks relations in another way.
+  func locking(_ lock: SchemaLock) -> SchemaEditor {
+    var editor = self
+    editor.schemaLock = lock
+    return editor
+  }
 
   /// Must precede the first change of a statement.
   package func begin(_ command: String) throws {
@@ -31,7 +41,6 @@ package struct SchemaEditor {
   package func run(_ definition: Syntax.Definition) throws -> CommandTag {
     try begin(definition.tag)
     let tables = TableEditor(self)
-    let indexes = IndexEditor(self)
     switch definition {
     case .createTable(let name, let columns, let constraints, let ifNotExists):
       try tables.create(name, columns, constraints, ifNotExists: ifNotExists)
@@ -39,12 +48,14 @@ package struct SchemaEditor {
       if let count = try tables.create(name, columns: columns, as: query, hasData: hasData, ifNotExists: ifNotExists) {
         return CommandTag("SELECT", count: count)
       }
-    case .alterTable(let name, let changes, let ifExists): try tables.alter(name, changes, ifExists: ifExists)
+    case .alterTable(let name, let changes, let ifExists):
+      let lock = SchemaLock(for: changes, hasOldSnapshot: transaction.storage.isolation != .readCommitted)
+      try TableEditor(locking(lock)).alter(name, changes, ifExists: ifExists)
     case .truncate(let names, let restartsIdentity, let cascades):
       try tables.truncate(names, restartsIdentity: restartsIdentity, cascades: cascades)
     case .createIndex(let index, let table, _, let ifNotExists):
-      _ = try indexes.create(index, on: table, ifNotExists: ifNotExists, fills: true)
-    case .reindex(let object, _): try indexes.rebuild(object)
+      _ = try IndexEditor(locking(.againstWriters)).create(index, on: table, ifNotExists: ifNotExists, fills: true)
+    case .reindex(let object, _): try IndexEditor(self).rebuild(object)
     case .createSequence(let name, let options, let ifNotExists):
       try createSequence(name, options, ifNotExists: ifNotExists)
     case .alterSequence(let name, let options, let ifExists): try alterSequence(name, options, ifExists: ifExists)
@@ -54,12 +65,16 @@ package struct SchemaEditor {
     case .alterEnum(let name, let change): try EnumEditor(self).alter(name, change)
     case .createSchema(let name, let owner, let ifNotExists):
       try createSchema(name ?? owner.name(in: session), owner: owner.name(in: session), ifNotExists: ifNotExists)
-    case .rename(let object, let name): try ObjectEditor(self).rename(object, to: name)
+    case .rename(let object, let name):
+      let isIndex = try object.kind == .index && names.find(object.name)?.kind == .index
+      try ObjectEditor(isIndex ? locking(.besideWriters(removesStorage: false)) : self).rename(object, to: name)
     case .setSchema(let object, let schema): try ObjectEditor(self).move(object, to: schema)
     case .setOwner(let object, let owner): try ObjectEditor(self).setOwner(of: object, to: owner.name(in: session))
-    case .comment(let object, let text): try ObjectEditor(self).comment(on: object, text)
-    case .drop(let kind, let names, let ifExists, let cascades, _):
-      try ObjectDropper(self, cascades: cascades).drop(kind, names, ifExists: ifExists)
+    case .comment(let object, let text):
+      try ObjectEditor(locking(.besideWriters(removesStorage: false))).comment(on: object, text)
+    case .drop(let kind, let names, let ifExists, let cascades, let isConcurrent):
+      let editor = isConcurrent ? locking(.besideWriters(removesStorage: true)) : self
+      try ObjectDropper(editor, cascades: cascades).drop(kind, names, ifExists: ifExists)
     case .createDatabase(let name, let owner, let locale):
       try createDatabase(name, owner: owner.name(in: session), locale: locale)
     case .dropDatabase(let name, let ifExists, let forces): try dropDatabase(name, ifExists: ifExists, forces: forces)
@@ -111,7 +126,7 @@ package struct SchemaEditor {
       }
       try require(right, to: relation)
       guard oid != locked else { return relation }
-      try lock([.object(oid)])
+      try lock([.object(oid)], SessionLock(schemaLock.mode))
       locked = oid
     }
     return nil
@@ -132,7 +147,7 @@ package struct SchemaEditor {
 
   /// Locks a table and returns its current descriptor. Throws 40001 if it has been dropped in the meantime.
   func lockTable(_ oid: OID) throws -> TableDescriptor {
-    try lock([.object(oid)])
+    try lock([.object(oid)], SessionLock(schemaLock.mode))
     guard let table = names.catalog.table(oid) else { throw SQLError.droppedConcurrently }
     return table
   }
@@ -144,10 +159,10 @@ package struct SchemaEditor {
     try save(.table(table))
   }
 
-  /// Keeps objects from being dropped or changed before a new object that depends on them is visible.
+  /// Keeps objects from being dropped or altered before a new object that depends on them is visible.
   func depend(on objects: [OID]) throws {
     guard !objects.isEmpty else { return }
-    try lock(objects.map { .object($0) }, SessionLock(.share))
+    try lock(objects.map { .object($0) }, SessionLock(.accessShare))
     guard objects.allSatisfy({ names.catalog.relation($0) != nil || names.catalog.type($0) != nil }) else {
       throw SQLError.droppedConcurrently
     }
@@ -161,7 +176,11 @@ package struct SchemaEditor {
   func write(_ key: CatalogKey, _ value: [UInt8]?, waits: Bool = true) throws {
     // Statistics are only estimates, so replacing newer ones is no conflict.
     let ignoresSnapshot = if case .statistics = key { true } else { false }
-    let lock = SessionLock(.update, waits: waits, ignoresSnapshot: ignoresSnapshot)
+    var lock = SessionLock(.update, waits: waits, ignoresSnapshot: ignoresSnapshot)
+    if case .object(let oid) = key {
+      lock.mode = schemaLock.mode
+      if let mode = schemaLock.commitMode { transaction.upgradeAtCommit(oid, to: mode) }
+    }
     try transaction.lockCatalogRows([transaction.catalogTable().key(key)], lock)
     try transaction.writeCatalog(key, value)
   }

@@ -6,12 +6,17 @@ import FSSQLTypes
 import FSTables
 
 extension TableLockMode {
-  /// The lock on the table's descriptor. Nil if the mode only excludes schema changes, which never disturb a reader.
-  fileprivate var descriptorLock: LockMode? {
+  /// The lock on the table's descriptor.
+  fileprivate var descriptorLock: LockMode {
     switch self {
-    case .accessShare: nil
-    case .rowShare, .rowExclusive: .share
-    default: .update
+    case .accessShare: .accessShare
+    case .rowShare: .keyShare
+    case .rowExclusive: .share
+    case .shareUpdateExclusive: .shareUpdateExclusive
+    case .share: .tableShare
+    case .shareRowExclusive: .noKeyUpdate
+    case .exclusive: .exclusive
+    case .accessExclusive: .update
     }
   }
 
@@ -47,13 +52,19 @@ package struct TableLocker {
       try session.access.authorize(session.cachedNames.usage(ofSchemaOf: relation, in: session.transaction.database))
       try session.access.require(anyOf: mode.privileges, on: session.securable(relation))
     }
-    let relations = try withUnderlyingRelations(named)
-    guard let lock = mode.descriptorLock else { return }
+    var relations = try withUnderlyingRelations(named)
+    if mode == .accessShare {
+      // No schema change disturbs a reader such as pg_dump, whose locks would only delay migrations and planned changes.
+      guard !session.transaction.isReadOnly, !session.isStandby else { return }
+      relations.removeAll { session.transaction.stored.row(of: $0.identity.oid) == nil }
+      guard !relations.isEmpty else { return }
+    }
     try session.checkWritable("LOCK TABLE")
     for case .table(let table) in relations where table.native != nil {
       throw SQLError.unsupported("locking a table that was created through the row API")
     }
-    try SchemaEditor(session).lock(relations.map { .object($0.identity.oid) }, SessionLock(lock, waits: waits))
+    try SchemaEditor(session).lock(
+      relations.map { .object($0.identity.oid) }, SessionLock(mode.descriptorLock, waits: waits))
   }
 
   /// Whether a name means a table of the SQL catalog, whichever tables the row API has just created or dropped.

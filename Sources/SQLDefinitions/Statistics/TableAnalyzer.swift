@@ -55,12 +55,14 @@ package struct TableAnalyzer {
   /// Does nothing if the table has been dropped.
   ///
   /// Unless it `waits`, throws 55P03 if another transaction has written the table's statistics. Waiting would make that
-  /// transaction deadlock if it then changed the table.
+  /// transaction deadlock if it then changed the table. Such an automatic refresh also takes only the weakest lock on the table.
   package func analyze(_ oid: OID, waits: Bool = true) throws {
     let editor = SchemaEditor(session)
     guard let table = try session.names().catalog.table(oid) else { return }
     let statistics = try statistics(of: table)
-    try editor.lock([.object(oid)], SessionLock(.share))
+    // At cluster version 1, the stronger mode would exclude writers.
+    let excludesMaintenance = waits && session.directory.clusterVersion >= .second
+    try editor.lock([.object(oid)], SessionLock(excludesMaintenance ? .shareUpdateExclusive : .accessShare))
     guard editor.names.catalog.table(oid) != nil else { return }
     try editor.write(.statistics(oid), CatalogEntry.statistics(statistics).json, waits: waits)
     try editor.refresh()

@@ -56,7 +56,7 @@ extension Binder {
   }
 
   private func plan(_ change: Modification, _ input: Plan) -> Plan {
-    lockedTables.append((change.table, change.verb))
+    lockedTables.append(LockedTable(table: change.table, command: change.verb, isWritten: true))
     return Plan(.modify(change), input)
   }
 

@@ -28,7 +28,7 @@ package final class Binder {
   var untypedParameters: [Int: Int] = [:]
 
   var sideEffects: [CommonTable] = []
-  var lockedTables: [(table: TableDescriptor, command: String)] = []
+  var lockedTables: [LockedTable] = []
   /// One element for each reference to a table.
   package var referencedTables: [OID] = []
   private(set) var requirements: [Requirement] = []

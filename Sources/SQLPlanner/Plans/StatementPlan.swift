@@ -1,6 +1,14 @@
 import FSSQLCatalog
 import FSSQLTypes
 
+/// A table whose rows a statement writes or locks.
+package struct LockedTable {
+  package let table: TableDescriptor
+  /// The command that does so, for error messages.
+  package let command: String
+  package let isWritten: Bool
+}
+
 /// A statement that is ready to run.
 ///
 /// The binder creates it, and the optimizer changes it in place. It is immutable from then on, so its identity can stand for it.
@@ -15,8 +23,8 @@ package final class StatementPlan {
   package let sideEffects: [CommonTable]
   /// The name and type of every column, by id.
   package internal(set) var columns: [ColumnInfo]
-  /// The tables whose rows are written or locked, each with the command that does so.
-  package let lockedTables: [(table: TableDescriptor, command: String)]
+  /// The tables whose rows are written or locked.
+  package let lockedTables: [LockedTable]
   /// Whether writes must stay invisible until the statement has ended.
   package let holdsWrites: Bool
   package let usesCatalog: Bool
@@ -40,7 +48,7 @@ package final class StatementPlan {
 
   init(
     plan: Plan, result: [ResultColumn]?, outputs: [ColumnID], verb: String, sideEffects: [CommonTable],
-    columns: [ColumnInfo], lockedTables: [(table: TableDescriptor, command: String)], holdsWrites: Bool,
+    columns: [ColumnInfo], lockedTables: [LockedTable], holdsWrites: Bool,
     usesCatalog: Bool, readsSystemTables: Bool, hasTransientValues: Bool, namedObjects: [OID],
     requirements: [Requirement], memory: MemoryReservation?, runsRowByRow: Bool
   ) {

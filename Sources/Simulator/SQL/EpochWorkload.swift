@@ -8,7 +8,8 @@ import FSTables
 /// Updates a table that is detached and split, so that its commits take one phase and rely on the schema epoch.
 ///
 /// While a transaction is open, the leader of the table's first shard is often changed, which drops the lock on the schema key. An
-/// index is then built, and must not miss the transaction's write.
+/// index is then built, and must not miss the transaction's write. Nor may it miss the write of a transaction that had only locked rows
+/// during the build.
 final class EpochWorkload {
   private unowned let clients: SQLClients
   /// Only one client at a time changes the table. Another would drop the index before it is checked.
@@ -37,6 +38,7 @@ final class EpochWorkload {
     defer { isBusy = false }
     let firstShard = reshard()
     try connection.query("drop index if exists by_level")
+    if below(4) == 0 { return try writeAfterLockingRow(connection) }
     // This transaction shows the session which epoch belongs to the descriptor.
     try connection.query(update())
     try connection.query("begin; " + update())
@@ -44,13 +46,36 @@ final class EpochWorkload {
       let target = world.machines[clients.anyNode()].id
       world.sendAsOperator(.transferLeadership(firstShard, to: target), after: .microseconds(100))
     }
+    let manner = clients.pick(["", "concurrently"])
     var isChanging = true
     clients.inAnotherSession { (other) throws(SQLError) in
       defer { isChanging = false }
-      try other.query("create index if not exists by_level on \(Self.table) (level)")
+      try other.query("create index \(manner) if not exists by_level on \(Self.table) (level)")
     }
     for _ in 0..<below(12) where isChanging { connection.sleep(.milliseconds(50)) }
     try connection.query("commit")
+    for _ in 0..<12 where isChanging { connection.sleep(.milliseconds(50)) }
+    try check(connection)
+  }
+
+  /// Locks a row while an index is built but not committed, and writes the row afterwards.
+  private func writeAfterLockingRow(_ connection: SQLConnection) throws(SQLError) {
+    var isBuilt = false
+    var isLocked = false
+    var isChanging = true
+    clients.inAnotherSession { (other) throws(SQLError) in
+      defer { isChanging = false }
+      try other.query("begin; create index if not exists by_level on \(Self.table) (level)")
+      isBuilt = true
+      for _ in 0..<20 where !isLocked { other.sleep(.milliseconds(20)) }
+      other.sleep(.milliseconds(20))
+      try other.query("commit")
+    }
+    for _ in 0..<50 where isChanging && !isBuilt { connection.sleep(.milliseconds(20)) }
+    let id = 1 + below(Self.rows)
+    try connection.query("begin; select from \(Self.table) where id = \(id) for update")
+    isLocked = true
+    try connection.query("update \(Self.table) set level = (level + 1) % 4 where id = \(id); commit")
     try check(connection)
   }
 

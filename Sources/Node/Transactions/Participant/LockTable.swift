@@ -177,6 +177,15 @@ final class LockTable {
     return true
   }
 
+  /// Like `acquire`, but it passes the queue if the first waiter is blocked by a holder anyway.
+  func acquirePastQueue(_ row: LockRequest.Row, _ mode: LockMode, for id: TransactionID, generation: UInt32) -> Bool {
+    guard let lock = find(row.key), locks.admits(id, mode, to: lock), let first = locks[queueOf: lock].first,
+      !locks.admits(waiters[first.handle]?.transaction, first.mode, to: lock)
+    else { return false }
+    locks.grant(lock, mode, to: activeHolder(id), generation: generation, keepsGeneration: row.isHeld)
+    return true
+  }
+
   private func findOrAdd(_ key: [UInt8]) -> RowLocks.Index {
     let countBefore = locks.count
     let lock = locks.findOrAdd(key)

@@ -6,7 +6,7 @@ import FSSQLTypes
 import FSVectors
 
 /// Reads all rows of a table for a schema change: to check them, to fill an index, or to write them to new storage. No other
-/// transaction may be able to change the rows.
+/// transaction may be able to change the rows, except in ways that pass the check.
 package struct TableCopier {
   /// Thrown if a row cannot be converted or stored. The values are those of the existing row.
   package struct FailedRow: Error {

@@ -6,7 +6,8 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// The locks by which a session's transaction keeps the descriptors of tables from changing.
+/// The table locks of statements that read and write rows (Docs/Decisions/0115). A writer's lock, `share`, keeps the table's descriptor
+/// from changing. A locker of rows takes `keyShare`, which permits only additions that do not concern it, such as an index.
 ///
 /// A lock is requested as a precondition of the statement, and fails with `StaleCatalog` unless the descriptor is the one that the
 /// plan has used. The keys and the rows are remembered for later transactions, which usually lock the same tables.
@@ -20,6 +21,26 @@ final class DescriptorLocks {
     let row: [UInt8]?
   }
 
+  /// The lock on one key. The modes that are used here are totally ordered.
+  private struct Lock {
+    /// The value of `period` in which `mode` was granted.
+    var grantedIn: UInt64?
+    var mode = LockMode.share
+    /// The mode that the next request takes.
+    var pending: LockMode?
+
+    func isHeld(_ wanted: LockMode, in period: UInt64) -> Bool { grantedIn == period && mode.covers(wanted) }
+
+    func isRequested(_ wanted: LockMode, in period: UInt64) -> Bool {
+      isHeld(wanted, in: period) || pending?.covers(wanted) == true
+    }
+
+    mutating func noteGranted(_ granted: LockMode, in period: UInt64) {
+      if !isHeld(granted, in: period) { mode = granted }
+      grantedIn = period
+    }
+  }
+
   private final class Descriptor {
     let key: [UInt8]
     /// The stored row, and the value of `catalogNumber` for which it was looked up.
@@ -27,18 +48,19 @@ final class DescriptorLocks {
     var catalogNumber: UInt64 = 0
     /// The schema epoch at which `row` is known to be current.
     var epoch: Epoch?
-    /// The values of `period` in which `row` and `epoch` were locked.
-    var lockedIn: UInt64?
-    var epochLockedIn: UInt64?
+    /// The locks that have confirmed `row` and `epoch`.
+    var rowLock = Lock()
+    var epochLock = Lock()
+    /// The value of `period` in which the schema key was locked without an expected epoch.
+    var schemaKeyLockedIn: UInt64?
 
     init(key: [UInt8]) { self.key = key }
   }
 
   /// Never iterated.
   private var descriptors: [OID: Descriptor] = [:]
-  /// Those whose rows, and those whose epochs, the next request locks.
+  /// Those with a lock that the next request takes.
   private var pending: [Descriptor] = []
-  private var pendingEpochs: [Descriptor] = []
   private var table: CatalogTable?
   private var catalog: StoredCatalog?
   /// Increases when `catalog` changes.
@@ -49,17 +71,17 @@ final class DescriptorLocks {
   /// The descriptors that are remembered after their transaction.
   private static let rememberedMax = 64
 
-  /// Whether a descriptor cannot change, and is the one in `catalog`.
+  /// Whether the descriptor in `catalog` remains valid for reading and locking rows.
   func isLocked(_ oid: OID, in catalog: StoredCatalog) -> Bool {
     guard let descriptor = descriptors[oid] else { return false }
     refresh(descriptor, oid, from: catalog)
-    return descriptor.lockedIn == period || descriptor.epochLockedIn == period
+    return descriptor.rowLock.isHeld(.keyShare, in: period) || descriptor.epochLock.isHeld(.keyShare, in: period)
   }
 
   /// Returns the state key of a descriptor, or nil if the transaction has locked that key or the next request will.
   func keyToLock(_ oid: OID, in table: CatalogTable, as catalog: StoredCatalog) -> [UInt8]? {
     let descriptor = descriptor(oid, in: table, as: catalog)
-    return hasRequested(descriptor) ? nil : descriptor.key
+    return descriptor.rowLock.isRequested(.keyShare, in: period) ? nil : descriptor.key
   }
 
   /// Locks a descriptor, or arranges for the next request to do so.
@@ -70,41 +92,47 @@ final class DescriptorLocks {
       if PlantedBug.descriptorNotLocked.isPlanted { return }
     #endif
     let descriptor = descriptor(oid, in: table, as: catalog)
-    guard mode == .update || !hasRequested(descriptor) else { return }
+    guard !descriptor.rowLock.isRequested(mode, in: period) else { return }
     if storage.lock(descriptor.key, mode, expecting: descriptor.row) {
-      descriptor.lockedIn = period
+      descriptor.rowLock.noteGranted(mode, in: period)
     } else {
+      descriptor.rowLock.pending = mode
       pending.append(descriptor)
     }
   }
 
-  /// Like `lock`, for a writer of a table whose rows are in the detached table `stored`. It may wait, and throw `StaleCatalog`.
+  /// Like `lock`, for a table whose rows are in the detached table `stored`. It may wait, and throw `StaleCatalog`.
   func lock(
-    _ oid: OID, bySchemaKeyOf stored: TableID, in table: CatalogTable, as catalog: StoredCatalog,
+    _ oid: OID, _ mode: LockMode, bySchemaKeyOf stored: TableID, in table: CatalogTable, as catalog: StoredCatalog,
     _ storage: StorageTransaction
   ) throws {
     let descriptor = descriptor(oid, in: table, as: catalog)
-    // A schema change locks the schema key first, so the holder of a descriptor must not wait for that key.
-    guard !hasRequested(descriptor), descriptor.epochLockedIn != period,
-      !pendingEpochs.contains(where: { $0 === descriptor })
-    else { return }
-    guard let epoch = descriptor.epoch, StateKey.table(of: epoch.key) == stored else {
-      let key = SchemaEpoch.schemaKey(of: stored)
-      let row = try storage.lock(key: key, SessionLock(.share))
-      lock(oid, .share, in: table, as: catalog, storage)
-      try storage.checkPreconditions()
-      descriptor.epoch = Epoch(key: key, row: row)
+    guard !descriptor.epochLock.isRequested(mode, in: period), !descriptor.rowLock.isRequested(mode, in: period) else {
       return
     }
-    if storage.lock(epoch.key, .share, expecting: epoch.row) {
-      descriptor.epochLockedIn = period
-    } else {
-      pendingEpochs.append(descriptor)
+    // A schema change locks the schema key first, so a transaction that holds only the descriptor must not wait for that key.
+    if descriptor.rowLock.isRequested(.accessShare, in: period), descriptor.schemaKeyLockedIn != period {
+      return lock(oid, mode, in: table, as: catalog, storage)
     }
-  }
-
-  private func hasRequested(_ descriptor: Descriptor) -> Bool {
-    descriptor.lockedIn == period || pending.contains { $0 === descriptor }
+    guard let epoch = descriptor.epoch, StateKey.table(of: epoch.key) == stored else {
+      let key = SchemaEpoch.schemaKey(of: stored)
+      let row = try storage.lock(key: key, SessionLock(mode))
+      descriptor.schemaKeyLockedIn = period
+      lock(oid, mode, in: table, as: catalog, storage)
+      try storage.checkPreconditions()
+      // A weaker lock admits a schema change that has raised the epoch, and has yet to commit its descriptor.
+      #if PLANTED_BUGS
+        if PlantedBug.schemaEpochLearnedEarly.isPlanted { descriptor.epoch = Epoch(key: key, row: row) }
+      #endif
+      if mode.covers(.share) { descriptor.epoch = Epoch(key: key, row: row) }
+      return
+    }
+    if storage.lock(epoch.key, mode, expecting: epoch.row) {
+      descriptor.epochLock.noteGranted(mode, in: period)
+    } else {
+      descriptor.epochLock.pending = mode
+      pending.append(descriptor)
+    }
   }
 
   private func descriptor(_ oid: OID, in table: CatalogTable, as catalog: StoredCatalog) -> Descriptor {
@@ -129,25 +157,21 @@ final class DescriptorLocks {
     let row = catalog.row(of: oid)
     if row != descriptor.row {
       descriptor.epoch = nil
-      descriptor.lockedIn = nil
-      descriptor.epochLockedIn = nil
-      pending.removeAll { $0 === descriptor }
-      pendingEpochs.removeAll { $0 === descriptor }
+      descriptor.rowLock = Lock()
+      descriptor.epochLock = Lock()
     }
     descriptor.row = row
   }
 
   /// Notes that the arranged locks have been taken, or cancelled, possibly because a schema epoch has changed.
   func settlePending(areTaken: Bool) {
-    guard !pending.isEmpty || !pendingEpochs.isEmpty else { return }
-    if areTaken {
-      for descriptor in pending { descriptor.lockedIn = period }
-      for descriptor in pendingEpochs { descriptor.epochLockedIn = period }
-    } else {
-      for descriptor in pendingEpochs { descriptor.epoch = nil }
+    guard !pending.isEmpty else { return }
+    for descriptor in pending {
+      if let mode = descriptor.rowLock.pending.take(), areTaken { descriptor.rowLock.noteGranted(mode, in: period) }
+      guard let mode = descriptor.epochLock.pending.take() else { continue }
+      if areTaken { descriptor.epochLock.noteGranted(mode, in: period) } else { descriptor.epoch = nil }
     }
     pending = []
-    pendingEpochs = []
   }
 
   /// Forgets all locks, at the end of the transaction or after a rollback to a savepoint.

@@ -1,0 +1,108 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Locks rows of a catalog for a schema change or `LOCK TABLE` (Docs/Decisions/0092 and 0115).
+///
+/// The writers of a table lock either its descriptor or, if the table is detached, its schema key. A lock that is stronger than theirs
+/// is taken on both:
+///
+/// 1. It locks the schema key if the table is known to be detached. Writers take the two locks in this order too.
+/// 2. It locks the descriptor. If that excludes writers, no session can now learn which schema epoch belongs to the descriptor.
+/// 3. It refreshes the directory. If the table is not detached, or the cluster is at version 1, no session has learned that before.
+/// 4. Otherwise it locks the schema key of the current descriptor. If it excludes writers, it also raises the epoch. That fences the
+///    writers that have lost their lock, and makes all sessions read the descriptor again.
+///
+/// Invariant: a transaction that has written a descriptor excludes the table's writers when it commits.
+final class CatalogLocks {
+  /// Whether the transaction has locked any row in this way.
+  private(set) var isUsed = false
+  /// The modes for which all steps are done, by descriptor. Never iterated.
+  private var completed: [[UInt8]: LockMode] = [:]
+  /// The descriptors that were written while writers continued, and the modes that the commit needs for them.
+  private var upgrades: [(oid: OID, mode: LockMode)] = []
+
+  /// Forgets the locks that a rollback to a savepoint may have released.
+  func forgetLocks() { if !completed.isEmpty { completed = [:] } }
+
+  func transactionEnded() {
+    guard isUsed else { return }
+    isUsed = false
+    upgrades = []
+    forgetLocks()
+  }
+
+  /// `catalog` may be out of date.
+  func lock(
+    _ keys: [[UInt8]], _ lock: SessionLock, as catalog: StoredCatalog,
+    _ storage: StorageTransaction, _ session: SessionState
+  ) throws {
+    isUsed = true
+    let objects = keys.indices.compactMap { index -> (index: Int, oid: OID)? in
+      guard !LockMode.share.covers(lock.mode), completed[keys[index]]?.covers(lock.mode) != true,
+        case .object(let oid)? = CatalogKey(encoded: keys[index].dropFirst(StateKey.rowPrefixBytes))
+      else { return nil }
+      return (index, oid)
+    }
+    for stored in Self.detachedTables(of: objects.map(\.oid), in: catalog, session) {
+      try storage.lockSchemaKey(of: stored, lock)
+    }
+    let rows = try storage.lock(keys, lock)
+    let names = try objects.compactMap { index, oid -> String? in
+      guard let row = rows[index],
+        case .table(let current) = try catalog.decode(row, of: oid)
+      else { return nil }
+      return current.storage
+    }
+    if !names.isEmpty { try session.perform(.refreshDirectory) }
+    for stored in names.compactMap(session.directory.detachedTable) {
+      try storage.lockSchemaKey(of: stored, lock)
+      #if PLANTED_BUGS
+        if PlantedBug.schemaEpochNotRaised.isPlanted { continue }
+      #endif
+      if lock.mode.conflicts(with: .share) { try storage.execute([.raiseSchemaEpoch(stored)]) }
+    }
+    for (index, _) in objects { completed[keys[index]] = lock.mode }
+  }
+
+  private static func detachedTables(of oids: [OID], in catalog: StoredCatalog, _ session: SessionState) -> [TableID] {
+    oids.compactMap { oid in
+      guard case .table(let table)? = catalog.relation(oid) else { return nil }
+      return session.directory.detachedTable(named: table.storage)
+    }
+  }
+
+  // MARK: - Changes beside writers
+
+  /// Notes the mode that the commit needs for a locked descriptor.
+  func deferUpgrade(of oid: OID, to mode: LockMode) {
+    if !upgrades.contains(where: { $0.oid == oid && $0.mode == mode }) { upgrades.append((oid, mode)) }
+  }
+
+  /// Takes the deferred locks on those descriptors that are still `written`. Throws as `YieldingLock.acquire` does.
+  func upgradeForCommit(
+    of written: [CatalogKey], in table: CatalogTable, as catalog: StoredCatalog, _ storage: StorageTransaction,
+    _ session: SessionState
+  ) throws {
+    #if PLANTED_BUGS
+      if PlantedBug.tableLockNotUpgraded.isPlanted { return }
+    #endif
+    guard !upgrades.isEmpty else { return }
+    let changed = Set(written)
+    let due = upgrades.filter { oid, mode in
+      changed.contains(.object(oid)) && completed[table.key(.object(oid))]?.covers(mode) != true
+    }
+    guard let first = due.first else { return }
+    let mode = due.reduce(first.mode) { $0.joined(with: $1.mode) }
+    let keys = due.map { table.key(.object($0.oid)) }
+    try YieldingLock(storage: storage, session: session).acquire(mode) {
+      Self.detachedTables(of: due.map(\.oid), in: catalog, session).map(SchemaEpoch.schemaKey) + keys
+    } by: { request in
+      try lock(keys, request, as: catalog, storage, session)
+    }
+  }
+}
