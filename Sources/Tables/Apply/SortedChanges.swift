@@ -44,6 +44,31 @@ struct SortedChanges {
     entries.append(SortedEntry(start: start, keyCount: keyBytes, valueCount: valueBytes))
   }
 
+  /// Adds a row that replaces no version.
+  @inline(__always) mutating func insertNewRow(
+    _ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer, at timestamp: Timestamp
+  ) {
+    insert(keyBytes: key.count, valueBytes: StoredValue.headerBytes + row.count) { fields in
+      fields.writeBytes(key)
+      fields.write(timestamp.rawValue)
+      fields.write(StoredValue.noPrevious)
+      fields.writeBytes(row)
+    }
+  }
+
+  /// Adds the entry of the change index for such a row.
+  @inline(__always) mutating func insertChange(
+    ofNewRow key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer, at timestamp: Timestamp
+  ) {
+    insert(keyBytes: ChangeKey.prefixBytes + key.count, valueBytes: row.count) { fields in
+      fields.write(ChangeKey.kind)
+      fields.write(timestamp.rawValue.byteSwapped)
+      fields.writeBytes(key.rest(1))
+      fields.write(ChangeKey.Side.after.rawValue)
+      fields.writeBytes(row)
+    }
+  }
+
   /// Adds an entry to remove.
   mutating func delete(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) {
     entries.append(SortedEntry(start: bytes.count, keyCount: key.count, valueCount: 0))

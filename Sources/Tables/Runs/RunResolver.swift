@@ -163,23 +163,12 @@ private struct RunSweep {
   @inline(__always) private mutating func insert(
     _ key: UnsafeRawBufferPointer, _ row: UnsafeRawBufferPointer, at timestamp: Timestamp
   ) {
-    newRows.insert(keyBytes: key.count, valueBytes: StoredValue.headerBytes + row.count) { fields in
-      fields.writeBytes(key)
-      fields.write(timestamp.rawValue)
-      fields.write(StoredValue.noPrevious)
-      fields.writeBytes(row)
-    }
+    newRows.insertNewRow(key, row, at: timestamp)
     guard isCapturing else { return }
     #if PLANTED_BUGS
       if PlantedBug.runNotCaptured.isPlanted { return }
     #endif
-    changes.insert(keyBytes: ChangeKey.prefixBytes + key.count, valueBytes: row.count) { fields in
-      fields.write(ChangeKey.kind)
-      fields.write(timestamp.rawValue.byteSwapped)
-      fields.writeBytes(key.rest(1))
-      fields.write(ChangeKey.Side.after.rawValue)
-      fields.writeBytes(row)
-    }
+    changes.insertChange(ofNewRow: key, row, at: timestamp)
   }
 
   /// A decided transaction must finish even on a full disk, and its intents free as much as its rows take.
