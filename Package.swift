@@ -200,7 +200,7 @@ let package = Package(
       "FSBackup",
       [
         "FSAdmin", "FileStoreClient", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables", "FSRing", "FSSealing",
-        "FSCZstd", "FSCCurl", "FSCExpat",
+        "FSAPI", "FSCZstd", "FSCCurl", "FSCExpat",
       ], cold),
     target("FSImport", ["FSAdmin", "FileStoreClient", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables"]),
     target(

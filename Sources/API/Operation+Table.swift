@@ -19,7 +19,7 @@ extension Operation {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): path.table
     case .scan(let query): query.table
     case .read(let read): read.table.name
-    case .write(let write): write.isBatch ? nil : write.changes[0].table.name
+    case .write(let write): write.isBatch ? nil : write.first.table.name
     case .snapshot(_, let read), .follower(let read): read.table
     case .idempotent(_, let write): write.table
     case .describeTable(let name), .alterTable(let name, _), .dropTable(let name): name
@@ -41,7 +41,7 @@ extension Operation {
     case .put: .put
     case .patch: .patch
     case .delete: .delete
-    case .write(let write): write.isBatch ? nil : write.changes[0].kind
+    case .write(let write): write.isBatch ? nil : write.first.kind
     default: nil
     }
   }
@@ -73,7 +73,7 @@ extension Catalog {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): table(named: path.table)
     case .scan(let query): query.index == nil ? table(named: query.table) : nil
     case .read(let read): table(named: read.table.name)
-    case .write(let write): table(named: write.changes[0].table.name)
+    case .write(let write): table(named: write.first.table.name)
     case .snapshot(_, let read), .follower(let read): table(of: read)
     case .idempotent(_, let write): table(of: write)
     case .lookup(let body): body.withBytes { table(ofLookup: $0) }
@@ -89,7 +89,8 @@ extension Catalog {
     switch operation {
     case .idempotent(_, let write): return usesOtherTables(write, than: first)
     case .batch(let body): return body.withBytes { BatchReader.namesOnly(first, in: $0) == false }
-    case .write(let write): return write.changes.contains { Name($0.table.name) != Name(first.name) }
+    case .write(let write):
+      return write.packed == nil && write.changes.contains { Name($0.table.name) != Name(first.name) }
     case .shard(let request):
       switch request.action {
       case .commit(let writes, _): return writes.contains { StateKey.table(of: $0.key) != first.id }
@@ -114,7 +115,7 @@ extension Table {
     case .shard(let request): request.place
     case .changes(let request): .at(request.span.start)
     case .read(let read): KeyPlace.of(read: read, in: self)
-    case .write(let write): .at(write.changes[0].key)
+    case .write(let write): .at(write.first.key)
     default: nil
     }
   }

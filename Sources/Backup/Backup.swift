@@ -3,9 +3,12 @@
 // A *full* backup is a scan of all tables at a pinned snapshot. An *incremental* backup is a stretch of the change feed
 // that ends at a checkpoint. The state at any timestamp is an earlier full backup plus the changes up to that timestamp.
 //
-//     BackupWriter ─► BackupArchive ─► BackupStorage             RestorePlanner ─► RestorePlan ─► Restorer ─► BatchWriter
+//     BackupWriter ─► BackupArchive ─► BackupStorage
 //     FullBackup      names, envelopes   a directory or S3
 //     ChangeArchiver  and manifests
+//
+//     RestorePlanner ─► Restorer ─┬─► ClusterRestore ───┬─► TableLoader ─► BatchWriter         (Docs/Decisions/0119)
+//     SQLMetadata                 └─► SQLObjectRestore ─┘
 //
 // # Invariants
 //

@@ -21,7 +21,8 @@ package enum BackupError: Error, Equatable {
   /// No backup has the changes that precede this one.
   case gap(before: String)
   case notCovered(target: String, windows: [String])
-  case tableNotFound(String)
+  /// The text has the kind and the name of an object.
+  case notFound(String)
   case interrupted
 
   /// Whether one file is lost, and the others may still be readable.
@@ -73,10 +74,12 @@ package enum BackupError: Error, Equatable {
       .usage(
         "the backups do not cover \(target)",
         next: windows.isEmpty ? "There is no full backup." : "They cover \(windows.joined(separator: ", and ")).")
-    case .tableNotFound(let table):
+    case .notFound(let object):
       CommandError(
-        outcome: .notFound, message: "the backup has no table \(Pretty.printable(table)) at that point",
-        next: "Pass --to with a time at which the table existed.")
+        outcome: .notFound, message: "the backup has no \(Pretty.printable(object)) at that point",
+        next:
+          "`fscluster backup contents` lists the objects. Name one with --database, --schema and --table, and its time with --to."
+      )
     case .interrupted: .failed("the backup was interrupted", next: "Run the same command again to resume it.")
     }
   }

@@ -1,5 +1,6 @@
 import FSAdmin
 import FSEncoding
+import FSSchema
 import FSSealing
 import FileStoreClient
 import FoundationEssentials
@@ -150,7 +151,8 @@ package final class BackupWriter {
     var (interrupted, attempt) = (interrupted, 1)
     while true {
       do { return try (interrupted.take() ?? begin(source)).run() } catch let dropped as FullBackup.TableDropped {
-        let reason = "table \(Pretty.printable(dropped.table)) was dropped during the backup"
+        let table = Name(dropped.table).isStoredBySQL ? "a table of SQL" : "table " + Pretty.printable(dropped.table)
+        let reason = "\(table) was dropped during the backup"
         guard attempt < Self.attemptsMax else {
           _ = try cleanUp(resuming: nil)
           throw CommandError.failed(reason, next: "Take the full backup at a time when no tables are dropped.")

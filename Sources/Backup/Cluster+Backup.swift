@@ -47,6 +47,11 @@ extension Cluster {
     return Array(#"{"tables":[\#(descriptions.joined(separator: ","))]}"#.utf8)
   }
 
+  /// Drops any table, also one of those in which SQL stores its data. The table need not exist.
+  func dropStoredTable(_ name: String) throws(CommandError) {
+    try call(.delete, "/v1/restore/tables/" + URLText.encoded(name), tolerated: ["table-not-found"])
+  }
+
   /// Returns the id of the table that has this name now.
   func tableID(_ name: String) throws(CommandError) -> UInt64? {
     let path = "/v1/tables/fs_tables/row?key=" + Percent.encode(BackupArchive.json(name))

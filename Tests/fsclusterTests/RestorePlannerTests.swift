@@ -83,8 +83,8 @@ import Testing
     let manifests = [full(10, ["t", "u"]), changes(10, 20, drop: 15), full(30, ["u"]), changes(20, 35)]
     #expect(try plan(manifests, .latest, table: "t").timestamp == 14)
     #expect(try files(manifests, .latest, table: "t") == ["t@10", "10-20"])
-    #expect(throws: BackupError.tableNotFound("t")) { try plan(manifests, .timestamp(15), table: "t") }
-    #expect(throws: BackupError.tableNotFound("v")) { try plan(manifests, .latest, table: "v") }
+    #expect(throws: BackupError.notFound("table t")) { try plan(manifests, .timestamp(15), table: "t") }
+    #expect(throws: BackupError.notFound("table v")) { try plan(manifests, .latest, table: "v") }
   }
 
   @Test func aTimeEndsBeforeTheFirstLaterChange() throws {

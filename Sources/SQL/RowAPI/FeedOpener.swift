@@ -63,11 +63,12 @@ struct FeedOpener {
         return try call.hasNativeTables ? name : call.table(name).descriptor.storage
       }
       // Storage exists before it replaces its predecessor, whose changes may be gone.
-      if let cursor, cursor < horizon,
+      if let cursor, cursor < horizon || StorageName.isRestored(table.storage),
         let claimedAt = try retired?.claimedAt.map({ Timestamp($0) }) ?? claimTime(of: table, transaction),
         cursor < claimedAt
       {
-        throw Problem.droppedChangesAreGone
+        guard StorageName.isRestored(table.storage) else { throw Problem.droppedChangesAreGone }
+        throw Problem.cursorTooOld(because: "table \(name) was restored from a backup")
       }
       return table.storage
     }

@@ -28,6 +28,8 @@ struct FeedSource {
   let requirements: [Requirement]
   /// Nil while the stored table is in use.
   let end: End?
+  /// When a restore has published the table. Earlier changes of its storage were never visible.
+  let restoredAt: Timestamp?
 
   var scope: TableScope { TableScope(database, schema: schemaName) }
 }
@@ -111,9 +113,12 @@ final class FeedSources {
         return try retiredSource(storage, id: id, transaction)
       }
       guard !table.columns.isEmpty else { return nil }
+      let claim = try transaction.catalogTable().key(.claim(id))
       return FeedSource(
         table: try RowTable(table, session), database: database, schemaName: catalog.schema(table.schema)?.name ?? "",
-        requirements: call.requirements(.select, on: table), end: owner.droppedAt.map { .dropped(at: $0) })
+        requirements: call.requirements(.select, on: table), end: owner.droppedAt.map { .dropped(at: $0) },
+        restoredAt: try StorageName.isRestored(storage)
+          ? transaction.storage.inspect([claim], .snapshot)[0].version : nil)
     }
     sources[storage] = .some(source)
     return source
@@ -132,7 +137,8 @@ final class FeedSources {
     return FeedSource(
       table: try RowTable(table, session), database: transaction.database, schemaName: retired.schemaName,
       requirements: call.requirements(.select, on: current ?? table),
-      end: retired.isReplaced ?? (current != nil) ? .replaced(at: retiredAt) : .dropped(at: retiredAt))
+      end: retired.isReplaced ?? (current != nil) ? .replaced(at: retiredAt) : .dropped(at: retiredAt),
+      restoredAt: StorageName.isRestored(storage) ? retired.claimedAt.map { Timestamp($0) } : nil)
   }
 }
 

@@ -163,7 +163,9 @@ final class FeedTranslator {
   /// Whether a stored table's rows count at a timestamp. They do not if their own transaction has truncated or dropped the
   /// table, or if a snapshot finds storage that has yet to be removed.
   private func isInUse(_ storage: String, at timestamp: Timestamp) throws -> Bool {
-    let end = try sources.source(storage)?.end?.timestamp ?? sources.database(of: storage).droppedAt
+    let source = try sources.source(storage)
+    if let start = source?.restoredAt, timestamp < start { return false }
+    let end = try source?.end?.timestamp ?? sources.database(of: storage).droppedAt
     return end.map { timestamp < $0 } ?? true
   }
 
@@ -221,9 +223,12 @@ final class FeedTranslator {
         }
       }
       func event(_ action: SQLChange.SchemaAction, _ version: Int) -> SQLChange? {
-        described[version].map {
-          SQLChange(table: $0.table.name, scope: $0.scope, .schema(action, description: $0.json), at: mark)
+        guard case (let table, let scope, var json)? = described[version] else { return nil }
+        // No insertions follow for the rows that the table already has.
+        if action == .create, StorageName.isRestored(table.storage) {
+          json.insert(contentsOf: #","restored":true"#.utf8, at: json.count - 1)
         }
+        return SQLChange(table: table.name, scope: scope, .schema(action, description: json), at: mark)
       }
       guard let old = described[0], let new = described[1], old.table.storage == new.table.storage else {
         return [event(.drop, 0), event(.create, 1)].compactMap(\.self)

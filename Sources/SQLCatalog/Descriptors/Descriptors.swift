@@ -383,6 +383,14 @@ package enum StorageName {
     return isStored(name) && parts.count >= 3 ? (parts[1], OID(parts[2])) : nil
   }
 
+  /// The start of the nonce of a stored table that was filled from a backup before its table appeared.
+  package static let restoredNonce = "restored"
+
+  package static func isRestored(_ name: String) -> Bool {
+    isStored(name)
+      && name.utf8.split(separator: UInt8(ascii: ".")).dropFirst(3).first?.starts(with: restoredNonce.utf8) == true
+  }
+
   /// While this table exists, a restore may have created tables without having loaded their claims.
   package static let restoreMarker = Catalog.restoreMarker
 }

@@ -6,11 +6,11 @@ import FSSchema
 import FSTables
 
 /// A stored table with text keys that belongs to the whole cluster, such as the access policy or the audit log.
-struct ServiceTable {
+package struct ServiceTable {
   private let prefix: [UInt8]
 
   /// Returns nil if the session's directory has no such table.
-  init?(_ name: String, _ session: SessionState) {
+  package init?(_ name: String, _ session: SessionState) {
     guard let table = session.directory.table(named: name), KeyValueTable.matches(table.description) else {
       return nil
     }
@@ -34,11 +34,11 @@ struct ServiceTable {
   func key(_ text: String) -> [UInt8] { prefix + text.utf8 + KeyValueTable.keyTerminator }
 
   /// Returns the range of the keys that start with `start`, or of those among them from `first` on.
-  func range(_ start: String, from first: String? = nil) -> KeyRange {
+  package func range(_ start: String, from first: String? = nil) -> KeyRange {
     KeyRange(lower: prefix + (first ?? start).utf8, upper: prefixEnd(prefix + start.utf8))
   }
 
-  func decode(_ row: KeyedRow) -> (key: String, value: [UInt8]) {
+  package func decode(_ row: KeyedRow) -> (key: String, value: [UInt8]) {
     (
       String(utf8: row.key.dropFirst(prefix.count).dropLast(KeyValueTable.keyTerminator.count)),
       Array(KeyValueTable.value(in: row.row))

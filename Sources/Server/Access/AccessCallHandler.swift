@@ -2,9 +2,10 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSQL
+import FSSQLSession
 import FSTransport
 
-/// Serves the requests about the caller, tokens and the audit log. Each runs in an SQL session of its own.
+/// Serves the requests about the caller, tokens, the audit log and restores. Each runs in an SQL session of its own.
 final class AccessCallHandler {
   private let lanes: Lanes
   private let availability: Availability
@@ -33,6 +34,25 @@ final class AccessCallHandler {
     if case .issueToken(let user, let lifetime, _) = call {
       known = .issueToken(user: user, lifetimeSeconds: lifetime, hasPassword: connection.cachedToken.hasPassword(view))
     }
+    start(head, view, handle, connection, session) { [call = known] engine, fiber, user, timeout in
+      AccessService(engine: engine, host: fiber, user: user, timeout: timeout).serve(call)
+    }
+  }
+
+  @inline(never) func serve(
+    _ call: RestoreCall, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
+    _ session: ServerSession
+  ) {
+    start(head, view, handle, connection, session) { engine, fiber, user, timeout in
+      RestoreService(engine: engine, host: fiber, user: user, timeout: timeout).serve(call)
+    }
+  }
+
+  private func start(
+    _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
+    _ session: ServerSession,
+    _ serve: @escaping @Sendable (SQLEngine, SessionFiber, _ user: String, _ timeout: Nanoseconds) -> Reply
+  ) {
     let user = identities.caller(view, connection).user
     let timeout = Router.timeoutMilliseconds(head) ?? Router.timeoutDefault
     let request = PendingRequest(
@@ -43,10 +63,9 @@ final class AccessCallHandler {
     }
     if let problem = availability.endOfService { return replies.respond(problem, to: handle, session) }
     guard statements.canStart(view, connection),
-      (try? sql.start(.statement, deliver: deliver) { [call = known] fiber, engine, _ in
+      (try? sql.start(.statement, deliver: deliver) { fiber, engine, _ in
         fiber.leaveLane()
-        fiber.reply(
-          AccessService(engine: engine, host: fiber, user: user, timeout: .milliseconds(timeout)).serve(call))
+        fiber.reply(serve(engine, fiber, user, .milliseconds(timeout)))
       }) != nil
     else { return replies.respond(.overloaded("too many SQL statements are running"), to: handle, session) }
     session.dropBody(handle)

@@ -25,7 +25,7 @@ extension Operation {
     case .scan(let query):
       query.limit?.withUnsafeBytes { $0.decimal }.map { Int(min($0, UInt64(TableLimits.scanRowsMax))) }
         ?? TableLimits.scanRowsDefault
-    case .write(let write): write.changes.count
+    case .write(let write): write.count
     case .read(let read):
       switch read.target {
       case .row: 1

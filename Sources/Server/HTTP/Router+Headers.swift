@@ -59,10 +59,6 @@ extension Router {
   /// Adds an idempotency key to a write. The caller fills in the key's user.
   static func once(_ key: UnsafeRawBufferPointer, _ head: RequestHead, _ route: Route) -> Route {
     if case .rejected = route { return route }
-    guard case .operation(let write) = route, write.isRowWrite else {
-      return .rejected(
-        Problem(.invalidArgument, "`idempotency-key` applies only to batches and to PUT, PATCH and DELETE of a row."))
-    }
     guard (1...IdempotencyKey.bytesMax).contains(key.count), key.allSatisfy({ (0x21...0x7E).contains($0) }) else {
       return .rejected(
         Problem(
@@ -73,7 +69,13 @@ extension Router {
     guard head.sequence == nil || sequence > 0 else {
       return .rejected(Problem(.invalidArgument, "`fs-sequence` must be a positive integer of at most 18 digits."))
     }
-    return .operation(.idempotent(IdempotencyKey(user: "", key: Array(key), sequence: sequence), write))
+    let parsed = IdempotencyKey(user: "", key: Array(key), sequence: sequence)
+    if case .restoreStorage(let write, _) = route, write.isRowWrite { return .restoreStorage(write, key: parsed) }
+    guard case .operation(let write) = route, write.isRowWrite else {
+      return .rejected(
+        Problem(.invalidArgument, "`idempotency-key` applies only to batches and to PUT, PATCH and DELETE of a row."))
+    }
+    return .operation(.idempotent(parsed, write))
   }
 
   /// Converts a read to a follower read.

@@ -18,6 +18,9 @@ package enum Route: Equatable {
   case feed(FeedOptions)
   indirect case sql(SQLRequest)
   indirect case access(AccessCall)
+  indirect case restore(RestoreCall)
+  /// Creates, fills or drops a table for a restore. Unlike `operation`, it may name SQL's stored tables.
+  indirect case restoreStorage(Operation, key: IdempotencyKey?)
   case probe(Probe)
   /// The OpenAPI description.
   case openAPI
@@ -82,6 +85,7 @@ package enum Router {
     if collection.equals("replication") { return ReplicationRoutes.route(head, target) }
     if collection.equals("encryption") { return EncryptionRoutes.route(head, target) ?? unknownPath(head) }
     if collection.equals("upgrade") { return UpgradeRoutes.route(head, target) }
+    if collection.equals("restore") { return RestoreRoutes.route(head, target) ?? unknownPath(head) }
     if collection.equals("join") {
       return .rejected(Problem(.forbidden, "This path requires a token from `fscluster token --join`."))
     }

@@ -80,7 +80,13 @@ package struct TypedWrite: Equatable, Sendable {
   }
 
   /// Never empty. There is exactly one change unless this is a batch.
-  package let changes: [Change]
+  package var changes: [Change] { packed.map { $0.changes(first: $0.count) } ?? listed }
+  /// Unlike `changes`, these two unpack nothing.
+  package var first: Change { listed[0] }
+  package var count: Int { packed?.count ?? listed.count }
+  /// If set, it has all changes, and `listed` repeats the first one.
+  package let packed: PackedRows?
+  private let listed: [Change]
   package let isBatch: Bool
   /// The approximate memory that the request holds, in bytes.
   package let byteCount: Int
@@ -88,9 +94,19 @@ package struct TypedWrite: Equatable, Sendable {
   package init(_ change: Change) { self.init([change], isBatch: false) }
   package init(batch changes: [Change]) { self.init(changes, isBatch: true) }
 
+  /// A packed batch becomes an ordinary one if it is forwarded.
+  package init(packed rows: PackedRows) {
+    listed = rows.changes(first: 1)
+    packed = rows
+    isBatch = true
+    byteCount = rows.entries.count + 64
+  }
+
   private init(_ changes: [Change], isBatch: Bool) {
     precondition(!changes.isEmpty, "a write has at least one change")
-    (self.changes, self.isBatch) = (changes, isBatch)
+    listed = changes
+    packed = nil
+    self.isBatch = isBatch
     byteCount = changes.reduce(0) { $0 + $1.key.count + $1.body.count + 64 }
   }
 }

@@ -15,7 +15,7 @@ struct DatacenterCommand: ParsableCommand {
       of either cluster uses with --tables idle tables.
 
       backup/restore is the rate at which a backup of 200 000 rows is restored into a new cluster. Its reference is \
-      `fscluster import --batch 500` of the same rows, by the build in --reference.
+      the restore of the same backup by the build in --reference. backup/restore-sql has the rows in a table of SQL.
       """)
 
   @OptionGroup var report: ReportOptions
@@ -27,6 +27,7 @@ struct DatacenterCommand: ParsableCommand {
   @Option(help: ArgumentHelp("The first of six ports.", valueName: "port")) var port: UInt16 = 7621
   @Option(help: ArgumentHelp("The directory with another build's programs (default: this build's).", valueName: "dir"))
   var reference: String?
+  @Flag(help: "Measure only the restores.") var onlyRestore = false
   @Option(help: ArgumentHelp("The directory for temporary data.", valueName: "dir")) var directory = "/var/tmp"
 
   func validate() throws {
@@ -41,7 +42,9 @@ struct DatacenterCommand: ParsableCommand {
   func run() throws {
     try reportingErrors { () throws(BenchError) in
       let machine = Machine()
-      let measurements = try measureLink() + [measureRestore()]
+      let restores = RestoreBenchmark(
+        reference: reference ?? Program.ownDirectory, rounds: rounds, port: port, directory: directory)
+      let measurements = try (onlyRestore ? [] : measureLink()) + restores.run()
       try Report(options: report, prefix: "dc/", machine: machine).print(measurements, remarks: [])
     }
   }
@@ -71,32 +74,5 @@ struct DatacenterCommand: ParsableCommand {
     return measurements + [
       BenchMeasurement(name: "dc/idle/cpu", value: try load.idleShare(tables: tables), unit: .number)
     ]
-  }
-
-  private func measureRestore() throws(BenchError) -> BenchMeasurement {
-    let (scratch, count) = (try Scratch(under: directory), 200_000)
-    let (file, backup) = (scratch.path + "/rows.csv", scratch.path + "/backup")
-    let rows = (0..<count).map { "\($0 * 7919 % count),customer \($0),user\($0)@example.com,\($0 % 1000)\n" }
-    guard FileManager.default.createFile(atPath: file, contents: Data(("id,name,email,balance\n" + rows.joined()).utf8))
-    else { throw .failed("\(file) cannot be written") }
-    let load = ["import", "rows", file, "--create", "--key", "id", "--batch", "500"]
-    /// Returns the rows per second of the first command, in a new cluster.
-    func rate(_ programs: String, _ commands: [String]...) throws(BenchError) -> Double {
-      let cluster = try LocalCluster(programs: programs, port: port, under: scratch.path)
-      let start = Clock.wall.seconds
-      try cluster.run(commands[0])
-      let rate = Double(count) / (Clock.wall.seconds - start)
-      for command in commands.dropFirst() { try cluster.run(command) }
-      return rate
-    }
-    _ = try rate(Program.ownDirectory, load, ["backup", "create", backup])
-    var (restores, imports) = ([Double](), [Double]())
-    for _ in 1...rounds {
-      restores.append(try rate(Program.ownDirectory, ["restore", backup]))
-      imports.append(try rate(reference ?? Program.ownDirectory, load))
-    }
-    return BenchMeasurement(
-      name: "backup/restore", value: restores.median, unit: .perSecond,
-      reference: .init(name: "import", value: imports.median))
   }
 }

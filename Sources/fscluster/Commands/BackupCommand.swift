@@ -10,7 +10,7 @@ struct BackupCommand: ParsableCommand {
     discussion: """
       Backups are stored in a directory or in S3. For S3, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, \
       and AWS_ENDPOINT_URL for a store other than Amazon's. See Docs/Operating/Backup.md.
-      """, subcommands: [Create.self, List.self, Verify.self, Prune.self])
+      """, subcommands: [Create.self, List.self, Contents.self, Verify.self, Prune.self])
 
   /// One backup in the commands' output.
   private struct Line: Encodable {
@@ -135,6 +135,26 @@ struct BackupCommand: ParsableCommand {
         let report = Report(try backups.open().survey())
         let rows = [["backup", "kind", "up to", "timestamp", "rows", "size"]] + report.backups.map(\.cells)
         try report.print(Pretty.table(rows, right: [3, 4, 5]) + [""], asJSON: json, location: backups.location)
+      }
+    }
+  }
+
+  /// `fscluster backup contents LOCATION`
+  struct Contents: ParsableCommand {
+    static let configuration = CommandConfiguration(abstract: "List the databases, schemas and tables at one point.")
+
+    @OptionGroup var backups: BackupOptions
+    @OptionGroup var point: BackupPointOptions
+    @Flag(help: "Print the result as JSON.") var json = false
+
+    func run() throws {
+      try BackupError.reporting {
+        let contents = try BackupContents(of: backups.open(), at: point.target())
+        guard !json else { return Console.out(Console.json(contents)) }
+        let rows = contents.objects.map {
+          [$0.database, $0.schema ?? "", $0.name ?? "", $0.kind].map(Pretty.printable)
+        }
+        Pretty.table([["database", "schema", "name", "kind"]] + rows).forEach(Console.out)
       }
     }
   }

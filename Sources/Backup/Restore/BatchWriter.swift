@@ -3,16 +3,15 @@ import FSEncoding
 import FSSchema
 import FileStoreClient
 
-/// Writes rows in parallel batches, each for one shard and sent to that shard's leader.
+import class FSTables.RowPacker
+
+/// Encodes rows and writes them in parallel batches, each for one shard and sent to that shard's leader.
 ///
 /// Batches complete in any order. The caller must `wait` between two writes of the same row. All writes can be repeated.
 final class BatchWriter {
   /// A table that is being restored.
   final class Target {
     fileprivate let table: Table
-    /// The JSON of an operation up to its key.
-    fileprivate let put: [UInt8]
-    fileprivate let delete: [UInt8]
     /// Any valid row. A batch fails if it deletes a row that does not exist, so such a row is written first.
     fileprivate let placeholder: [UInt8]
     fileprivate var ranges = KeyRanges()
@@ -20,8 +19,6 @@ final class BatchWriter {
 
     init(_ description: TableDescription) {
       table = Table(description)
-      let start = Array(#","table":"#.utf8) + BackupArchive.json(description.name) + #","key":"#.utf8
-      (put, delete) = (#"{"op":"put""#.utf8 + start, #"{"op":"delete""#.utf8 + start)
       let required = description.columns.filter { !$0.nullable && !description.primaryKey.contains($0.id) }
       let members = required.map { BackupArchive.json($0.name) + (":" + Self.anyValue($0.type)).utf8 }
       placeholder = Array("{".utf8) + members.joined(separator: ",".utf8) + "}".utf8
@@ -42,15 +39,10 @@ final class BatchWriter {
   private struct Batch {
     let table: String
     let routingKey: [UInt8]
-    /// The operations, each followed by a comma, and the end of each row's operations.
-    var json: [UInt8] = []
+    let packer: RowPacker
+    /// The end of each row's operations.
     var ends: [Int] = []
     var operations = 0
-  }
-
-  private struct Shard: Hashable {
-    let target: ObjectIdentifier
-    let position: Int
   }
 
   /// The server stages a batch of more than 1,000 operations, and a row may need two.
@@ -71,22 +63,29 @@ final class BatchWriter {
     return inFlight.min()
   }
 
-  /// Sends the records of one file, which must all have different keys. Some may still be in flight afterwards.
-  func write(_ records: some Sequence<(target: Target, record: BackupRecord)>, file: Int) throws(CommandError) {
-    var open: [Shard: Batch] = [:]
+  /// Sends records of one file, which must all have different keys. Some may still be in flight afterwards.
+  func write(_ records: [BackupRecord], to target: Target, file: Int) throws(CommandError) {
+    guard !records.isEmpty else { return }
     let now = Monotonic.now()
-    for (target, record) in records {
-      if now >= target.rangesFetchedAt + Self.rangesIntervalSeconds {
-        // With stale boundaries a batch spans shards, which is only slower.
-        target.ranges = (try? cluster.keyRanges(of: target.table.name)) ?? target.ranges
-        target.rangesFetchedAt = now
-      }
-      let position = target.ranges.cuts.isEmpty ? 0 : target.ranges.position(ofEncoded: Self.encodedKey(record, target))
-      let shard = Shard(target: ObjectIdentifier(target), position: position)
-      let isFull = Self.add(record, target, to: &open[shard, default: Self.batch(startingWith: record, target)])
-      if isFull, let batch = open.removeValue(forKey: shard) { try send(batch, file: file) }
+    if now >= target.rangesFetchedAt + Self.rangesIntervalSeconds {
+      // With stale boundaries a batch spans shards, which is only slower.
+      target.ranges = (try? cluster.keyRanges(of: target.table.name)) ?? target.ranges
+      target.rangesFetchedAt = now
     }
-    for batch in open.values { try send(batch, file: file) }
+    let ranges = target.ranges
+    let shards =
+      ranges.cuts.isEmpty
+      ? [0: records] : Dictionary(grouping: records) { ranges.position(ofEncoded: Self.encodedKey($0, target)) }
+    // The shards take turns, so that their leaders work at the same time.
+    var queues = shards.values.map { $0[...] }
+    while !queues.isEmpty {
+      for index in queues.indices {
+        let batch = try Self.batch(from: queues[index], target)
+        queues[index].removeFirst(batch.ends.count)
+        try send(batch, file: file)
+      }
+      queues.removeAll { $0.isEmpty }
+    }
   }
 
   /// Waits until at most this many batches are in flight.
@@ -97,49 +96,45 @@ final class BatchWriter {
     if let failure { throw failure }
   }
 
-  /// An invalid key is returned empty, and the server then reports it.
+  /// An invalid key is returned empty, and `batch` then reports it.
   private static func encodedKey(_ record: BackupRecord, _ target: Target) -> [UInt8] {
     var key: [UInt8] = []
     return (try? target.table.appendKey(json: record.key, to: &key)) == nil ? [] : key
   }
 
-  private static func batch(startingWith record: BackupRecord, _ target: Target) -> Batch {
-    let key = encodedKey(record, target)
+  /// Encodes as many of the first records as fit. There must be at least one.
+  private static func batch(from records: ArraySlice<BackupRecord>, _ target: Target) throws(CommandError) -> Batch {
+    let key = encodedKey(records[records.startIndex], target)
     var path: [UInt8] = []
     if !key.isEmpty { key.withBytes { target.table.appendPath(key: $0, to: &path) } }
-    return Batch(table: target.table.name, routingKey: path)
-  }
-
-  /// Returns whether the batch is full.
-  private static func add(_ record: BackupRecord, _ target: Target, to batch: inout Batch) -> Bool {
-    batch.json += target.put
-    batch.json.append(contentsOf: record.key)
-    append(#","row":"#, to: &batch.json)
-    if record.row.isEmpty {
-      batch.json += target.placeholder
-      append("},", to: &batch.json)
-      batch.json += target.delete
-      batch.json.append(contentsOf: record.key)
-    } else {
-      batch.json.append(contentsOf: record.row)
+    let packer = RowPacker(target.table)
+    var batch = Batch(table: target.table.name, routingKey: path, packer: packer)
+    for record in records {
+      do throws(Rejection) {
+        if record.row.isEmpty {
+          try target.placeholder.withBytes { (row) throws(Rejection) in try packer.append(key: record.key, row: row) }
+        }
+        try packer.append(key: record.key, row: record.row)
+      } catch { throw .failed("a row of the backup does not fit its table", next: error.detail) }
+      let end = packer.byteCount
+      batch.ends.append(end)
+      batch.operations += record.row.isEmpty ? 2 : 1
+      if batch.operations >= operationsMax || end >= Cluster.batchBytesMax { break }
     }
-    append("},", to: &batch.json)
-    batch.ends.append(batch.json.count)
-    batch.operations += record.row.isEmpty ? 2 : 1
-    return batch.operations >= operationsMax || batch.json.count >= Cluster.batchBytesMax
+    return batch
   }
 
   private func send(_ batch: Batch, file: Int) throws(CommandError) {
     try wait(leaving: writers - 1)
     submit(batch, rows: batch.ends.indices, file: file)
+    // The cluster works on this batch while the next one is encoded.
+    do throws(ClientError) { try cluster.client.turn(by: .zero) } catch { throw .failed("\(error)") }
   }
 
   private func submit(_ batch: Batch, rows: Range<Int>, file: Int) {
-    var body = Array(#"{"operations":["#.utf8)
-    body +=
-      batch.json[(rows.lowerBound == 0 ? 0 : batch.ends[rows.lowerBound - 1])..<batch.ends[rows.upperBound - 1] - 1]
-    append("]}", to: &body)
-    var request = ClientRequest(.post, "/v1/batch", body: body)
+    let start = rows.lowerBound == 0 ? 0 : batch.ends[rows.lowerBound - 1]
+    var request = ClientRequest(
+      .post, "/v1/restore/rows", body: batch.packer.body(start..<batch.ends[rows.upperBound - 1]))
     (request.table, request.routingKey, request.usesIdempotencyKey) = (batch.table, batch.routingKey, true)
     (request.headers, request.timeoutMilliseconds) = ([.storageSchema], Cluster.backupTimeoutMilliseconds)
     inFlight.append(file)
@@ -151,6 +146,8 @@ final class BatchWriter {
         // The rows that a batch replaces also count towards its limits.
         let middle = rows.lowerBound + rows.count / 2
         for half in [rows.lowerBound..<middle, middle..<rows.upperBound] { submit(batch, rows: half, file: file) }
+      case .success(let problem?) where problem.code == "table-not-found":
+        failure = failure ?? .failed("one of its tables was dropped")
       case .success(let problem?): failure = failure ?? Cluster.error(problem)
       case .failure(let error): failure = failure ?? .failed("\(error)")
       }

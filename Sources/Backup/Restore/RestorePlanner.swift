@@ -38,12 +38,23 @@ struct RestorePlan: Equatable {
   }
 
   var full: BackupID
+  /// The timestamp of the full backup.
+  var snapshot: UInt64
   var timestamp: UInt64
   var tables: [Table]
   /// The files of rows, followed by the files of changes in the order in which they must be applied.
   var files: [Manifest.DataFile]
   /// The highest cluster version of the backups that are needed.
   var clusterVersion: UInt16 = 1
+
+  /// Returns the plan for some of the tables.
+  func restricted(to isIncluded: (Name) -> Bool) -> RestorePlan {
+    var plan = self
+    plan.tables = tables.filter { isIncluded($0.name) }
+    let after = plan.tables.map(\.after).min() ?? .max
+    plan.files = files.filter { file in file.table.map { isIncluded(Name($0)) } ?? (after < file.last) }
+    return plan
+  }
 }
 
 /// Decides from manifests what can be restored, and how. It does no I/O.
@@ -155,13 +166,13 @@ package struct RestorePlanner {
         .init(name: Name(change.table), description: $0, after: change.at.timestamp)
       }
     }
-    if let only, tables.isEmpty { throw .tableNotFound(only.text) }
+    if let only, tables.isEmpty { throw .notFound("table " + only.text) }
     let rows = chain.full.files.filter { $0.table.flatMap { tables[Name($0)] }?.after == snapshot }
     let after = tables.values.map(\.after).min() ?? timestamp
     let changes = chain.increments.flatMap(\.files).filter { max(after + 1, $0.first) <= min(timestamp, $0.last) }
     let needed = [chain.full] + chain.increments.filter { max($0.after ?? 0, snapshot) < timestamp }
     return RestorePlan(
-      full: chain.full.id, timestamp: timestamp, tables: tables.values.sorted { $0.name < $1.name },
+      full: chain.full.id, snapshot: snapshot, timestamp: timestamp, tables: tables.values.sorted { $0.name < $1.name },
       files: rows + changes, clusterVersion: needed.compactMap(\.clusterVersion).max() ?? 1)
   }
 
@@ -171,10 +182,10 @@ package struct RestorePlanner {
 }
 
 extension BackupArchive {
-  /// Plans a restore, and checks that its files exist.
+  /// Plans a restore, and by default checks that its files exist.
   ///
   /// Manifests are read from the newest back to the full backup that is needed, so older damage does not matter.
-  func plan(_ target: RestoreTarget, table: Name?) throws -> RestorePlan {
+  func plan(_ target: RestoreTarget, table: Name?, checksFiles: Bool = true) throws -> RestorePlan {
     let entries = try entries()
     var (newestFirst, damage) = ([Manifest](), BackupError?.none)
     func attempt() throws -> RestorePlan {
@@ -192,7 +203,7 @@ extension BackupArchive {
     guard !newestFirst.isEmpty else { throw damage ?? .noBackups(location: storage.location) }
     let plan: RestorePlan
     do { plan = try attempt() } catch { throw damage ?? error }
-    try Self.checkPresence(of: plan.files, in: entries)
+    if checksFiles { try Self.checkPresence(of: plan.files, in: entries) }
     return plan
   }
 

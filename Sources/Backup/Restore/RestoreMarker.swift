@@ -13,8 +13,12 @@ final class RestoreMarker {
     var target: String
     var timestamp: UInt64
     var full: BackupID
+    /// `RestoreCall.id`, if one object of SQL is restored.
+    var id: UInt32?
     /// A hash of the restored tables' ids; nil until all tables are created.
     var tables: String?
+    /// The highest of those ids. A newer table with the same name is not the restore's.
+    var lastTable: UInt64?
     /// The number of the plan's files that are written.
     var files = 0
   }
@@ -27,15 +31,18 @@ final class RestoreMarker {
 
   private var rowPath: String { URLText.tablePath(name) + "/rows/0" }
 
-  /// Restores of different single tables have different markers, and can run at the same time.
-  init(_ cluster: Cluster, table: Name?) {
+  /// Restores of different objects have different markers, and can run at the same time.
+  init(_ cluster: Cluster, object: String?) {
     self.cluster = cluster
-    name = "restore_incomplete" + (table.map { "_" + Hex.encode(sha256(Array($0.text.utf8)).prefix(4)) } ?? "")
+    name = "restore_incomplete" + (object.map { "_" + Hex.encode(sha256(Array($0.utf8)).prefix(4)) } ?? "")
   }
 
   /// Returns the progress of an earlier run, if there is one.
   func load() throws(CommandError) -> State? {
-    guard let response = try cluster.call(.get, rowPath, tolerated: ["table-not-found", "row-not-found"]) else {
+    guard
+      let response = try cluster.call(
+        .get, rowPath, headers: [.storageSchema], tolerated: ["table-not-found", "row-not-found"])
+    else {
       return nil
     }
     etag = response.etag
@@ -45,23 +52,23 @@ final class RestoreMarker {
   func create() throws(CommandError) {
     let columns = #"[{"name":"id","type":"int64"},{"name":"state","type":"json"}]"#
     let description = #"{"name":"\#(name)","columns":\#(columns),"primary_key":["id"]}"#
-    try cluster.call(.post, "/v1/tables", body: Array(description.utf8), tolerated: ["table-exists"])
+    try cluster.call(.post, "/v1/restore/tables", body: Array(description.utf8), tolerated: ["table-exists"])
   }
 
   /// Saves the progress. Throws if another process has done so in the meantime.
   func save(_ state: State) throws(CommandError) {
     var request = ClientRequest(.put, rowPath, body: BackupArchive.json(Row(state: state)))
-    request.headers = [etag.map { Header("if-match", $0) } ?? Header("if-none-match", "*")]
+    request.headers = [.storageSchema, etag.map { Header("if-match", $0) } ?? Header("if-none-match", "*")]
     (request.usesIdempotencyKey, request.timeoutMilliseconds) = (true, Cluster.backupTimeoutMilliseconds)
     let response = try cluster.response(to: request)
     guard let problem = response.problem else { return etag = response.etag }
     guard ["condition-failed", "table-not-found"].contains(problem.code) else { throw Cluster.error(problem) }
     throw .failed(
       "another process is running the same restore, and the two may have overwritten each other's rows",
-      next: "Stop it, drop the restored tables and \(name), and restore again.")
+      next: "Stop it, run the command with --abandon, and restore again.")
   }
 
   func remove() throws(CommandError) {
-    try cluster.call(.delete, URLText.dropTarget(name), tolerated: ["table-not-found"])
+    try cluster.dropStoredTable(name)
   }
 }

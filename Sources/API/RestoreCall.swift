@@ -1,0 +1,66 @@
+/// The body of `POST /v1/restore`: one step of restoring a table, a schema or a database of SQL (Docs/Decisions/0119).
+///
+///     begin ─► the client loads the definitions ─► prepare ─► the client loads the rows ─► publish ─► end
+///
+/// Each step can be repeated. Nothing is visible before `publish`, and an earlier `end` discards everything.
+package struct RestoreCall: Codable, Equatable, Sendable {
+  package enum Step: String, Codable, Sendable { case begin, prepare, publish, end }
+
+  /// The name of a database, of one of its schemas, or of a table in that schema.
+  package struct Object: Codable, Equatable, Sendable, CustomStringConvertible {
+    package var database: String
+    package var schema: String?
+    package var table: String?
+
+    package init(database: String, schema: String? = nil, table: String? = nil) {
+      self.database = database
+      self.schema = schema
+      self.table = table
+    }
+
+    package var kind: String { table != nil ? "table" : schema != nil ? "schema" : "database" }
+    package var names: [String] { [database, schema, table].compactMap { $0 } }
+    package var description: String { names.joined(separator: ".") }
+  }
+
+  /// A stored table that the client has to fill.
+  package struct Storage: Codable, Sendable {
+    /// Its names in the backup and in the cluster, and its colocation group.
+    package var source: String
+    package var name: String
+    package var group: String
+
+    package init(source: String, name: String, group: String) {
+      self.source = source
+      self.name = name
+      self.group = group
+    }
+  }
+
+  package struct Response: Codable, Sendable {
+    /// The stored table for the backup's rows of the catalog and of the access policy.
+    package var definitions: String?
+    /// Set by `prepare`.
+    package var storage: [Storage]?
+    /// Once the restore is published: the number of its tables, and a sentence for each difference from the backup.
+    package var tables: Int?
+    package var warnings: [String]?
+
+    package init() {}
+  }
+
+  package var step = Step.begin
+  /// Random, and the same for all steps of a restore.
+  package var id: UInt32
+  /// The table with the client's progress. Dropping it abandons the restore.
+  package var marker: String
+  package var source: Object
+  package var target: Object
+
+  package init(id: UInt32, marker: String, source: Object, target: Object) {
+    self.id = id
+    self.marker = marker
+    self.source = source
+    self.target = target
+  }
+}

@@ -1,0 +1,201 @@
+import FSAdmin
+import FSSchema
+import FileStoreClient
+
+import struct FSAPI.RestoreCall
+import struct FSTables.ClusterVersion
+
+/// Runs `restore`: finds the point and the object in the backups, and starts, resumes or abandons their restore.
+package final class Restorer {
+  package struct Request {
+    var target: RestoreTarget
+    /// The only object to restore, and its new name.
+    var object: (source: RestoreCall.Object, destination: RestoreCall.Object)?
+    var writers: Int
+
+    package init(
+      target: RestoreTarget, object: (source: RestoreCall.Object, destination: RestoreCall.Object)?, writers: Int
+    ) {
+      self.target = target
+      self.object = object
+      self.writers = writers
+    }
+  }
+
+  package struct Summary: Encodable {
+    package var timestamp: String
+    package var tables: Int
+    /// The rows, index entries and changes that this run has written.
+    package var rows: Int
+    package var seconds: Double
+    /// A sentence for each difference between the result and the backup.
+    package var warnings: [String]
+  }
+
+  private typealias Outcome = (tables: Int, warnings: [String])
+
+  private let cluster: Cluster
+  private let archive: BackupArchive
+  private let request: Request
+  private let marker: RestoreMarker
+  private let loader: TableLoader
+
+  /// Identifies the request in the marker.
+  private var subject: String { request.target.description + (request.object.map { " of " + $0.source.label } ?? "") }
+
+  package init(_ cluster: Cluster, _ archive: BackupArchive, _ request: Request) {
+    self.cluster = cluster
+    self.archive = archive
+    self.request = request
+    marker = RestoreMarker(
+      cluster, object: request.object.map { $0.destination.nativeTable?.text ?? $0.destination.label })
+    loader = TableLoader(cluster, archive, marker, writers: request.writers)
+  }
+
+  package func run() throws -> Summary {
+    let started = Monotonic.now()
+    let user = try superuser()
+    let earlier = try marker.load()
+    let (plan, definitions) = try locate(resuming: earlier)
+    try cluster.checkRestore(from: ClusterVersion(plan.clusterVersion))
+    let id = definitions.map { _ in UInt32.random(in: 0 ... .max) }
+    let state = earlier ?? RestoreMarker.State(target: subject, timestamp: plan.timestamp, full: plan.full, id: id)
+    let outcome: Outcome
+    if let definitions, let restore = objectRestore(state) {
+      outcome = try run(restore, definitions, plan, from: state, isNew: earlier == nil)
+    } else {
+      let restore = try clusterRestore(plan)
+      if earlier == nil {
+        try restore.checkTarget(marker: marker.name)
+        try restore.checkNativeTablesHideNothing()
+        try marker.create()
+      }
+      try marker.save(state)
+      outcome = try finishing { try restore.run(loader, from: state, user: user) }
+    }
+    return Summary(
+      timestamp: String(plan.timestamp), tables: outcome.tables, rows: loader.written,
+      seconds: Monotonic.now() - started, warnings: outcome.warnings)
+  }
+
+  /// Discards what an interrupted restore has written. An object of SQL that it has already published remains.
+  package func abandon() throws {
+    _ = try superuser()
+    guard let state = try marker.load() else {
+      throw CommandError(
+        outcome: .notFound, message: "no such restore is incomplete",
+        next: "Pass the options of the interrupted command.")
+    }
+    // A process that is still restoring notices this write, and stops.
+    try marker.save(state)
+    if let restore = objectRestore(state) {
+      try restore.perform(.end)
+    } else {
+      try clusterRestore(locate(resuming: state).0).discard(loader, state)
+    }
+    try marker.remove()
+  }
+
+  /// Returns the caller's name.
+  private func superuser() throws(CommandError) -> String {
+    struct Identity: Decodable {
+      var user: String
+      var superuser: Bool
+    }
+    let identity = try cluster.decode(Identity.self, "/v1/identity")
+    guard identity.superuser else {
+      throw .usage("only a superuser can restore a backup, and \(Pretty.printable(identity.user)) is not one")
+    }
+    return identity.user
+  }
+
+  /// A resumed restore keeps its timestamp, even if newer backups have been written since.
+  private func locate(resuming earlier: RestoreMarker.State?) throws -> (RestorePlan, MetadataRows?) {
+    func locate(at target: RestoreTarget) throws -> (RestorePlan, MetadataRows?) {
+      try request.object.map { try archive.locate($0.source, at: target) } ?? (archive.plan(target, table: nil), nil)
+    }
+    guard let earlier else { return try locate(at: request.target) }
+    guard earlier.target == subject, case let found = try locate(at: .timestamp(earlier.timestamp)),
+      found.0.full == earlier.full
+    else {
+      throw CommandError.usage(
+        "another restore, to \(Pretty.printable(earlier.target)) from backup \(earlier.full), is incomplete",
+        next: "Repeat that command to finish it, or repeat it with --abandon.")
+    }
+    return found
+  }
+
+  private func clusterRestore(_ plan: RestorePlan) throws -> ClusterRestore {
+    guard let destination = request.object?.destination else {
+      return try ClusterRestore(cluster, archive, plan, newName: nil)
+    }
+    guard let name = destination.nativeTable else {
+      throw CommandError.usage(
+        "a table of the row API can only be in the schema public of the default database",
+        next: "Omit --into-database and --into-schema.")
+    }
+    if let error = name.tableNameError { throw CommandError.usage("invalid name for the restored table", next: error) }
+    guard !name.isReserved, !name.isStoredBySQL else {
+      throw CommandError.usage("table names that start with fs_ or sql. are reserved")
+    }
+    return try ClusterRestore(cluster, archive, plan, newName: name)
+  }
+
+  /// Returns nil unless the restore is that of an object of SQL.
+  private func objectRestore(_ state: RestoreMarker.State) -> SQLObjectRestore? {
+    guard let id = state.id, let (source, destination) = request.object else { return nil }
+    return SQLObjectRestore(
+      cluster: cluster, call: RestoreCall(id: id, marker: marker.name, source: source, target: destination))
+  }
+
+  private func run(
+    _ restore: SQLObjectRestore, _ definitions: MetadataRows, _ plan: RestorePlan, from state: RestoreMarker.State,
+    isNew: Bool
+  ) throws -> Outcome {
+    // The server ends the restore by itself once the marker is gone, only later.
+    func end() { _ = try? restore.perform(.end) }
+    if isNew { try marker.create() }
+    try marker.save(state)
+    let prepared: RestoreCall.Response
+    do { prepared = try restore.prepare(definitions, loader) } catch  where isNew {
+      if (try? marker.remove()) != nil { end() }
+      throw error
+    }
+    var outcome: Outcome = try finishing {
+      if let storage = prepared.storage { try restore.load(storage, of: plan, loader, from: state) }
+      let published = try restore.perform(.publish)
+      return (published.tables ?? 0, published.warnings ?? [])
+    }
+    end()
+    let source = restore.call.source
+    let native = plan.tables.count { !$0.name.isStoredBySQL }
+    if source.table == nil, source.overlapsNativeTables, native > 0 {
+      outcome.warnings.append(
+        "this restore does not include the \(Pretty.count(native, "table")) of the row API. Restore each with --table")
+    }
+    return outcome
+  }
+
+  /// The server knows no other name for storage that is not published, but the last part of that name is the table's or the index's.
+  private static func withUsersNames(_ text: String) -> String {
+    let words = text.split(separator: " ").map { word in
+      Name(String(word)).isStoredBySQL ? word.split(separator: ".", maxSplits: 4).last ?? word : word
+    }
+    return words.joined(separator: " ")
+  }
+
+  /// Runs the part of a restore that can be resumed, and then removes the marker.
+  private func finishing(_ body: () throws -> Outcome) throws -> Outcome {
+    do {
+      let outcome = try body()
+      try marker.remove()
+      return outcome
+    } catch {
+      guard let cause = (error as? BackupError)?.commandError ?? error as? CommandError else { throw error }
+      let hint = "Run the same command again to resume, or add --abandon to discard what it has written."
+      throw CommandError.failed(
+        "the restore is incomplete: \(cause.message)",
+        next: [cause.next.map(Self.withUsersNames), hint].compactMap { $0 }.joined(separator: " "))
+    }
+  }
+}

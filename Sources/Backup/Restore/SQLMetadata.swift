@@ -1,0 +1,146 @@
+import FSAdmin
+import FSEncoding
+import FSSchema
+
+import struct FSAPI.RestoreCall
+
+/// The members that all objects in a catalog of SQL have, whatever their kind. Only the server reads the rest.
+struct NamedObject: Equatable {
+  var kind: String
+  var oid: UInt64
+  var schema: UInt64?
+  var name: Name
+  /// Set for a database other than the default one.
+  var token: String?
+
+  static let defaultDatabase = NamedObject(kind: "database", oid: 5, name: Name("filestore"))
+  static let publicSchema = NamedObject(kind: "schema", oid: 2_200, name: Name("public"))
+
+  var key: Name { Name("object/\(oid)") }
+  var catalogName: String { KeyValueTable.namePrefix + (token.map { $0 + "." } ?? "") + "catalog" }
+
+  /// Returns nil for any other row of a catalog, and for the row that stands for a dropped schema `public`.
+  static func parse(key: Name, value: [UInt8]?) -> NamedObject? {
+    guard key.text.hasPrefix("object/"), let oid = UInt64(key.text.dropFirst("object/".count)) else { return nil }
+    guard let value else { return oid == publicSchema.oid ? publicSchema : nil }
+    return value.withBytes { json in
+      guard let (kind, definition) = JSONPart(json).members.first else { return nil }
+      let members = Dictionary(definition.members.map { ($0.name, $0.value) }) { first, _ in first }
+      guard let name = members["name"]?.string, members["isDropped"]?.text.elementsEqual("true".utf8) != true else {
+        return nil
+      }
+      return NamedObject(
+        kind: kind, oid: oid, schema: members["schema"]?.unsigned, name: Name(name), token: members["token"]?.string)
+    }
+  }
+}
+
+/// The rows of a catalog or of the access policy, by their keys (Docs/Formats-sql.md).
+struct MetadataRows {
+  var values: [Name: [UInt8]] = [:]
+
+  /// Sorted by name.
+  var objects: [NamedObject] {
+    Set(values.keys).union([NamedObject.publicSchema.key])
+      .compactMap { NamedObject.parse(key: $0, value: values[$0]) }.sorted { $0.name < $1.name }
+  }
+
+  func rows(under prefixes: String...) -> MetadataRows {
+    MetadataRows(values: values.filter { row in prefixes.contains { row.key.text.utf8.starts(with: $0.utf8) } })
+  }
+
+  /// Decodes a key and a row from JSON. The value is nil if the row is empty, which is a deletion.
+  static func decode(key: JSONPart?, row: JSONPart) throws(CommandError) -> (key: Name, value: [UInt8]?) {
+    let value = row.text.isEmpty ? nil : row["value"]?.withContent(Base64.standard.decode)
+    guard let key = key?.withContent(Base64.standard.decode), value != nil || row.text.isEmpty else {
+      throw .failed("cannot parse a row of SQL's catalog")
+    }
+    return (Name(String(decoding: key, as: UTF8.self)), value)
+  }
+}
+
+/// SQL's catalogs and access policy at one point of the backups.
+struct SQLMetadata {
+  private var tables: [String: MetadataRows] = [:]
+  /// For each name, the last timestamp since the full backup at which an object with it was dropped, renamed or moved.
+  private(set) var lastRemovals: [Name: UInt64] = [:]
+
+  static let policyName = KeyValueTable.namePrefix + "access"
+  static let auditName = KeyValueTable.namePrefix + "audit"
+
+  /// The audit log is left out, because it can be large.
+  static func includes(_ table: Name) -> Bool { KeyValueTable.isMetadata(table.text) && table.text != auditName }
+
+  /// Reads these tables' files of the full backup, and all later changes.
+  init(_ archive: BackupArchive, _ whole: RestorePlan) throws {
+    let plan = whole.restricted(to: Self.includes)
+    let filter = ChangeFilter(plan)
+    for file in plan.files {
+      try archive.withRecords(of: file) { records in
+        for record in records {
+          guard let table = file.table ?? filter.table(of: record).map({ plan.tables[$0].name.text }) else { continue }
+          try apply(record, to: table)
+        }
+      }
+    }
+  }
+
+  private mutating func apply(_ record: BackupRecord, to table: String) throws(CommandError) {
+    let (key, value) = try MetadataRows.decode(key: JSONPart(record.key), row: JSONPart(record.row))
+    if let change = record.change, let old = NamedObject.parse(key: key, value: self[table].values[key]),
+      old != NamedObject.parse(key: key, value: value)
+    {
+      lastRemovals[old.name] = max(lastRemovals[old.name] ?? 0, change.at.timestamp)
+    }
+    tables[table, default: MetadataRows()].values[key] = value
+  }
+
+  subscript(table: String) -> MetadataRows { tables[table] ?? MetadataRows() }
+
+  var databases: [NamedObject] {
+    [.defaultDatabase] + self[KeyValueTable.catalogName].objects.filter { $0.kind == "database" }
+  }
+
+  /// Returns the rows that the server needs in order to restore an object, or nil if there is no such object.
+  func definitions(for wanted: RestoreCall.Object) -> MetadataRows? {
+    guard let database = databases.first(where: { $0.name == Name(wanted.database) }) else { return nil }
+    let catalog = self[database.catalogName]
+    var selected = catalog.objects
+    if let name = wanted.schema {
+      guard let schema = selected.first(where: { $0.kind == "schema" && $0.name == Name(name) }) else { return nil }
+      selected.removeAll { $0.schema != schema.oid }
+    }
+    if let name = wanted.table {
+      selected.removeAll { $0.kind != "table" || $0.name != Name(name) }
+      guard !selected.isEmpty else { return nil }
+    }
+    let statistics = Set(selected.map { Name($0.key.text + "/statistics") })
+    var rows = catalog.rows(under: "object/", "counter/", "allocator").values.filter {
+      !$0.key.text.hasSuffix("/statistics") || statistics.contains($0.key)
+    }
+    let lists = self[Self.policyName].rows(under: "acl/\(database.oid)/", "acl/default/\(database.oid)/")
+    rows.merge(lists.values) { first, _ in first }
+    rows[Name("database")] = self[KeyValueTable.catalogName].values[database.key]
+    return MetadataRows(values: rows)
+  }
+}
+
+extension Cluster {
+  /// Returns the current rows of a catalog or of the access policy; none if the table does not exist.
+  func metadataRows(of table: String) throws(CommandError) -> MetadataRows {
+    var rows = MetadataRows()
+    var cursor: String?
+    repeat {
+      guard let body = try page(of: table, snapshot: nil, cursor: cursor) else { break }
+      try body.withBytes { (body) throws(CommandError) in
+        let page = try RowPage(body)
+        for row in page.rows {
+          let (key, value) = try MetadataRows.decode(key: row["key"], row: row)
+          rows.values[key] = value
+        }
+        cursor = page.cursor
+      }
+    } while cursor != nil
+    return rows
+  }
+}

@@ -1,0 +1,54 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLDefinitions
+import FSSQLSession
+import FSSQLTypes
+import FSSchema
+
+/// Serves a `RestoreCall`. It must be called on one fiber or thread with a stack of `SQLLimits.stackBytes`.
+package final class RestoreService {
+  private let session: SessionState
+
+  package init(engine: SQLEngine, host: any SessionHost, user: String, timeout: Nanoseconds) {
+    session = SessionState(engine: engine, host: host, user: user, processID: 0)
+    session.startStatementTimer(timeout: timeout)
+  }
+
+  /// Returns the final reply. Errors are replies too, and a name that is taken gives `table-exists`.
+  package func serve(_ call: RestoreCall) -> Reply {
+    do { return Reply(outcome: .result, body: try run(call).json) } catch {
+      let error = SQLError(error)
+      session.access.audit(error)
+      return Reply(error.cause ?? Problem(error))
+    }
+  }
+
+  private func run(_ call: RestoreCall) throws -> RestoreCall.Response {
+    try session.perform(.refreshDirectory)
+    try session.access.require("must be superuser to restore a backup") { $0.isSuperuser }
+    // A new database is listed in the catalog of the default one.
+    let home =
+      call.target.schema == nil ? .standard : try session.catalogOfDatabases().database(named: call.target.database)
+    guard let home else {
+      if call.step == .end { return RestoreCall.Response() }
+      throw SQLError(
+        .invalidCatalogName, "database \"\(call.target.database)\" does not exist",
+        hint: "Create it, or choose another one with --into-database.")
+    }
+    session.database = home
+    if call.step != .end { try check(call) }
+    return try ObjectRestore(session, id: call.id, in: home).run(call)
+  }
+
+  private func check(_ call: RestoreCall) throws {
+    try session.require(.second, for: "restoring one \(call.source.kind) of SQL")
+    let isWellFormed = [call.source, call.target].allSatisfy { $0.table == nil || $0.schema != nil }
+    guard isWellFormed, call.source.kind == call.target.kind else {
+      throw SQLError.invalidParameter("the source and the target of a restore must be of the same kind")
+    }
+    for name in call.target.names where !(1...63).contains(name.utf8.count) || name.utf8.contains(0) {
+      throw SQLError(.invalidName, "a name must have 1 to 63 bytes")
+    }
+  }
+}

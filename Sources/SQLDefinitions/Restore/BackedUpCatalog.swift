@@ -1,0 +1,99 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// One database's definitions at the restored point, and the objects among them that the operator has asked for.
+///
+/// The client loads them into a stored table under their original keys: the catalog's objects, counters and allocator, the
+/// access lists, and as `database` the entry of the database itself.
+final class BackedUpCatalog {
+  private(set) var database = DatabaseDescriptor.standard
+  private(set) var allocator = Allocator(token: "")
+  /// The stored schemas, which include a dropped `public`.
+  private(set) var schemas: [SchemaDescriptor] = []
+  private(set) var objects = SortedMap<OID, any RestorableObject>()
+  /// The stored values by id. Never iterated.
+  private(set) var counters: [OID: [UInt8]] = [:]
+  /// By table. Never iterated.
+  private(set) var statistics: [OID: TableStatistics] = [:]
+  private(set) var lists: [(key: String, value: AccessList)] = []
+  /// The schema that is restored, or that has the restored table.
+  private(set) var selectedSchema: SchemaDescriptor?
+  /// A single table comes first.
+  private(set) var selected: [any RestorableObject] = []
+  private let memory: MemoryReservation
+
+  /// Throws 42704 if the backup lacks the object, 53200 if the definitions do not fit in memory, and XX001.
+  init(storedIn name: String, selecting source: RestoreCall.Object, _ session: SessionState) throws {
+    memory = MemoryReservation(session.memory)
+    guard let table = ServiceTable(name, session) else { throw SQLError.abandonedRestore }
+    var bytes = 0
+    try session.transaction.storage.scan(table.range(""), .never) { page in
+      for row in page {
+        bytes += row.row.count
+        let (key, value) = table.decode(row)
+        try add(key, value)
+      }
+      try memory.resize(to: 2 * bytes)
+    }
+    try select(source)
+  }
+
+  private func add(_ key: String, _ value: [UInt8]) throws {
+    let parts = key.split(separator: "/")
+    switch parts.first {
+    case "allocator": allocator = try Allocator(json: value)
+    case "counter": if let id = parts.last.flatMap({ OID($0) }) { counters[id] = value }
+    case "acl": if let list = try AccessPolicy.Entry(json: value).list { lists.append((key, list)) }
+    default:
+      let entry = try CatalogEntry(json: value)
+      if key == "database", case .database(let own) = entry { database = own }
+      if case .schema(let schema) = entry { schemas.append(schema) }
+      if case .statistics(let known) = entry { statistics[known.table] = known }
+      if let object = entry.restorable { objects[object.oid] = object }
+    }
+  }
+
+  private func select(_ source: RestoreCall.Object) throws {
+    let missing = SQLError(.undefinedObject, "the backup has no \(source.kind) \(source)")
+    selected = Array(objects.values)
+    guard let name = source.schema else { return }
+    let candidates = schemas + [schema(.publicSchema)]
+    guard let schema = candidates.first(where: { !$0.isDropped && Name($0.name) == Name(name) }) else { throw missing }
+    selectedSchema = schema
+    selected.removeAll { $0.schema != schema.oid }
+    guard let name = source.table else { return }
+    guard let table = tables.first(where: { Name($0.name) == Name(name) }) else { throw missing }
+    selected.removeAll { $0.owningTable != table.oid }
+    selected.insert(table, at: 0)
+  }
+
+  func schema(_ oid: OID) -> SchemaDescriptor { schemas.first { $0.oid == oid } ?? .standard }
+
+  /// Returns a phrase such as `table public.orders`.
+  func describe(_ object: any RestorableObject) -> String {
+    "\(object.noun) \(Quoting.identifier(schema(object.schema).name)).\(Quoting.identifier(object.name))"
+  }
+
+  var tables: [TableDescriptor] { selected.compactMap { $0 as? TableDescriptor } }
+
+  /// The stored tables of the selected objects, each with the name of its table or index.
+  var storage: [(stored: String, name: String)] {
+    var all: [(stored: String, name: String)] = []
+    for table in tables {
+      all.append((table.storage, table.name))
+      for index in table.indexes where index.isValid { all.append((index.storage ?? "", index.name)) }
+    }
+    return all
+  }
+}
+
+extension SQLError {
+  static let abandonedRestore = SQLError(
+    .objectNotInPrerequisiteState, "the restore has been abandoned, or has lost its storage",
+    hint: "Run the command with --abandon, and start again.")
+}

@@ -1,0 +1,234 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// The cluster's side of restoring one table, schema or database (Docs/Decisions/0119). `RestoreCall` lists the steps.
+///
+/// Stored rows and index entries contain no OIDs, so the client copies them unchanged into stored tables that no descriptor
+/// names. One transaction then writes the descriptors. Each step is a transaction that locks the restore's record.
+///
+/// Invariant: until the restore is published, its record accounts for all of its storage.
+package struct ObjectRestore {
+  /// The row `CatalogKey.restore`.
+  private struct Record: Codable {
+    var marker: String
+    /// The parts of the names of the new stored tables. The ids follow the order of `BackedUpCatalog.storage`.
+    var token: String
+    var nonce: String
+    var storageIDs: [OID]?
+    /// Set if a database is restored. Its storage needs no claims before it is listed.
+    var database: DatabaseDescriptor?
+    var response = RestoreCall.Response()
+
+    var isPublished: Bool { response.tables != nil }
+  }
+
+  private let session: SessionState
+  private let key: CatalogKey
+  private let home: DatabaseDescriptor
+  private var editor: SchemaEditor { SchemaEditor(session) }
+
+  private static let warningsMax = 1_000
+  private static let rowsPerRequest = 256
+
+  /// `home` is the database whose catalog gets the object. The session must have no transaction.
+  package init(_ session: SessionState, id: UInt32, in home: DatabaseDescriptor) {
+    self.session = session
+    self.home = home
+    key = .restore(id)
+  }
+
+  /// Throws 42P07 if the target exists, and 55000 if an earlier step is missing.
+  package func run(_ call: RestoreCall) throws -> RestoreCall.Response {
+    try withRecord(freesSpace: call.step == .end) { record in
+      switch (call.step, record) {
+      case (.end, _):
+        try record.map(end)
+        return RestoreCall.Response()
+      case (.begin, nil): return try begin(call)
+      case (_, nil): throw SQLError.abandonedRestore
+      case (.prepare, let record?) where !record.isPublished: return try prepare(call, record)
+      case (.publish, let record?) where !record.isPublished:
+        return try AuditLog(session).recording(
+          .schemaChange, "RESTORE \(call.target.kind.uppercased())", object: call.target.description,
+          statement: "restore \(call.source.kind) \(call.source) as \(call.target)"
+        ) { try publish(call, record) }
+      case (_, let record?): return record.response
+      }
+    }
+  }
+
+  /// Ends the restore if its marker has been dropped. `record` must have been read before the call.
+  package func endIfAbandoned(record: [UInt8]) throws {
+    try session.perform(.refreshDirectory)
+    guard try session.directory.table(named: Record(json: record).marker) == nil else { return }
+    try withRecord(freesSpace: true) { record in if let record { try end(record) } }
+  }
+
+  private func withRecord<Result>(freesSpace: Bool, _ body: (Record?) throws -> Result) throws -> Result {
+    try session.statement.freeingSpace(if: freesSpace) {
+      try session.inOwnTransaction(on: home) {
+        try editor.begin("RESTORE")
+        try editor.lock([key])
+        let row = try session.transaction.storage.get([session.transaction.catalogTable().key(key)])[0]
+        return try body(row.map { try Record(json: Array(KeyValueTable.value(in: $0))) })
+      }
+    }
+  }
+
+  // MARK: - Storage
+
+  private func begin(_ call: RestoreCall) throws -> RestoreCall.Response {
+    let definitions = try editor.createStorage(for: "restore")
+    var record = Record(
+      marker: call.marker, token: session.transaction.reserved.token,
+      nonce: StorageName.restoredNonce + editor.randomToken())
+    record.response.definitions = definitions
+    if call.target.schema == nil {
+      record.token = editor.randomToken()
+      record.database = DatabaseDescriptor(
+        oid: try editor.allocateOID(), name: call.target.database, token: record.token)
+    }
+    try editor.write(key, record.json)
+    return record.response
+  }
+
+  private func prepare(_ call: RestoreCall, _ begun: Record) throws -> RestoreCall.Response {
+    var record = begun
+    let backup = try BackedUpCatalog(storedIn: record.response.definitions ?? "", selecting: call.source, session)
+    if record.storageIDs == nil {
+      record.storageIDs = try backup.storage.map { stored, _ in
+        try begun.database == nil ? editor.allocateStorageID() : StorageName.parse(stored)?.id ?? 0
+      }
+      try editor.write(key, record.json)
+    }
+    // This trial finds the errors of `publish` before the rows are loaded. No stored object has the OIDs that it uses.
+    let unused = TableDescriptor.firstNativeOID
+    _ = try definitions(of: backup, call, record, RestoredRoles(session)) { unused &+ $0.lowerBound }
+    try record.database.map(session.createCatalog)
+    var response = record.response
+    response.storage = try storage(of: backup, record)
+    return response
+  }
+
+  private func storage(of backup: BackedUpCatalog, _ record: Record) throws -> [RestoreCall.Storage] {
+    guard let ids = record.storageIDs, ids.count == backup.storage.count else { throw SQLError.abandonedRestore }
+    return zip(backup.storage, ids).map { old, id in
+      RestoreCall.Storage(
+        source: old.stored, name: StorageName.make(token: record.token, id: id, nonce: record.nonce, name: old.name),
+        group: (record.database ?? home).colocationGroup)
+    }
+  }
+
+  /// Leaves the storage that is not in use to the sweeper.
+  private func end(_ record: Record) throws {
+    try editor.write(key, nil)
+    try editor.releaseStorage(record.response.definitions)
+    guard !record.isPublished else { return }
+    if let database = record.database { return try editor.write(.droppedDatabase(record.token), database.json) }
+    for id in record.storageIDs ?? [] { try editor.write(.claim(id), nil) }
+  }
+
+  // MARK: - Publishing
+
+  private func definitions(
+    of backup: BackedUpCatalog, _ call: RestoreCall, _ record: Record, _ roles: RestoredRoles,
+    allocate: @escaping (Range<OID>) throws -> OID
+  ) throws -> RestoredDefinitions {
+    var catalog = editor.names.catalog
+    if let name = record.database?.name {
+      guard catalog.stored.database(named: name) == nil else { throw SQLError.taken("database", name) }
+      catalog = CatalogSnapshot(stored: .empty, directory: nil, hidden: [], context: session)
+    } else if backup.database.locale.letters != home.locale.letters {
+      // The entries of an index on `lower(name)` would not match.
+      throw SQLError.unsupported(
+        "restoring into a database with another LC_CTYPE", hint: "Restore the whole database under another name.")
+    }
+    let names = Dictionary(try storage(of: backup, record).map { ($0.source, $0.name) }) { first, _ in first }
+    return try RestoredDefinitions(
+      backup, into: .init(name: call.target, catalog: catalog, roles: roles, storage: names, allocate: allocate))
+  }
+
+  private func publish(_ call: RestoreCall, _ prepared: Record) throws -> RestoreCall.Response {
+    var record = prepared
+    let backup = try BackedUpCatalog(storedIn: record.response.definitions ?? "", selecting: call.source, session)
+    guard try storage(of: backup, record).allSatisfy({ session.directory.table(named: $0.name) != nil }) else {
+      throw SQLError.abandonedRestore
+    }
+    record.database?.customLocale = backup.database.customLocale
+    let roles = try RestoredRoles(session)
+    let restored: RestoredDefinitions
+    if let database = record.database {
+      try editor.lock([.databaseName(database.name)])
+      restored = try definitions(of: backup, call, record, roles) { $0.lowerBound }
+      let allocator = Allocator(token: record.token, next: backup.allocator.next)
+      let own: [(CatalogKey, [UInt8])] = [(.allocator, allocator.json), (.version, Array(record.nonce.utf8))]
+      try fillCatalog(of: database, with: own + rows(of: restored, record))
+      try editor.save(.database(database))
+    } else {
+      restored = try lockedDefinitions(of: backup, call, record, roles)
+      for (key, value) in rows(of: restored, record) { try editor.write(key, value) }
+      for (parent, child) in restored.references {
+        try editor.updateTable(parent) { table in
+          if !table.referencedBy.contains(child) { table.referencedBy.append(child) }
+          table.revision &+= 1
+        }
+      }
+    }
+    try roles.restoreLists(of: backup, created: restored.created, in: record.database ?? home)
+    let warnings = roles.warnings + restored.warnings
+    let omitted = warnings.count - Self.warningsMax
+    record.response.tables = backup.tables.count
+    record.response.warnings = warnings.prefix(Self.warningsMax) + (omitted > 0 ? ["\(omitted) more warnings"] : [])
+    try editor.write(key, record.json)
+    return record.response
+  }
+
+  /// The definitions say which locks they need, and are computed again until all of those are held.
+  private func lockedDefinitions(
+    of backup: BackedUpCatalog, _ call: RestoreCall, _ record: Record, _ roles: RestoredRoles
+  ) throws -> RestoredDefinitions {
+    // None of these is iterated.
+    var allocated: [OID: OID] = [:]
+    var shared: Set<CatalogKey> = []
+    var exclusive: Set<CatalogKey> = []
+    while true {
+      let restored = try definitions(of: backup, call, record, roles) { old in
+        let new = try allocated[old.lowerBound] ?? editor.allocateOID(count: old.count)
+        allocated[old.lowerBound] = new
+        return new
+      }
+      let newShared = restored.sharedLocks.filter { shared.insert($0).inserted }
+      let newExclusive = restored.exclusiveLocks.filter { exclusive.insert($0).inserted }
+      if newShared.isEmpty, newExclusive.isEmpty { return restored }
+      for key in newShared { try editor.lock([key], SessionLock(.share)) }
+      for key in newExclusive { try editor.lock([key]) }
+    }
+  }
+
+  /// The claims are written again, because change feeds take their versions for the time at which the tables appeared.
+  private func rows(of restored: RestoredDefinitions, _ record: Record) -> [(CatalogKey, [UInt8])] {
+    var rows: [(CatalogKey, [UInt8])] = restored.entries.map { ($0.key, $0.json) }
+    for id in record.storageIDs ?? [] { rows.append((.claim(id), [])) }
+    for (id, value) in restored.counters {
+      rows.append((.claim(id), []))
+      if let value { rows.append((.counter(id), value)) }
+    }
+    return rows
+  }
+
+  /// No session can have read the catalog of a database that is not listed, so it needs no log and has no leases.
+  private func fillCatalog(of database: DatabaseDescriptor, with rows: [(CatalogKey, [UInt8])]) throws {
+    guard let table = CatalogTable(database, in: session.directory) else { throw SQLError.abandonedRestore }
+    let storage = session.transaction.storage
+    for start in stride(from: 0, to: rows.count, by: Self.rowsPerRequest) {
+      let part = rows[start...].prefix(Self.rowsPerRequest)
+      _ = try storage.lock(part.map { table.key($0.0) }, SessionLock(.update))
+      try storage.write(part.map { (table.key($0.0), KeyValueTable.row($0.1)) })
+    }
+  }
+}

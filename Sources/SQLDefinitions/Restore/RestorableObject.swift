@@ -1,0 +1,216 @@
+import FSSQLCatalog
+import FSSQLTypes
+
+/// An object of a schema, as a restore needs to know it. A new kind of object becomes restorable by conforming.
+protocol RestorableObject: Sendable {
+  var oid: OID { get }
+  var schema: OID { get set }
+  var name: String { get set }
+  var owner: String { get set }
+  var entry: CatalogEntry { get }
+  /// The word for its kind in messages.
+  var noun: String { get }
+  /// The OIDs of the object and its parts. Those in one range must remain consecutive.
+  var definedOIDs: [Range<OID>] { get }
+  /// The table with which the object is restored, if it belongs to one.
+  var owningTable: OID? { get }
+  /// The form in which it is restored merely because another object uses it. Nil if that never happens.
+  var asDependency: Self? { get }
+
+  /// Replaces every OID in the definition, except that of the schema.
+  mutating func mapOIDs(_ map: (OID) -> OID)
+
+  /// Looks for an object with this name in a live schema that can take this one's place for its dependents. Returns the live
+  /// OID for each of its own, or nothing. `isSame` compares a type of the backup with a live one.
+  func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)]
+}
+
+extension RestorableObject {
+  var definedOIDs: [Range<OID>] { [oid..<oid + 1] }
+  var owningTable: OID? { nil }
+  var asDependency: Self? { nil }
+
+  /// The OIDs in the definition that are not built in. They include its own, and some may be repeated.
+  var mentionedOIDs: [OID] {
+    var found: [OID] = []
+    var copy = self
+    copy.mapOIDs { oid in
+      if !oid.isBuiltIn { found.append(oid) }
+      return oid
+    }
+    return found
+  }
+}
+
+extension OID {
+  var isBuiltIn: Bool { self < 16_384 }
+}
+
+extension CatalogEntry {
+  var restorable: (any RestorableObject)? {
+    switch self {
+    case .table(let table): table
+    case .sequence(let sequence): sequence
+    case .view(let view): view
+    case .enumeration(let type): type
+    case .database, .schema, .statistics: nil
+    }
+  }
+}
+
+extension TableDescriptor: RestorableObject {
+  var entry: CatalogEntry { .table(self) }
+  var noun: String { "table" }
+
+  var definedOIDs: [Range<OID>] {
+    var oids = [oid]
+    for index in allIndexes { oids += [index.oid, index.constraint].compactMap { $0 } }
+    oids += checks.map { $0.oid }
+    oids += foreignKeys.map { $0.oid }
+    return oids.map { $0..<$0 + 1 }
+  }
+
+  mutating func mapOIDs(_ map: (OID) -> OID) {
+    oid = map(oid)
+    columns = columns.map { $0.mappingOIDs(map) }
+    primaryKey?.mapOIDs(map)
+    for position in indexes.indices { indexes[position].mapOIDs(map) }
+    for (position, check) in checks.enumerated() {
+      checks[position].oid = map(check.oid)
+      checks[position].expression.mapOIDs(map)
+    }
+    for (position, key) in foreignKeys.enumerated() {
+      foreignKeys[position].oid = map(key.oid)
+      foreignKeys[position].parent = map(key.parent)
+      foreignKeys[position].parentIndex = map(key.parentIndex)
+    }
+    referencedBy = referencedBy.map(map)
+  }
+
+  func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)] {
+    guard case .table(let other)? = live.relation(named: name, in: schema), columns.exist(in: other.columns, isSame)
+    else { return [] }
+    guard let key = primaryKey?.constraint, let otherKey = other.primaryKey?.constraint,
+      primaryKey?.usedColumns == other.primaryKey?.usedColumns
+    else { return [(oid, other.oid)] }
+    return [(oid, other.oid), (key, otherKey)]
+  }
+}
+
+extension ViewDescriptor: RestorableObject {
+  var entry: CatalogEntry { .view(self) }
+  var noun: String { "view" }
+
+  mutating func mapOIDs(_ map: (OID) -> OID) {
+    oid = map(oid)
+    columns = columns.map { $0.mappingOIDs(map) }
+    for position in references.indices { references[position].oid = map(references[position].oid) }
+    primaryKeys = primaryKeys.map(map)
+  }
+
+  func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)] {
+    guard case .view(let other)? = live.relation(named: name, in: schema), columns.exist(in: other.columns, isSame)
+    else { return [] }
+    return [(oid, other.oid)]
+  }
+}
+
+extension SequenceDescriptor: RestorableObject {
+  var entry: CatalogEntry { .sequence(self) }
+  var noun: String { "sequence" }
+  var definedOIDs: [Range<OID>] { [oid..<oid + 1, counter..<counter + 1] }
+  var owningTable: OID? { column?.table }
+
+  var asDependency: SequenceDescriptor? {
+    var sequence = self
+    sequence.column = nil
+    return sequence
+  }
+
+  mutating func mapOIDs(_ map: (OID) -> OID) {
+    oid = map(oid)
+    counter = map(counter)
+    column = column.map { Owner(table: map($0.table), column: $0.column) }
+  }
+
+  func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)] {
+    guard case .sequence(let other)? = live.relation(named: name, in: schema) else { return [] }
+    return [(oid, other.oid)]
+  }
+}
+
+extension EnumDescriptor: RestorableObject {
+  var entry: CatalogEntry { .enumeration(self) }
+  var noun: String { "type" }
+  /// The second OID belongs to the array type.
+  var definedOIDs: [Range<OID>] { [oid..<oid + 2] }
+  var asDependency: EnumDescriptor? { self }
+
+  mutating func mapOIDs(_ map: (OID) -> OID) { oid = map(oid) }
+
+  /// Rows store the ranks of labels, so each rank must still have its label.
+  func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)] {
+    guard let other = live.enumeration(named: name, in: schema)?.descriptor else { return [] }
+    let names = Dictionary(other.labels.map { ($0.rank, Array($0.name.utf8)) }) { first, _ in first }
+    return labels.allSatisfy { names[$0.rank] == Array($0.name.utf8) } ? [(oid, other.oid)] : []
+  }
+}
+
+// MARK: - Parts of objects
+
+extension [ColumnDescriptor] {
+  /// A view finds the columns of a relation by their ids.
+  fileprivate func exist(in live: [ColumnDescriptor], _ isSame: (SQLType, SQLType) -> Bool) -> Bool {
+    allSatisfy { old in
+      live.contains {
+        $0.id == old.id && $0.name == old.name && $0.modifier == old.modifier && isSame(old.type, $0.type)
+      }
+    }
+  }
+}
+
+extension ColumnDescriptor {
+  fileprivate func mappingOIDs(_ map: (OID) -> OID) -> ColumnDescriptor {
+    var column = self
+    column.defaultValue?.mapOIDs(map)
+    if var enumeration = type.enumeration?.descriptor {
+      enumeration.mapOIDs(map)
+      column.type = SQLType(EnumType(enumeration, schemaName: ""), isArray: !type.isEnum)
+    }
+    return column
+  }
+}
+
+extension IndexDescriptor {
+  fileprivate mutating func mapOIDs(_ map: (OID) -> OID) {
+    oid = map(oid)
+    constraint = constraint.map(map)
+    predicate?.mapOIDs(map)
+    for position in columns.indices { columns[position].expression?.mapOIDs(map) }
+  }
+}
+
+extension StoredExpression {
+  /// The text names a type as `"OID"`, and a relation as `'OID'::regclass`. Any other quoted text is copied as it is. A doubled
+  /// quote is read as two adjacent strings, of which neither can be followed by that cast.
+  fileprivate mutating func mapOIDs(_ map: (OID) -> OID) {
+    guard !objects.isEmpty else { return }
+    var rest = Array(text.utf8)[...]
+    var mapped: [UInt8] = []
+    while let byte = rest.popFirst() {
+      mapped.append(byte)
+      guard byte.is("\"") || byte.is("'") else { continue }
+      let quoted = rest.prefix { $0 != byte }
+      rest = rest.dropFirst(quoted.count + 1)
+      let isReference = byte.is("\"") || rest.starts(with: "::regclass".utf8)
+      if isReference, let oid = OID(String(utf8: quoted)), objects.contains(oid) {
+        mapped += String(map(oid)).utf8
+      } else {
+        mapped += quoted
+      }
+      mapped.append(byte)
+    }
+    text = String(utf8: mapped)
+    objects = objects.map(map).sorted()
+  }
+}

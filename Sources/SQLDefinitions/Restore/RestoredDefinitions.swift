@@ -1,0 +1,323 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Fits the selected objects of a backup into a live catalog. It computes their definitions, and writes nothing.
+///
+/// 1. Each object gets new OIDs.
+/// 2. A reference to an object outside the selection is bound to its live counterpart. Without one, a type or a sequence is
+///    restored too, and a view is left out.
+/// 3. The objects get their schemas, free names, owners that exist, and their new storage.
+/// 4. Foreign keys to tables outside the selection are attached to the live tables, as NOT VALID.
+final class RestoredDefinitions {
+  /// What the objects are restored into.
+  struct Destination {
+    var name: RestoreCall.Object
+    /// Empty for a new database.
+    var catalog: CatalogSnapshot
+    var roles: RestoredRoles
+    /// The new names of the stored tables. Never iterated.
+    var storage: [String: String]
+    /// Returns the first of the OIDs that replace a range.
+    var allocate: (Range<OID>) throws -> OID
+  }
+
+  private(set) var entries: [CatalogEntry] = []
+  /// A sequence that was never used has no value.
+  private(set) var counters: [(id: OID, value: [UInt8]?)] = []
+  /// The live tables that get a foreign key from a restored one.
+  private(set) var references: [(parent: OID, child: OID)] = []
+  /// The result is valid while these rows of the catalog are locked.
+  private(set) var sharedLocks: [CatalogKey] = []
+  private(set) var exclusiveLocks: [CatalogKey] = []
+  private(set) var warnings: [String] = []
+  /// The new OIDs of what is created, by their OIDs in the backup. Never iterated.
+  private(set) var created: [OID: OID] = [:]
+
+  private let backup: BackedUpCatalog
+  private let destination: Destination
+  private var live: CatalogSnapshot { destination.catalog }
+  /// The live OIDs of the counterparts. Never iterated.
+  private var bound: [OID: OID] = [:]
+  /// Nil for a database, whose schemas keep their OIDs.
+  private var targetSchema: OID?
+  /// Never iterated.
+  private var claimedNames: Set<CatalogKey> = []
+
+  /// Throws 42P07 if a name is taken, and 3F000 or 42704 if something is missing that a table needs.
+  init(_ backup: BackedUpCatalog, into destination: Destination) throws {
+    self.backup = backup
+    self.destination = destination
+    try placeSchemas()
+    for object in backup.selected { try allocateOIDs(of: object) }
+    var objects: [any RestorableObject] = []
+    for object in backup.selected { objects.append((object as? TableDescriptor).map(detached) ?? object) }
+    let dependencies = try resolveDependencies(of: objects)
+    for object in try omittingIncomplete(objects) { try add(object, isSelected: true) }
+    for object in dependencies { try add(object, isSelected: false) }
+  }
+
+  private func allocateOIDs(of object: any RestorableObject) throws {
+    for range in object.definedOIDs {
+      let first = try destination.allocate(range)
+      for oid in range { created[oid] = first + (oid - range.lowerBound) }
+    }
+  }
+
+  private func newOID(_ oid: OID) -> OID? { created[oid] ?? bound[oid] }
+
+  // MARK: - Schemas
+
+  private func placeSchemas() throws {
+    guard let name = destination.name.schema, let source = backup.selectedSchema else {
+      for schema in backup.schemas { add(schema, as: schema.name, oid: schema.oid) }
+      return
+    }
+    guard !name.hasPrefix("pg_"), name != KeyValueTable.storageSchema, live.schema(named: name)?.isBuiltIn != true
+    else {
+      throw SQLError(.reservedName, "unacceptable schema name \"\(name)\"")
+    }
+    if let existing = live.schema(named: name) {
+      if destination.name.table == nil {
+        let relations = live.relations(in: existing.oid).filter { $0.identity.oid < TableDescriptor.firstNativeOID }
+        guard relations.isEmpty, live.stored.enums(in: existing.oid).isEmpty else {
+          throw SQLError.taken("schema", name)
+        }
+        warnings.append("the empty schema \(name) exists, and keeps its owner and its privileges")
+      }
+      targetSchema = existing.oid
+      return
+    }
+    guard destination.name.table == nil else {
+      throw SQLError(
+        .invalidSchemaName, "schema \"\(name)\" does not exist",
+        hint: "Create it, or choose another one with --into-schema.")
+    }
+    let isStandard = name == SchemaDescriptor.standard.name && live.schema(.publicSchema) == nil
+    let oid = try isStandard ? .publicSchema : destination.allocate(source.oid..<source.oid + 1)
+    exclusiveLocks.append(.name(schema: 0, name))
+    add(source, as: name, oid: oid)
+    targetSchema = oid
+  }
+
+  private func add(_ source: SchemaDescriptor, as name: String, oid: OID) {
+    var schema = source
+    schema.oid = oid
+    schema.name = name
+    schema.owner = destination.roles.owner(replacing: source.owner)
+    created[source.oid] = oid
+    entries.append(.schema(schema))
+  }
+
+  /// Returns the live schema for an object outside the selection: the one with the name of its own, or else the target.
+  private func liveSchema(of object: any RestorableObject) -> OID {
+    live.schema(named: backup.schema(object.schema).name)?.oid ?? targetSchema ?? object.schema
+  }
+
+  // MARK: - Dependencies
+
+  /// Binds what the objects use, and returns the further objects that have to be restored for them.
+  private func resolveDependencies(of objects: [any RestorableObject]) throws -> [any RestorableObject] {
+    var added: [any RestorableObject] = []
+    var waiting = objects.flatMap { $0.mentionedOIDs }[...]
+    while let oid = waiting.popFirst() {
+      guard bind(oid) == nil, let dependency = backup.objects[oid]?.asDependency else { continue }
+      try allocateOIDs(of: dependency)
+      added.append(dependency)
+      waiting += dependency.mentionedOIDs
+    }
+    return added
+  }
+
+  /// Returns the OID that an object of the backup has in the destination, after looking for its counterpart if necessary.
+  private func bind(_ oid: OID) -> OID? {
+    guard newOID(oid) == nil, let object = backup.objects[oid] else { return newOID(oid) }
+    for (old, new) in object.counterpart(in: liveSchema(of: object), of: live, isSame: isSame) { bound[old] = new }
+    guard let found = bound[oid] else { return nil }
+    sharedLocks.append(.object(found))
+    if object is SequenceDescriptor {
+      warnings.append("\(backup.describe(object)) exists and keeps its value, which may be lower than restored values")
+    }
+    return found
+  }
+
+  private func isSame(_ old: SQLType, _ new: SQLType) -> Bool {
+    guard let own = old.enumeration, let other = new.enumeration else { return old == new }
+    return old.isEnum == new.isEnum && bind(own.descriptor.oid) == other.descriptor.oid
+  }
+
+  /// Leaves out the objects that lack a dependency, and then those that depend on them. A table is never left out.
+  private func omittingIncomplete(_ objects: [any RestorableObject]) throws -> [any RestorableObject] {
+    var complete: [any RestorableObject] = []
+    for object in objects {
+      guard let missing = object.mentionedOIDs.first(where: { newOID($0) == nil }) else {
+        complete.append(object)
+        continue
+      }
+      let cause =
+        missing >= TableDescriptor.firstNativeOID
+        ? "a table of the row API"
+        : (backup.objects[missing].map(backup.describe) ?? "an index") + ", which is missing or has changed"
+      guard !(object is TableDescriptor) else {
+        throw SQLError(
+          .undefinedObject, "an expression of \(backup.describe(object)) refers to \(cause)",
+          hint: "Restore that object first, or restore a schema, a database or a cluster that has both.")
+      }
+      warnings.append("\(backup.describe(object)) was not restored, because it uses \(cause)")
+      for oid in object.definedOIDs.joined() { created[oid] = nil }
+    }
+    return try complete.count == objects.count ? complete : omittingIncomplete(complete)
+  }
+
+  // MARK: - Objects and their names
+
+  private func add(_ source: any RestorableObject, isSelected: Bool) throws {
+    var object = source
+    object.mapOIDs { newOID($0) ?? $0 }
+    object.schema = isSelected ? targetSchema ?? source.schema : liveSchema(of: source)
+    object.owner = destination.roles.owner(replacing: source.owner)
+    if isSelected, source.owningTable == nil {
+      object.name = destination.name.table ?? source.name
+      guard claim(object.name, in: object.schema) else { throw SQLError.taken(object.noun, object.name) }
+    } else {
+      object.name = claimFreeName(
+        isSelected ? nameOfPart(source.name) : source.name, of: source.noun, in: object.schema)
+    }
+    if case .sequence(let old) = source.entry, let id = created[old.counter] {
+      counters.append((id, backup.counters[old.counter]))
+    }
+    if let table = object as? TableDescriptor, let original = backup.objects[source.oid] as? TableDescriptor {
+      object = attached(table, from: original)
+    }
+    entries.append(object.entry)
+    if var statistics = backup.statistics[source.oid] {
+      statistics.table = object.oid
+      entries.append(.statistics(statistics))
+    }
+  }
+
+  /// Returns false if the name is taken.
+  private func claim(_ name: String, in schema: OID) -> Bool {
+    guard live.relation(named: name, in: schema) == nil, live.enumeration(named: name, in: schema) == nil,
+      claimedNames.insert(.name(schema: schema, name)).inserted
+    else { return false }
+    if live.schema(schema) != nil {
+      sharedLocks.append(.object(schema))
+      exclusiveLocks.append(.name(schema: schema, name))
+    }
+    return true
+  }
+
+  /// Appends a number if the name is taken.
+  private func claimFreeName(_ wanted: String, of noun: String, in schema: OID) -> String {
+    var name = wanted
+    var number = 0
+    while !claim(name, in: schema) {
+      number += 1
+      name = wanted.truncated(toBytes: 63 - String(number).count) + String(number)
+    }
+    if number > 0 { warnings.append("\(noun) \(wanted) was restored as \(name), because another object has its name") }
+    return name
+  }
+
+  /// The indexes and sequences that are named after a table follow its new name.
+  private func nameOfPart(_ name: String) -> String {
+    guard let new = destination.name.table, let old = backup.selected.first?.name, name.hasPrefix(old + "_") else {
+      return name
+    }
+    return (new + name.dropFirst(old.count)).truncated(toBytes: 63)
+  }
+
+  // MARK: - Tables
+
+  /// Returns a table without its foreign keys from and to tables outside the selection, and without unfinished indexes.
+  private func detached(_ source: TableDescriptor) -> TableDescriptor {
+    for oid in source.referencedBy where created[oid] == nil && !isCopy {
+      guard let child = backup.objects[oid] as? TableDescriptor else { continue }
+      for key in child.foreignKeys where key.parent == source.oid {
+        warnings.append(
+          "foreign key \(key.name) of \(backup.describe(child)) referred to \(source.name), and was not restored")
+      }
+    }
+    for index in source.indexes where !index.isValid {
+      warnings.append("index \(index.name) was still being built, and was not restored")
+    }
+    var table = source
+    table.referencedBy.removeAll { created[$0] == nil }
+    table.foreignKeys.removeAll { created[$0.parent] == nil }
+    table.indexes.removeAll { !$0.isValid }
+    table.conversion = nil
+    return table
+  }
+
+  /// Whether the objects get another name. Their foreign keys must then not restrict the live tables, or cascade from them.
+  private var isCopy: Bool {
+    let name = destination.name
+    return name.schema != backup.selectedSchema?.name || name.table != nil && name.table != backup.selected.first?.name
+  }
+
+  /// Gives a table its storage, the names of its indexes, and its foreign keys to live tables.
+  private func attached(_ renumbered: TableDescriptor, from source: TableDescriptor) -> TableDescriptor {
+    var table = renumbered
+    table.storage = newStorage(table.storage)
+    for old in renumbered.allIndexes {
+      table.updateIndex(old.oid) { index in
+        index.name = claimFreeName(nameOfPart(old.name), of: "index", in: renumbered.schema)
+        index.storage = old.storage.map(newStorage)
+      }
+    }
+    for key in source.foreignKeys where created[key.parent] == nil {
+      guard let parent = backup.objects[key.parent] as? TableDescriptor else { continue }
+      let subject = "foreign key \(key.name) of table \(table.name)"
+      guard !isCopy, let attached = attached(key, toCounterpartOf: parent) else {
+        let cause = isCopy ? "a copy must not depend on" : "the cluster has no matching key in"
+        warnings.append("\(subject) was not restored, because \(cause) \(backup.describe(parent))")
+        continue
+      }
+      table.foreignKeys.append(attached)
+      references.append((attached.parent, table.oid))
+      exclusiveLocks.append(.object(attached.parent))
+      let name = [destination.name.schema ?? "", table.name].map(Quoting.identifier).joined(separator: ".")
+      warnings.append(
+        "\(subject) is NOT VALID, because \(backup.describe(parent)) may have changed. Check its rows with "
+          + "ALTER TABLE \(name) VALIDATE CONSTRAINT \(Quoting.identifier(key.name))")
+    }
+    return table
+  }
+
+  private func newStorage(_ old: String) -> String {
+    guard let new = destination.storage[old] else { preconditionFailure("every selected stored table has a new name") }
+    return new
+  }
+
+  /// Returns nil unless a live table has the parent's name, and a unique index on columns with the same names and types.
+  private func attached(_ source: ForeignKeyDescriptor, toCounterpartOf old: TableDescriptor) -> ForeignKeyDescriptor? {
+    guard let schema = live.schema(named: backup.schema(old.schema).name),
+      case .table(let parent)? = live.relation(named: old.name, in: schema.oid), parent.native == nil
+    else { return nil }
+    var key = source
+    for (position, id) in source.parentColumns.enumerated() {
+      guard let wanted = old.columns.first(where: { $0.id == id }),
+        let found = parent.columns.first(where: { $0.name == wanted.name }), isSame(wanted.type, found.type)
+      else { return nil }
+      key.parentColumns[position] = found.id
+    }
+    guard let index = parent.referenceableIndex(on: key.parentColumns), let oid = created[source.oid] else {
+      return nil
+    }
+    key.oid = oid
+    key.parent = parent.oid
+    key.parentIndex = index.oid
+    key.isValidated = false
+    return key
+  }
+}
+
+extension SQLError {
+  static func taken(_ kind: String, _ name: String) -> SQLError {
+    SQLError(.duplicateTable, "\(kind) \(name) already exists", hint: "Drop it, or choose another name with --as.")
+  }
+}
