@@ -410,6 +410,16 @@ class WithConversion(BackupCase):
 
 @marks.full
 class WithSQL(BackupCase):
+    def restore(self):
+        """Waits until the target has removed the storage of the previous test's tables."""
+
+        def succeeds():
+            done = self.run_fscluster(*self.restoring())
+            self.assertTrue(done.returncode == 0 or "still has the storage" in done.stderr, done.stderr)
+            return done.returncode == 0
+
+        self.database.cluster.wait(succeeds, "the restore succeeds", 120, pause=1)
+
     def test_tables_keep_their_indexes_and_sequences(self):
         def sql(cluster, statement):
             return json.loads(self.fscluster("sql", "--json", "--directory", cluster, "-c", statement).stdout)["rows"]
@@ -420,7 +430,7 @@ class WithSQL(BackupCase):
         sql(self.source, "alter table t alter id type bigint, alter name type char(2)")
         sql(self.source, "insert into t (name) values ('b')")
         self.create()
-        self.fscluster(*self.restoring())
+        self.restore()
         self.assertEqual(sql(self.target, "select id from t where name = 'b'"), [[2]])
         self.assertGreater(sql(self.target, "insert into t (name) values ('c') returning id")[0][0], 2)
 
@@ -443,7 +453,7 @@ class WithSQL(BackupCase):
         sql(self.source, "update t set n = 1")
         sql(self.source, f"update t set body = repeat(md5('c'), {copies}) where id = 2")
         self.create()
-        self.fscluster(*self.restoring())
+        self.restore()
         query = "select id, n, length(body), md5(body) from t order by id"
         self.assertEqual(sql(self.target, query), sql(self.source, query))
 
