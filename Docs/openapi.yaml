@@ -971,6 +971,18 @@ paths:
                   handover_timestamp: *textOrNull
                   handover_time: *textOrNull
                   handover_start: *textOrNull
+                  sequence_margin: *count
+                  failover:
+                    type: [object, "null"]
+                    description: Absent or null unless automatic failover is on.
+                    required: [state, witness, witness_endpoints, max_data_loss_ms, problem]
+                    properties:
+                      state: {type: string, enum: [starting, ready, degraded, stopping]}
+                      witness: *text
+                      witness_endpoints: {type: array, items: *text}
+                      max_data_loss_ms: *count
+                      lease_ms: *count
+                      problem: *textOrNull
                   problem: *textOrNull
         "410": *problem
     delete:
@@ -1050,6 +1062,51 @@ paths:
   /v1/replication/reclaim:
     parameters: *common
     post: {operationId: reclaim, summary: "On a fenced or deposed primary, take the role back", responses: *linkResponses}
+
+  /v1/replication/witness:
+    parameters: *common
+    post:
+      operationId: enableFailover
+      summary: Begin to turn automatic failover on at this cluster
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [cluster_id, endpoints, nodes_authority, token, max_data_loss]
+              properties:
+                cluster_id: *text
+                endpoints: {type: string, description: "The witness's URLs, separated by commas."}
+                nodes_authority: *text
+                token: {type: string, description: "A token of the witness that can read and write its table `failover`."}
+                max_data_loss: {type: string, description: "A duration from 3s to 1h."}
+            example:
+              cluster_id: 0d5e7a1c3b9f4628a7c4e2f1b0d39586
+              endpoints: https://witness.example.com:7101
+              nodes_authority: "-----BEGIN CERTIFICATE-----…"
+              token: fst1.…
+              max_data_loss: 10s
+      responses: *linkResponses
+    delete: {operationId: disableFailover, summary: Begin to turn automatic failover off at this cluster, responses: *linkResponses}
+
+  /v1/replication/bypass-witness:
+    parameters: *common
+    post: {operationId: bypassWitness, summary: Turn automatic failover off at this cluster without asking another site, responses: *linkResponses}
+
+  /v1/replication/sequence-margin:
+    parameters: *common
+    post:
+      operationId: setSequenceMargin
+      summary: Set how many values each sequence skips when this cluster is promoted
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, required: [values], properties: {values: {type: string, pattern: "^[0-9]{1,10}$"}}}
+            example: {values: "100000"}
+      responses: *linkResponses
 
   /v1/nodes:
     parameters: *common

@@ -78,6 +78,9 @@ extension Operation {
       writer.write(milliseconds)
     case .listSnapshots: writer.write(UInt8(20))
     case .linkActivity: writer.write(UInt8(39))
+    case .lease(let call):
+      writer.write(UInt8(50))
+      call.encode(into: &writer)
     case .latestVersion: writer.write(UInt8(21))
     case .takeTimestamps(let count):
       writer.write(UInt8(22))
@@ -196,6 +199,7 @@ extension Operation {
     case 20: self = .listSnapshots
     case 21: self = .latestVersion
     case 39: self = .linkActivity
+    case 50: self = .lease(try LeaseCall(from: &reader))
     case 22:
       let count = try reader.readNumber()
       guard count > 0, count <= UInt32(Operation.timestampsMax) else { throw .invalid("timestamp count out of range") }

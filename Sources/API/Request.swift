@@ -74,6 +74,8 @@ package enum Operation: Equatable, Sendable {
   indirect case linkCommand(LinkCommand, Term?)
   /// Asks the system shard's leader for the progress of a copy, and for the link's problem.
   case linkActivity
+  /// A request about the primary's lease. It needs cluster version 2.
+  indirect case lease(LeaseCall)
   /// A call about the cluster version.
   indirect case upgrade(UpgradeCall)
   indirect case upgradeCommand(UpgradeCommand)
@@ -131,7 +133,7 @@ package enum Operation: Equatable, Sendable {
   package var isWrite: Bool {
     switch self {
     case .get, .scan, .lookup, .read, .lookups, .snapshot, .follower, .latestVersion, .takeTimestamps, .listTables,
-      .describeTable, .linkActivity,
+      .describeTable, .linkActivity, .lease,
       .listShards, .listSnapshots, .listSubscriptions, .listJobs, .clusterStatus, .nodesStatus, .recover:
       false
     case .diagnostics: false
@@ -192,7 +194,7 @@ package enum Operation: Equatable, Sendable {
   package var isRowRead: Bool {
     switch self {
     case .get: true
-    case .transaction, .scoped, .lookups, .feed, .link, .linkActivity: false
+    case .transaction, .scoped, .lookups, .feed, .link, .linkActivity, .lease: false
     case .upgrade: false
     case .snapshot(_, let read), .follower(let read): read.isRowRead
     case .shard(let request): request.isPlainRead

@@ -20,9 +20,9 @@ package final class TableDirectory: Sendable {
   /// The lowest name after all those that start with `KeyValueTable.namePrefix`.
   private static let afterSQLNames = "sql/"
 
-  package init(generation: UInt64, of catalog: Catalog) {
+  package init(generation: UInt64, of catalog: Catalog, lacksLease: Bool = false) {
     self.generation = generation
-    isStandby = catalog.isFenced
+    isStandby = catalog.isFenced || lacksLease
     clusterVersion = catalog.clusterVersion
     index = catalog.tableIndex
     retainedIDs = catalog.dropping + catalog.retained

@@ -57,7 +57,8 @@ package enum SimulatorProgram {
     let (missing, label) = (
       total.missing(
         in: options.scenario, hasPlacement: options.placement != false, hasTransactions: options.transactions != false,
-        hasFeed: options.changes != false, hasStandby: options.standby, hasSQL: options.sql,
+        hasFeed: options.changes != false, hasStandby: options.standby, hasWitness: options.witness,
+        hasSQL: options.sql,
         hasLanes: options.lanes != 1),
       name.map { "\($0): " } ?? ""
     )
@@ -81,7 +82,7 @@ extension SimulationOptions {
     if sql { words.append("--sql") }
     if let focus { words.append("--focus \(focus.rawValue)") }
     if let drainsLocks { words.append(drainsLocks ? "--lock-drain" : "--no-lock-drain") }
-    if standby { words.append("--standby") }
+    if standby { words.append(witness ? "--witness" : "--standby") }
     if let colocation { words.append(colocation ? "--colocation" : "--no-colocation") }
     if let lanes { words.append("--lanes \(lanes)") }
     if let scenario { words.append("--scenario \(scenario.name)") }

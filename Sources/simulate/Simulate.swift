@@ -36,6 +36,7 @@ struct Simulate: ParsableCommand {
   @Flag(inversion: .prefixedNo, help: "Let planned changes wait for locks in every seed or in none (default: in most).")
   var lockDrain: Bool?
   @Flag(help: "Run two linked clusters, with switchovers and promotions.") var standby = false
+  @Flag(help: "Run two linked clusters and a witness, with automatic failover.") var witness = false
   @Flag(help: "List the scenarios: failure mode, name and number of seeds.") var listScenarios =
     false
   @Flag(help: "Print the trace of each run.") var trace = false
@@ -84,7 +85,9 @@ struct Simulate: ParsableCommand {
     guard (1...4).contains(lanes ?? 1) else { throw usageError("--lanes must be between 1 and 4") }
     options.lanes = lanes
     (options.placement, options.transactions, options.colocation) = (placement, transactions, colocation)
-    (options.changes, options.standby, options.sql) = (changes, standby, sql)
+    (options.changes, options.standby, options.sql) = (changes, standby || witness, sql)
+    options.witness = witness
+    if witness, sql || scenario != nil { throw usageError("--witness cannot be combined with --sql or --scenario") }
     options.focus = focus.flatMap { SQLFocus(rawValue: $0) }
     if focus != nil, options.focus == nil || !sql {
       throw usageError("--focus requires --sql and one of \(SQLFocus.allCases.map(\.rawValue).joined(separator: ", "))")

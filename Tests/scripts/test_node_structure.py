@@ -13,7 +13,7 @@ LAYERS = [
     ["Replication", "Reads", "MVCC", "LockDrain"],
     ["Transactions"],
     ["Sessions", "TableLocks", "Changes"],
-    ["Datacenters", "Upgrades"],
+    ["Datacenters", "Failover", "Upgrades"],
     ["Storage", "Repair", "Cluster", "Startup"],
     ["Status", "Diagnostics"],
     ["Dispatch"],

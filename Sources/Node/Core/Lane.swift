@@ -35,6 +35,9 @@ final class Lane {
   /// Whether anything has happened since the last turn ended that the end of a turn, or a timer, has to follow up.
   private(set) var hasWork = true
 
+  /// Only the components of automatic failover change it.
+  var lease = PrimaryLease()
+
   // Every component may add to these outputs.
   var effects = NodeEffects()
   var statistics = NodeStatistics()
@@ -68,6 +71,9 @@ final class Lane {
 
   /// The system catalog, as of this node's applied state.
   var catalog: Catalog { @inline(__always) _read { yield system.machine.catalog } }
+
+  /// Whether this lane leads the system shard, and has applied the changes of all earlier leaders.
+  var leadsCatalog: Bool { system.isLeader && system.appliedTerm == system.raft.term && !system.lacksState }
 
   /// Continues a flow later, in the same trace.
   func resume(at time: Instant, _ task: @escaping () -> Void) { tasks.at(time, tracer.continuing(task)) }

@@ -23,6 +23,7 @@ final class RequestDispatcher {
   private let transactions: Transactions
   private let feeds: ChangeFeeds
   private let linkService: LinkService
+  private let failover: Failover
   private let resharding: ReshardingAdmission
 
   init(
@@ -30,7 +31,7 @@ final class RequestDispatcher {
     writePath: WritePath, upgrades: UpgradeService, historyGC: HistoryGC, placementAdvisor: PlacementAdvisor,
     jobRunner: JobRunner,
     membership: Membership, statusCollector: StatusCollector, diagnostics: DiagnosticRelay, transactions: Transactions,
-    feeds: ChangeFeeds, linkService: LinkService, resharding: ReshardingAdmission
+    feeds: ChangeFeeds, linkService: LinkService, failover: Failover, resharding: ReshardingAdmission
   ) {
     self.lane = lane
     self.router = router
@@ -48,6 +49,7 @@ final class RequestDispatcher {
     self.transactions = transactions
     self.feeds = feeds
     self.linkService = linkService
+    self.failover = failover
     self.resharding = resharding
   }
 
@@ -70,6 +72,7 @@ final class RequestDispatcher {
     case .upgrade(let call): return upgrades.handle(handle, call)
     case .feed(let call): return feeds.handle(handle, call)
     case .link(let call): return linkService.handle(handle, call)
+    case .lease(let call): return failover.handle(handle, call)
     case .linkActivity: return linkService.reportActivity(handle)
     case .changes(let request):
       guard case .start(let created) = request.action,

@@ -133,7 +133,7 @@ final class TimestampClient {
     guard knowsFence, let first = takeTimestamps(Int(count)) else { return Reply(.overloaded) }
     hasServed = true
     lane.statistics.oracleRequests += 1
-    var reply = Reply(outcome: .result, body: lane.catalog.isFenced ? [1] : [])
+    var reply = Reply(outcome: .result, body: lane.isFenced ? [1] : [])
     reply.snapshot = first
     return reply
   }

@@ -64,7 +64,7 @@ final class DirectReads {
 
   private func canServe(_ replica: Replica) -> Bool {
     !replica.isGone && replica.canRead(at: lane.now) && !replica.apply.isInBatch && lane.fault == nil && !lane.isClosing
-      && !system.machine.catalog.isFenced && !replicaSet.isUnrecoverable(replica)
+      && !(system.machine.catalog.wasLinked && lane.isFenced) && !replicaSet.isUnrecoverable(replica)
   }
 
   /// Returns the replica that has a row, if it can serve a read at `timestamp`.

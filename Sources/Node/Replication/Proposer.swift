@@ -161,7 +161,7 @@ final class Proposer {
       }
       // The request in flight would give the following batches older timestamps than this one.
       if replica.proposals.unstamped[0].isRequested { replica.clearTimestampRequests() }
-      proposeFirst(of: replica, first, isFenced: lane.catalog.isFenced)
+      proposeFirst(of: replica, first, isFenced: lane.isFenced)
     }
   }
 

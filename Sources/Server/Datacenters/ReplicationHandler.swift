@@ -42,22 +42,23 @@ final class ReplicationHandler {
     }
     let token = authenticator.restrictedToken(rejection, connection.cachedToken).flatMap { $0.isForLinking ? $0 : nil }
     do throws(Problem) {
-      let call: LinkCall
+      let operation: Operation
       switch (head.method, target[2].text, token) {
-      case (.post, "peer", nil) where authenticator.isLinkedNode(connection.transport.identity, now: clock.wallSeconds):
+      case (.post, "peer", nil), (.post, "lease", nil):
+        guard authenticator.isLinkedNode(connection.transport.identity, now: clock.wallSeconds) else { return false }
         guard connection.isAdmitted || authorizer.admit(view, handle, connection, session) else { return true }
-        call = .peer(Array(head.body))
+        operation = target[2].equals("peer") ? .link(.peer(Array(head.body))) : .lease(try FailoverRoutes.renewal(head))
       case (.get, "identity", .some):
         describeIdentity(to: handle, session)
         return true
       case (.post, "standby", let token?):
         let standby = try ReplicationRoutes.link(head, target)
-        call = .attach(standby.peer, token: token.serial, standbyVersion: standby.version)
-      case (.post, "primary", .some): call = try ReplicationRoutes.follow(head, target, hasLinkToken: true)
+        operation = .link(.attach(standby.peer, token: token.serial, standbyVersion: standby.version))
+      case (.post, "primary", .some): operation = .link(try ReplicationRoutes.follow(head, target, hasLinkToken: true))
       default: return false
       }
       if let problem = Router.checkHeaders(head) { throw problem }
-      submitter.submit(.link(call), head, view.startedAt, handle, connection, session)
+      submitter.submit(operation, head, view.startedAt, handle, connection, session)
     } catch { replies.respond(error, to: handle, session) }
     return true
   }
@@ -81,7 +82,7 @@ final class ReplicationHandler {
 
   /// Rejects `fs-read: linearizable` unless this cluster is the primary, because the other one may have later writes.
   @inline(never) func standbyRejection(ofRead read: UnsafeRawBufferPointer) -> Problem? {
-    node.catalog.isFenced && read.equals("linearizable")
+    node.isFenced && read.equals("linearizable")
       ? .standby(node.catalog.link, rejects: "linearizable reads") : nil
   }
 }

@@ -17,7 +17,7 @@ enum ReplicationRoutes {
       let action = target.count == 3 ? target[2].text : ""
       let calls: [String: LinkCall] = [
         "pause": .pause(true), "resume": .pause(false), "switchover": .switchOver, "promote": .promote(force: false),
-        "reclaim": .promote(force: true),
+        "reclaim": .promote(force: true), "bypass-witness": .failover(.disable(force: true)),
       ]
       switch action {
       case "identity":
@@ -27,8 +27,10 @@ enum ReplicationRoutes {
       case "primary":
         guard head.method == .post else { return Router.notAllowed("POST") }
         return .operation(.link(try follow(head, target, hasLinkToken: false)))
+      case "witness": return try FailoverRoutes.witness(head, target)
+      case "sequence-margin": return try FailoverRoutes.sequenceMargin(head, target)
       case "standby": throw Problem(.forbidden, "This path requires a token from `fscluster dc token`.")
-      case "peer": throw Problem(.forbidden, "Only the nodes of a linked cluster can use this path.")
+      case "peer", "lease": throw Problem(.forbidden, "Only the nodes of a linked cluster can use this path.")
       default:
         guard let call = calls[action] else { throw Problem(.notFound, "Unknown path `\(head.target.text)`.") }
         return head.method == .post ? Router.bodiless(head, target, .link(call)) : Router.notAllowed("POST")
@@ -64,6 +66,13 @@ enum ReplicationRoutes {
 
   /// Reads the other cluster's response to `GET /v1/replication/identity`.
   private static func peer(_ fields: FlatObject) throws(Problem) -> LinkRecord.Peer {
+    let (id, endpoints) = try location(fields)
+    return LinkRecord.Peer(
+      clusterID: id, endpoints: endpoints, nodeAuthority: try authority("nodes_authority", in: fields),
+      clientAuthority: try authority("clients_authority", in: fields))
+  }
+
+  static func location(_ fields: FlatObject) throws(Problem) -> (clusterID: String, endpoints: [String]) {
     guard let id = fields["cluster_id"], Hex.decode(id.utf8)?.count == 16 else {
       throw Problem(.invalidArgument, "`cluster_id` must be 32 hexadecimal digits.")
     }
@@ -71,19 +80,18 @@ enum ReplicationRoutes {
     guard (1...TableLimits.nodesMax).contains(endpoints.count),
       endpoints.allSatisfy({ $0.utf8.count <= TableLimits.addressBytesMax && Endpoint($0)?.isSecure == true })
     else { throw Problem(.invalidArgument, "`endpoints` must be https://HOST:PORT URLs, separated by commas.") }
-    func authority(_ name: String) throws(Problem) -> String {
-      guard let pem = try? Certificate.publicPEM(of: .text(Array((fields[name] ?? "").utf8))), !pem.isEmpty,
-        pem.count <= LinkRecord.Peer.authorityBytesMax
-      else {
-        throw Problem(
-          .invalidArgument,
-          "`\(name)` must be certificates in PEM, of at most \(LinkRecord.Peer.authorityBytesMax) bytes.")
-      }
-      return String(decoding: pem, as: UTF8.self)
+    return (id, endpoints)
+  }
+
+  static func authority(_ name: String, in fields: FlatObject) throws(Problem) -> String {
+    guard let pem = try? Certificate.publicPEM(of: .text(Array((fields[name] ?? "").utf8))), !pem.isEmpty,
+      pem.count <= LinkRecord.Peer.authorityBytesMax
+    else {
+      throw Problem(
+        .invalidArgument,
+        "`\(name)` must be certificates in PEM, of at most \(LinkRecord.Peer.authorityBytesMax) bytes.")
     }
-    return LinkRecord.Peer(
-      clusterID: id, endpoints: endpoints, nodeAuthority: try authority("nodes_authority"),
-      clientAuthority: try authority("clients_authority"))
+    return String(decoding: pem, as: UTF8.self)
   }
 
   /// Returns bytes per second. Zero means no limit.

@@ -17,7 +17,7 @@ package enum TokenKind: UInt8 {
   case manifest
   case peersWrite
   /// Background tasks have finished.
-  case lookup, certificates, datacenter, profile
+  case lookup, certificates, datacenter, failover, profile
   /// SQL sessions have returned from worker threads.
   case sessions
   /// Other lanes have sent messages.

@@ -93,16 +93,10 @@ final class LinkOperator {
     }
   }
 
-  /// A change whose new node never arrives would keep a standby from creating tables.
-  private func cancelMembershipChanges() {
-    for site in [first, first.other] where site.world.hasChurn { site.world.cancelPendingChange() }
-    first.after(.milliseconds(500), cancelMembershipChanges)
-  }
-
   /// Waits until one site follows the other and has caught up. Both clusters must be healed.
   func finish() {
     isIdle = false
-    first.after(.seconds(20), cancelMembershipChanges)
+    first.after(.seconds(20), first.cancelMembershipChanges)
     first.wait(for: "one site follows the other (\(first.summary); \(first.other.summary))", within: .seconds(90)) {
       isIdle
     }

@@ -4,15 +4,23 @@ import FSPrimitives
 // their events are processed in one order.
 
 extension Simulation {
-  /// Runs this world as the first primary, and a second one with other traits as its standby.
-  func runWithStandby() {
+  /// Creates a second world with other traits. Returns it, and this world's site.
+  func addStandby() -> (second: Simulation, here: Site) {
     var partnerOptions = options
     partnerOptions.seed = options.seed &* 7 &+ 3
     partnerOptions.focus = traits.focus
     let second = Simulation(partnerOptions)
     (partner, second.partner, second.clusterID) = (second, self, "01")
-    let (worlds, here) = ([self, second], Site(self))
+    let here = Site(self)
     (site, second.site) = (here, Site(second))
+    return (second, here)
+  }
+
+  /// Runs this world as the first primary, and a second one as its standby.
+  func runWithStandby() {
+    let (second, here) = addStandby()
+    let worlds = [self, second]
+    for world in worlds { world.linkedWorlds = worlds }
     var end = Instant.zero + traits.duration
     for world in worlds {
       let plan = world.bootstrap(createsTable: world === self)
@@ -37,20 +45,33 @@ extension Simulation {
     if violation == nil { primary.sql?.finish() }
     if violation == nil { standby.sql?.compareWithPrimary() }
     for world in worlds where violation == nil { world.checkAtTheEnd() }
-    counters.add(second.counters)
-    trace.feed(second.trace.hash)
-    for world in worlds { world.sql?.stop() }
-    for world in worlds { world.site?.stop() }
+    endLinkedRun()
   }
 
-  /// Processes the next event of either world. Returns false if there is none.
-  func stepLinked(with partner: Simulation) -> Bool {
-    let (first, second) = clusterID < partner.clusterID ? (self, partner) : (partner, self)
-    let next = first.queue.nextTime ?? .never <= second.queue.nextTime ?? .never ? first : second
+  /// Collects the results of the other worlds, and breaks the reference cycles.
+  func endLinkedRun() {
+    let worlds = linkedWorlds
+    for other in worlds.dropFirst() {
+      counters.add(other.counters)
+      trace.feed(other.trace.hash)
+    }
+    for world in worlds { world.sql?.stop() }
+    for world in worlds { world.site?.stop() }
+    for world in worlds { world.linkedWorlds = [] }
+  }
+
+  /// Processes the next event of any world. Returns false if there is none.
+  func stepLinked() -> Bool {
+    let first = linkedWorlds[0]
+    var next = first
+    for world in linkedWorlds where world.queue.nextTime ?? .never < next.queue.nextTime ?? .never { next = world }
     guard let item = next.queue.popFirst() else { return false }
-    (first.now, second.now) = (item.time, item.time)
+    for world in linkedWorlds { world.now = item.time }
     next.handle(item.event)
-    first.trace.takeLines(of: &second.trace, marked: "B")
+    guard options.recordsTrace else { return true }
+    for (world, mark) in zip(linkedWorlds.dropFirst(), ["B", "W"]) {
+      first.trace.takeLines(of: &world.trace, marked: mark)
+    }
     return true
   }
 }

@@ -4,13 +4,24 @@ import FSNode
 import FSPrimitives
 import FSTables
 
-/// One of two linked clusters, with the calls that clients, the operator and the other cluster make to it.
+/// One of two linked clusters or their witness, with the calls that clients, the operator and the other clusters make to it.
 final class Site: ScriptedClient {
   /// The rows of some tables at one timestamp, as lines of JSON. A table that does not exist has no entry.
   typealias Tables = [String: [[UInt8]]]
 
   /// Until then, nothing that this site sends reaches the other.
   var cutUntil = Instant.zero
+  /// The same for its requests to the witness, or for the witness's replies.
+  var witnessCutUntil = Instant.zero
+  /// The end of the last loss of the whole site.
+  var downUntil = Instant.zero
+  /// Whether single messages are lost or delayed at random.
+  var isLossy = true
+  weak var witness: Site?
+  /// The start of the turn that produced the reply that is being handled.
+  var lastReplyAt = Instant.zero
+  /// The last term in which `record` has shown this site as the primary.
+  private(set) var primaryTerm: UInt64 = 0
   private var latest = LinkRecord()
 
   private static let delay = Nanoseconds.milliseconds(25)
@@ -28,13 +39,16 @@ final class Site: ScriptedClient {
   var record: LinkRecord {
     for case let applied? in world.machines.map({ $0.node?.catalog.link }) where applied.epoch > latest.epoch {
       latest = applied
+      if applied.phase == .primary { primaryTerm = applied.term }
     }
     return latest
   }
 
   /// The link's state, for the report of a failure.
   var summary: String {
-    let problems = world.machines.compactMap { $0.node?.linkActivity.problem }
+    let problems =
+      world.machines.compactMap { $0.node?.linkActivity.problem }
+      + world.machines.compactMap { $0.node?.failoverProblem }
     return (["\(record.phase) in term \(record.term)"] + problems).joined(separator: ": ")
   }
 
@@ -52,10 +66,36 @@ final class Site: ScriptedClient {
     }
   }
 
+  /// Like the other `carry`, for a request of automatic failover.
+  func carry(_ send: FailoverSend, from machine: Machine) {
+    guard let witness else { preconditionFailure("only a run with a witness has automatic failover") }
+    func path(_ key: String) -> RowPath { RowPath(table: FailoverRecord.Witness.table, key: Array(key.utf8)) }
+    let (target, operation): (Site, ClientOperation) =
+      switch send.message {
+      case .renew(_, let call): (other, .lease(call))
+      case .read(_, let key): (witness, .get(path(key), columns: nil))
+      case .write(_, let key, let row, let etag):
+        (witness, .put(path(key), body: row, etag.map { .ifMatch($0) } ?? .ifNoneMatch))
+      }
+    let generation = machine.generation
+    // A client avoids a node that does not serve it.
+    let node = isLossy ? target.anyNode() : target.world.members.first?.index ?? 0
+    transmit(viaWitness: target === witness) {
+      target.call(operation, at: node) { reply in
+        let reply = reply ?? NodeReply(Problem(.notReady, "The connection was lost."))
+        target.transmit(viaWitness: target === witness) {
+          self.deliver(.failoverReplied(id: send.id, reply), to: machine, generation)
+        }
+      }
+    }
+  }
+
   /// Runs `arrive` after the link's delay. A message may also be lost, or arrive after its request has timed out.
-  private func transmit(_ arrive: @escaping () -> Void) {
+  private func transmit(viaWitness: Bool = false, _ arrive: @escaping () -> Void) {
     guard !world.isHealing else { return after(Self.delay, arrive) }
-    guard world.now >= cutUntil, !random.chance(1, outOf: 200) else { return }
+    guard world.now >= (viaWitness ? witnessCutUntil : cutUntil) else { return }
+    guard isLossy else { return after(Self.delay, arrive) }
+    guard !random.chance(1, outOf: 200) else { return }
     after(Self.delay + .milliseconds(random.below(random.chance(1, outOf: 200) ? 8000 : 5)), arrive)
   }
 
@@ -66,6 +106,12 @@ final class Site: ScriptedClient {
   }
 
   // MARK: - Calls
+
+  /// A change whose new node never arrives would keep a standby from creating tables.
+  func cancelMembershipChanges() {
+    for site in [self, other] where site.world.hasChurn { site.world.cancelPendingChange() }
+    after(.milliseconds(500), cancelMembershipChanges)
+  }
 
   /// Repeats an operation until it succeeds or has a final error.
   func insist(_ operation: ClientOperation, then done: @escaping (NodeReply) -> Void) {

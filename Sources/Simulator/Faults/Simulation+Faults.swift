@@ -175,7 +175,7 @@ extension Simulation {
     startProcess(on: machines[machine.host])
   }
 
-  private func pause(_ machine: Machine, _ length: Nanoseconds) {
+  func pause(_ machine: Machine, _ length: Nanoseconds) {
     guard machine.isUp else { return }
     machine.pausedUntil = max(machine.pausedUntil, now + length)
     queue.add(.resume(machine.index), at: machine.pausedUntil)

@@ -72,11 +72,16 @@ package struct LinkRecord: Hashable, Sendable {
   package var isPaused = false
   /// The limit on what the standby receives; zero for none.
   package var bytesPerSecond: UInt64 = 0
+  /// The values that each sequence skips when this cluster is promoted. Changing it needs cluster version 2.
+  package var sequenceMargin = LinkRecord.standardSequenceMargin
+  /// Nil unless automatic failover is on. Like `sequenceMargin`, it is encoded only together with `peer`.
+  package var failover: FailoverRecord?
 
   package init() {}
 
   /// The subscription that retains a primary's changes for its standby.
   package static let subscription = "fs_link"
+  package static let standardSequenceMargin: UInt32 = 100_000
 }
 
 // MARK: Encoding
@@ -99,15 +104,30 @@ extension LinkRecord {
     self = record
   }
 
+  /// Release 1.0 reads only the first two.
+  private enum PeerFormat: UInt8 { case absent, plain, withFailover }
+
+  private var peerFormat: PeerFormat {
+    guard peer != nil else { return .absent }
+    return failover == nil && sequenceMargin == Self.standardSequenceMargin ? .plain : .withFailover
+  }
+
   package func encode(into writer: inout ByteWriter) {
     writer.writeSized(phase.rawValue)
     for number in [epoch, term, peerEpoch, session, bytesPerSecond] { writer.writeVarint(number) }
-    for flag in [usesUpperTimestamps, isPaused, peer != nil, handover != nil] { writer.writeBool(flag) }
+    for flag in [usesUpperTimestamps, isPaused] { writer.writeBool(flag) }
+    writer.write(peerFormat.rawValue)
+    writer.writeBool(handover != nil)
     if let peer {
       writer.writeSized(peer.clusterID)
       writer.writeList(peer.endpoints) { $0.writeSized($1) }
       writer.writeSized(peer.nodeAuthority)
       writer.writeSized(peer.clientAuthority)
+    }
+    if peerFormat == .withFailover {
+      writer.write(sequenceMargin)
+      writer.writeBool(failover != nil)
+      failover?.encode(into: &writer)
     }
     if let handover {
       handover.kept.encode(into: &writer)
@@ -123,8 +143,9 @@ extension LinkRecord {
     (session, bytesPerSecond) = (try reader.readVarint(), try reader.readVarint())
     guard max(epoch, term) < 1 << 62 else { throw .invalid("a link counter that is out of range") }
     (usesUpperTimestamps, isPaused) = (try reader.readBool(), try reader.readBool())
-    let (hasPeer, hasHandover) = (try reader.readBool(), try reader.readBool())
-    if hasPeer {
+    guard let format = PeerFormat(rawValue: try reader.read()) else { throw .invalid("an unknown form of link") }
+    let hasHandover = try reader.readBool()
+    if format != .absent {
       let id = try reader.readText(limit: 64)
       let endpoints = try reader.readList(0...TableLimits.nodesMax) { (reader) throws(DecodeError) in
         try reader.readText(limit: TableLimits.addressBytesMax + 16)
@@ -132,6 +153,10 @@ extension LinkRecord {
       peer = Peer(
         clusterID: id, endpoints: endpoints, nodeAuthority: try reader.readText(limit: Peer.authorityBytesMax),
         clientAuthority: try reader.readText(limit: Peer.authorityBytesMax))
+    }
+    if format == .withFailover {
+      sequenceMargin = try reader.read()
+      if try reader.readBool() { failover = try FailoverRecord(from: &reader) }
     }
     guard hasHandover else { return }
     handover = Handover(

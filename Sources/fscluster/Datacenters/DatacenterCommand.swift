@@ -9,7 +9,7 @@ struct DatacenterCommand: ParsableCommand {
     discussion: "Run `dc token` on the primary, and then `dc link` on an empty cluster.",
     subcommands: [
       StatusCommand.self, TokenCommand.self, LinkClusters.self, Pause.self, Resume.self, VerifyStandby.self,
-      Switchover.self, Promote.self, Unlink.self,
+      Switchover.self, Promote.self, WitnessCommand.self, Unlink.self,
     ], defaultSubcommand: StatusCommand.self)
 
   struct Options: ParsableArguments {
@@ -42,7 +42,9 @@ struct DatacenterCommand: ParsableCommand {
     func run() throws(CommandError) {
       let status = try options.connect().status()
       status.print(asJSON: options.json)
-      if status.problem != nil || status.state == "deposed" { throw .silent(.degraded) }
+      if status.problem != nil || status.failover?.problem != nil || status.state == "deposed" {
+        throw .silent(.degraded)
+      }
     }
   }
 
@@ -101,13 +103,14 @@ struct DatacenterCommand: ParsableCommand {
       let after = try standby.wait { $0.state != "switching" }
       guard !after.isStandby else {
         throw .failed(
-          "the switchover was rolled back, because the standby could not catch up",
+          "the switchover was rolled back, because the standby could not catch up"
+            + (after.failover == nil ? "" : " or reach the witness"),
           next: "Check `fscluster dc status`. The primary accepts writes again as soon as the standby reaches it.")
       }
       if (try? primary.wait(seconds: 10, until: \.isStandby))?.isStandby != true {
         Console.note("The old primary has not learned its new role yet. It accepts no writes meanwhile.")
       }
-      after.print(asJSON: options.json)
+      try standby.waitForLease().print(asJSON: options.json)
     }
   }
 
@@ -117,6 +120,9 @@ struct DatacenterCommand: ParsableCommand {
 
     @Flag(help: "On a cluster that has stopped being the primary: take the role back, because the other one is lost.")
     var reclaim = false
+    @Flag(help: "Bypass the witness, and turn automatic failover off at this cluster.") var force = false
+    @Option(help: ArgumentHelp("The values that each sequence skips, now and later.", valueName: "count"))
+    var sequenceMargin: UInt32?
     @OptionGroup var confirmation: Confirmation
     @OptionGroup var options: Options
 
@@ -132,14 +138,27 @@ struct DatacenterCommand: ParsableCommand {
         [
           before.replicatedTime.map { "This cluster becomes the primary, with the data up to \($0) or later." }
             ?? "This cluster becomes the primary again. It lacks any writes that the other one has accepted, and a later failback cannot save them.",
-          "If the other cluster is still running, both accept writes until they reach each other.",
+          before.failover != nil && !force
+            ? "The witness records the change, and the other cluster's lease ends first."
+            : "If the other cluster is still running, both accept writes until they reach each other.",
         ], by: "promote")
-      try site.post(reclaim ? "reclaim" : "promote")
-      let after = try site.wait { !$0.isStandby }
+      let after = try promote(site, before)
       guard !options.json, let timestamp = after.handoverTimestamp, let time = after.handoverTime else {
         return after.print(asJSON: options.json)
       }
       Console.out("This cluster is the primary. It has all writes up to timestamp \(timestamp) (\(time)).")
+    }
+
+    private func promote(_ site: LinkedCluster, _ before: LinkStatus) throws(CommandError) -> LinkStatus {
+      if let sequenceMargin { try site.setSequenceMargin(sequenceMargin) }
+      if force, before.failover != nil { try site.post("bypass-witness") }
+      try site.post(reclaim ? "reclaim" : "promote")
+      guard try site.wait(until: { $0.state != "promoting" }).state == "primary" else {
+        throw .failed(
+          "the witness has not recorded the promotion",
+          next: "See `fscluster dc status`. If the witness is lost, stop the other cluster, and then pass --force.")
+      }
+      return try site.waitForLease()
     }
   }
 

@@ -18,6 +18,8 @@ const states = {
   reverting: ["warning", "This cluster is undoing the writes that the new primary lacks."],
 };
 
+const failoverTones = { starting: "info", ready: "good", degraded: "warning", stopping: "info" };
+
 function notLinked() {
   const commands = `TOKEN=$(fscluster dc token --directory east)
 fscluster dc link --directory west --primary HOST:PORT --token "$TOKEN"`;
@@ -68,6 +70,21 @@ function details(link) {
   ]);
 }
 
+function failoverDetails({ failover, sequence_margin: margin }) {
+  const skipped = margin !== undefined && ["Sequences skip", `up to ${format.integer(margin)} values in a promotion`];
+  if (!failover) {
+    return facts([["Mode", ["Manual. ", h("code", {}, "fscluster dc witness"), " makes it automatic."]], skipped]);
+  }
+  return facts([
+    ["Mode", "Automatic"],
+    ["State", badge({ tone: failoverTones[failover.state], label: format.capitalized(failover.state) })],
+    ["Witness", h("code", {}, failover.witness_endpoints.map((address) => format.hostAndPort(address)).join(", "))],
+    ["Max data loss", `${format.milliseconds(failover.max_data_loss_ms)}, plus one lease`],
+    failover.lease_ms !== undefined && ["Lease", failover.lease_ms > 0 ? "Valid" : "Expired"],
+    skipped,
+  ]);
+}
+
 export function replicationPage({ monitor, load }) {
   const state = load(() => get("/v1/replication"), 2000);
   const chart = new Chart({
@@ -78,11 +95,15 @@ export function replicationPage({ monitor, load }) {
   });
   const linked = (link, cluster, nodes) => [
     link.problem && notice("bad", h("strong", {}, "The link is not working: "), link.problem),
+    link.failover?.lease_ms === 0 &&
+      notice("bad", h("strong", {}, "The lease has expired: "), "this cluster rejects reads and writes."),
+    link.failover?.problem && notice("warning", h("strong", {}, "Failover is degraded: "), link.failover.problem),
     card({}, diagram(link, cluster, nodes)),
     h(
       "div.columns",
       {},
       card({ title: "Link" }, details(link)),
+      card({ title: "Failover" }, failoverDetails(link)),
       link.role === "standby" && monitor.history.samples.length > 0 && chart.view(monitor.history),
     ),
   ];

@@ -106,7 +106,7 @@ final class SequenceService {
       if PlantedBug.reserveOutlivesLeader.isPlanted, !replica.isLeader { return true }
     #endif
     // A standby rejects the commit of a refill, but would not notice values from an earlier one.
-    guard replica.raft.term == leadership.term, !replica.apply.isInBatch, !lane.catalog.isFenced,
+    guard replica.raft.term == leadership.term, !replica.apply.isInBatch, !lane.isFenced,
       replica.canRead(at: lane.now)
     else { return false }
     #if PLANTED_BUGS
