@@ -8,6 +8,8 @@ import FSTables
 package struct LinkActivity: Sendable {
   /// On a standby with a complete copy: the primary's timestamp whose state it has.
   package var position: TimeMark?
+  /// Whether a recovery from quorum loss may have lost some rows of that state, until they have been copied again.
+  var mayLackRows = false
   /// The size of the primary's changes after that position, as of about a second ago. Nil if the primary does not report it.
   package var backlogBytes: UInt64?
   /// The rows that a running copy has compared.
@@ -104,7 +106,10 @@ final class LinkRunner {
   }
 
   func noteSuccess() { failures = 0 }
-  func notePosition(_ position: TimeMark?) { activity.position = position }
+  func notePosition(_ position: TimeMark?, mayLackRows: Bool) {
+    activity.position = position
+    activity.mayLackRows = mayLackRows
+  }
   /// Nil ends a copy.
   func noteCopiedRows(_ count: UInt64?) { activity.copiedRows = count }
 

@@ -14,7 +14,9 @@ final class LinkSession {
   private(set) var isStopped = false
 
   /// The progress as this session has last read or written it, and the version of its row.
-  var progress: LinkProgress? { didSet { runner.notePosition(position) } }
+  var progress: LinkProgress? {
+    didSet { runner.notePosition(position, mayLackRows: completeGeneration != Generation(of: term)) }
+  }
   var progressVersion: Timestamp?
   /// The open transaction.
   var transaction: Transaction?
@@ -222,7 +224,11 @@ final class LinkSession {
     guard isPlanned else { return SequenceMargin(self).apply(then: finish) }
     guard record.failover != nil else { return finish() }
     runner.witness.claimDrained(record) { [self] problem in
-      if let problem { fail(problem) } else if !isStopped { finish() }
+      guard !isStopped else { return }
+      guard let problem else { return finish() }
+      // The primary accepts no writes while the switchover lasts, so it is rolled back at once.
+      lane.effects.notices.append(.failover(problem.detail))
+      change { $0.phase = .following }
     }
   }
 

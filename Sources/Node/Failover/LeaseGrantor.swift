@@ -49,6 +49,9 @@ final class LeaseGrantor {
     self.runner = runner
   }
 
+  /// The primary's timestamp whose complete state this standby is known to have.
+  var applied: Timestamp? { runner.activity.mayLackRows ? nil : runner.activity.position?.timestamp }
+
   /// Grants are not stored, so a new leader assumes that its predecessor has just made one.
   func assumeGrant(in term: Term) {
     guard term != leaderTerm else { return }
@@ -77,6 +80,6 @@ final class LeaseGrantor {
     lastRequest = (lane.now, isEnforced)
     guard settings.candidacy == nil else { return LeaseGrant(outcome: .declined) }
     grantedAt = lane.now
-    return LeaseGrant(outcome: .granted, applied: runner.activity.position?.timestamp ?? .zero)
+    return LeaseGrant(outcome: .granted, applied: applied ?? .zero)
   }
 }

@@ -29,7 +29,9 @@ final class PrimaryMonitor {
     let obstacle =
       if let row { row.record.obstacleToFailover(of: tenure.record) } else { String?(WitnessRecord.missing) }
     tenure.noteWitness(problem: obstacle)
-    guard let row, obstacle == nil, tenure.settings.stage == .active, tenure.record.phase == .following else {
+    guard let row, obstacle == nil, grantor.applied != nil, tenure.settings.stage == .active,
+      tenure.record.phase == .following
+    else {
       return tenure.after(Failover.interval, step)
     }
     let timeLeft = grantor.endOfLeases(through: row) - tenure.lane.now

@@ -54,23 +54,27 @@ final class SequenceMargin {
         let sequences = rows.compactMap(Self.definition)
         let proceed = { self.advance(in: range.rest(after: covered), then: done) }
         guard !sequences.isEmpty else { return proceed() }
-        write(sequences[...], etag: timestamp) { [session] in
+        write(sequences, etag: timestamp) { [session] in
           session.commit(LinkProgress(session: session.record.session, position: session.position), then: proceed)
         }
       }
     }
   }
 
-  private func write(_ sequences: ArraySlice<Definition>, etag: Timestamp, then done: @escaping () -> Void) {
-    guard let (rule, key) = sequences.first else { return done() }
-    read(.get([key], at: etag)) { [self] response in
-      guard case .rows(let states, _) = response else { return session.fail(.unexpectedResponse) }
-      let proceed = { self.write(sequences.dropFirst(), etag: etag, then: done) }
-      let stored = states[0].row.flatMap(SequenceCounter.init(row:))
-      guard stored != nil || states[0].row == nil, let counter = Self.advance(stored, by: margin, rule) else {
-        return proceed()
+  private func write(_ sequences: [Definition], etag: Timestamp, then done: @escaping () -> Void) {
+    var rows: [(key: [UInt8], row: ReplicatedRow)] = []
+    session.runner.client.forEach(sequences) { [self] sequence, next in
+      read(.get([sequence.key], at: etag)) { [self] response in
+        guard case .rows(let states, _) = response else { return next(.unexpectedResponse) }
+        let stored = states[0].row.flatMap(SequenceCounter.init(row:))
+        // An invalid counter is left for `setval` to repair.
+        if stored != nil || states[0].row == nil, let counter = Self.advance(stored, by: margin, sequence.rule) {
+          rows.append((sequence.key, ReplicatedRow(.put(counter.row, etag: etag))))
+        }
+        next(nil)
       }
-      session.write([(key: key, row: ReplicatedRow(.put(counter.row, etag: etag)))], then: proceed)
+    } then: { [session] problem in
+      if let problem { session.fail(problem) } else { session.write(rows, then: done) }
     }
   }
 

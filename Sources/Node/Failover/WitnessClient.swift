@@ -108,8 +108,11 @@ final class WitnessClient {
       case .success(let row?):
         guard !row.record.isClaimed(by: cluster, with: link) else { return done(nil) }
         guard let claim = row.record.claimed(by: cluster, with: link) else { return fail(row.record.mismatch) }
-        replace(row, with: claim, for: link) { result in
-          if case .failure(let problem) = result { fail(problem.detail) } else { done(nil) }
+        replace(row, with: claim, for: link) { [self] result in
+          guard case .failure(let problem) = result else { return done(nil) }
+          // The fenced primary keeps renewing its lease.
+          let hasLostRace = problem.code == .conditionFailed && lane.catalog.linkEpoch == link.epoch
+          if hasLostRace { claimDrained(link, then: done) } else { fail(problem.detail) }
         }
       }
     }

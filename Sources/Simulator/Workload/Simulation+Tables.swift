@@ -1,6 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSTables
 
 // Additional tables, whose histories are not checked. In some seeds, clients keep creating, using and dropping a few
 // tables, or hundreds. Unless the seed colocates them, each table has its own shard. At the end, all replicas must be equal and each table must accept
@@ -47,7 +48,7 @@ extension Simulation {
   var tableNames: [String] {
     (members.lazy.compactMap(\.node).first?.tableNames ?? []).filter {
       ![Workload.table, LockWorkload.table, RunWorkload.table, SnapshotWorkload.nativeTable].contains($0)
-        && !SQLWorkload.isStorage($0) && !ConversionWorkload.owns($0)
+        && !SQLWorkload.isStorage($0) && !ConversionWorkload.owns($0) && $0 != FailoverRecord.Witness.table
     }
   }
 
