@@ -291,7 +291,8 @@ let package = Package(
         "FSPrimitives", "FSRing", "FSVolume", "FileStoreClient",
         "TestNodes", "TestScale",
       ]),
-    tests("FileStoreClientTests", ["FileStoreClient", "FSRing", "FSTransport", "FSPrimitives", "TestNodes"]),
+    tests(
+      "FileStoreClientTests", ["FileStoreClient", "FSRing", "FSTables", "FSTransport", "FSPrimitives", "TestNodes"]),
     tests(
       "fsclusterTests",
       [

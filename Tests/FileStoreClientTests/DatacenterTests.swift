@@ -1,3 +1,4 @@
+import FSTables
 import FSTransport
 import FileStoreClient
 import Foundation
@@ -39,6 +40,50 @@ import Testing
       #expect(try await read?.row.count == 2)
       #expect(client.calls.last?.node == east.endpoints[0])
       await client.store.close()
+    }
+  }
+
+  @Test func aClientFindsAStandbyThatHasPromotedItself() async throws {
+    try await withCluster { east, _ in
+      let west = try TestCluster(nodes: 1)
+      defer { west.destroy() }
+      let witness = try TestCluster(nodes: 1)
+      defer { witness.destroy() }
+      for cluster in [west, witness] { try cluster.start() }
+      try await link(west, to: east)
+      try await enableFailover(at: [east, west], with: witness)
+      var configuration = FileStore.Configuration(
+        endpoints: east.endpoints, authority: east.authority, identity: .token(try east.token()))
+      configuration.otherDatacenter = .init(endpoints: west.endpoints, authority: west.authority)
+      configuration.timeout = .seconds(100)
+      let client = try await Observed(configuration)
+      try await client.counters.put(1, CounterRow(count: 1))
+      east.node(1).stop()
+      try await client.counters.put(1, CounterRow(count: 2))
+      #expect(client.calls.last?.node == west.endpoints[0])
+      await client.store.close()
+    }
+  }
+
+  private func enableFailover(at clusters: [TestCluster], with witness: TestCluster) async throws {
+    let client = try await Observed(
+      .init(endpoints: witness.endpoints, authority: witness.authority, identity: .token(try witness.token())))
+    _ = try await client.store.send(
+      "create", ClientRequest(.post, "/v1/tables", body: Array(FailoverRecord.Witness.tableDescription.utf8)))
+    var fields = try JSONDecoder().decode([String: String].self, from: Data(await call(.get, "/identity", at: witness)))
+    for name in ["cluster_version", "clients_authority"] { fields[name] = nil }
+    fields["token"] = try witness.token()
+    fields["max_data_loss"] = "1h"
+    for cluster in clusters.reversed() {
+      let client = try await Observed(
+        .init(endpoints: cluster.endpoints, authority: cluster.authority, identity: .token(try cluster.token())))
+      _ = try await client.store.send("finalize", ClientRequest(.post, "/v1/upgrade/finalize", isSafeToRetry: true))
+    }
+    for cluster in clusters { try await call(.post, "/witness", Array(JSONEncoder().encode(fields)), at: cluster) }
+    for cluster in clusters {
+      try await eventually {
+        String(decoding: try await call(.get, "", at: cluster), as: UTF8.self).contains(#""state":"ready""#)
+      }
     }
   }
 

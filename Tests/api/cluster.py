@@ -66,15 +66,23 @@ class Response:
 
 
 class Cluster:
-    """Three nodes on 127.0.0.1, or one for each of `ports`, created by `fscluster init` and run by `filestored`."""
+    """Three nodes on 127.0.0.1, or one for each of `ports`, created by `fscluster init` and run by `filestored`.
 
-    def __init__(self, name="api", ports=None):
+    `launcher` is a command that runs the nodes in the network namespace that has `host`.
+    """
+
+    host = "127.0.0.1"
+    launcher = ()
+
+    def __init__(self, name="api", ports=None, host=host, launcher=launcher):
+        self.host = host
+        self.launcher = launcher
         self.directory = tempfile.mkdtemp(prefix="filestore-api-")
         self.path = os.path.join(self.directory, "cluster")
         self.ports = ports or free_ports(3)
         arguments = [FSCLUSTER, "init", "--name", name]
         for port in self.ports:
-            arguments += ["--node", f"127.0.0.1:{port}"]
+            arguments += ["--node", f"{host}:{port}"]
         subprocess.run(arguments + [self.path], check=True, stdout=subprocess.DEVNULL)
         self.processes = {}
         # Per-node settings, as environment variables.
@@ -94,7 +102,7 @@ class Cluster:
         for node in nodes or (1, 2, 3):
             log = open(f"{self.path}/n{node}/out", "ab")
             self.processes[node] = subprocess.Popen(
-                [FILESTORED, "--config", "config.yaml"], env={**os.environ, "FILESTORED_HISTORY_RETENTION": "1m", **self.settings.get(node, {})}, cwd=f"{self.path}/n{node}", stdout=log, stderr=log)
+                [*self.launcher, FILESTORED, "--config", "config.yaml"], env={**os.environ, "FILESTORED_HISTORY_RETENTION": "1m", **self.settings.get(node, {})}, cwd=f"{self.path}/n{node}", stdout=log, stderr=log)
             log.close()
 
     def prepare(self):
@@ -256,7 +264,7 @@ class Cluster:
     # -- requests
 
     def url(self, node, path):
-        return f"https://127.0.0.1:{self.ports[node - 1]}{path}"
+        return f"https://{self.host}:{self.ports[node - 1]}{path}"
 
     def curl(self, *arguments, data=None):
         return subprocess.run(["curl", "-sS", "-g", "--path-as-is", *arguments], input=data, capture_output=True, timeout=60)

@@ -8,7 +8,7 @@ import psycopg
 
 def settings(cluster, node=1, **changes):
     """Returns libpq's connection parameters for one node."""
-    return {"host": "127.0.0.1", "port": cluster.ports[node - 1], "user": "admin", "password": cluster.token, "dbname": "filestore",
+    return {"host": cluster.host, "port": cluster.ports[node - 1], "user": "admin", "password": cluster.token, "dbname": "filestore",
             "sslmode": "verify-full", "sslrootcert": f"{cluster.path}/ca/nodes.pem", **changes}
 
 

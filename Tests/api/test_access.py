@@ -85,6 +85,8 @@ ROUTES = {
     "GET /v1/encryption": (MONITORS,), "POST /v1/encryption/rotate": (OPERATORS,),
     "GET /v1/upgrade": (MONITORS,), "POST /v1/upgrade/finalize": (OPERATORS,),
     "GET /v1/replication": (MONITORS,), "GET /v1/replication/identity": (MONITORS,), "DELETE /v1/replication": (SUPERUSER,),
+    "POST /v1/replication/witness": (SUPERUSER, "witness"), "DELETE /v1/replication/witness": (OPERATORS,),
+    "POST /v1/replication/bypass-witness": (OPERATORS,), "POST /v1/replication/sequence-margin": (OPERATORS, {"values": "1"}),
     "POST /v1/replication/primary": (SUPERUSER, "identity"),
     **{f"POST /v1/replication/{action}": (OPERATORS,) for action in ("pause", "resume", "switchover", "promote", "reclaim")},
     "POST /v1/replication/standby": NO_USER, "GET /v1/join": NO_USER, "POST /v1/join": NO_USER,
@@ -254,6 +256,10 @@ class Matrices(unittest.TestCase):
         else:
             allowed, *parts = rule
             query = parts.pop(0) if parts and isinstance(parts[0], str) else ""
+            if query == "witness":
+                identity = database.client.call("GET", "/v1/replication/identity").json
+                witness = {name: identity[name] for name in ("cluster_id", "endpoints", "nodes_authority")}
+                query, parts = "", [witness | {"token": "t", "max_data_loss": "10s"}]
             if query == "identity":
                 query, parts = "", [database.client.call("GET", "/v1/replication/identity").json]
             self.check(route, allowed, lambda user: attempt(user, query, *[filled(part, table) for part in parts]))

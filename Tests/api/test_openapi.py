@@ -26,7 +26,7 @@ NOT_GENERATED += "|^enrol$|^getJoin$|^certify$|^enter$|^updateCertificates$|^att
 # A profile takes up to a minute.
 NOT_GENERATED += "|^profileNode$"
 # Generated text is never a certificate.
-NOT_GENERATED += "|^followPrimary$"
+NOT_GENERATED += "|^followPrimary$|^enableFailover$"
 
 
 class O1_OpenAPI(unittest.TestCase):

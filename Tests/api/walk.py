@@ -17,6 +17,7 @@ releaseSnapshot createSubscription listSubscriptions getSubscription readChanges
 transferLeadership listShards splitShard mergeShard moveShard changeTable dropTable detachTable drainNode listJobs getJob cancelJob listEvents
 getCluster getNodeMetrics recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
+enableFailover disableFailover bypassWitness setSequenceMargin
 getUpgrade finalizeUpgrade getCaller issueToken listTokens deleteToken readAuditLog
 planRecovery recover getCertificates updateCertificates getDiagnostics listWarnings profileNode
 getEncryption rotateKeys injectFaults describeAPI alive ready metrics""".split()
@@ -31,6 +32,8 @@ EXPECTED_FAILURES["rotateKeys"] = 409
 # These need a second cluster and are covered by test_standby.py.
 EXPECTED_FAILURES |= {"attachStandby": 403, "followPrimary": 400}
 EXPECTED_FAILURES |= dict.fromkeys(("pauseReplication", "resumeReplication", "switchOver", "promote", "reclaim"), 409)
+# These are covered by test_failover.py.
+EXPECTED_FAILURES |= {"enableFailover": 400} | dict.fromkeys(("disableFailover", "bypassWitness", "setSequenceMargin"), 409)
 CHECKS = [checks.status_code_conformance, checks.content_type_conformance, checks.response_headers_conformance,
           checks.response_schema_conformance]
 
