@@ -298,3 +298,19 @@ groups:
         annotations:
           summary: '{{ $labels.cluster }} accepts no writes, and is not a standby either.'
           runbook_url: Docs/Operating/Runbooks.md#filestoreprimaryfenced
+
+      - alert: FileStoreFailoverDegraded
+        expr: max by (cluster) (filestore_failover_degraded) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Automatic failover of {{ $labels.cluster }} would not survive the loss of a further site.'
+          runbook_url: Docs/Operating/Runbooks.md#filestorefailoverdegraded
+
+      - alert: FileStoreLeaseMissing
+        expr: max by (cluster) (filestore_failover_lease_missing) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Nodes of the primary {{ $labels.cluster }} have no lease, and reject reads and writes.'
+          runbook_url: Docs/Operating/Runbooks.md#filestoreleasemissing

@@ -130,6 +130,8 @@ SCENARIOS = [
     ("the standby is far behind", on([1], {"replication_lag_seconds": constant(600)}), ["StandbyLagging"]),
     ("the other datacenter is unreachable", on([1], {"replication_failing": constant(1)}), ["LinkFailing"]),
     ("the primary was deposed", on(NODES, {"replication_fenced": constant(1)}), ["PrimaryFenced"]),
+    ("the witness is unreachable", on([1], {"failover_degraded": constant(1)}), ["FailoverDegraded"]),
+    ("the primary has no lease", on(NODES, {"failover_lease_missing": constant(1)}), ["LeaseMissing"]),
 ]
 
 
