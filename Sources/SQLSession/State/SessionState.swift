@@ -100,9 +100,8 @@ package final class SessionState: CatalogContext, StorageSession {
     shared = SQLEngine.View()
     spareTransaction = nil
     lastScope = nil
-    updateDirectory()
-    // The lane may not have learned of a new database yet. If the request fails, so will those of the next statement.
-    if CatalogTable(database, in: directory) == nil { _ = try? perform(.refreshDirectory) }
+    // The lane may lag behind the previous one. Even a failed request brings its directory.
+    _ = try? perform(.refreshDirectory)
   }
 
   // MARK: - Transactions
