@@ -320,6 +320,20 @@ class UpgradeFromPreviousRelease(Case):
             self.assertEqual(early.execute("select pg_try_advisory_lock(2), pg_advisory_unlock(1)").fetchone(), (False, True))
             late.execute("select pg_advisory_lock(1)")
 
+    def test_references_and_deletions_exclude_each_other_across_the_finalization(self):
+        with self.previous_release():
+            site = self.site()
+        self.restart(site, OLD)
+        with postgres.connect(site.cluster, 1) as early, postgres.connect(site.cluster, 2) as late:
+            early.execute("create table p (id int primary key); create table c (p int references p); insert into p values (1), (2), (3)")
+            early.execute("begin; insert into c values (1); delete from p where id = 2")
+            self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD)
+            early.execute("insert into c values (3)")
+            late.execute("set lock_timeout = '500ms'")
+            for statement in ("delete from p where id = 1", "insert into c values (2)", "delete from p where id = 3"):
+                self.assertRaises(psycopg.errors.LockNotAvailable, late.execute, statement)
+            early.execute("commit")
+
     def test_a_link_works_in_both_directions_between_the_releases(self):
         with self.previous_release():
             old, new = self.site(), self.site()

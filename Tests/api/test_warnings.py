@@ -162,10 +162,13 @@ class Locks(Case):
 
     @marks.full
     def test_row_locks_near_their_limit(self):
+        # A transaction with a quarter of the limit would move its locks to the shard.
         _, pid = self.connect(
-            1, "create table seats (k int primary key)", "insert into seats select generate_series(1, 60000)", "begin",
-            "select k from seats for update")
-        self.shows(rf"n\d uses 6\d+ of at most 65536 row locks in one lane\. Session {pid} of user admin holds 6\d+ ")
+            1, "create table seats (k int primary key)", "insert into seats select generate_series(1, 61000)", "begin",
+            "select k from seats where k > 45000 for update")
+        for first in (1, 15001, 30001):
+            self.connect(1, "begin", f"select k from seats where k between {first} and {first + 14999} for update")
+        self.shows(rf"n\d uses 6\d+ of at most 65536 row locks in one lane\. Session {pid} of user admin holds 16\d+ ")
 
 
 class Outage(Case):
