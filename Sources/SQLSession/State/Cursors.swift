@@ -16,7 +16,7 @@ package final class Cursors {
   private static let countMax = 10_000
 
   /// Whether `materialize` has any rows to compute.
-  package var hasUnfinished: Bool { !cursors.isEmpty && cursors.values.contains { !$0.isMaterialized } }
+  package var hasUnfinished: Bool { !cursors.isEmpty && cursors.values.contains(where: \.hasRowsToCompute) }
 
   package subscript(name: String) -> Cursor? { cursors[name] }
 
@@ -143,6 +143,7 @@ package final class Cursor {
   }
 
   fileprivate var isMaterialized: Bool { result.execution?.isFinished ?? true }
+  fileprivate var hasRowsToCompute: Bool { !isMaterialized && !isExhausted }
   fileprivate func materialize() throws { try result.execution?.materialize(defersErrors: true) }
 
   /// Moves the cursor, and returns the source of the rows that FETCH returns.
