@@ -69,6 +69,8 @@ extension Simulation {
     }
     guard var first = write.ignored else { return }
     first.isReplayed = true
+    // This describes the route of an attempt, not its result.
+    first.servingLane = reply.servingLane
     if reply != first { fail("exactly once", "a retry got \(reply), the first attempt \(first)") }
   }
 }
