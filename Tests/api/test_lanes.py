@@ -66,7 +66,7 @@ class Lanes(unittest.TestCase):
         self.cluster.wait(lambda: self.replicas_per_lane() == [[2, 2, 2, 2]] * 3, "the replicas are balanced")
         clients = [self.new_client() for _ in range(12)]
         transactions = [client.begin() for client in clients]
-        self.assertTrue(all(count >= 2 for count in self.metrics(1, "lane_connections")), self.metrics(1, "lane_connections"))
+        self.assertTrue(all(count >= 2 for count in self.metrics(1, "lane_connections{")), self.metrics(1, "lane_connections{"))
         self.assertEqual((len(self.database.transactions()), self.metrics(1, "transactions_active")), (12, [12]))
         for number, transaction in enumerate(transactions):
             # Another connection, and so often another lane, continues the transaction.
