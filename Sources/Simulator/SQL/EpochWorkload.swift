@@ -40,13 +40,16 @@ final class EpochWorkload {
     try connection.query("drop index if exists by_level")
     if below(4) == 0 { return try writeAfterLockingRow(connection) }
     // This transaction shows the session which epoch belongs to the descriptor.
-    try connection.query(update())
-    try connection.query("begin; " + update())
+    try connection.query("delete from \(Self.table) where id = \(Self.rows + 1); " + update())
+    // A concurrent build waits for the lock on an existing row, so only the table's lock protects a new one.
+    let isConcurrent = below(2) == 0
+    let insertion = "insert into \(Self.table) values (\(Self.rows + 1), \(below(4)))"
+    try connection.query("begin; " + (isConcurrent ? insertion : update()))
     if let firstShard, below(4) > 0 {
       let target = world.machines[clients.anyNode()].id
       world.sendAsOperator(.transferLeadership(firstShard, to: target), after: .microseconds(100))
     }
-    let manner = clients.pick(["", "concurrently"])
+    let manner = isConcurrent ? "concurrently" : ""
     var isChanging = true
     clients.inAnotherSession { (other) throws(SQLError) in
       defer { isChanging = false }
