@@ -1,6 +1,7 @@
 """Tests that commands, endpoints and errors show and accept the names and key values of SQL, and never its stored names."""
 
 import json
+import os
 import pathlib
 import re
 import shlex
@@ -50,8 +51,8 @@ class Case(TransactionCase):
 
     def fscluster(self, *arguments, codes=(0,)):
         done = subprocess.run(
-            [FSCLUSTER, *arguments, "--directory", self.cluster.path], capture_output=True, text=True, timeout=120,
-            cwd=self.cluster.directory, input="")
+            [FSCLUSTER, *arguments], capture_output=True, text=True, timeout=120,
+            cwd=self.cluster.directory, input="", env={**os.environ, "FS_DIRECTORY": self.cluster.path})
         self.assertIn(done.returncode, codes, (arguments, done.stdout, done.stderr))
         self.assertNotRegex(done.stdout + done.stderr, LEAK, arguments)
         return done.stdout if done.returncode == 0 else done.stdout + done.stderr
@@ -80,6 +81,8 @@ class Names(Case):
         self.connect().execute("alter index by_total rename to totals")
         self.assertEqual(self.starts("public.totals"), [("totals", None), ("totals", "12.5")])
         self.fails("table-not-found", self.client.call, "GET", "/v1/shards?table=by_total")
+        by_storage = self.client.using({"fs-schema": "pg_catalog"}).call("GET", "/v1/shards?table=" + self.client.stored_name("totals"))
+        self.assertEqual(by_storage.json["shards"][0]["table"], "totals")
         scoped = self.client.using({"fs-database": "shop"})
         self.assertEqual([one["end_key"] for one in scoped.call("GET", "/v1/shards?table=items").json["shards"]], ["-300", ""])
         self.fails("table-not-found", scoped.call, "GET", "/v1/shards?table=orders")
@@ -151,7 +154,7 @@ class Sweep(Case):
         "grant select --table orders --to public", "revoke select --table orders --from public", "audit", "compliance", "dc status", "snapshots",
         "transactions", "transactions --json", "leader", "shards", "shards --json", "jobs --ended", "jobs --ended --json", "members",
         "remove n3 --plan", "recover --plan", "doctor", "doctor --json", "top --once", "top --once --json", "upgrade status",
-        "debug-bundle --output bundle.tar.gz"]
+        "backup contents saved", "debug-bundle --output bundle.tar.gz"]
 
     def test_no_command_or_endpoint_shows_a_stored_name(self):
         holder, waiter = self.connect(), self.connect(3)
@@ -170,7 +173,7 @@ class Sweep(Case):
         try:
             self.cluster.wait(lambda: b"a row of table orders" in self.client.call("GET", "/v1/warnings").body, "the wait is reported")
             self.assertEqual([(wait["table"], wait["key"]) for wait in self.database.lock_waits()], [("orders", "eu,7")])
-            self.assertIn("the key `eu,7` of table orders", " ".join(self.fscluster("doctor", codes=(3,)).split()))
+            self.assertIn("the key `eu,7` of table orders", " ".join(self.fscluster("doctor", "--keys", codes=(3,)).split()))
             self.sweep_endpoints({"table": "orders", "key": "eu,1", "job": job["id"], "subscription": "one", "name": "one", "node": "n2"})
             self.sweep_commands()
         finally:
@@ -181,7 +184,7 @@ class Sweep(Case):
         paths = [path for path, item in self.client.call("GET", "/v1/openapi.json").json["paths"].items() if "get" in item]
         self.assertIn("/v1/shards", paths)
         queries = {
-            "/v1/tables/{table}/row": "?key=eu,1",
+            "/v1/tables/{table}/row": "?key=%5B%22eu%22,1%5D",
             "/v1/changes": "?snapshot=true&follow=false", "/v1/diagnostics": "?keys=true&details=true", "/v1/profile": "?seconds=1"}
         for path in paths:
             target = re.sub(r"\{(\w+)\}", lambda found: str(segments.get(found[1], 1)), path) + queries.get(path, "")
@@ -252,7 +255,7 @@ class Failback(test_standby.Case):
         self.assertEqual([(one.get("op") or one["schema"], one.get("database"), one["table"], one.get("key")) for one in saved], [
             ("c", None, "notes", 5), ("u", None, "notes", 1), ("d", None, "notes", 2),
             ("create", "shop", "gone", None), ("c", "shop", "gone", 9), ("drop", "shop", "gone", None)])
-        self.assertEqual(saved[0]["after"], {"id": 5, "note": "lost", "price": "12.50"})
+        self.assertEqual(saved[0]["after"], {"id": 5, "note": "lost", "price": "12.5"})
         self.assertTrue(saved[1]["after"].pop("note") == large)
         self.assertNotRegex(json.dumps(saved), LEAK)
         self.assertRegex(pathlib.Path(self.east.cluster.directory, "stored.ndjson").read_text(), LEAK)
