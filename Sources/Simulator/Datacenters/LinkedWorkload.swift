@@ -22,7 +22,7 @@ final class LinkedWorkload {
   private(set) var audited: (site: String, session: UInt64, primary: Timestamp, hasSameTables: Bool)?
   var isWriting = true
 
-  static let tables = [Workload.table, "parts"] + (0..<4).map { "t\($0)" }
+  static let tables = [Workload.table, "parts", "quiet"] + (0..<4).map { "t\($0)" }
   private static let writers = 4
   private static let itemsPerWriter: UInt64 = 5
 
@@ -36,6 +36,9 @@ final class LinkedWorkload {
     first.insist(creation(of: Self.tables[1], group: world.mainGroup)) { [self] _ in
       for writer in 0..<Self.writers { write(as: writer) }
       changeTables()
+    }
+    first.insist(creation(of: Self.tables[2], group: nil)) { [self] _ in
+      for site in [first, first.other] { site.beforeLinkRequest = { [weak self] in self?.raceWithRound(at: $0) } }
     }
     audit()
   }
@@ -102,9 +105,16 @@ final class LinkedWorkload {
     return .batch(body: Array(#"{"operations":[\#(operations.joined(separator: ","))]}"#.utf8))
   }
 
+  /// Sometimes writes to a shard that is otherwise unchanged, so that the write is pending when a round surveys the shards.
+  private func raceWithRound(at site: Site) {
+    guard isWriting, site.record.phase == .primary, first.random.chance(1, outOf: 4 * slowdown) else { return }
+    let path = RowPath(table: Self.tables[2], key: Array(Workload.keyName(Int(first.random.below(20))).utf8))
+    site.call(.put(path, body: Workload.row(first.random.below(1000), padding: 0), .none), at: site.anyNode()) { _ in }
+  }
+
   /// Creates, drops and writes the other tables, and writes keys at which the operator splits shards.
   private func changeTables() {
-    let (site, name, key) = (anySite(), first.pick(Array(Self.tables[2...])), Int(first.random.below(10)))
+    let (site, name, key) = (anySite(), first.pick(Array(Self.tables[3...])), Int(first.random.below(10)))
     let row = Workload.row(first.random.below(1000), padding: Int(first.random.below(500)))
     let operation: ClientOperation =
       switch first.random.below(20) {

@@ -22,6 +22,8 @@ final class Site: ScriptedClient {
   var lastReplyAt = Instant.zero
   /// The last term in which `record` has shown this site as the primary.
   private(set) var primaryTerm: UInt64 = 0
+  /// Called up to a millisecond before a request of the link reaches one of this site's nodes.
+  var beforeLinkRequest: ((Site) -> Void)?
   private var latest = LinkRecord()
 
   private static let delay = Nanoseconds.milliseconds(25)
@@ -58,12 +60,17 @@ final class Site: ScriptedClient {
   func carry(_ send: LinkSend, from machine: Machine) {
     let generation = machine.generation
     transmit { [self] in
-      other.call(.link(.peer(send.payload)), at: other.anyNode()) { [self] reply in
+      other.serve(send) { [self] reply in
         let problem = reply == nil ? Problem(.notReady, "The connection was lost.") : reply?.problem
         let result: Result<[UInt8], Problem> = problem.map { .failure($0) } ?? .success(reply?.body ?? [])
         other.transmit { self.deliver(.linkReplied(id: send.id, result), to: machine, generation) }
       }
     }
+  }
+
+  private func serve(_ send: LinkSend, then done: @escaping (NodeReply?) -> Void) {
+    beforeLinkRequest?(self)
+    after(.microseconds(random.below(1000))) { [self] in call(.link(.peer(send.payload)), at: anyNode(), then: done) }
   }
 
   /// Like the other `carry`, for a request of automatic failover.
