@@ -241,8 +241,9 @@ final class ChangeFeeds {
 
   /// Finds out which of the feed's shards have changed. `done` gets nil if all are to be polled.
   private func surveyShards(_ run: FeedRun, then done: @escaping (ChangeMap?) -> Void) {
-    let count = run.cursor.table.map { lane.catalog.servingShards(of: $0).count } ?? currentScope().shardCount
-    guard survey.isWorthwhile(forShards: count) else { return done(nil) }
+    // Polling a shared shard visits each of its tables, so a feed of all tables always takes the survey.
+    let isCheaperToPoll = run.cursor.table.map { lane.catalog.servingShards(of: $0).count < survey.requestCount }
+    guard lane.catalog.clusterVersion >= .second, isCheaperToPoll != true else { return done(nil) }
     survey.take { if run.isWanted { done($0) } }
   }
 

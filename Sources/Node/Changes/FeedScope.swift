@@ -24,8 +24,6 @@ struct FeedScope {
     generation = catalog.generation
   }
 
-  var shardCount: Int { parts.count }
-
   func describes(_ system: ShardMachine) -> Bool { machine === system && generation == system.catalog.generation }
 
   /// Returns the spans that may have a change after the timestamp. Without a map, all of them may.

@@ -45,10 +45,8 @@ final class ChangeSurvey {
     lastRequest = lane.boot << 40
   }
 
-  /// Whether all nodes can report, and asking them takes no more messages than polling this many shards.
-  func isWorthwhile(forShards count: Int) -> Bool {
-    lane.catalog.clusterVersion >= .second && count >= peerSet.peers.count
-  }
+  /// The requests that one survey sends.
+  var requestCount: Int { peerSet.peers.count }
 
   /// Calls `done` with a map that holds through every timestamp that was issued before this call. The map matches the local
   /// catalog only until `done` returns.
