@@ -81,10 +81,12 @@ class BackupCase(unittest.TestCase):
     """Each test has an empty source cluster of three nodes, and an empty target cluster of one."""
 
     maxDiff = 2000
+    # Environment variables for the source's nodes.
+    settings = {}
 
     @classmethod
     def setUpClass(cls):
-        cls.database = Database(cls.addClassCleanup)
+        cls.database = Database(cls.addClassCleanup, dict.fromkeys(NODES, cls.settings))
         cls.client, cls.source = cls.database.client, cls.database.cluster.path
         cls.target = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="filestore-restore-")) + "/cluster"
         cls.addClassCleanup(subprocess.run, [FSCLUSTER, "stop", "--force", "--directory", cls.target], capture_output=True)

@@ -83,12 +83,11 @@ class RestoreCase(BackupCase):
         return [line for line in dump.splitlines() if not line.startswith("\\")]
 
     def assert_indexes_match(self, session, table):
-        rows = session.execute(f"select id, amount, ticket from {table} order by id").fetchall()
-        session.execute("set enable_seqscan = off")
-        for condition in ("amount >= 0 and mood = 'happy'", "ticket > 0"):
-            query = f"select id, amount, ticket from {table} where {condition}"
-            self.assertRegex(str(session.execute("explain " + query).fetchall()), f"{table}_(amount_idx|ticket_key)")
-            self.assertEqual(sorted(session.execute(query).fetchall()), rows)
+        for column, index, condition in (("amount", "amount_idx", "mood = 'happy'"), ("ticket", "ticket_key", "true")):
+            rows = [row[:2] for row in session.execute(f"select id, {column}, customer from {table} order by id")]
+            query = f"select id, {column} from {table} where {column} between 0 and 1000000000 and {condition} order by {column}"
+            self.assertIn(f"{table}_{index}", str(session.execute("explain " + query).fetchall()))
+            self.assertEqual(sorted(session.execute(query)), rows)
 
 
 class DroppedUnderLoad(RestoreCase):
@@ -155,6 +154,7 @@ class DroppedUnderLoad(RestoreCase):
         self.assertRaises(psycopg.errors.CheckViolation, session.execute, "insert into last (amount) values (-1)")
         self.assertEqual(session.execute("select count(*) from pg_type where typname like 'mood%'").fetchone(), (1,))
 
+    @marks.full
     def test_a_database_equals_its_copy(self):
         session = self.new_database("shop", SHOP + """;
             create role clerk; create schema reports authorization clerk; grant select on orders to clerk;
@@ -186,6 +186,9 @@ class DroppedUnderLoad(RestoreCase):
 
 @marks.full
 class Objects(RestoreCase):
+    # After any feed, also that of a backup, unused storage with large values is kept for this long.
+    settings = {"FILESTORED_CHANGE_RETENTION": "2s"}
+
     def test_a_schema_is_restored_with_its_views_grants_and_comments(self):
         session = self.new_database("schemas", f"""
             create role analyst; create table rates (id int primary key, rate int); create table doomed (id int);
@@ -250,7 +253,7 @@ class Objects(RestoreCase):
                 self.assertEqual(session.execute(visible).fetchall(), [])
                 self.fscluster(*self.restoring(*f"{options} {ending}".split(), into=self.source))
                 if ending:
-                    self.database.wait(lambda: self.database.stored_tables() <= before, "the storage is removed")
+                    self.database.cluster.wait(lambda: self.database.stored_tables() <= before, "the storage is removed", 60, pause=0.5)
             self.assertEqual(self.connect(database).execute(ORDERS.format(table)).fetchall(), rows)
             session.execute("drop table if exists half")
         self.rejects(4, "no such restore", "--database broken --as half --abandon")
