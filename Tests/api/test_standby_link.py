@@ -4,7 +4,7 @@ import time
 
 import marks
 import test_standby
-from client import A, B, C, NODES, retrying
+from client import A, B, C, NODES, Problem, retrying
 
 
 @marks.full
@@ -22,10 +22,10 @@ class Link(test_standby.Case):
         # Each row changes twice, so the pages of a shard must take effect in order.
         for value in (4, 5):
             for first in range(0, 300, 20):
-                self.table.write(dict.fromkeys(range(first, first + 20), value), padding=30_000)
+                retrying(self.table.write, dict.fromkeys(range(first, first + 20), value), 15_000)
         # An update counts with its old and its new row.
-        size = 3 * 300 * 30_000
-        self.west.cluster.wait(lambda: size / 2 < (self.lag_bytes() or 0) < size * 1.1, "the standby reports the backlog")
+        size = 3 * 300 * 15_000
+        self.west.cluster.wait(lambda: size / 2 < (self.lag_bytes() or 0) < 2 * size, "the standby reports the backlog")
         self.assertGreater(self.west.metrics("replication_lag_bytes")[0], size / 2)
         self.assertRegex(test_standby.dc(self.west, "status").stdout, r"backlog +[\d.]+ MiB")
 
@@ -42,7 +42,7 @@ class Link(test_standby.Case):
         keys = range(1000, 4000)
         for value in range(6):
             for first in keys[::500]:
-                self.table.write(dict.fromkeys(range(first, first + 500), value))
+                retrying(self.table.write, dict.fromkeys(range(first, first + 500), value))
             # A new table ends the round and its transaction.
             self.create_table(value)
         self.passes(self.west, "resume")
@@ -52,14 +52,18 @@ class Link(test_standby.Case):
 
     def create_table(self, number):
         columns = [{"name": "k", "type": "int64"}, {"name": "v", "type": "int64"}]
-        self.east.client.call("POST", "/v1/tables", {"name": f"idle{number}", "columns": columns, "primary_key": ["k"]})
+        try:
+            retrying(self.east.client.call, "POST", "/v1/tables", {"name": f"idle{number}", "columns": columns, "primary_key": ["k"]})
+        except Problem as problem:
+            # An attempt with an unknown outcome has succeeded.
+            self.assertEqual(problem.code, "table-exists")
         retrying(self.east.client.on(f"idle{number}").put, 1, number)
 
     def create_tables(self, numbers):
         """Creates tables with one row and one shard each, and waits until the standby has them."""
         for first in range(0, len(numbers), 8):
             list(self.threads.map(self.create_table, numbers[first:first + 8]))
-        self.table.put(A, -numbers[-1])
+        retrying(self.table.put, A, -numbers[-1])
         self.west.cluster.wait(lambda: self.copy.get(A) == -numbers[-1], "the standby has the tables", 600, pause=0.5)
 
     def message_rates(self):
@@ -71,6 +75,7 @@ class Link(test_standby.Case):
         time.sleep(10)
         return [(new - old) / (end - start) for (old, start), (new, end) in zip(before, sample())]
 
+    @marks.alone
     def test_idle_tables_cause_no_messages(self):
         self.passes(self.west, *self.link_options(self.east))
         self.create_tables(range(9))

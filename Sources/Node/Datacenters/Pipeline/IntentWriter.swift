@@ -64,8 +64,9 @@ struct IntentWriter {
     client.forEach(Array(stride(from: 0, to: rows.count, by: size)), width: Self.chunksMax) { start, next in
       lane.tasks.soon {
         let chunk = rows[start...].prefix(size)
-        lane.budget.spend(rows: chunk.count)
         let runs = Self.layers(of: chunk, generation: target.generation + UInt32(start)).flatMap(partition)
+        // One KiB costs about as much as a small row.
+        lane.budget.spend(rows: chunk.count + runs.joined().reduce(0) { $0 + $1.byteCount } / 1024)
         client.forEach(runs) { run, next in
           send(run, to: target) { holder in
             if !stored.holders.contains(where: { $0.shard == holder.shard }) { stored.holders.append(holder) }

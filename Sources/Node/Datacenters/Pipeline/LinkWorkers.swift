@@ -24,6 +24,8 @@ final class LinkWorkers {
   private var suspended: [(node: NodeID, until: Instant)] = []
 
   private static let suspensionTime = Nanoseconds.seconds(60)
+  /// Longer than an election timeout, because giving up on a worker may cost the whole round.
+  private static let silenceMax = Nanoseconds.seconds(1)
   private static let checkInterval = Nanoseconds.milliseconds(250)
 
   init(lane: Lane, peerSet: PeerSet, remote: LinkClient, writer: IntentWriter) {
@@ -105,7 +107,8 @@ final class LinkWorkers {
   private func watch(_ node: NodeID, page: UInt64, call number: UInt64, until deadline: Instant) {
     lane.tasks.at(lane.now + Self.checkInterval) { [self] in
       guard calls[page]?.number == number else { return }
-      if lane.now < deadline, peerSet.isHeard(node) { return watch(node, page: page, call: number, until: deadline) }
+      let isAlive = peerSet.isLinkOpen(node) && peerSet.wasHeard(node, within: Self.silenceMax)
+      if lane.now < deadline, isAlive { return watch(node, page: page, call: number, until: deadline) }
       let problem = Problem(.deadlineExceeded, "Node \(node) did not finish its part of a round in time.")
       received(LinkWorkMessage(page: page, body: .failed(problem)), from: node)
     }
