@@ -205,6 +205,14 @@ class Scenarios:
         self.a.execute("delete from p where code = 1; commit")
         self.assertEqual(future.result().fetchall(), [(2, 7)])
 
+    def test_do_nothing_inserts_a_key_that_its_own_statement_has_removed(self):
+        for removal in ("delete from p", "update p set id = 2, code = 2"):
+            with self.subTest(removal), self.a.transaction(force_rollback=True):
+                inserted = self.a.execute(f"""
+                    with removed as ({removal} where id = 1 returning n)
+                    insert into p (id, code) select i, i from removed, unnest(array[1, 8, 1]) i on conflict do nothing returning id""")
+                self.assertEqual(inserted.fetchall(), [(1,)])
+
     def test_upserts_and_deletes_of_one_value_never_deadlock(self):
         ids = itertools.count(100)
         upsert = "insert into p (id, code, n) values ({}, 5, 1) on conflict (code) do update set n = p.n + 1 returning 0"

@@ -186,6 +186,11 @@ package final class WriteSet {
   /// The row of a key that has been locked or read.
   package subscript(key: [UInt8]) -> [UInt8]? { position(of: key).flatMap { entries[$0].row } }
 
+  /// Returns whether a key has been deleted since the last flush.
+  package func hasRemoved(_ key: [UInt8]) -> Bool {
+    position(of: key).map { entries[$0].isWritten && entries[$0].row == nil } ?? false
+  }
+
   package func write(_ key: [UInt8], _ row: [UInt8]?) throws {
     guard let position = position(of: key), entries[position].mode != nil else {
       preconditionFailure("a key is locked before it is written")

@@ -73,7 +73,9 @@ final class UpsertOperator: ModifyOperator {
       // DO NOTHING must not lock the rows that already exist.
       let keys = candidates.flatMap { $0.keys.map { $0.key } }
       let existing = Set(zip(keys, try context.environment.storage.get(keys)).compactMap { $1 == nil ? nil : $0 })
-      candidates.removeAll { $0.keys.contains { existing.contains($0.key) } }
+      // That read misses the changes that a query of WITH has made.
+      let writes = context.writes
+      candidates.removeAll { $0.keys.contains { existing.contains($0.key) && !writes.hasRemoved($0.key) } }
     }
     try lockArbiters(of: candidates)
     // A query of WITH or a volatile function can run between two rows, and must find the earlier one changed.
