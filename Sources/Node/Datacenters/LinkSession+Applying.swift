@@ -86,7 +86,7 @@ extension LinkSession {
     let filled = pages.filter { $0.rowCount > 0 }
     guard !filled.isEmpty else { return done() }
     begin { [self] open in
-      runner.client.forEach(filled, width: RoundQueue.requestsMax) { [self] page, next in
+      runner.client.forEach(filled, width: IntentWriter.listsMax) { [self] page, next in
         store(rowCount: page.rowCount, in: open, by: { self.runner.workers.store(page, in: $0, then: $1) }, then: next)
       } then: { [self] problem in
         if let problem { fail(problem) } else if !isStopped { done() }

@@ -35,8 +35,10 @@ struct IntentWriter {
   let lane: Lane
   let client: ShardClient
 
-  /// The chunks of one list that are being stored at the same time.
-  private static let chunksMax = 2
+  /// The lists that a transaction stores at the same time. Each has one chunk in flight. A larger burst would delay the system
+  /// shard's heartbeats on a slow machine, and an election there aborts the transaction.
+  static let listsMax = 2
+  private static let chunkBytes = 256 << 10
   private static let firstRetryPause = Nanoseconds.milliseconds(10)
   private static let retryPauseMax = Nanoseconds.seconds(1)
 
@@ -57,16 +59,13 @@ struct IntentWriter {
     return rows
   }
 
-  /// Stores changes, of which those of one row are in the order of their commits. Each chunk takes one turn's budget.
+  /// Stores changes, of which those of one row are in the order of their commits.
   func store(_ rows: [LinkRow], in target: IntentTarget, then done: @escaping (StoredIntents) -> Void) {
     var stored = StoredIntents()
-    let size = lane.settings.limits.turnRowsMax
-    client.forEach(Array(stride(from: 0, to: rows.count, by: size)), width: Self.chunksMax) { start, next in
+    client.forEach(chunks(of: rows), width: 1) { chunk, next in
       lane.tasks.soon {
-        let chunk = rows[start...].prefix(size)
-        let runs = Self.layers(of: chunk, generation: target.generation + UInt32(start)).flatMap(partition)
-        // One KiB costs about as much as a small row.
-        lane.budget.spend(rows: chunk.count + runs.joined().reduce(0) { $0 + $1.byteCount } / 1024)
+        let runs = Self.layers(of: chunk, generation: target.generation + UInt32(chunk.startIndex)).flatMap(partition)
+        lane.budget.spend(rows: chunk.count)
         client.forEach(runs) { run, next in
           send(run, to: target) { holder in
             if !stored.holders.contains(where: { $0.shard == holder.shard }) { stored.holders.append(holder) }
@@ -81,6 +80,24 @@ struct IntentWriter {
       stored.problem = problem
       done(stored)
     }
+  }
+
+  /// Divides rows into the work of one turn each.
+  private func chunks(of rows: [LinkRow]) -> [ArraySlice<LinkRow>] {
+    let countMax = lane.settings.limits.turnRowsMax
+    var chunks: [ArraySlice<LinkRow>] = []
+    var start = 0
+    var bytes = 0
+    for index in rows.indices {
+      bytes += rows[index].key.count
+      if case .put(let row, _)? = rows[index].row.change { bytes += row.count }
+      let end = index + 1
+      guard end == rows.count || end - start == countMax || bytes >= Self.chunkBytes else { continue }
+      chunks.append(rows[start..<end])
+      start = end
+      bytes = 0
+    }
+    return chunks
   }
 
   /// Removes the intents of a transaction that was rolled back while they were being stored.
