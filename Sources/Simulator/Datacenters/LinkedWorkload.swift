@@ -108,6 +108,11 @@ final class LinkedWorkload {
   /// Sometimes writes to a shard that is otherwise unchanged, so that the write is pending when a round surveys the shards.
   private func raceWithRound(at site: Site) {
     guard isWriting, site.record.phase == .primary, first.random.chance(1, outOf: 4 * slowdown) else { return }
+    // A commit on fast disks would usually overtake the survey.
+    let delay = Nanoseconds.milliseconds(10)
+    for machine in site.world.machines where machine.diskDelay.until <= world.now {
+      machine.diskDelay = (each: delay, until: world.now + delay)
+    }
     let path = RowPath(table: Self.tables[2], key: Array(Workload.keyName(Int(first.random.below(20))).utf8))
     site.call(.put(path, body: Workload.row(first.random.below(1000), padding: 0), .none), at: site.anyNode()) { _ in }
   }
