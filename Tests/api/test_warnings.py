@@ -102,12 +102,13 @@ class Warnings(Case):
             statement.result()
 
     def test_a_chain_leads_through_an_advisory_lock_to_a_unique_value(self):
-        head, pid = self.connect(1, "create table people (k int primary key, email text unique)", "begin", "insert into people values (1, 'a')")
+        head, pid = self.connect(
+            1, "create schema hr", "create table hr.people (k int primary key, email text unique)", "begin", "insert into hr.people values (1, 'a')")
         middle, middle_pid = self.connect(2, "select pg_advisory_lock(7)")
         last, last_pid = self.connect(3)
         lock = self.waiting(last, "select pg_advisory_lock(7)")
-        insert = self.waiting(middle, "insert into people values (2, 'a')")
-        self.shows(rf"Session {pid} .* has blocked session {middle_pid} .* on a row of table people\. In all, 2 requests")
+        insert = self.waiting(middle, "insert into hr.people values (2, 'a')")
+        self.shows(rf"Session {pid} .* has blocked session {middle_pid} .* on a row of table hr\.people\. In all, 2 requests")
         head.execute("rollback")
         insert.result()
         self.shows(rf"Session {middle_pid} .* has blocked session {last_pid} .* on an advisory lock\. .*pg_advisory_unlock")

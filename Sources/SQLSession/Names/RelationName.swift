@@ -4,14 +4,14 @@ import FSSQLTypes
 /// The name of a table or an index in the whole cluster, as administrative commands write it: `[[database.]schema.]name`.
 ///
 /// Case is significant. A part that contains a dot or a double quote is quoted as in SQL.
-struct RelationName {
+package struct RelationName {
   let parts: [String]
 
   private static let quote = UInt8(ascii: "\"")
   private static let dot = UInt8(ascii: ".")
 
   /// Leaves out the default database and, in it, the schema `public`.
-  init(_ name: String, schema: String, in database: DatabaseDescriptor) {
+  package init(_ name: String, schema: String, in database: DatabaseDescriptor) {
     let count = database != .standard ? 3 : schema != SchemaDescriptor.standard.name ? 2 : 1
     parts = Array([database.name, schema, name].suffix(count))
   }
@@ -32,7 +32,7 @@ struct RelationName {
     self.parts = parts.map { String(utf8: $0) }
   }
 
-  var text: String {
+  package var text: String {
     parts.enumerated().map { position, part in
       let looksStored = position == 0 && parts.count > 1 && StorageName.isStored(part + ".")
       guard looksStored || part.utf8.contains(where: { $0 == Self.quote || $0 == Self.dot }) else { return part }

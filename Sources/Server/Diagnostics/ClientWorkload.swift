@@ -107,7 +107,9 @@ struct ClientWorkload: WorkloadContext {
     // A wait for an entry of a unique index is named after the index's table.
     return tables.flatMap { table in
       let parts = ["\(database.catalogName)/\(table.oid)", table.storage] + table.indexes.compactMap(\.storage)
-      return parts.map { (object: $0, table: table.name) }
+      let schema = objects.schemaName(table.schema) ?? SchemaDescriptor.standard.name
+      let qualified = RelationName(table.name, schema: schema, in: database).text
+      return parts.map { (object: $0, table: qualified) }
     }
   }
 }
