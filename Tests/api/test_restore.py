@@ -311,6 +311,23 @@ class WholeBackup(RestoreCase):
 
 
 @marks.full
+class ViewsOfNativeTables(RestoreCase):
+    def test_they_read_the_same_tables_although_the_ids_change(self):
+        session = self.connect()
+        for name in "dcba":
+            self.client.call("POST", "/v1/tables", {"name": name, "primary_key": ["id"], "columns": [{"name": "id", "type": "text"}]})
+            session.execute(f"insert into {name} values ('{name}'); create view of_{name} as select id from {name}")
+        self.create()
+        self.fscluster(*self.restoring())
+        oids = "select oid::int from pg_class where relname in ('a', 'b', 'c', 'd') order by relname"
+        self.assertNotEqual(self.in_target(oids), [list(row) for row in session.execute(oids)])
+        for name in "abcd":
+            self.assertEqual(self.in_target(f"select id, pg_get_viewdef('of_{name}') from of_{name}"), [[name, f" select id from {name};"]])
+            # The remaining views must not follow this conversion.
+            self.in_target(f"alter table {name} add note text")
+
+
+@marks.full
 @unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "FS_PREVIOUS_RELEASE is not set")
 class FromPreviousRelease(RestoreCase):
     def test_its_backups_are_restored_in_parts_and_as_a_whole(self):

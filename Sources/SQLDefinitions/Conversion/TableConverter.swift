@@ -4,6 +4,7 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLSession
+import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
 import FSTables
@@ -87,8 +88,16 @@ struct TableConverter {
     guard !views.isEmpty else { return }
     try editor.lock(views.map { .object($0) })
     for case .view(var view)? in views.map(editor.names.catalog.relation) {
-      for position in view.references.indices {
-        view.references[position].oid = redirected(view.references[position].oid)
+      let text = Array(view.text.utf8)
+      let tokens = Tokens(text)
+      for (position, reference) in view.references.enumerated() where oids.contains(reference.oid) {
+        // If the view was created in another cluster, the OID may have been that of another table.
+        if reference.columns != nil, let range = tokens.rangeOfName(at: reference.location),
+          try Syntax.Name(text: String(utf8: text[range])).name != old.name
+        {
+          continue
+        }
+        view.references[position].oid = redirected(reference.oid)
       }
       view.primaryKeys = view.primaryKeys.map(redirected)
       try editor.save(.view(view))

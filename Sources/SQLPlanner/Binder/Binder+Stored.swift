@@ -124,8 +124,17 @@ extension Binder {
         .init(location: name.location, oid: relation.identity.oid, columns: columns, hasAlias: hasAlias))
       return (relation, nil)
     }
+    // A native table has another OID on a standby and after a restore, but neither its name nor its columns can change.
+    func find(_ reference: ViewDescriptor.Reference) -> Relation? {
+      guard reference.oid >= TableDescriptor.firstNativeOID else { return names.catalog.relation(reference.oid) }
+      guard case .table(let table)? = names.catalog.relation(named: name.name, in: SchemaDescriptor.standard.oid),
+        table.native != nil,
+        table.columns.elementsEqual(reference.columns ?? [], by: { $0.id == $1.id && $0.name == $1.name })
+      else { return nil }
+      return .table(table)
+    }
     guard let reference = view.references.first(where: { $0.location == name.location }),
-      let relation = names.catalog.relation(reference.oid)
+      let relation = find(reference)
     else { throw SQLError(.undefinedTable, "relation \"\(name.description)\" of view \"\(view.name)\" does not exist") }
     return (relation, reference.renumbered(for: relation))
   }

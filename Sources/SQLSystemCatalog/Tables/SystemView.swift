@@ -144,13 +144,19 @@ package struct SystemView {
   func definition(_ view: ViewDescriptor) throws -> String {
     var text = Array(view.text.utf8)
     let tokens = Tokens(text)
-    for reference in view.references.sorted(by: { $0.location > $1.location }) {
+    for var reference in view.references.sorted(by: { $0.location > $1.location }) {
       guard let range = tokens.rangeOfName(at: reference.location) else { continue }
       if reference.columns == nil, let relation = catalog.relation(reference.oid) {
         text.replaceSubrange(range, with: Quoting.standardLiteral(names.displayName(relation)).utf8)
         continue
       }
       let name = try Syntax.Name(text: String(utf8: text[range])).name
+      // Like the binder, this finds a native table by its name.
+      if reference.oid >= TableDescriptor.firstNativeOID,
+        let table = catalog.relation(named: name, in: SchemaDescriptor.standard.oid)
+      {
+        reference.oid = table.identity.oid
+      }
       if let replacement = currentText(of: reference, named: name, in: view) {
         text.replaceSubrange(range, with: replacement.utf8)
       }
