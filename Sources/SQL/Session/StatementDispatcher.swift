@@ -400,7 +400,7 @@ final class StatementDispatcher {
       try set(nil, nil, isLocal: false)
       statements.removeNamed()
       try session.cursors.close(nil)
-      session.advisoryLocks.releaseAll()
+      try session.advisoryLocks.releaseAll()
     }
     if target == "ALL" || target == "SEQUENCES" { session.sequences = Sequences() }
     return StatementResult(tag: "DISCARD " + target)

@@ -151,9 +151,10 @@ package final class AdvisoryLocks {
     return true
   }
 
-  /// Releases the locks of the session, but not those of its transaction.
-  package func releaseAll() {
+  /// Releases the locks of the session, but not those of its transaction. Throws a fatal error if they have been lost.
+  package func releaseAll() throws {
     guard !held.isEmpty else { return }
+    try verify()
     if held.count > Self.locksPerCall { session.leaveLane() }
     let locks = held.keys.sorted {
       $0.key == $1.key ? $0.isExclusive && !$1.isExclusive : $0.key.lexicographicallyPrecedes($1.key)

@@ -26,7 +26,7 @@ extension FunctionTable {
       }
     }
     add("pg_advisory_unlock_all", [], .void, .volatile) { call in
-      call.session.advisoryLocks.releaseAll()
+      try call.session.advisoryLocks.releaseAll()
       return .bytes([])
     }
   }
