@@ -457,11 +457,11 @@ class T5_Locks(Case):
         first, second, writer, late = self.begin(READ_COMMITTED, 4)
         self.assertEqual([first.locking("share").get(B), second.locking("share").lookup(A, B)], [20, [10, 20]])
         write = self.blocked(first, writer.put, B, 21)
-        read = self.blocked(first, late.locking("share").get, B)
+        read = self.blocked(writer, late.locking("share").get, B)
         first.commit()
         database.wait(
             lambda: [(wait["transaction"], wait["blocked_by"]) for wait in database.lock_waits()]
-            == [(writer.id, [second.id]), (late.id, [second.id])], "both wait for the remaining holder")
+            == [(writer.id, [second.id]), (late.id, [writer.id])], "the writer waits for the remaining holder")
         second.rollback()
         write.result()
         writer.commit()
