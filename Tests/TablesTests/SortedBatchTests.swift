@@ -61,7 +61,7 @@ import Testing
     let write = try packed(body(Array(0..<20), value: ""))
     var span = ShardSpan()
     span.end = write.changes[15].key
-    span.epoch = 1
+    span.epoch = 2
     var shard = Shard(of: Self.table, span: span)
     let result = try apply(write, to: &shard)
     #expect(result == .batchFailed(operation: 15, .otherShard))
