@@ -100,7 +100,7 @@ package final class Store {
   let path: UnsafeMutablePointer<PathStep>
   /// The key of the cached walk. See Tree+Walk.swift.
   let walkedKey: UnsafeMutableRawPointer
-  let hints = SlotHints()
+  let hints: SlotHints
   let scratchPage: UnsafeMutableRawPointer
   let separators: UnsafeMutableRawPointer
   let overflowScratch: UnsafeMutableRawPointer
@@ -160,6 +160,7 @@ package final class Store {
     scratchPage = .allocate(byteCount: Page.byteCount, alignment: 4096)
     path.initialize(repeating: PathStep(page: Page(scratchPage)), count: Int(Tree.heightMax))
     walkedKey = .allocate(byteCount: LastWalk.keyCountMax, alignment: 16)
+    hints = SlotHints()
     separators = .allocate(byteCount: 2 * StoreLimits.keyCountMax, alignment: 16)
     overflowScratch = .allocate(byteCount: OverflowList.byteCountMax, alignment: 16)
     retainedScratch = .allocate(byteCount: StoreLimits.entryCountMax, alignment: 16)
