@@ -166,7 +166,7 @@ package struct SessionLock: Sendable {
   /// If true, a row that exists is returned once its writer has ended, but may be left unlocked.
   package var skipsExisting = false
   /// If set, the call fails with `locked` after this time in a row's queue. It requires cluster version 2.
-  package var patienceMilliseconds: UInt16?
+  package var timeoutMilliseconds: UInt16?
 
   package init(_ mode: LockMode, waits: Bool = true, ignoresSnapshot: Bool = false) {
     (self.mode, self.waits, self.ignoresSnapshot) = (mode, waits, ignoresSnapshot)

@@ -77,7 +77,7 @@ import Testing
     let world = try World()
     try world.beginToDelete(20, by: 1)
     var brief = SessionLock(.noKeyUpdate)
-    brief.patienceMilliseconds = 10
+    brief.timeoutMilliseconds = 10
     let reply = try world.run([.begin(.readCommitted, user: "ada"), .lockSchemaKey(world.table.id, brief)], by: 2)
     #expect(reply.failure == .locked)
     try world.beginToDelete(21, by: 3)

@@ -75,7 +75,7 @@ extension SessionCall {
     case .inspect(let keys, .latest): (keys, nil)
     case .expect(let key, _, .locked(let mode)): ([key], SessionLock(mode))
     case .inspect(let keys, .locked(let mode)): (keys, SessionLock(mode))
-    case .lock(let keys, let lock) where lock.waits && lock.patienceMilliseconds == nil: (keys, lock)
+    case .lock(let keys, let lock) where lock.waits && lock.timeoutMilliseconds == nil: (keys, lock)
     default: nil
     }
   }

@@ -7,15 +7,15 @@ import FSTables
 /// Takes table locks so that a long transaction does not make newer writers wait behind the request (Docs/Decisions/0115).
 ///
 ///     ┌─► wait for the present holders, outside the queue ─► queue briefly ─► granted
-///     └───────── release all, and double the patience ◄────────────┘ timed out
+///     └───────── release all, and double the timeout ◄─────────────┘ timed out
 ///
 /// Waiting outside the queue alone would never end on a table whose transactions overlap. A round fails only because of a transaction
-/// that has begun during it, so the patience grows only while long transactions keep arriving.
+/// that has begun during it, so the timeout grows only while long transactions keep arriving.
 struct YieldingLock {
   let storage: StorageTransaction
   let session: SessionState
 
-  private static let patienceMilliseconds: ClosedRange<UInt16> = 10...20_000
+  private static let timeoutMilliseconds: ClosedRange<UInt16> = 10...20_000
   private static let savepoint = "yielding lock"
 
   /// `attempt` locks the `keys` with the request that it is given. Throws 55P03 after `lock_timeout`, 40P01, or 57014.
@@ -25,17 +25,17 @@ struct YieldingLock {
     // At version 1, the transaction already holds exclusive locks.
     guard try session.isFinalized(at: .second) else { return try attempt(request) }
     let deadline = session.settings.current.lockTimeout.map { session.host.now + $0 } ?? .never
-    var patience = Self.patienceMilliseconds.lowerBound
+    var timeout = Self.timeoutMilliseconds.lowerBound
     try storage.addDeferred(.savepoint(Self.savepoint))
     while true {
       try storage.execute(keys().map { .awaitHolders($0, mode) })
-      request.patienceMilliseconds = patience
+      request.timeoutMilliseconds = timeout
       do {
         try attempt(request)
         return try storage.addDeferred(.release(savepoint: Self.savepoint))
       } catch let error as SQLError where error.state == .lockNotAvailable && session.host.now < deadline {
         try storage.rollBack(toSavepoint: Self.savepoint)
-        patience = min(2 * patience, Self.patienceMilliseconds.upperBound)
+        timeout = min(2 * timeout, Self.timeoutMilliseconds.upperBound)
       }
     }
   }

@@ -29,7 +29,7 @@ final class SessionMover {
     slots[lanes.own.index].utilizationPercent.store(average, ordering: .relaxed)
     let since = exchange(&lastRound, with: now)
     guard sql.count(of: .connection) > 0 else { return }
-    // In a fixed order, a session that cannot move would take the same vacancy in every round.
+    // In a fixed order, a session that cannot move would be chosen again in every round.
     let candidates = connections.clientConnections.filter { $0.postgreSQL?.fiber != nil }.shuffled()
     let percents: [Int?] = slots.map {
       $0.isServing.load(ordering: .relaxed) ? $0.utilizationPercent.load(ordering: .relaxed) : nil

@@ -24,7 +24,7 @@ final class LinkWorkers {
   private var suspended: [(node: NodeID, until: Instant)] = []
 
   private static let suspensionTime = Nanoseconds.seconds(60)
-  /// Longer than an election timeout, because giving up on a worker may cost the whole round.
+  /// Longer than an election timeout, because cancelling a worker may cost the whole round.
   private static let silenceMax = Nanoseconds.seconds(1)
   private static let checkInterval = Nanoseconds.milliseconds(250)
 

@@ -21,7 +21,7 @@ final class AdvisoryLockService {
     let id: SessionID
     private let openTransactions: () -> [Transaction?]
     var acquisition: AdvisoryAcquisition?
-    /// Whether the driver has been told to end the session.
+    /// Whether the driver has been notified that it must end the session.
     var isEnding = false
 
     init(_ id: SessionID, _ openTransactions: @escaping () -> [Transaction?]) {

@@ -256,7 +256,7 @@ final class StatementRunner {
           since: wanted.ignoresSnapshot ? nil : transaction.snapshot,
           returnsRows: found != nil)
         request.waits = wanted.waits
-        if let patience = wanted.patienceMilliseconds { request.queueing = .briefly(milliseconds: patience) }
+        if let timeout = wanted.timeoutMilliseconds { request.queueing = .briefly(milliseconds: timeout) }
         return transaction.request(.lock(request))
       } take: { [self] response, rows in
         guard case .rows(let states, let shard) = response else { return nil }
