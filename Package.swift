@@ -160,7 +160,8 @@ let package = Package(
     sql("FSSQLSession", ["FSSQLExecutor", "FSCPgQuery"]),
     sql("FSSQLDefinitions", ["FSSQLSession"], cold),
     sql("FSSQLSystemCatalog", ["FSSQLSession"], cold),
-    sql("FSSQL", ["FSSQLDefinitions", "FSSQLSystemCatalog"]),
+    sql("FSSQLProcedural", ["FSSQLSession"]),
+    sql("FSSQL", ["FSSQLDefinitions", "FSSQLProcedural", "FSSQLSystemCatalog"]),
     target("FSPGWire", ["FSSQL", "FSEncoding", "FSPrimitives"], hot),
 
     // I/O and cryptography

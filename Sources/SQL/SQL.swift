@@ -14,6 +14,7 @@
 //
 //     SQL                                   the entry points
 //     SQLDefinitions    SQLSystemCatalog    CREATE, ALTER and GRANT; system tables and system functions
+//     SQLProcedural                         PL/pgSQL
 //     SQLSession                            sessions, transactions and statements' contexts
 //     SQLExecutor                           runs plans
 //     SQLStorage                            stored rows, the node's transaction, vectors and temporary files
