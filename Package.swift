@@ -124,6 +124,8 @@ let package = Package(
     systemLibrary("FSCBlkid", pkgConfig: "blkid", debian: "libblkid-dev"),
     systemLibrary("FSCYaml", pkgConfig: "yaml-0.1", debian: "libyaml-dev"),
     systemLibrary("FSCExpat", pkgConfig: "expat", debian: "libexpat1-dev"),
+    systemLibrary("FSCCrypt", pkgConfig: "libcrypt", debian: "libcrypt-dev"),
+    .systemLibrary(name: "FSCStemmer", path: folder("FSCStemmer")),
     .systemLibrary(name: "FSCPgQuery", path: folder("FSCPgQuery")),
     target("FSPrimitives", ["FSCLinux"]),
     target("FSEncoding", ["FSPrimitives"]),
@@ -152,7 +154,7 @@ let package = Package(
     // SQL, which is a client of the node. Sources/SQL/SQL.swift has a map.
     sql("FSSQLTypes", ["FSCPgQuery", "FSCFiber"]),
     sql("FSSQLSyntax", ["FSSQLTypes", "FSCPgQuery"]),
-    sql("FSSQLFunctions", ["FSSQLTypes", "FSCPCRE2", "FSCOpenSSL"]),
+    sql("FSSQLFunctions", ["FSSQLTypes", "FSCPCRE2", "FSCOpenSSL", "FSCStemmer", "FSCCrypt"]),
     sql("FSSQLCatalog", ["FSSQLTypes", "FSSQLSyntax", "FSCOpenSSL"]),
     sql("FSSQLPlanner", ["FSSQLFunctions", "FSSQLCatalog"]),
     sql("FSSQLStorage", ["FSSQLPlanner", "FSCOpenSSL", "FSCZstd"]),
