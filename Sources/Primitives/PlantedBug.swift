@@ -227,6 +227,8 @@
     case leafScanIgnoresVersions = "leaf-scan-ignores-versions"
     /// A parallel scan drops the blocks that are still being processed when a direct read is declined.
     case parallelScanLosesBlock = "parallel-scan-loses-block"
+    /// A transaction commits before its AFTER triggers run, which then write in a transaction of their own.
+    case triggerNotAtomic = "trigger-not-atomic"
 
     /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?
