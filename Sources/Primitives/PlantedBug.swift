@@ -227,6 +227,12 @@
     case leafScanIgnoresVersions = "leaf-scan-ignores-versions"
     /// A parallel scan drops the blocks that are still being processed when a direct read is declined.
     case parallelScanLosesBlock = "parallel-scan-loses-block"
+    /// Notifications are committed independently of their transaction.
+    case notificationOutsideTransaction = "notification-outside-transaction"
+    /// A commit reads the end of the notification queue before it has locked it.
+    case notificationQueueNotLocked = "notification-queue-not-locked"
+    /// A page of notifications that two sessions have read at the same time is delivered twice.
+    case notificationRepeated = "notification-repeated"
     /// A transaction commits before its AFTER triggers run, which then write in a transaction of their own.
     case triggerNotAtomic = "trigger-not-atomic"
 
