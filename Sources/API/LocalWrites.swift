@@ -18,6 +18,9 @@ package protocol LocalWrites: AnyObject {
   /// is full or the transaction has ended.
   func write(_ key: [UInt8], _ row: [UInt8]?, in slot: SessionRequest.Slot) -> Bool
 
+  /// Executes `savepoint`, `release`, `setCommands` or `useSnapshot`. Returns false to decline.
+  func apply(_ call: SessionCall, in slot: SessionRequest.Slot) -> Bool
+
   /// Whether this lane leads one shard with a whole table and a key, in which no transaction has a lock. A write outside
   /// any transaction is then one command, and waits for nobody.
   func leadsWithoutLocks(_ table: TableID, and key: [UInt8]) -> Bool

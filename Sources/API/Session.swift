@@ -13,6 +13,9 @@ package struct SessionID: Hashable, Comparable, Sendable {
   package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
+/// Identifies a statement that must not see its transaction's later writes (Docs/Decisions/0124). Zero stands for none.
+package typealias CommandNumber = UInt32
+
 /// One step of a request.
 package enum SessionCall: Sendable {
   /// Begins a transaction, whose begin timestamp is also its first snapshot. The result is `began`.
@@ -31,6 +34,11 @@ package enum SessionCall: Sendable {
   case useSnapshot(Timestamp)
   /// Lets garbage collection pass the snapshots that a read committed slot has used so far. It needs no transaction.
   case releaseSnapshot
+  /// Makes a transaction that has not read yet continue as if it had begun at this snapshot. Fails with `mismatch` unless the
+  /// transaction that began at `exporter`, and protects the snapshot, is known to be active.
+  indirect case importSnapshot(Timestamp, exporter: Timestamp)
+  /// Lists the commands that may still read, oldest first. Each sees the writes before the first call that has listed it.
+  case setCommands([CommandNumber])
   /// Fails with `mismatch` unless the key has this row. Without a lock, the key must be that of a catalog's version.
   case expect([UInt8], row: [UInt8]?, SessionRead)
   /// Reads rows at the snapshot. The result is `rows`.
@@ -198,6 +206,8 @@ package struct SessionRequest: Sendable {
   package var reportsShards = false
   /// Whether the calls belong to a statement that drops or truncates. See `ShardRequest.freesSpace`.
   package var freesSpace = false
+  /// If `setCommands` has listed this command, reads at the snapshot ignore the transaction's writes since then.
+  package var command: CommandNumber = 0
   /// The span of the statement, if it is traced.
   package var trace: SpanContext?
 

@@ -138,6 +138,8 @@ final class MemoryHost: SessionHost {
     var locks: Set<[UInt8]> = []
     var lockedTables: [TableID] = []
     var duplicates: [RunDuplicate] = []
+    /// The writes that each command sees.
+    var commands: [CommandNumber: [[UInt8]: [UInt8]?]] = [:]
     var savepoints: [(name: String, writes: [[UInt8]: [UInt8]?], lockedTables: [TableID])] = []
   }
 
@@ -159,7 +161,10 @@ final class MemoryHost: SessionHost {
   func execute(_ request: SessionRequest) -> SessionReply {
     var (results, failure) = ([SessionResult](), SessionFailure?.none)
     for call in request.calls where failure == nil {
-      if let result = execute(call, &transactions[request.slot, default: Transaction()]) {
+      if call.usesSnapshot, let writes = transactions[request.slot]?.commands[request.command] {
+        var earlier = Transaction(writes: writes)
+        if let result = execute(call, &earlier) { results.append(result) } else { failure = .mismatch }
+      } else if let result = execute(call, &transactions[request.slot, default: Transaction()]) {
         results.append(result)
       } else {
         failure = .mismatch
@@ -230,7 +235,10 @@ final class MemoryHost: SessionHost {
     case .dropTable(let name): node.setTables(node.directory.tables.filter { $0.name != name })
     case .takeLeaderSnapshot, .revokeLeases, .useSnapshot, .refreshDirectory, .storeWrites, .setAnchor: break
     case .lockSchemaKey, .awaitHolders, .raiseSchemaEpoch: break
-    case .advisory, .releaseSnapshot: break
+    case .advisory, .releaseSnapshot, .importSnapshot: break
+    case .setCommands(let numbers):
+      let seen = numbers.map { ($0, transaction.commands[$0] ?? transaction.writes) }
+      transaction.commands = Dictionary(uniqueKeysWithValues: seen)
     case .perform(.diagnostics(let request)): return .reply(node.answer(request))
     case .join, .commitOnce, .perform: preconditionFailure("only the row API makes these calls")
     }

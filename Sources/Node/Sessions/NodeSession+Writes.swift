@@ -27,6 +27,18 @@ extension NodeSession: LocalWrites {
     return components.directWrites.write(key, row, in: transaction)
   }
 
+  func apply(_ call: SessionCall, in name: SessionRequest.Slot) -> Bool {
+    guard let transaction = slot(name).transaction, transaction.end == nil else { return false }
+    switch call {
+    case .savepoint(let savepoint): return components.coordinator.addSavepoint(savepoint, to: transaction) == nil
+    case .release(let savepoint): return transaction.buffer.release(savepoint: savepoint)
+    case .setCommands(let commands): transaction.buffer.setCommands(commands)
+    case .useSnapshot(let timestamp): slot(name).use(timestamp)
+    default: return false
+    }
+    return true
+  }
+
   func leadsWithoutLocks(_ table: TableID, and key: [UInt8]) -> Bool {
     guard let replica = key.withBytes({ components.directReads.leader(of: $0, at: nil) }) else { return false }
     return replica.machine.ownsWhole(table) && replica.locks?.count ?? 0 == 0

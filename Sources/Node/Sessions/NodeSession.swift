@@ -170,7 +170,9 @@ final class NodeSession: LocalSession {
     let slot = slot(run.request.slot)
     switch call {
     case .begin, .beginWithoutSnapshot, .join: rollBackTransaction(in: slot)
-    default: break
+    case .importSnapshot(_, let exporter):
+      guard components.monitor.hasTransaction(begunAt: exporter) else { return finish(run, .mismatch) }
+    default: slot.command = run.request.command
     }
     if run.request.freesSpace, lane.catalog.clusterVersion >= .second { slot.owned?.freesSpace = true }
     if case .commit = call {

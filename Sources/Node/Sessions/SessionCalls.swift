@@ -68,6 +68,7 @@ final class SessionCalls {
       slot.transaction = transaction
       slot.snapshot = id.begin
       slot.isJoined = true
+      transaction.buffer.setCommands([])
       done(.success(.began(id.begin)))
     case .perform(let operation):
       client.call(operation, until: limits.statement == .never ? deadline : limits.statement) {
@@ -186,6 +187,14 @@ final class SessionCalls {
     case .useSnapshot(let timestamp):
       slot.use(timestamp)
       finish(nil)
+    case .importSnapshot(let timestamp, let exporter):
+      guard exporter <= timestamp, timestamp <= transaction.id.begin else { return done(.failure(.mismatch)) }
+      transaction.firstSnapshot = timestamp
+      slot.use(timestamp)
+      finish(nil)
+    case .setCommands(let commands):
+      transaction.buffer.setCommands(commands)
+      finish(nil)
     case .expect(let key, let row, let mode):
       if isLeased(key, row: row, mode, slot) { return finish(nil) }
       read([key], mode, isTracked: false, slot, transaction, limits) { result in
@@ -203,7 +212,8 @@ final class SessionCalls {
     case .scan(let range, let limit, let validation):
       let isTracked = validation == .always || validation == .ifSerializable && transaction.tracksReads
       statements.scan(
-        range, limit: limit, at: slot.snapshot, isTracked: isTracked, in: transaction, until: readDeadline
+        range, limit: limit, at: slot.snapshot, before: transaction.buffer.generation(of: slot.command),
+        isTracked: isTracked, in: transaction, until: readDeadline
       ) {
         deliver($0.map { .page($0.rows, rest: $0.rest) }.mapError(SessionFailure.problem))
       }
@@ -306,7 +316,14 @@ final class SessionCalls {
     let timestamp: Timestamp?
     switch mode {
     case .locked(let mode): return lock(keys, SessionLock(mode), in: transaction, limits, then: done)
-    case .snapshot: timestamp = slot.snapshot
+    case .snapshot:
+      if let generation = transaction.buffer.generation(of: slot.command) {
+        return statements.get(
+          keys, at: slot.snapshot, before: generation, isTracked: isTracked, in: transaction,
+          until: min(deadline, limits.statement)
+        ) { done($0.mapError(SessionFailure.problem)) }
+      }
+      timestamp = slot.snapshot
     case .latest: timestamp = nil
     }
     statements.get(

@@ -1,9 +1,12 @@
+import FSAPI
 import FSPrimitives
 
 /// A session's transaction, and the timestamp at which it currently reads.
 final class TransactionSlot {
   var transaction: Transaction?
   var snapshot = Timestamp.zero
+  /// See `SessionRequest.command`.
+  var command: CommandNumber = 0
   /// Whether the transaction belongs to a client of the row API.
   var isJoined = false
   /// Protects the last local snapshot, which may precede the transaction.

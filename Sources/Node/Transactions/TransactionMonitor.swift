@@ -102,6 +102,12 @@ final class TransactionMonitor {
     }
   }
 
+  /// Whether any lane is known to have this transaction. Another lane reports it within two intervals of its begin.
+  func hasTransaction(begunAt begin: Timestamp) -> Bool {
+    coordinator.transactions.contains { $0.id.begin == begin }
+      || reports.contains { lane.now - $0.receivedAt <= Self.reportLifetime && $0.active.contains(begin) }
+  }
+
   /// The oldest begin of a transaction or local snapshot in the cluster. One that is too new to be reported is covered by the
   /// minimum retention of the history.
   var oldestBegin: Timestamp? {

@@ -97,6 +97,28 @@ final class StatementRunner {
     }
   }
 
+  /// Like the other `get` with a timestamp, but ignores the transaction's writes from a generation on.
+  func get(
+    _ keys: [[UInt8]], at timestamp: Timestamp, before generation: UInt32, isTracked: Bool, in transaction: Transaction,
+    until deadline: Instant, then done: @escaping (Result<[RowState], Problem>) -> Void
+  ) {
+    let found = Found()
+    let stored = sorted(keys).filter { transaction.buffer[$0]?.lastWrite(before: generation) == nil }
+    fetch(
+      stored, at: timestamp, before: generation, isTracked: isTracked, in: transaction, into: found, until: deadline
+    ) {
+      if let problem = $0 { return done(.failure(problem)) }
+      let fetched = found.byKey
+      let states = keys.compactMap { key -> RowState? in
+        guard let entry = transaction.buffer[key], let write = entry.lastWrite(before: generation) else {
+          return fetched[key]
+        }
+        return RowState(version: entry.version, storedBytes: entry.storedBytes, row: write.row, isOwn: true)
+      }
+      done(.success(states))
+    }
+  }
+
   /// Locks rows and returns their latest versions.
   func lock(
     _ keys: [[UInt8]], _ request: SessionLock, in transaction: Transaction, until deadline: Instant,
@@ -202,15 +224,15 @@ final class StatementRunner {
   }
 
   private func fetch(
-    _ keys: [[UInt8]], at timestamp: Timestamp?, isTracked: Bool, in transaction: Transaction, into found: Found,
-    until deadline: Instant,
+    _ keys: [[UInt8]], at timestamp: Timestamp?, before generation: UInt32? = nil, isTracked: Bool,
+    in transaction: Transaction, into found: Found, until deadline: Instant,
     then done: @escaping ShardClient.Completion
   ) {
     let readSetMax = lane.settings.transactions.readSetMax
     client.forEach(client.partition(keys, countMax: TransactionLimits.keysMax, key: { $0 }, bytes: \.count)) {
       [self] run, next in
       client.sendAll(run, until: deadline) {
-        transaction.request(.get($0, at: timestamp))
+        transaction.request(.get($0, at: timestamp), before: generation)
       } take: { response, keys in
         guard case .rows(let states, _) = response else { return nil }
         for (key, state) in zip(keys, states) {
@@ -318,13 +340,15 @@ final class StatementRunner {
   }
 
   /// Like the other `scan`, as of a timestamp and without locks. A tracked range is validated at commit.
+  /// The transaction's writes from `generation` on are ignored.
   func scan(
-    _ range: KeyRange, limit: Int, at timestamp: Timestamp, isTracked: Bool, in transaction: Transaction,
-    until deadline: Instant,
+    _ range: KeyRange, limit: Int, at timestamp: Timestamp, before generation: UInt32? = nil, isTracked: Bool,
+    in transaction: Transaction, until deadline: Instant,
     then done: @escaping (Result<(rows: [KeyedRow], rest: KeyRange?), Problem>) -> Void
   ) {
     let scan = Scan(transaction: transaction, limit: limit, timestamp: timestamp, deadline: deadline, rest: range)
     scan.isTracked = isTracked
+    scan.generation = generation
     continueScan(scan) { done($0.map { .failure($0) } ?? .success((scan.rows, scan.rest))) }
   }
 
@@ -334,6 +358,7 @@ final class StatementRunner {
     let timestamp: Timestamp
     let deadline: Instant
     var isTracked = false
+    var generation: UInt32?
     var rest: KeyRange?
     var rows: [KeyedRow] = []
     var bytes = 0
@@ -351,12 +376,12 @@ final class StatementRunner {
       scan.requests < Self.scanRequestsMax
     else { return done(nil) }
     let (transaction, wanted) = (scan.transaction, scan.limit - scan.rows.count)
-    let request = transaction.request(.scan(range, limit: wanted, at: scan.timestamp))
+    let request = transaction.request(.scan(range, limit: wanted, at: scan.timestamp), before: scan.generation)
     client.send(request, until: scan.deadline) { [self] result in
       guard case .success(.page(let stored, let examined)) = result else {
         return done(client.problem(result, for: request))
       }
-      let (rows, covered) = transaction.buffer.overlay(stored, in: examined, limit: wanted)
+      let (rows, covered) = transaction.buffer.overlay(stored, in: examined, limit: wanted, before: scan.generation)
       if scan.isTracked { transaction.reads.add(covered, countMax: lane.settings.transactions.readSetMax) }
       scan.rows += rows
       scan.bytes += rows.reduce(0) { $0 + $1.key.count + $1.row.count }

@@ -26,6 +26,8 @@ final class Transaction {
   /// Tables from this ID on may have been created after the transaction began.
   let firstNewTable: TableID
 
+  /// The begin timestamp, or an earlier one that the transaction has imported.
+  var firstSnapshot: Timestamp
   /// When the last request ended.
   var usedAt: Instant
   /// When the transaction began, or last stored a part of a run. `transaction-timeout` counts from then.
@@ -86,16 +88,17 @@ final class Transaction {
     beganAt = now
     usedAt = now
     progressAt = now
+    firstSnapshot = id.begin
     oldestRead = id.begin
     buffer = WriteBuffer(seed: seed)
   }
 
   /// The timestamp of all reads, or nil if each statement has its own.
-  var snapshot: Timestamp? { isolation == .readCommitted ? nil : id.begin }
+  var snapshot: Timestamp? { isolation == .readCommitted ? nil : firstSnapshot }
   /// The oldest timestamp whose row versions and stored tables the transaction needs, or nil if it needs none.
   var oldestSnapshot: Timestamp? {
     // Intents that were rolled back can be in a table that no lock protects any more, and the commit has to reach them.
-    guard isolation == .readCommitted, buffer.discarded.isEmpty else { return id.begin }
+    guard isolation == .readCommitted, buffer.discarded.isEmpty else { return firstSnapshot }
     return isInteractive && !isBusy ? nil : oldestRead
   }
   /// Whether reads are validated at commit.
@@ -112,6 +115,13 @@ final class Transaction {
     request.freesSpace = freesSpace
     if let runs { request.intentsMax = runs.intentsMax }
     return request
+  }
+
+  /// Returns a request that reads none of the transaction's intents from a generation on, as if they had been rolled back.
+  func request(_ action: ShardRequest.Action, before generation: UInt32?) -> ShardRequest {
+    var limited = request(action)
+    if let generation { limited.discarded.append(generation..<UInt32.max) }
+    return limited
   }
 
   var mustSpillLocks: Bool { buffer.count >= lockSpillThreshold }

@@ -240,7 +240,7 @@ final class TransactionCommitter {
     _ checks: LockChecks, ranges: [KeyRange], of transaction: Transaction, through timestamp: Timestamp?,
     until deadline: Instant, then done: @escaping ShardClient.Completion
   ) {
-    let since = transaction.tracksReads ? transaction.id.begin : nil
+    let since = transaction.tracksReads ? transaction.firstSnapshot : nil
     let runs = client.partition(
       checks.rows.map { $0.check }, countMax: TransactionLimits.keysMax, key: { $0.key }, bytes: { $0.key.count })
     client.forEach(runs) { [self] run, next in
@@ -269,7 +269,7 @@ final class TransactionCommitter {
     _ range: KeyRange, of transaction: Transaction, through timestamp: Timestamp, until deadline: Instant,
     then done: @escaping ShardClient.Completion
   ) {
-    let request = transaction.request(.checkRange(range, since: transaction.id.begin, through: timestamp))
+    let request = transaction.request(.checkRange(range, since: transaction.firstSnapshot, through: timestamp))
     client.send(request, until: deadline) { [self] result in
       guard case .success(.page(_, let covered)) = result else { return done(client.problem(result, for: request)) }
       guard let rest = range.rest(after: covered) else { return done(nil) }

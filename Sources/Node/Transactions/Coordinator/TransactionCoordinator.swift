@@ -164,7 +164,8 @@ final class TransactionCoordinator {
       return Self.noSavepoint(name)
     }
     transaction.runs?.abandon(from: generations.lowerBound)
-    guard transaction.buffer.discarded.count <= TransactionLimits.discardedMax else {
+    // A read on behalf of a command adds one more range.
+    guard transaction.buffer.discarded.count < TransactionLimits.discardedMax else {
       let problem = Problem.transactionTooLarge("roll back large writes \(TransactionLimits.discardedMax) times")
       abort(transaction, because: problem)
       return problem

@@ -1,3 +1,4 @@
+import FSAPI
 import FSEncoding
 import FSPrimitives
 import FSTables
@@ -7,6 +8,8 @@ import FSTables
 /// The *generation* increases at every savepoint and whenever the writes are taken to be stored as intents. A rollback
 /// to a savepoint drops the locks and writes from its generation on. Intents cannot be dropped here, so their generations
 /// are listed in `discarded`, which the shards honour.
+///
+/// A *command* also starts a generation. Its reads ignore the writes from that generation on (Docs/Decisions/0124).
 ///
 /// Finding or adding a row takes O(log n) steps, or O(1) in ascending order. The rows are kept in key order, so a scan visits only its range and a commit
 /// sorts nothing. They are also kept in the order in which they were locked, and so a rollback visits only what it undoes.
@@ -28,11 +31,17 @@ final class WriteBuffer {
     fileprivate var exists: Bool
     fileprivate var isIntent: Bool
     fileprivate(set) var write: Write?
-    /// The writes that a rollback to a savepoint can restore, oldest first. There is at most one for each generation.
+    /// The writes that a rollback to a savepoint can restore or a command can read, oldest first; one for each generation.
     /// Nil is cheaper to copy than an empty array.
     fileprivate var earlierWrites: [Write]?
 
     var isWritten: Bool { write != nil }
+
+    /// Returns the latest write of an earlier generation, or of any for nil.
+    func lastWrite(before generation: UInt32?) -> Write? {
+      guard let generation, let latest = write, latest.generation >= generation else { return write }
+      return earlierWrites?.last { $0.generation < generation }
+    }
 
     /// The mode that a commit requires of a row that is not written. With the row's version, any mode that excludes writers will do.
     var checkedMode: LockMode { mode.isValidatedByHolder ? mode : .share }
@@ -61,6 +70,8 @@ final class WriteBuffer {
 
   private var entries: OrderedKeyMap<Entry>
   private var savepoints: [(name: String, generation: UInt32)] = []
+  /// Oldest first. Nil is cheaper than an empty array.
+  private var commands: [(number: CommandNumber, generation: UInt32)]?
   /// The undo log: each row's first write after each savepoint, oldest first.
   private var undoLog: [(generation: UInt32, position: Int)] = []
   /// The upgrades of locks after a savepoint, oldest first, each with the mode that it replaced.
@@ -149,15 +160,27 @@ final class WriteBuffer {
     guard let position = position(of: key), entries[position].mode.allowsWrite else {
       preconditionFailure("a row is locked before it is written")
     }
-    // An earlier write is needed only if a savepoint lies in between.
-    let isLogged = removeWrites(at: position, from: savepoints.last?.generation ?? 0)
+    // An earlier write is needed only if a savepoint or a command lies in between.
+    let boundary = max(savepoints.last?.generation ?? 0, commands?.last?.generation ?? 0)
+    let isLogged = removeWrites(at: position, from: boundary)
     if !isLogged, !savepoints.isEmpty { undoLog.append((generation, position)) }
-    if let earlier = entries[position].write {
-      if entries[position].earlierWrites == nil { entries[position].earlierWrites = [] }
-      entries[position].earlierWrites?.append(earlier)
-    }
+    if let earlier = entries[position].write { keep(earlier, at: position) }
     entries[position].write = Write(generation: generation, row: row)
     count(keyBytes: key.count, rowBytes: row?.count ?? 0, sign: 1)
+  }
+
+  /// Keeps a write that is being replaced, and drops the ones before it whose savepoints and commands have ended. A loop that
+  /// changes one row thus keeps few versions.
+  @inline(never) private func keep(_ write: Write, at position: Int) {
+    let savepoint = savepoints.last { $0.generation <= write.generation }?.generation ?? 0
+    let command = commands?.last { $0.generation <= write.generation }?.generation ?? 0
+    var kept = entries[position].earlierWrites.take() ?? []
+    while let last = kept.last, last.generation >= max(savepoint, command) {
+      count(keyBytes: entries.key(at: position).count, rowBytes: last.row?.count ?? 0, sign: -1)
+      kept.removeLast()
+    }
+    kept.append(write)
+    entries[position].earlierWrites = kept
   }
 
   /// Removes a row's writes of a generation and later ones. Returns whether there were any.
@@ -207,8 +230,11 @@ final class WriteBuffer {
   /// Applies the buffered writes to the stored rows of a range.
   ///
   /// - Parameter stored: All stored rows of the range, in scan order.
+  /// - Parameter generation: If set, the writes from this generation on are ignored.
   /// - Returns: The first `limit` rows that the transaction sees, in scan order, and the part of the range that they cover.
-  func overlay(_ stored: [KeyedRow], in range: KeyRange, limit: Int) -> (rows: [KeyedRow], covered: KeyRange) {
+  func overlay(_ stored: [KeyedRow], in range: KeyRange, limit: Int, before generation: UInt32? = nil) -> (
+    rows: [KeyedRow], covered: KeyRange
+  ) {
     var next = writeBytes > 0 ? nextWrite(in: range, after: nil) : nil
     guard next != nil || stored.count > limit else { return (stored, range) }
     var rows: [KeyedRow] = []
@@ -219,6 +245,10 @@ final class WriteBuffer {
         rows += rest.prefix(limit + 1 - rows.count)
         break
       }
+      guard let write = entries[position].lastWrite(before: generation) else {
+        next = nextWrite(in: range, after: position)
+        continue
+      }
       if let row = rest.first {
         let order = row.key.withBytes { entries.compare(position, with: $0) }
         let isStoredFirst = range.isDescending ? order < 0 : order > 0
@@ -228,7 +258,7 @@ final class WriteBuffer {
           continue
         }
       }
-      if let row = entries[position].write?.row { rows.append(KeyedRow(key: entries.key(at: position), row: row)) }
+      if let row = write.row { rows.append(KeyedRow(key: entries.key(at: position), row: row)) }
       next = nextWrite(in: range, after: position)
     }
     guard rows.count > limit else { return (rows, range) }
@@ -346,6 +376,21 @@ final class WriteBuffer {
     storedBefore = generation
     return generation - 1
   }
+
+  // MARK: Commands
+
+  /// See `SessionCall.setCommands`. Commands end in the reverse order of their starts.
+  func setCommands(_ numbers: [CommandNumber]) {
+    var list = commands.take() ?? []
+    let keptCount = zip(list, numbers).prefix { $0.0.number == $0.1 }.count
+    list.removeSubrange(keptCount...)
+    if keptCount < numbers.count { generation += 1 }
+    for number in numbers[keptCount...] { list.append((number, generation)) }
+    commands = list
+  }
+
+  /// Returns the first generation that a command does not see, or nil if it sees all.
+  func generation(of command: CommandNumber) -> UInt32? { commands?.last { $0.number == command }?.generation }
 
   // MARK: Savepoints
 
