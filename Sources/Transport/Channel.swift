@@ -80,6 +80,20 @@ package final class Channel {
 
   package var isSecure: Bool { session != nil }
 
+  /// The channel binding `tls-server-end-point` of an open server (RFC 5929, section 4.1): its certificate, hashed with the
+  /// function of that certificate's signature. Nil for plaintext, and for a signature without one, such as Ed25519.
+  var serverEndPoint: [UInt8]? {
+    guard state == .open, let session, let certificate = SSL_get_certificate(session) else { return nil }
+    var function: Int32 = 0
+    guard X509_get_signature_info(certificate, &function, nil, nil, nil) == 1, function != NID_undef else { return nil }
+    if function == NID_md5 || function == NID_sha1 { function = NID_sha256 }
+    var hash = [UInt8](repeating: 0, count: Int(EVP_MAX_MD_SIZE))
+    var count: UInt32 = 0
+    guard let digest = EVP_get_digestbyname(OBJ_nid2sn(function)), X509_digest(certificate, digest, &hash, &count) == 1
+    else { return nil }
+    return Array(hash.prefix(Int(count)))
+  }
+
   /// Writes a client's first handshake flight. Does nothing for plaintext.
   package func start(output: OutputBuffer) {
     guard let session, let memory, state == .handshaking else { return }

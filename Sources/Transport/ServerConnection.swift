@@ -85,6 +85,8 @@ package final class ServerConnection {
   /// The peer's identity. It is `.none` before `.opened` and for plaintext.
   package var identity: PeerIdentity { channel.identity }
   package var isSecure: Bool { channel.isSecure }
+  /// The hash of the server's certificate to which a login can be bound, if there is one.
+  package var channelBinding: [UInt8]? { channel.serverEndPoint }
 
   /// Switches to the CAs of a reloaded context. Returns false if they no longer include the CA of the peer's certificate.
   package func adopt(_ context: TLSContext) -> Bool { channel.adopt(context) }
