@@ -23,6 +23,12 @@ package struct DiagnosticRequest: Equatable, Sendable {
     package static let terminateSession = Kind(8)
     /// The members of `GET /v1/diagnostics` from which `GET /v1/warnings` is derived.
     package static let workload = Kind(9)
+    /// The bytes of stored tables in each of their shards. The `numbers` are table ids.
+    package static let tableSizes = Kind(10)
+    /// SQL's counts of scans, writes and transactions. The `numbers` are pairs of OIDs: a database, and a relation or 0.
+    package static let usage = Kind(11)
+    /// Sets those counts to zero. The `numbers` are the OID of a database, and optionally that of one relation.
+    package static let resetUsage = Kind(12)
   }
 
   /// With a node, the reply is that node's, or `not-ready` if it cannot be reached. With nil, all nodes are asked, and the
@@ -39,6 +45,19 @@ package struct DiagnosticRequest: Equatable, Sendable {
   package init(_ kind: Kind, of node: NodeID?, argument: [UInt8] = []) {
     precondition(argument.count <= Self.argumentBytesMax, "the argument of a diagnostic request is within its limit")
     (self.kind, self.node, self.argument) = (kind, node, argument)
+  }
+
+  /// The most numbers in one argument, which bounds the work of a report.
+  package static let numbersMax = 128
+
+  /// Returns an argument that lists numbers, in decimal and separated by spaces.
+  package static func argument(listing numbers: [UInt32]) -> [UInt8] {
+    Array(numbers.map { String($0) }.joined(separator: " ").utf8)
+  }
+
+  package static func numbers(in argument: [UInt8]) -> [UInt32] {
+    let words = argument.split(separator: UInt8(ascii: " ")).prefix(numbersMax)
+    return words.compactMap { UInt32(String(decoding: $0, as: UTF8.self)) }
   }
 }
 

@@ -52,6 +52,10 @@ extension Node {
   package func listLocks(includesHeld: Bool) -> [ListedLock] {
     ListedLock.all(in: transactions, includesHeld: includesHeld, lane)
   }
+  /// Returns the rows of the report `tableSizes`. It may start to read pages.
+  package func measure(_ tables: [TableID]) -> [[UInt8]] {
+    tables.flatMap(TableSizes(lane: lane, replicaSet: replicaSet, pageLoader: pageLoader).rows)
+  }
   package var statistics: NodeStatistics { lane.statistics }
   /// The nodes and their addresses, as of this node's applied state.
   package var nodeDirectory: NodeDirectory { peerSet.nodeDirectory }
