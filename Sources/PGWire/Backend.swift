@@ -64,8 +64,14 @@ package final class Backend {
       output.message("R") { $0.appendBigEndian(Int32(0)) }
       let session = try Session(
         engine: engine, host: host, client: self, user: user, database: request.database,
-        parameters: request.parameters, processID: key.processID, credential: credential)
+        parameters: request.parameters, processID: key.processID, credential: credential,
+        nodeDefaults: request.nodeDefaults)
       self.session = session
+      session.observeEncoding { [unowned self] transcoder in
+        guard transcoder !== output.transcoder else { return }
+        output.transcoder = transcoder
+        descriptions = RowDescriptions()
+      }
       defer { session.close() }
       stream.endStatement()
       stream.sessionBegan(catalogName: session.catalogName)
@@ -106,6 +112,10 @@ package final class Backend {
       case .received(let added): input.didRead(added)
       case .stopping: stopDeadline = host.now + Self.stopGrace
       case .moveProposed: isMoveProposed = true
+      case .notified:
+        guard isBetweenTransactions, let session, session.canDeliverNotifications else { continue }
+        try appendNotifications(session, catchesUp: false)
+        try flush()
       case .timedOut where closingTime != nil: throw Self.stopped
       case .timedOut: throw session?.idleTimeoutError ?? Self.closed
       case .closed: throw Self.closed
@@ -173,11 +183,20 @@ package final class Backend {
     return type
   }
 
+  @inline(never) private func appendNotifications(_ session: Session, catchesUp: Bool) throws {
+    try session.deliverNotifications(catchesUp: catchesUp) { message in
+      output.notification(message)
+      try flushIfFull()
+    }
+    stream.endStatement()
+  }
+
   private func reportReady(_ session: Session) throws {
+    if session.canDeliverNotifications { try appendNotifications(session, catchesUp: true) }
     for (name, value) in session.takeParameterChanges() {
-      output.message("S") { out in
+      output.message("S") { [transcoder = output.transcoder] out in
         out.append(terminated: name)
-        out.append(terminated: value)
+        out.append(terminated: value, transcoder)
       }
     }
     let status = session.status
@@ -223,14 +242,14 @@ package final class Backend {
   private func serve(_ type: Unicode.Scalar, _ reader: inout MessageReader, _ session: Session) throws {
     switch type {
     case "Q":
-      let text = try reader.terminated()
+      let text = try queryText(&reader)
       try reader.finish()
       releaseMessage()
       try session.query(text)
       try session.sync()
     case "P":
       let name = try reader.name()
-      let text = try reader.terminated()
+      let text = try queryText(&reader)
       let types = try (0..<reader.count()).map { _ in try reader.number(OID.self) }
       try reader.finish()
       releaseMessage()
@@ -261,6 +280,11 @@ package final class Backend {
     }
   }
 
+  @inline(__always) private func queryText(_ reader: inout MessageReader) throws -> [UInt8] {
+    guard let transcoder = output.transcoder else { return try reader.terminated() }
+    return try EncodedInput(transcoder: transcoder, host: host).query(reader.terminated())
+  }
+
   private func bind(_ reader: inout MessageReader, _ session: Session) throws {
     let portal = try reader.name()
     let statement = try reader.name()
@@ -272,6 +296,16 @@ package final class Backend {
     }
     let resultFormats = try reader.formats()
     try reader.finish()
+    if let transcoder = output.transcoder {
+      var ranges = values
+      let body = try EncodedInput(transcoder: transcoder, host: host).parameters(
+        &ranges, in: reader.body, types: session.describe(statement: statement).parameters, formats: formats)
+      try body.withUnsafeBytes {
+        try session.bind(
+          portal: portal, statement: statement, formats: formats, values: ranges, in: $0, resultFormats: resultFormats)
+      }
+      return output.message("2")
+    }
     try session.bind(
       portal: portal, statement: statement, formats: formats, values: values, in: reader.body,
       resultFormats: resultFormats)
@@ -326,7 +360,11 @@ extension Backend: SessionClient {
     if let tag { output.complete(tag) } else { output.message("I") }
   }
 
-  package func notify(_ notice: SQLError) { output.report(notice) }
+  /// The statement may run for much longer, and send any number of notices.
+  package func notify(_ notice: SQLError) throws {
+    output.report(notice)
+    try flush()
+  }
 
   package func beginCopy(isInput: Bool, isBinary: Bool, columnCount: Int) throws {
     output.message(isInput ? "G" : "H") { out in

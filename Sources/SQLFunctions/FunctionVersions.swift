@@ -12,18 +12,30 @@ enum FunctionVersions {
     _pg_expandarray bit_count boolsend byteasend date_send float4send float8send get_bit int2send int4send int8send
     interval_send json_object jsonb_concat jsonb_contained jsonb_contains jsonb_delete jsonb_delete_path
     jsonb_exists_all jsonb_exists_any jsonb_object jsonb_set_lax numeric_send oidsend oidvectortypes overlaps
-    pg_char_to_encoding pg_conversion_is_visible pg_function_is_visible pg_get_function_arg_default
+    has_type_privilege pg_char_to_encoding pg_conversion_is_visible pg_function_is_visible pg_get_function_arg_default
     pg_get_function_arguments pg_get_function_identity_arguments pg_get_function_result pg_get_function_sqlbody
     pg_get_functiondef pg_get_keywords pg_get_ruledef pg_opclass_is_visible pg_operator_is_visible
     pg_opfamily_is_visible pg_statistics_obj_is_visible pg_tablespace_location pg_ts_config_is_visible
     pg_ts_dict_is_visible pg_ts_parser_is_visible pg_ts_template_is_visible regexp_instr set_bit textsend time_send
     timestamp_send timestamptz_send to_number to_regoper to_regoperator to_regproc to_regprocedure to_regrole unistr
-    uuid_send
+    uuid_send pg_export_snapshot has_function_privilege has_language_privilege
+    pg_is_other_temp_schema pg_listening_channels pg_my_temp_schema pg_notification_queue_usage pg_notify
+    _pg_char_max_length _pg_char_octet_length _pg_numeric_precision _pg_numeric_precision_radix _pg_numeric_scale
+    _pg_datetime_precision aclexplode convert pg_column_size pg_database_size pg_get_partition_constraintdef
+    pg_get_partkeydef pg_get_statisticsobjdef pg_index_column_has_property pg_index_has_property
+    pg_indexam_has_property pg_indexes_size pg_partition_root pg_partition_tree pg_postmaster_start_time
+    pg_relation_size pg_size_bytes pg_size_pretty pg_stat_clear_snapshot pg_stat_force_next_flush pg_stat_reset
+    pg_stat_reset_single_table_counters pg_table_size pg_tablespace_size pg_total_relation_size
     """.split(whereSeparator: \.isWhitespace).map(String.init))
 
   static func requiresSecondVersion(_ name: String, _ parameters: [SQLType]) -> Bool {
     switch name {
+    case "array_agg": parameters.first == .anyArray
+    case "array_fill": parameters.count == 3
+    case "array_to_json", "row_to_json": parameters.count == 2
+    case _ where JSONRecords.names.contains(name): true
     case "gcd", "lcm": parameters.first == .numeric
+    case "length" where parameters.count == 2: true
     case "like_escape": parameters.first == .bytea
     case "regexp_count", "regexp_substr": parameters.count > 2
     case "regexp_replace": parameters.contains(.int4)

@@ -15,6 +15,10 @@ package protocol PlanningContext: FunctionContext {
   var functions: FunctionTable { get }
   /// The default of an identity column. Its argument is the sequence.
   var nextIdentity: Function { get }
+  var disabledMethods: PlanMethods { get }
+  /// Takes a cursor's name and a table's OID, and returns the stored key of the cursor's current row.
+  var currentRowKey: Function { get }
+  var routineInvoker: any RoutineInvoker { get }
 
   /// Whether the current role is a superuser. It may have to read the access policy.
   func isSuperuser() throws -> Bool

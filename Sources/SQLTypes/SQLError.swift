@@ -12,6 +12,7 @@ package struct SQLState: Hashable, Sendable {
   package static let privilegeNotGranted = SQLState("01007")
   package static let connectionFailure = SQLState("08006")
   package static let protocolViolation = SQLState("08P01")
+  package static let triggeredActionException = SQLState("09000")
   package static let featureNotSupported = SQLState("0A000")
   package static let invalidGrantOperation = SQLState("0LP01")
   package static let cardinalityViolation = SQLState("21000")
@@ -53,10 +54,12 @@ package struct SQLState: Hashable, Sendable {
   package static let inFailedTransaction = SQLState("25P02")
   package static let idleInTransactionSessionTimeout = SQLState("25P03")
   package static let invalidStatementName = SQLState("26000")
+  package static let triggeredDataChangeViolation = SQLState("27000")
   package static let invalidAuthorization = SQLState("28000")
   package static let invalidPassword = SQLState("28P01")
   package static let dependentObjectsStillExist = SQLState("2BP01")
   package static let invalidCursorName = SQLState("34000")
+  package static let triggerProtocolViolated = SQLState("39P01")
   package static let invalidSavepoint = SQLState("3B001")
   package static let invalidCatalogName = SQLState("3D000")
   package static let invalidSchemaName = SQLState("3F000")
@@ -66,6 +69,7 @@ package struct SQLState: Hashable, Sendable {
   package static let insufficientPrivilege = SQLState("42501")
   package static let syntaxError = SQLState("42601")
   package static let invalidName = SQLState("42602")
+  package static let invalidColumnDefinition = SQLState("42611")
   package static let duplicateColumn = SQLState("42701")
   package static let ambiguousColumn = SQLState("42702")
   package static let undefinedColumn = SQLState("42703")
@@ -96,6 +100,7 @@ package struct SQLState: Hashable, Sendable {
   package static let indeterminateDatatype = SQLState("42P18")
   package static let invalidRecursion = SQLState("42P19")
   package static let windowingError = SQLState("42P20")
+  package static let checkOptionViolation = SQLState("44000")
   package static let insufficientResources = SQLState("53000")
   package static let diskFull = SQLState("53100")
   package static let outOfMemory = SQLState("53200")
@@ -122,6 +127,9 @@ package struct SQLState: Hashable, Sendable {
 /// starts in lower case and has no final period, while the detail and the hint are sentences.
 @usableFromInline package struct SQLError: Error, Equatable, Sendable {
   package enum Severity: String, Sendable {
+    case debug = "DEBUG"
+    case log = "LOG"
+    case info = "INFO"
     case notice = "NOTICE"
     case warning = "WARNING"
     case error = "ERROR"
@@ -144,6 +152,7 @@ package struct SQLState: Hashable, Sendable {
   package var table: String?
   package var column: String?
   package var constraint: String?
+  package var dataType: String?
   /// The name of the corresponding function in PostgreSQL. It is set only where drivers depend on it.
   package var routine: String?
   /// The node's error, if this is its translation.
@@ -179,12 +188,19 @@ package struct SQLState: Hashable, Sendable {
   package static let tooComplex = SQLError(
     .statementTooComplex, "stack depth limit exceeded",
     hint: "Simplify the statement, or reduce the nesting of its values.")
-  package static let multidimensionalArray = unsupported("an array with more than one dimension")
 
   /// Returns the error with this location, unless it has one.
   package func located(at location: Int) -> SQLError {
     var error = self
     if error.location == nil, location >= 0 { error.location = location }
+    return error
+  }
+
+  /// Appends a line to the context, unless deep recursion has already made that long.
+  package func adding(context line: String) -> SQLError {
+    guard context?.utf8.count ?? 0 < 16 << 10 else { return self }
+    var error = self
+    error.context = context.map { $0 + "\n" + line } ?? line
     return error
   }
 
@@ -273,6 +289,10 @@ package struct SQLState: Hashable, Sendable {
 
 extension SQLError {
   package static func invalidParameter(_ message: String) -> SQLError { SQLError(.invalidParameterValue, message) }
+
+  /// The `routine` of an error that RAISE has made. Its code is the author's choice, and says nothing about the node.
+  package static let raiseRoutine = "exec_stmt_raise"
+  package var isRaised: Bool { routine == Self.raiseRoutine }
 
   package var isDataException: Bool { state.code.hasPrefix("22") }
 }

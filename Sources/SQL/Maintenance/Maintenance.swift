@@ -16,6 +16,7 @@ package final class Maintenance {
   package init(engine: SQLEngine, host: any SessionHost) {
     sweeper = StorageSweeper(engine: engine, host: host)
     session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    session.nested.host = NestedDispatcher(dispatcher: nil)
   }
 
   /// Returns true if there is more to do later.

@@ -13,6 +13,7 @@ package final class RestoreService {
   package init(engine: SQLEngine, host: any SessionHost, user: String, timeout: Nanoseconds) {
     session = SessionState(engine: engine, host: host, user: user, processID: 0)
     session.startStatementTimer(timeout: timeout)
+    session.nested.host = NestedDispatcher(dispatcher: nil)
   }
 
   /// Returns the final reply. Errors are replies too, and a name that is taken gives `table-exists`.

@@ -32,6 +32,7 @@ package final class DirectTableService {
 
   package init(engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    session.nested.host = NestedDispatcher(dispatcher: nil)
   }
 
   /// Returns the table of an operation that may be served, and otherwise nil.

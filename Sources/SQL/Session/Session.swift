@@ -3,6 +3,7 @@ import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLSession
 import FSSQLStorage
@@ -28,7 +29,7 @@ package final class Session {
   package init(
     engine: SQLEngine, host: any SessionHost, client: any SessionClient, user: String, database: String?,
     parameters: [(String, String)],
-    processID: Int32, credential: LoginCredential = .token
+    processID: Int32, credential: LoginCredential = .token, nodeDefaults: [(String, String)] = []
   ) throws {
     let state = SessionState(engine: engine, host: host, user: user, processID: processID)
     self.state = state
@@ -37,21 +38,30 @@ package final class Session {
     state.credential = credential
     tracker = StatementTracker(state, blocks: blocks)
     dispatcher = StatementDispatcher(state, blocks: blocks, client: client, activity: tracker.activity)
+    state.nested.host = NestedDispatcher(dispatcher: dispatcher)
     defer { tracker.noteIdle() }
-    for (name, value) in parameters {
-      if name.asciiLowercased == "timezone" { state.leaveLane() }
-      state.initialSettings = try state.initialSettings.setting(name, to: value)
-    }
-    state.settings = (state.initialSettings, state.initialSettings)
     try state.perform(.refreshDirectory)
     if let database, database != state.database.name { try use(database) }
     do {
-      try state.settings.current.role.map(state.access.checkSetRole)
+      try InitialSettings(state).apply(node: nodeDefaults, client: parameters)
       try state.access.authorize([Requirement(object: Securable(state.database), privileges: .connect, role: user)])
     } catch {
       state.access.audit(SQLError(error))
       throw error
     }
+    guard DatabaseProperties(of: state.database, in: try state.access.policy()).allowsConnections else {
+      throw SQLError(
+        .objectNotInPrerequisiteState, "database \"\(state.database.name)\" is not currently accepting connections")
+    }
+    state.access.checksSearchPath = true
+    state.databaseUsage = engine.monitor.usage.counters(of: 0, in: state.database.oid)
+    state.namedStatements = { [unowned dispatcher] in dispatcher.statements.byName.map { ($0.key, $0.value) } }
+  }
+
+  /// Calls `observer` with the conversion that `client_encoding` needs, now and whenever that may have changed.
+  package func observeEncoding(_ observer: @escaping (Transcoder?) -> Void) {
+    state.encodingObserver = observer
+    observer(state.settings.current.transcoder)
   }
 
   private func use(_ database: String) throws {
@@ -76,6 +86,7 @@ package final class Session {
   /// Whether the node's lane holds nothing for the session.
   package var canChangeLane: Bool {
     state.currentTransaction == nil && state.advisoryLocks.isEmpty && !state.cursors.hasUnfinished
+      && state.notifications == nil
   }
 
   /// Continues with the engine of the lane to which the host has moved.
@@ -129,6 +140,16 @@ package final class Session {
     }
   }
 
+  /// Whether the session listens, and is between transactions.
+  package var canDeliverNotifications: Bool {
+    state.notifications != nil && state.currentTransaction == nil && status == .idle
+  }
+
+  /// See `SessionNotifications.deliver`. Requires `canDeliverNotifications`.
+  package func deliverNotifications(catchesUp: Bool, _ send: (ChannelMessage) throws -> Void) throws {
+    try state.notifications?.deliver(catchesUp: catchesUp, send)
+  }
+
   /// Handles an error: fails the transaction block, or rolls back an implicit transaction.
   package func abort(because error: any Error) -> SQLError {
     state.timer.stop()
@@ -140,8 +161,7 @@ package final class Session {
     tracker.noteIdle()
     try? sendNotices()
     if let error = error as? SQLError { state.access.audit(error) }
-    return error is StaleCatalog
-      ? SQLError(.serializationFailure, "the schema was changed concurrently") : SQLError(error)
+    return error is StaleCatalog ? .concurrentSchemaChange : SQLError(error)
   }
 
   /// Rolls back the transaction, because the client is gone.
@@ -151,8 +171,11 @@ package final class Session {
     portals.removeAll()
     state.advisoryLocks.close()
     blocks.rollBack()
+    state.temporary = nil
+    state.notifications?.close()
     dispatcher.statements.removeAll()
     state.internalStatements = [:]
+    state.routines.discardBodies()
     try? state.cursors.close(nil)
   }
 
@@ -234,17 +257,29 @@ package final class Session {
     defer { state.timer.stop() }
     let portal = (name.isEmpty ? finishedPortal.take() : nil) ?? Portal(statement, state)
     try portal.bind(statement, name: name, formats: resultFormats, parameterCount: values.count, state) { position in
-      guard let range = values[position] else { return .null }
+      let type =
+        types[position].definition == nil ? types[position] : state.transaction.catalog.resolved(types[position])
+      guard let range = values[position] else { return type.hasDomains ? try admit(.null, as: type) : .null }
       if range.count > SQLLimits.smallValueBytes {
         try SQLLimits.checkLimit(ofLength: range.count)
         state.noteValue(bytes: range.count)
       }
       let value = bytes.part(range.lowerBound, range.count)
-      return formats.isBinary(position)
-        ? try BinaryFormat.parse(untrusted: value, as: types[position])
-        : try TextFormat.parse(untrusted: value, as: types[position], state)
+      let parsed =
+        formats.isBinary(position)
+        ? try BinaryFormat.parse(untrusted: value, as: type)
+        : try TextFormat.parse(untrusted: value, as: type, state)
+      if case .array = parsed { return try admit(parsed, as: type) }
+      return type.hasDomains ? try admit(parsed, as: type) : parsed
     }
     portals[name] = portal
+  }
+
+  /// Checks a parameter's value. Throws 23502 or 23514, or 55000 for an array that some node could not read.
+  @inline(never) private func admit(_ value: Datum, as type: SQLType) throws -> Datum {
+    if case .array(let array) = value { _ = try array.admitted(state) }
+    if type.hasDomains { try state.transaction.confirmCatalog() }
+    return try state.statement.conform(value, to: type)
   }
 
   /// The columns are nil if the statement returns no rows.

@@ -14,8 +14,8 @@ import FSTables
 /// Starts statements of every kind, and holds a session's prepared statements.
 final class StatementDispatcher {
   private let session: SessionState
-  private let blocks: TransactionBlocks
-  private unowned let client: any SessionClient
+  let blocks: TransactionBlocks
+  unowned let client: any SessionClient
   private let activity: SessionActivity
   var statements = NamedObjects<PreparedStatement>()
 
@@ -52,6 +52,7 @@ final class StatementDispatcher {
     let columns: [ResultColumn]?
     switch statement.utility {
     case nil: columns = statement.kind == .empty ? nil : try described()
+    case .call: columns = try described()
     case .explain:
       _ = try described()
       columns = [ResultColumn(name: "QUERY PLAN", type: .text)]
@@ -81,13 +82,22 @@ final class StatementDispatcher {
         return result
       } catch let error as SQLError where isRetried && error.isTransient {
         blocks.rollBack()
-        guard session.advisoryLocks.allowsRetry(after: error, ofStatementAt: start) else { throw error }
+        guard session.advisoryLocks.allowsRetry(after: error, ofStatementAt: start),
+          session.nested.allowsRetry(ofStatementAt: start)
+        else { throw error }
         session.notices = []
         guard try session.pauseBeforeRetry(since: start) else { throw error }
         session.statement.counters.retries += 1
         try session.perform(.refreshDirectory)
       }
     }
+  }
+
+  /// See `RoutineHost.run`.
+  func runNested(_ statement: PreparedStatement) throws -> StatementResult {
+    let outer = exchange(&blocks.isInMultipleStatements, with: true)
+    defer { blocks.isInMultipleStatements = outer }
+    return try run(statement, [], rowsWanted: 1)
   }
 
   /// Begins a statement, and repeats `body` while it finds that it has used an old catalog. Only executed statements are counted.
@@ -115,6 +125,13 @@ final class StatementDispatcher {
     switch syntax {
     case .query, .modification, .transaction: preconditionFailure("the caller runs these statements")
     case .explain(_, let options): return try withCatalog { try explain(statement, options, parameters) }
+    case .call:
+      let arguments = try withCatalog { try execute(statement, parameters, rowsWanted: 1) }
+      return try session.routines.call(procedure: arguments, controlsTransaction: blocks.isAlone)
+    case .anonymousBlock(let language, let source):
+      try withCatalog { try session.transaction.confirmCatalog() }
+      try session.routines.run(block: source, language: language, controlsTransaction: blocks.isAlone)
+      return StatementResult(tag: "DO")
     case .copy(let copy):
       let count = try self.copy(copy, of: statement)
       session.statement.counters.rows = count
@@ -122,7 +139,11 @@ final class StatementDispatcher {
     case .definition(.createDatabase), .definition(.dropDatabase): return try changeDatabases(syntax, of: statement)
     case .definition(let definition) where definition.isConcurrent:
       try blocks.requireNoBlock(definition.tag + " CONCURRENTLY")
+      if try TemporaryEditor(SchemaEditor(session)).ignoresConcurrency(of: definition) {
+        return StatementResult(try define(definition, of: statement))
+      }
       try blocks.commit()
+      session.statement.routineAccess = .nothing
       try ConcurrentIndexBuild(session, database: session.database).run(
         definition, text: statement.auditedText(hidesConstants: false))
       return StatementResult(tag: definition.tag)
@@ -148,6 +169,7 @@ final class StatementDispatcher {
         try types.map { try Binder(session.statement, names: session.names()).resolve($0).type }
       }
       try prepare(statement.inner(inner), as: name, parameterTypes: resolved)
+      statements[name]?.isFromSQL = true
       return StatementResult(tag: "PREPARE")
     case .execute(let name, let arguments):
       let prepared = try self.statement(named: name)
@@ -183,13 +205,23 @@ final class StatementDispatcher {
       try blocks.requireTransaction("LOCK TABLE")
       try withCatalog { try TableLocker(session, mode: mode).lock(tables, waits: waits) }
       return StatementResult(tag: "LOCK TABLE")
+    case .notification(let command):
+      try withCatalog { try SessionNotifications.run(command, in: session) }
+      return StatementResult(tag: command.tag)
     case .withoutEffect(let tag): return StatementResult(tag: tag)
     case .unsupported(let error): throw error
     }
   }
 
   private func define(_ definition: Syntax.Definition, of statement: PreparedStatement) throws -> CommandTag {
-    try session.statement.freeingSpace(if: definition.freesSpace) {
+    let access: RoutineAccess =
+      switch definition {
+      case .createTableAs, .createWithHints(.createTableAs, _, _): .rows
+      default: .nothing
+      }
+    let outer = exchange(&session.statement.routineAccess, with: access)
+    defer { session.statement.routineAccess = outer }
+    return try session.statement.freeingSpace(if: definition.freesSpace) {
       try withCatalog {
         try AuditLog(session).recording(
           .schemaChange, definition.tag, statement: statement.auditedText(hidesConstants: false)
@@ -207,8 +239,10 @@ final class StatementDispatcher {
       try session.cursors.checkIsFree(name)
       let inner = statement.inner(.query(query))
       inner.parameterTypes = statement.parameterTypes
+      inner.returnsRowKeys = true
       let result = try withCatalog { try execute(inner, parameters, rowsWanted: nil) }
-      session.cursors.add(try Cursor(result, scrolling, isHeld: isHeld, isBinary: isBinary, session), as: name)
+      session.cursors.add(
+        try Cursor(result, scrolling, isHeld: isHeld, isBinary: isBinary, text: statement.excerpt, session), as: name)
       return StatementResult(tag: "DECLARE CURSOR")
     case .fetch(let name, let movement, let returnsRows):
       let cursor = try session.cursors.cursor(named: name)
@@ -230,12 +264,12 @@ final class StatementDispatcher {
 
   // MARK: - Queries and modifications
 
-  /// `rowsWanted` is nil for a cursor, which takes its snapshot but computes no row yet. Its rows end with the keys that it locks.
+  /// `rowsWanted` is nil for a cursor, which takes its snapshot but computes no row yet.
   private func execute(_ statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int?) throws
     -> StatementResult
   {
     var plan = try statement.plan(session)
-    if rowsWanted == nil { plan = plan.atSnapshot(adding: plan.plan.lockedKeyColumns) }
+    if rowsWanted == nil { plan = plan.atSnapshot() }
     try session.access.authorize(plan, of: statement)
     let transaction = session.transaction
     if plan.readsSystemTables, !transaction.hasDirectoryOfSnapshot {
@@ -247,7 +281,7 @@ final class StatementDispatcher {
     result.columns = plan.result
     result.countsRows = plan.result != nil
     do {
-      try statement.check(plan.result)
+      try statement.check(plan.procedure.map { $0.resultColumns } ?? plan.result)
       let query = CachedQuery.make(statement, plan, parameters: parameters, session)
       if let rows = try query?.find() {
         session.statement.counters.cacheHits = 1
@@ -284,7 +318,8 @@ final class StatementDispatcher {
     if options.analyzes {
       plan = plan.atSnapshot()
       try session.transaction.prepare(for: plan)
-      profile = try Profile(running: plan, parameters: parameters, session.statement)
+      let values = plan.variables.isEmpty ? parameters : try session.nested.parameters(of: plan)
+      profile = try Profile(running: plan, parameters: values, session.statement)
       try session.transaction.checkPreconditions()
     }
     let lines = try PlanExplainer.explain(plan, options, profile, session)
@@ -307,15 +342,20 @@ final class StatementDispatcher {
 
   /// Returns the number of rows.
   private func copy(_ copy: Syntax.Copy, of statement: PreparedStatement) throws -> Int {
-    let options = try CopyOptions(copy.options, direction: copy.direction)
+    let options = try CopyOptions(
+      copy.options, direction: copy.direction, clientEncoding: session.settings.current.transcoder)
     let progress = CopyProgress(in: activity)
     defer { progress.end() }
     switch copy.direction {
     case .to(let inner):
-      let query = statement.inner(inner)
+      var query = statement.inner(inner)
       let (result, table) = try withCatalog {
         let table = try copy.source.flatMap(copiedTable)
         progress.begin(isInput: false, table: table?.oid)
+        if let table, let name = copy.source, !table.generatedPositions.isEmpty {
+          let columns = try table.copiedColumns(copy.sourceColumns).map { $0.name }
+          query = statement.inner(Syntax.Copy.query(of: columns, from: name))
+        }
         return (try execute(query, [], rowsWanted: Batch.sizeMax), table)
       }
       var writer = CopyWriter(options, client, progress, session)
@@ -324,9 +364,7 @@ final class StatementDispatcher {
       try session.perform(.refreshDirectory)
       let (plan, table, targets) = try withCatalog {
         let binder = Binder(session.statement, names: try session.names())
-        let table = try binder.names.table(name)
-        let positions = try binder.positions(of: columns, in: table)
-        let plan = try binder.bindCopy(into: table, positions: positions)
+        let (plan, table, positions) = try binder.bindCopy(into: name, columns: columns)
         try session.access.authorize(plan, of: statement)
         try session.transaction.prepare(for: plan)
         try session.transaction.checkPreconditions()
@@ -354,7 +392,7 @@ final class StatementDispatcher {
     guard case .definition(let definition) = syntax else { preconditionFailure("the statement is a definition") }
     try blocks.requireNoBlock("CREATE DATABASE or DROP DATABASE")
     try blocks.commit()
-    session.currentTransaction = SQLTransaction(session, database: .standard)
+    session.currentTransaction = SQLTransaction(session, database: .standard, isolation: .readCommitted)
     let tag = try define(definition, of: statement)
     try blocks.commit()
     return StatementResult(tag)
@@ -372,14 +410,7 @@ final class StatementDispatcher {
       session.settingsVersion += 1
       return
     }
-    let isList = Settings.lists.contains(name.asciiLowercased)
-    // A parameter that FileStore lacks has its own error, whatever the values are.
-    let isMissing = !name.contains(".") && !Settings.isDefined(name.asciiLowercased)
-    guard isList || isMissing || values?.count ?? 1 == 1 else {
-      throw SQLError.invalidParameter("SET \(name) takes only one argument")
-    }
-    let items = name.asciiLowercased == "search_path" ? values?.map(Quoting.identifier) : values
-    try session.set(name, to: items?.joined(separator: ", "), isLocal: isLocal)
+    try session.set(name, to: values.map { try Settings.value(of: name, listing: $0) }, isLocal: isLocal)
   }
 
   private func show(_ name: String) throws -> StatementResult {
@@ -392,15 +423,20 @@ final class StatementDispatcher {
     return StatementResult(tag: "SHOW", columns: [canonical], rows: [[value]])
   }
 
-  /// Plans are always checked before their use, and there are no temporary tables, so neither needs discarding.
+  /// Plans are always checked before their use, so they need no discarding.
   private func discard(_ target: String) throws -> StatementResult {
     if target == "ALL" {
       try blocks.requireNoBlock("DISCARD ALL")
       try set("role", nil, isLocal: false)
       try set(nil, nil, isLocal: false)
       statements.removeNamed()
+      session.routines.discardBodies()
       try session.cursors.close(nil)
       try session.advisoryLocks.releaseAll()
+      try SessionNotifications.run(.unlisten(channel: nil), in: session)
+    }
+    if target == "ALL" || target == "TEMP", session.temporary != nil {
+      try withCatalog { try TemporaryEditor(SchemaEditor(session)).discard() }
     }
     if target == "ALL" || target == "SEQUENCES" { session.sequences = Sequences() }
     return StatementResult(tag: "DISCARD " + target)
@@ -411,7 +447,8 @@ extension Syntax.Statement {
   /// Whether all of the statement's work is short or counted, so that it may run on the lane (`WorkCounter`).
   fileprivate var isBounded: Bool {
     switch self {
-    case .set, .show, .prepare, .execute, .deallocate(.some), .withoutEffect, .unsupported: true
+    case .call, .anonymousBlock: true
+    case .set, .show, .prepare, .execute, .deallocate(.some), .notification, .withoutEffect, .unsupported: true
     default: false
     }
   }

@@ -8,14 +8,12 @@ import FSSQLTypes
 final class TransactionBlocks {
   private let session: SessionState
   private(set) var status = BlockStatus.idle
-  /// Whether the current statement is one of several in a simple query.
+  /// Whether the current statement is one of several in a simple query, or belongs to a routine.
   var isInMultipleStatements = false
   /// The number of transactions that have ended.
   private(set) var endings = 0
 
   private static let savepointsMax = 10_000
-  /// The settings that AND CHAIN keeps.
-  private static let characteristics = ["transaction_isolation", "transaction_read_only", "transaction_deferrable"]
 
   init(_ session: SessionState) { self.session = session }
 
@@ -82,6 +80,10 @@ final class TransactionBlocks {
         try session.set((isForSession ? "default_" : "") + name, to: value, isLocal: false)
       }
       return "SET"
+    case .importSnapshot(let identifier):
+      warnIfNoBlock("SET TRANSACTION")
+      try ExportedSnapshot.adopt(identifier, session)
+      return "SET"
     case .commit(let chains): return try end(commits: status != .failed, chains: chains)
     case .rollback(let chains): return try end(commits: false, chains: chains)
     case .prepare:
@@ -120,7 +122,7 @@ final class TransactionBlocks {
     if status == .idle {
       session.notify("there is no transaction in progress", .noActiveTransaction, severity: .warning)
     }
-    let kept = chains ? try Self.characteristics.map { ($0, try session.show($0).value) } : []
+    let kept = chains ? try SQLTransaction.characteristics.map { ($0, try session.show($0).value) } : []
     if commits { try commit() } else { rollBack() }
     if chains { _ = try run(.begin(settings: kept, tag: "")) }
     return tag

@@ -12,14 +12,32 @@ struct TableEditor {
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
-  func create(_ name: Syntax.Name, _ columns: [Syntax.Column], _ constraints: [Syntax.Constraint], ifNotExists: Bool)
+  func create(
+    _ name: Syntax.Name, _ columns: [Syntax.Column], _ likes: [Syntax.Like], _ constraints: [Syntax.Constraint],
+    ifNotExists: Bool
+  )
     throws
   {
     guard try isNeeded(name, ifNotExists: ifNotExists) else { return }
     let columnEditor = ColumnEditor(editor)
-    let descriptors = try columns.enumerated().map { try columnEditor.descriptor($1, id: UInt16(clamping: $0 + 1)) }
+    var descriptors: [ColumnDescriptor] = []
+    var clauses: [LikeClause] = []
+    // `start` rejects a table with too many columns.
+    for position in 0...min(columns.count, SQLLimits.columnsMax) {
+      for like in likes where like.position == position && descriptors.count <= SQLLimits.columnsMax {
+        let clause = try LikeClause(like, at: descriptors.count, editor)
+        descriptors += clause.columns
+        clauses.append(clause)
+      }
+      guard position < columns.count else { break }
+      descriptors.append(try columnEditor.descriptor(columns[position], id: UInt16(clamping: descriptors.count + 1)))
+    }
     guard let oid = try start(name, descriptors, ifNotExists: ifNotExists) else { return }
-    try editor.updateTable(oid) { try columnEditor.addDefaults(of: columns, to: &$0) }
+    try editor.updateTable(oid) { table in
+      for clause in clauses { try clause.addDefaults(to: &table) }
+      try columnEditor.addDefaults(of: columns, to: &table)
+    }
+    for clause in clauses { try clause.addConstraints(to: oid) }
     for constraint in constraints.sorted(by: { $0.rank < $1.rank }) {
       try ConstraintEditor(editor).add(constraint, to: oid, isEmpty: true)
     }
@@ -28,7 +46,9 @@ struct TableEditor {
   /// Checks the right to create a table. Returns false if the name is taken and `ifNotExists` is set; the definition is then
   /// not examined.
   private func isNeeded(_ name: Syntax.Name, ifNotExists: Bool) throws -> Bool {
-    _ = try editor.creationSchema(for: name)
+    guard try editor.creationSchema(for: name).oid.isTemporary || name.commitAction == nil else {
+      throw SQLError(.invalidTableDefinition, "ON COMMIT can only be used on temporary tables", at: name.location)
+    }
     return try !ifNotExists || editor.claim(name, ifNotExists: true) != nil
   }
 
@@ -38,9 +58,11 @@ struct TableEditor {
     try ColumnEditor(editor).check(columns)
     guard let schema = try editor.claim(name, ifNotExists: ifNotExists) else { return nil }
     let table = TableDescriptor(
-      oid: try editor.allocateOID(), schema: schema.oid, name: name.name, owner: editor.session.user, columns: columns,
-      lastColumn: columns.last?.id ?? 0, storage: try editor.createStorage(for: name.name))
+      oid: try editor.allocateOID(in: schema.oid), schema: schema.oid, name: name.name, owner: editor.session.user,
+      columns: columns,
+      lastColumn: columns.last?.id ?? 0, storage: try editor.createStorage(for: name.name, in: schema.oid))
     try editor.add(.table(table), as: .table(table))
+    if let action = name.commitAction { editor.session.temporary?.setCommitAction(action, of: table.oid) }
     return table.oid
   }
 
@@ -48,27 +70,29 @@ struct TableEditor {
   func create(_ name: Syntax.Name, columns: [String], as query: Syntax.Query, hasData: Bool, ifNotExists: Bool) throws
     -> Int?
   {
-    let result = try Binder(editor.session.statement, names: editor.names).bind(.query(query)).result ?? []
+    let binder = Binder(editor.session.statement, names: editor.names)
+    editor.session.nested.addNames(to: binder)
+    let result = try binder.bind(.query(query)).result ?? []
     guard try isNeeded(name, ifNotExists: ifNotExists),
       let oid = try start(name, result.descriptors(named: columns), ifNotExists: ifNotExists), hasData
     else {
       return nil
     }
     let target = editor.qualifiedName(.table(try editor.lockTable(oid)))
-    return try run(Syntax.Modification(table: target, action: .insert(columns: [], query, nil, nil), returning: []))
+    let insert = Syntax.Modification(table: target, action: .insert(columns: [], query, nil, nil), returning: [])
+    return try run(insert, newTable: oid)
   }
 
-  private func run(_ modification: Syntax.Modification) throws -> Int {
-    let binder = Binder(editor.session.statement, names: editor.names)
+  private func run(_ modification: Syntax.Modification, newTable: OID? = nil) throws -> Int {
+    var names = editor.names
+    names.unlisted = newTable
+    let binder = Binder(editor.session.statement, names: names)
+    editor.session.nested.addNames(to: binder)
     let plan = try Optimizer.optimize(binder.bind(.modification(modification)), editor.session.statement)
-    guard binder.referencedTables.count(where: { $0 == plan.lockedTables.last?.table.oid }) == 1 else {
-      throw SQLError.unsupported(
-        "a new table that hides one in its own query", hint: "Qualify the name in the query with its schema.")
-    }
     // The caller has checked the right to the table that is changed, whose requirement is the last.
     try editor.session.access.authorize(plan.requirements.dropLast())
     try editor.transaction.prepare(for: plan)
-    return try Execution(plan, parameters: [], editor.session.statement).count
+    return try Execution(plan, parameters: editor.session.nested.parameters(of: plan), editor.session.statement).count
   }
 
   func alter(_ name: Syntax.Name, _ changes: [Syntax.TableChange], ifExists: Bool) throws {
@@ -76,6 +100,7 @@ struct TableEditor {
       throw SQLError.unsupported("a default for a column of a view")
     }
     guard let table = try editor.lockTable(name, ifExists: ifExists) else { return }
+    try editor.transaction.triggers.checkHasNoEvents(.table(table), command: "ALTER TABLE")
     let oid = table.oid
     let columns = ColumnEditor(editor)
     let constraints = ConstraintEditor(editor)
@@ -113,6 +138,8 @@ struct TableEditor {
       case .addIndexConstraint(let constraint): try IndexPromotion(constraint, editor).run(on: oid)
       case .dropConstraint(let name, let ifExists, let cascades):
         try ObjectDropper(editor, cascades: cascades).dropConstraint(name, of: oid, ifExists: ifExists)
+      case .setTriggerMode(let selection, let mode): try TriggerEditor(editor).setMode(mode, of: selection, on: oid)
+      case .hint(let hint): try HintEditor(editor).alter(Syntax.Object(kind: .table, name: name), [hint])
       case .validateConstraint(let name): try constraints.validate(name, of: oid)
       case .alterConstraint(let name, let isDeferrable, let isDeferred):
         try constraints.setTiming(of: name, in: oid, isDeferrable: isDeferrable, isInitiallyDeferred: isDeferred)
@@ -150,8 +177,9 @@ struct TableEditor {
       }
       position += 1
     }
-    for oid in oids { try empty(oid, restartsIdentity: restartsIdentity) }
-    try editor.refresh()
+    try editor.firingTruncateTriggers(of: oids) {
+      for oid in oids { try empty(oid, restartsIdentity: restartsIdentity) }
+    }
   }
 
   private func empty(_ oid: OID, restartsIdentity: Bool) throws {
@@ -166,10 +194,10 @@ struct TableEditor {
   /// Gives a table and its indexes new, empty stored tables.
   private func replaceStorage(of table: inout TableDescriptor, retiring old: TableDescriptor) throws {
     try editor.retireStorage(of: old, isReplaced: true)
-    table.storage = try editor.createStorage(for: table.name)
+    table.storage = try editor.createStorage(for: table.name, in: table.oid)
     for position in table.columns.indices { table.columns[position].missingValue = nil }
     for position in table.indexes.indices {
-      table.indexes[position].storage = try editor.createStorage(for: table.indexes[position].name)
+      table.indexes[position].storage = try editor.createStorage(for: table.indexes[position].name, in: table.oid)
     }
   }
 
@@ -201,7 +229,7 @@ extension Syntax.TableChange {
   fileprivate var pass: Int {
     switch self {
     case .dropColumn, .dropConstraint, .alterColumn(_, .setDefault(nil)), .alterColumn(_, .setNotNull(false)),
-      .alterColumn(_, .dropIdentity):
+      .alterColumn(_, .dropIdentity), .alterColumn(_, .dropExpression):
       0
     case .alterColumn(_, .setType): 1
     case .addColumn: 2

@@ -45,6 +45,7 @@ package final class CompiledPlan {
     let context = self.context
     let compiler = PlanCompiler(context, profile: profile)
     context.runsRowByRow = statement.runsRowByRow
+    context.callsVolatileRoutine = statement.routineCalls.includeVolatile
     context.begin(environment, parameters: [])
     defer { context.end() }
     self.statement = statement
@@ -62,7 +63,7 @@ package final class CompiledPlan {
   func begin(_ environment: any ExecutionEnvironment, parameters: [Datum]) {
     precondition(isIdle, "an instance runs one execution at a time")
     isIdle = false
-    context.holdsWrites = statement.holdsWrites
+    context.holdsWrites = statement.holdsWrites && !(statement.sideEffects.isEmpty && environment.storage.hasCommand)
     context.begin(environment, parameters: parameters)
   }
 

@@ -73,6 +73,8 @@ package final class Execution {
   /// With `defersErrors`, an error that the data causes is thrown only when the batches before it have been pulled.
   package func materialize(defersErrors: Bool = false) throws {
     guard case .streaming = state else { return }
+    // A function that fails may have written, so its error must abort the transaction now.
+    let defersErrors = defersErrors && !statement.routineCalls.includeVolatile
     let buffer = statement.result == nil ? nil : try plan.openBuffer()
     do {
       try computeRemainingRows(into: buffer)
@@ -90,7 +92,7 @@ package final class Execution {
     }
     plan.stopComputing()
     state = .buffered(buffer, then: nil)
-    if !statement.lockedTables.isEmpty { try plan.context.environment.checkForeignKeys() }
+    if !statement.lockedTables.isEmpty { try plan.context.finishWrites() }
   }
 
   private func computeRemainingRows(into buffer: RowBufferOperator?) throws {

@@ -19,11 +19,15 @@ package final class ExecutionContext: WriteContext {
   var holdsWrites = false
   /// Whether the order of evaluation is observable (`VolatileCalls`).
   package var runsRowByRow = false
+  /// Whether a user's function has to see the rows that the statement has written before each call.
+  var callsVolatileRoutine = false
   /// The keys of the rows that the statement has changed, if it could reach them again.
   var changedKeys: Set<[UInt8]> = []
   private var writeSet: WriteSet?
   private var isWriting = false
   private var largeValueWriter: LargeValueWriter?
+  /// Nil until a trigger fires.
+  private(set) var triggerQueue: TriggerQueue?
 
   /// The columns that subqueries and lateral items take from enclosing queries. Iterated only to clear them.
   private var outerValues: [ColumnID: OuterValue] = [:]
@@ -79,6 +83,7 @@ package final class ExecutionContext: WriteContext {
     if isWriting { writeSet?.end() }
     isWriting = false
     largeValueWriter = nil
+    if triggerQueue != nil { triggerQueue = nil }
     boundEnvironment = nil
   }
 
@@ -148,6 +153,15 @@ package final class ExecutionContext: WriteContext {
     if isWriting { try writeSet?.flush() }
     try largeValueWriter?.flush()
   }
+
+  func openTriggerQueue() -> TriggerQueue {
+    let queue = triggerQueue ?? environment.makeTriggerQueue()
+    triggerQueue = queue
+    return queue
+  }
+
+  /// Handles the foreign keys and the AFTER triggers, once all writes have been flushed.
+  package func finishWrites() throws { try environment.finishWrites(firing: triggerQueue.take()) }
 
   // MARK: - Outer values
 

@@ -197,10 +197,33 @@ final class PlanCompiler {
     -> Operator
   {
     var input = source
-    if !context.runsRowByRow {
+    if !context.runsRowByRow || modification.isIntercepted {
       if modification.buffersInput { input = MaterializeOperator(source) }
-    } else if modification.usesSessionStateLater {
+    } else if modification.usesSessionStateLater || context.callsVolatileRoutine && fields == nil {
       input = RowByRowOperator(source)
+    }
+    var result: Operator
+    let triggers: TriggerRunner?
+    if modification.viewEvent != nil {
+      guard let rules = modification.triggers else { throw SQLError.invalidCatalog }
+      let runner = try TriggerRunner(rules, context)
+      result = try InsteadOfOperator(input, modification, runner, source: fields, self)
+      triggers = runner
+    } else {
+      let writer = try write(modification, input, copying: fields)
+      result = writer
+      triggers = writer.triggers
+    }
+    if !modification.viewChecks.isEmpty { result = try CheckOptionOperator(result, modification, self) }
+    guard let triggers, triggers.hasStatementTriggers else { return result }
+    return StatementTriggerOperator(result, triggers, events: modification.events)
+  }
+
+  private func write(_ modification: Modification, _ input: Operator, copying fields: (any FieldSource)?) throws
+    -> ModifyOperator
+  {
+    if modification.isIntercepted, modification.onConflict == nil {
+      return try InterceptedModifyOperator(input, modification, source: fields, self)
     }
     if let scan = modification.source { return try UpdateOperator(input, modification, scan, self) }
     guard let conflict = modification.onConflict else {

@@ -53,8 +53,9 @@ extension Binder {
         return literal(Expression(.numeric(try Numeric(text: Array(text.utf8))), type: .numeric), at: location)
       }
       return literal(Expression(.int(integer), type: Int32(exactly: integer) == nil ? .int8 : .int4), at: location)
-    case .parameter(let number): return try parameter(number, at: location)
-    case .column(let parts): return try column(parts, at: location, in: scope)
+    case .parameter(let number): return try variable(number: number) ?? parameter(number, at: location)
+    case .column(let parts): return try variable(parts) { try column(parts, at: location, in: scope) }
+    case .star(let name) where try isRowVariable(name, in: scope): return try bound(Syntax.Expression(.column(name)))
     case .star(let qualifiers): return wholeRow(of: try scope.requireRange(named: qualifiers, at: location))
     case .defaultValue: throw SQLError(.syntaxError, "DEFAULT is not allowed in this context")
     case .operation(let symbol, let operands): return try operation(symbol, operands.map(bound))
@@ -66,7 +67,7 @@ extension Binder {
     case .nullIf(let left, let right):
       let equality = try call("=", [bound(left), bound(right)])
       return Expression(
-        .nullIf, [equality.arguments[0], equality], type: equality.arguments[0].type,
+        .nullIf, [equality.arguments[0], equality], type: equality.arguments[0].type.base,
         modifier: equality.arguments[0].modifier)
     case .and(let operands): return Expression(.and, try operands.map { try truth($0, "AND") }, type: .bool)
     case .or(let operands): return Expression(.or, try operands.map { try truth($0, "OR") }, type: .bool)
@@ -87,7 +88,9 @@ extension Binder {
       return row(
         try items.flatMap { try expand($0, in: scope) }.enumerated().map { Output(name: "f\($0 + 1)", value: $1.value) }
       )
-    case .cast(let operand, let name): return try cast(operand, to: name, in: scope)
+    case .cast(let operand, let name):
+      let (type, modifier) = try resolve(name)
+      return try cast(operand, to: type, modifier: modifier, in: scope)
     case .collate(let operand, let name):
       var value = try resolvingUnknown(bound(operand))
       try Collation.check(appliesTo: value.type)
@@ -98,14 +101,12 @@ extension Binder {
     case .keyword(let keyword, let definition):
       let value = try bound(definition)
       return Expression(.keyword(keyword), [value], type: value.type, modifier: value.modifier)
-    case .element(let container, let index): return try element(of: container, index, in: scope)
-    case .slice(let container, let lower, let upper): return try slice(of: container, lower, upper, in: scope)
+    case .subscripts(let container, let subscripts): return try part(of: bound(container), subscripts, in: scope)
     case .field(let record, let name):
       guard let name else { throw SQLError.unsupported("row expansion via \"*\" in this place") }
-      guard let value = try fields(of: record, in: scope).first(where: { $0.name == name })?.value else {
-        throw SQLError(.undefinedColumn, "could not identify column \"\(name)\" in record data type")
-      }
-      return value
+      let value = try bound(record)
+      return try aliasedFields(of: value, record, in: scope)?.first { $0.name == name }?.value
+        ?? field(named: name, of: value)
     case .exists, .scalarSubquery, .arraySubquery, .subqueryComparison: return try subquery(kind, in: scope)
     }
   }
@@ -126,7 +127,8 @@ extension Binder {
       parameterTypes = types
     }
     if types[number - 1] == .unknown { untypedParameters[location] = number - 1 }
-    return Expression(.parameter(number - 1), type: types[number - 1])
+    let type = types[number - 1]
+    return Expression(.parameter(number - 1), type: type.definition == nil ? type : names.catalog.resolved(type))
   }
 
   // MARK: - Columns and records
@@ -155,6 +157,10 @@ extension Binder {
     guard !["ctid", "xmin", "xmax", "cmin", "cmax", "tableoid"].contains(name) else {
       throw SQLError.unsupported("the system column \(name)")
     }
+    if parts.count > 1 {
+      let row = wholeRow(of: try scope.requireRange(named: parts.dropLast(), at: location))
+      if let value = try call(name, onRow: row, at: location) { return value }
+    }
     guard parts.count == 1 || PostgresBuiltins.resolve(name, [.record]).isEmpty else {
       throw SQLError.unsupported(
         "calling the function \(name) like a column", hint: "Write \(name)(\(parts[parts.count - 2])).")
@@ -175,31 +181,32 @@ extension Binder {
     let items = range.rowFields ?? range.columns
     // In PostgreSQL 15, a join with an alias is a row of nulls even if it is missing.
     let presence = (range.isJoin ? nil : range.presence).map(reference) ?? Expression(.bool(true), type: .bool)
-    var row = Expression(.wholeRow, [presence] + items.map(\.value), type: .record)
-    row.fields = items.map { Field($0.name, $0.value.type) }
+    var type = (range.relation ?? range.scan?.table.oid).flatMap(names.catalog.type(definedBy:)) ?? .record
+    if type.fields?.map({ $0.type }) != items.map({ $0.value.type }) { type = .record }
+    var row = Expression(.wholeRow, [presence] + items.map(\.value), type: type)
+    row.fields = type.fields ?? items.map { Field($0.name, $0.value.type) }
     return row
+  }
+
+  /// `(t).a` means the same as `t.a`, so it uses the aliases of the columns. Returns nil unless the record is such a name.
+  private func aliasedFields(of record: Expression, _ syntax: Syntax.Expression, in scope: Scope) throws -> [Output]? {
+    switch syntax.kind {
+    case .column(let name) where record.operation == .wholeRow, .star(let name):
+      return try scope.range(named: name, at: syntax.location)?.columns
+    default: return nil
+    }
   }
 
   private func fields(of syntax: Syntax.Expression, in scope: Scope) throws -> [Output] {
     let record = try bind(syntax, in: scope)
-    // `(t).a` means the same as `t.a`, so it uses the aliases of the columns.
-    switch syntax.kind {
-    case .column(let name) where record.operation == .wholeRow, .star(let name):
-      return try scope.requireRange(named: name, at: syntax.location).columns
-    default: break
-    }
-    guard record.type == .record else {
-      throw SQLError(.wrongObjectType, "type \(record.type.displayName) is not composite")
-    }
-    if let values = record.fieldValues { return zip(record.fields, values).map { Output(name: $0.name, value: $1) } }
-    return record.fields.enumerated().map {
-      Output(name: $1.name, value: Expression(.field($0), [record], type: $1.type))
-    }
+    return try aliasedFields(of: record, syntax, in: scope) ?? fields(of: record)
   }
 
   /// Binds an item of a list in which `*` stands for several columns.
   func expand(_ syntax: Syntax.Expression, in scope: Scope) throws -> [Output] {
     switch syntax.kind {
+    case .star(let name) where try isRowVariable(name, in: scope):
+      return try fields(of: Syntax.Expression(.column(name)), in: scope)
     case .star([]):
       guard !scope.ranges.isEmpty else {
         throw SQLError(.syntaxError, "SELECT * with no tables specified is not valid", at: syntax.location)
@@ -228,9 +235,16 @@ extension Binder {
   /// Also compares two row constructors field by field.
   func operation(_ symbol: String, _ operands: [Expression]) throws -> Expression {
     try StackGuard.check()
-    guard let pairs = try fieldPairs(operands) else { return try call(symbol, operands) }
+    guard let pairs = try fieldPairs(operands) else {
+      if operands.count == 2, operands[0].type.definition != nil || operands[1].type.definition != nil,
+        Comparison(rawValue: symbol) != nil
+      {
+        try checkComparison(of: operands[0], with: operands[1])
+      }
+      return try call(symbol, operands)
+    }
     guard let comparison = Comparison(rawValue: symbol) else {
-      guard operands.allSatisfy({ $0.operation == .row }) else { return try call(symbol, operands) }
+      guard operands.allSatisfy({ $0.isAnonymousRow }) else { return try call(symbol, operands) }
       for pair in pairs { _ = try require(call(symbol, pair), toBe: .bool, in: "a row comparison") }
       throw SQLError.unsupported("comparing rows with the operator \(symbol)")
     }
@@ -252,7 +266,7 @@ extension Binder {
   /// unless its fields have to be converted first.
   private func fieldPairs(_ operands: [Expression]) throws -> [[Expression]]? {
     guard operands.count == 2, let left = operands[0].fieldValues, let right = operands[1].fieldValues,
-      operands.allSatisfy({ $0.operation == .row }) || left.map(\.type) != right.map(\.type)
+      operands.allSatisfy({ $0.isAnonymousRow }) || left.map(\.type) != right.map(\.type)
     else { return nil }
     guard left.count == right.count else {
       throw SQLError(.syntaxError, "unequal number of entries in row expressions")
@@ -271,6 +285,7 @@ extension Binder {
       return Expression(.isDistinct, [other, Expression(.null, type: other.type)], type: .bool)
     }
     if let pairs = try fieldPairs([left, right]) { return .any(try pairs.map { try isDistinct($0[0], $0[1]) }) }
+    try checkComparison(of: left, with: right)
     return Expression(.isDistinct, try call("=", [left, right]).arguments, type: .bool)
   }
 
@@ -284,7 +299,8 @@ extension Binder {
     guard comparison.type == .bool, let function = comparison.function else {
       throw SQLError(.wrongObjectType, "op ANY/ALL (array) requires operator to yield boolean")
     }
-    let list = try coerce(array, to: comparison.arguments[1].type.arrayType()) ?? array
+    let wanted = comparison.arguments[1].type
+    let list = try wanted == element ? array : coerce(array, to: wanted.base.arrayType()) ?? array
     return Expression(.arrayComparison(function, isAll: isAll), [comparison.arguments[0], list], type: .bool)
   }
 
@@ -296,10 +312,10 @@ extension Binder {
     }
     let symbol = isNegated ? "<>" : "="
     let fixed = list.filter { !usesColumn($0) }
-    let (type, mismatch) = SQLType.common(([value] + fixed).lazy.map(\.type))
+    let (type, mismatch) = SQLType.common(([value] + fixed).lazy.map { $0.type.base })
     var tests = [Expression]()
     var rest = list
-    if fixed.count > 1, mismatch == nil, type != .record, let arrayType = type.array,
+    if fixed.count > 1, mismatch == nil, !type.isRow, let arrayType = type.array,
       ([value] + fixed).allSatisfy({ Cast.isAllowed(from: $0.type, to: type, in: .implicit) })
     {
       let array = Expression(.array, try fixed.compactMap { try coerce($0, to: type) }, type: arrayType)
@@ -348,92 +364,6 @@ extension Binder {
     return result
   }
 
-  // MARK: - Casts and arrays
-
-  private func cast(_ operand: Syntax.Expression, to name: Syntax.TypeName, in scope: Scope) throws -> Expression {
-    let (type, modifier) = try resolve(name)
-    func converted(_ value: Expression, to type: SQLType, modifier: Int32) throws -> Expression {
-      guard value.type != .record || type != .record else { return value }
-      guard type != .unknown || value.type == .unknown,
-        let result = try coerce(value, to: type, modifier: modifier, in: .explicit)
-      else {
-        throw SQLError.noCast(from: value.type, to: type)
-      }
-      return result
-    }
-    guard case .array(let items) = operand.kind, let element = type.element else {
-      return try converted(bind(operand, in: scope), to: type, modifier: modifier)
-    }
-    let elements = try items.map { item in
-      if case .array = item.kind { throw SQLError.multidimensionalArray }
-      let value = try bind(item, in: scope)
-      guard value.type.element == nil else { throw SQLError.multidimensionalArray }
-      return try converted(value, to: element, modifier: modifier)
-    }
-    let array = Expression(.array, elements, type: try element.arrayType(), modifier: modifier)
-    // No array can be cast to `oidvector` or `int2vector`, except for such a constructor.
-    return array.type == type ? array : Expression(.cast(isExplicit: true), [array], type: type)
-  }
-
-  private func array(_ items: [Expression]) throws -> Expression {
-    guard !items.isEmpty else {
-      throw SQLError(
-        .indeterminateDatatype, "cannot determine type of empty array",
-        hint: "Explicitly cast to the desired type, for example ARRAY[]::integer[].")
-    }
-    let (values, type, modifier) = try unify(items, in: "ARRAY")
-    return Expression(.array, values, type: try type.arrayType(), modifier: modifier)
-  }
-
-  private func container(_ syntax: Syntax.Expression, in scope: Scope, allowsName: Bool = false) throws -> Expression {
-    let value = try bind(syntax, in: scope)
-    guard value.type.element == nil, value.type != .jsonb, !allowsName || value.type != .name else { return value }
-    if case .element = syntax.kind { throw SQLError.multidimensionalArray }
-    throw SQLError(
-      .datatypeMismatch, "cannot subscript type \(value.type.displayName) because it does not support subscripting")
-  }
-
-  func arraySubscript(_ syntax: Syntax.Expression, in scope: Scope) throws -> Expression {
-    guard let index = try coerce(bind(syntax, in: scope), to: .int4, in: .assignment) else {
-      throw SQLError(.datatypeMismatch, "array subscript must have type integer", at: syntax.location)
-    }
-    return index
-  }
-
-  private func element(of syntax: Syntax.Expression, _ index: Syntax.Expression, in scope: Scope) throws -> Expression {
-    let value = try container(syntax, in: scope, allowsName: true)
-    if value.type == .name {
-      let text = try require(value, toBe: .text, in: "a subscript")
-      let one = Expression(.int(1), type: .int4)
-      let letter = try call("substr", [text, call("+", [arraySubscript(index, in: scope), one]), one])
-      return try require(letter, toBe: .byte, in: "a subscript")
-    }
-    if let element = value.type.element {
-      return Expression(
-        .element, [value, try arraySubscript(index, in: scope)], type: element, modifier: value.modifier)
-    }
-    let key = try resolvingUnknown(bind(index, in: scope))
-    guard key.type.category == .string || key.type == .int4 || key.type == .int2,
-      let text = try coerce(key, to: .text, in: .explicit)
-    else {
-      throw SQLError(.datatypeMismatch, "subscript type \(key.type.displayName) is not supported")
-    }
-    return try call("jsonb_extract_path", [value, text])
-  }
-
-  private func slice(
-    of syntax: Syntax.Expression, _ lower: Syntax.Expression?, _ upper: Syntax.Expression?, in scope: Scope
-  ) throws -> Expression {
-    let value = try container(syntax, in: scope)
-    guard let element = value.type.element else {
-      throw SQLError(.datatypeMismatch, "jsonb subscript does not support slices")
-    }
-    let bounds = try [(lower, Int32.min), (upper, Int32.max)].map { bound, open in
-      try bound.map { try arraySubscript($0, in: scope) } ?? Expression(.integer(open), type: .int4)
-    }
-    return Expression(.slice, [value] + bounds, type: try element.arrayType(), modifier: value.modifier)
-  }
-
   // MARK: - Subqueries
 
   private func subquery(_ kind: Syntax.Expression.Kind, in scope: Scope) throws -> Expression {
@@ -467,8 +397,10 @@ extension Binder {
       guard outputs.count == 1 else { throw SQLError(.syntaxError, "subquery must return only one column") }
       let column = columns[outputs[0]]
       guard case .scalarSubquery = kind else {
+        let subquery = Subquery(.array, plan, columns: outputs)
+        subquery.itemType = column.type
         return Expression(
-          .subquery(Subquery(.array, plan, columns: outputs)), type: try column.type.arrayType(),
+          .subquery(subquery), type: try arrayType(of: column.type),
           modifier: column.modifier)
       }
       var value = Expression(
@@ -482,7 +414,7 @@ extension Binder {
 
 extension Expression {
   /// The fields of a row constructor or of a whole row.
-  fileprivate var fieldValues: [Expression]? {
+  var fieldValues: [Expression]? {
     switch operation {
     case .row: arguments
     case .wholeRow: Array(arguments.dropFirst())

@@ -10,53 +10,75 @@ extension Binder {
   ) {
     let outer = try bind(syntax.with, in: parent, isTopLevel: isTopLevel)
     let scope = Scope(parent: outer)
-    let table = try changedTable(syntax.table)
-    references.append(.init(location: syntax.table.location, oid: table.oid))
-    let target = try scan(table, syntax.alias.map { Syntax.Alias(name: $0, columns: []) }, in: scope)
-    guard let scan = target.ranges[0].scan else { preconditionFailure("the target is a table") }
+    let relation = try changedRelation(syntax.table)
+    references.append(.init(location: syntax.table.location, oid: relation.identity.oid))
+    let target = try target(relation, for: syntax.event, alias: syntax.alias, in: scope)
+    let scan = target.scan
+    let table = scan.table
+    let assignments = try target.forBase(syntax.assignments)
     var change = Modification(rules: try rules(for: table, columns: scan.columns))
+    if target.isBaseView { change.viewEvent = syntax.event }
+    change.viewChecks = target.checks
     let input: Plan
     var privileges = Privileges.insert
     var used = [Expression]()
     if case .insert(let names, let source, let overriding, let onConflict) = syntax.action {
-      (input, change.values) = try insertion(into: table, names, source, overriding, in: outer)
-      scope.add(target.ranges, visible: target.visible)
-      change.onConflict = try onConflict.map { try bind($0, scan, target.ranges[0], in: outer) }
+      let columns = InsertTargets(try names.map(target.baseName), paths: syntax.paths)
+      (input, change.values) = try insertion(into: target, columns, source, overriding, in: outer)
+      scope.add(target.source.ranges, visible: target.source.visible)
+      change.onConflict = try onConflict.map { try bind($0, assignments, target, in: outer) }
       change.mayRepeatRows = change.onConflict?.values != nil
       if change.mayRepeatRows { privileges.insert(.update) }
       if let onConflict, onConflict.constraint != nil || !onConflict.columns.isEmpty { privileges.insert(.select) }
     } else {
-      let source = try bind(syntax.from, after: target, in: scope) ?? target
+      let source = try bind(syntax.from, after: target.source, in: scope) ?? target.source
       scope.add(source.ranges, visible: source.visible)
-      let conditions = try bindCondition(syntax.condition, in: scope, clause: .condition)
-      if case .update(let assignments) = syntax.action { change.values = try bind(assignments, to: scan, in: scope) }
-      change.source = scan
-      change.recheck = conditions
+      used = try bindCondition(syntax.condition, in: scope, clause: .condition)
+      if let cursor = syntax.cursor {
+        guard relation.kind == .table else { throw SQLError.unsupported("WHERE CURRENT OF on a view") }
+        used = [try isCurrentRow(of: cursor, in: scan)]
+      }
+      if syntax.event == .update { change.values = try bind(assignments, to: scan, in: scope) }
+      if !target.isBaseView { change.source = scan }
+      change.recheck = target.conditions + used
       change.mayRepeatRows = !syntax.from.isEmpty
-      input = source.plan.filtered(by: conditions)
-      privileges = if case .update = syntax.action { .update } else { .delete }
-      used = conditions
-      if case .update(let assignments) = syntax.action, let values = change.values {
+      input = source.plan.filtered(by: change.recheck)
+      privileges = syntax.event == .update ? .update : .delete
+      if let values = change.values {
         used += try assignments.flatMap(\.columns).flatMap { values[try table.position(of: $0)].assignedOperands }
       }
     }
     let outputs = try bind(syntax.returning, in: scope, clause: .returning)
-    let reads = (used + outputs.map(\.value)).contains { !$0.freeColumns.isDisjoint(with: scan.columns) }
-    need(reads ? [privileges, .select] : privileges, on: .table(table))
+    let reads = (used + outputs.map(\.value)).contains(where: target.isRead)
+    need(reads ? [privileges, .select] : privileges, on: target)
     change.buffersInput = referencedTables.count { $0 == table.oid } > 1
-    return (BoundQuery(plan: plan(change, input), outputs: outputs), change.verb)
+    return (BoundQuery(plan: try plan(change, input, assignments: assignments), outputs: outputs), change.verb)
   }
 
-  /// Resolves the table that a statement changes. PostgreSQL lets a superuser change its system tables.
-  private func changedTable(_ name: Syntax.Name) throws -> TableDescriptor {
-    do { return try names.table(name) } catch let error as SQLError where error.state == .insufficientPrivilege {
-      guard case .system? = try names.find(name), try context.isSuperuser() else { throw error }
+  /// Resolves the table or the view that a statement changes. PostgreSQL lets a superuser change its system tables.
+  private func changedRelation(_ name: Syntax.Name) throws -> Relation {
+    let relation = try names.relation(name)
+    switch relation {
+    case .table, .view: return relation
+    case .system where try context.isSuperuser():
       throw SQLError.unsupported("changing the system table \"\(name.name)\"", at: name.location)
+    default: return .table(try names.table(name))
     }
   }
 
-  private func plan(_ change: Modification, _ input: Plan) -> Plan {
-    lockedTables.append(LockedTable(table: change.table, command: change.verb, isWritten: true))
+  /// Adds the table's triggers and generated columns.
+  private func plan(_ original: Modification, _ input: Plan, assignments: [Syntax.Assignment] = []) throws -> Plan {
+    var change = original
+    let table = change.table
+    if !table.triggers.isEmpty {
+      let assigned: [UInt16] = try assignments.flatMap { $0.columns }.map {
+        table.columns[try table.position(of: $0)].id
+      }
+      change.triggers = try triggers(of: table, for: change.events, assigned: assigned)
+      if let triggers = change.triggers { noteRoutine(isVolatile: triggers.interruptsStatement) }
+    }
+    if !change.rules.generated.isEmpty { change.addGeneratedValues() }
+    lockedTables.append(LockedTable(table: table, command: change.verb, isWritten: true))
     return Plan(.modify(change), input)
   }
 
@@ -75,28 +97,50 @@ extension Binder {
     return names.isEmpty ? Array(table.columns.indices) : positions
   }
 
-  /// Plans the insertion of rows that have a value of the column's type and modifier for each of `positions`. The input is a
-  /// placeholder.
-  package func bindCopy(into table: TableDescriptor, positions: [Int]) throws -> StatementPlan {
+  /// Plans the insertion of rows that have a value of the column's type and modifier for each of the returned `positions`. The
+  /// input is a placeholder.
+  package func bindCopy(into name: Syntax.Name, columns named: [Syntax.Name]) throws -> (
+    plan: StatementPlan, table: TableDescriptor, positions: [Int]
+  ) {
+    let relation = try names.relation(name)
+    if case .view(let view) = relation, !view.hasInsteadOfTrigger(for: .insert) {
+      throw SQLError(
+        .wrongObjectType, "cannot copy to view \"\(view.name)\"",
+        hint: "Create an INSTEAD OF INSERT trigger on the view.")
+    }
+    let table = try relation.asTable ?? names.table(name)
+    let copied = try table.copiedColumns(named)
+    let positions: [Int] = try copied.isEmpty ? [] : positions(of: copied, in: table)
     let ids = positions.map { position in
       let column = table.columns[position]
       return newColumn(column.name, type: column.type, modifier: column.modifier, depth: 0)
     }
     let values = try table.columns.enumerated().map { position, column in
-      try positions.firstIndex(of: position).map { reference(ids[$0]) } ?? defaultValue(of: column)
+      try positions.firstIndex(of: position).map { try checkingDomains(of: reference(ids[$0]), as: column.type) }
+        ?? defaultValue(of: column)
     }
-    let change = Modification(rules: try rules(for: table), values: values)
-    need(.insert, on: .table(table))
-    return try finish(BoundQuery(plan: plan(change, Plan(.values(ids, rows: []))), outputs: []), verb: "COPY")
+    var change = Modification(rules: try rules(for: table), values: values)
+    if relation.kind == .view { change.viewEvent = .insert }
+    need(.insert, on: relation)
+    let query = BoundQuery(plan: try plan(change, Plan(.values(ids, rows: []))), outputs: [])
+    return (try finish(query, verb: "COPY"), table, positions)
   }
 
   /// Returns the input, and the value of each of the table's columns.
   private func insertion(
-    into table: TableDescriptor, _ names: [Syntax.Name], _ source: Syntax.Query?,
+    into target: ModificationTarget, _ targets: InsertTargets, _ source: Syntax.Query?,
     _ overriding: Syntax.Modification.Overriding?, in scope: Scope
   ) throws -> (Plan, [Expression]) {
-    let positions = try positions(of: names, in: table)
+    let names = targets.columns
+    let table = target.scan.table
+    let isImplied = names.isEmpty && target.isThroughView
+    let positions: [Int] = try isImplied ? target.leadingPositions : positions(of: names, in: table)
     func checkWidth(_ count: Int) throws {
+      if isImplied, count <= target.source.visible.count {
+        for column in target.source.visible.prefix(count) {
+          _ = try target.baseName(of: Syntax.Name(name: column.name))
+        }
+      }
       guard count > positions.count || count < positions.count && !names.isEmpty else { return }
       throw SQLError(
         .syntaxError,
@@ -106,6 +150,7 @@ extension Binder {
     /// Returns nil if the column's default applies instead.
     func given(_ value: Expression, at index: Int) throws -> Expression? {
       let column = table.columns[positions[index]]
+      guard column.generation == nil else { throw column.givenValueError }
       guard column.identity != .always || overriding != nil else {
         throw SQLError(
           .generatedAlways, "cannot insert a non-DEFAULT value into column \"\(column.name)\"",
@@ -117,7 +162,8 @@ extension Binder {
     var plan = Plan.unit
     var values = [Expression?]()
     if let source, source.isPlain, case .values(let syntax) = source.body {
-      let rows = try bind(rows: syntax, in: Scope(parent: scope))
+      var rows = try bind(rows: syntax, in: Scope(parent: scope))
+      if targets.hasParts { rows = try rows.map { try targets.merge($0, into: table, self, in: Scope(parent: scope)) } }
       try checkWidth(rows[0].count)
       let converted = try rows.map {
         try $0.enumerated().map { index, item in try item.flatMap { try given($0, at: index) } }
@@ -125,6 +171,10 @@ extension Binder {
       return try valuesInput(converted, positions: Array(positions.prefix(rows[0].count)), of: table)
     } else if let source {
       var query = try bind(source, in: scope)
+      if targets.hasParts {
+        let merged = try targets.merge(query.outputs.map { $0.value }, into: table, self, in: Scope(parent: scope))
+        query.outputs = merged.compactMap { $0 }.map { Output(name: "?column?", value: $0) }
+      }
       try checkWidth(query.outputs.count)
       let converted = try query.outputs.enumerated().map { try given($1.value, at: $0) }
       query.outputs = zip(query.outputs, converted).map { Output(name: $0.name, value: $1 ?? $0.value) }
@@ -168,19 +218,22 @@ extension Binder {
     return (Plan(.values(ids, rows: filled)), values)
   }
 
-  private func bind(_ syntax: Syntax.OnConflict, _ scan: Scan, _ target: Scope.Range, in outer: Scope) throws
+  private func bind(
+    _ syntax: Syntax.OnConflict, _ assignments: [Syntax.Assignment], _ target: ModificationTarget, in outer: Scope
+  ) throws
     -> Modification.OnConflict
   {
+    let scan = target.scan
     let table = scan.table
     let scope = Scope(parent: outer)
     let excluded = newColumns(of: table, alias: "excluded", depth: scope.depth)
     var conflict = Modification.OnConflict(
-      arbiters: try arbiters(syntax, of: scan, target).map(\.oid), excluded: excluded)
-    guard let assignments = syntax.assignments else { return conflict }
-    scope.add(target)
+      arbiters: try arbiters(syntax, of: scan, target.source.ranges[0]).map(\.oid), excluded: excluded)
+    guard syntax.assignments != nil else { return conflict }
+    scope.add(target.source.ranges[0])
     scope.add(
       Scope.Range(
-        alias: "excluded", columns: zip(table.columns, excluded).map { Output(name: $0.name, value: reference($1)) }))
+        alias: "excluded", columns: target.columns(over: excluded.map { reference($0) })))
     conflict.values = try bind(assignments, to: scan, in: scope)
     conflict.condition = .all(try bindCondition(syntax.condition, in: scope, clause: .condition))
     return conflict
@@ -229,28 +282,24 @@ extension Binder {
     var values = scan.columns.map(reference)
     var assigned = [Int: Bool]()
     for assignment in assignments {
-      for (name, value) in zip(assignment.columns, try sources(of: assignment, in: scope)) {
+      for ((name, path), value) in zip(
+        zip(assignment.columns, assignment.paths), try sources(of: assignment, in: scope))
+      {
         let position = try scan.table.position(of: name)
         let column = scan.table.columns[position]
-        let isElement = assignment.index != nil
+        let isElement = !path.isEmpty
         guard assigned.updateValue(isElement, forKey: position).map({ $0 && isElement }) ?? true else {
           throw SQLError(.syntaxError, "multiple assignments to same column \"\(name.name)\"")
         }
-        guard column.identity != .always || value == nil else {
+        guard column.identity != .always && column.generation == nil || value == nil else {
           throw SQLError(.generatedAlways, "column \"\(name.name)\" can only be updated to DEFAULT")
         }
-        guard let index = assignment.index else {
+        guard isElement else {
           values[position] = try value.map { try assign($0, to: column) } ?? defaultValue(of: column)
           continue
         }
-        var element = column
-        guard let type = column.type.element, let value else {
-          throw SQLError.unsupported("this assignment to an element", at: name.location)
-        }
-        element.type = type
         scope.level.clause = .update
-        let operands = [values[position], try arraySubscript(index, in: scope), try assign(value, to: element)]
-        values[position] = Expression(.replaceElement, operands, type: column.type, modifier: column.modifier)
+        values[position] = try assign(value, to: path, of: values[position], named: name.name, in: scope)
         try countRelation()
       }
     }
@@ -293,12 +342,31 @@ extension Binder {
   }
 }
 
+extension Syntax.Modification {
+  fileprivate var event: TriggerEvent {
+    switch action {
+    case .insert: .insert
+    case .update: .update
+    case .delete: .delete
+    }
+  }
+
+  /// The SET clause of UPDATE or of ON CONFLICT.
+  fileprivate var assignments: [Syntax.Assignment] {
+    switch action {
+    case .insert(_, _, _, let onConflict): onConflict?.assignments ?? []
+    case .update(let assignments): assignments
+    case .delete: []
+    }
+  }
+}
+
 extension Expression {
   /// The parts of a column's new value that the SET clause has written. An assignment to an element does not read the array.
   fileprivate var assignedOperands: [Expression] {
     var operands: [Expression] = []
-    var array = self
-    while array.operation == .replaceElement {
+    var array = operation == .domainCheck ? arguments[0] : self
+    while case .replacePart = array.operation {
       operands += array.arguments.dropFirst()
       array = array.arguments[0]
     }

@@ -11,14 +11,18 @@ package final class Binder {
     case condition = "WHERE", join = "JOIN conditions", groupBy = "GROUP BY", filter = "FILTER", limit = "LIMIT"
     case from = "functions in FROM", values = "VALUES", update = "UPDATE", returning = "RETURNING"
     case check = "check constraints", defaultValue = "DEFAULT expressions", parameter = "EXECUTE parameters"
-    case index = "index expressions", transform = "transform expressions"
+    case index = "index expressions", transform = "transform expressions", callArgument = "CALL arguments"
+    case trigger = "trigger WHEN conditions", generation = "column generation expressions"
 
     var allowsAggregates: Bool { self == .select || self == .having || self == .window }
-    var allowsSubqueries: Bool { ![.check, .defaultValue, .parameter, .index, .transform].contains(self) }
+    var allowsSubqueries: Bool {
+      ![.check, .defaultValue, .parameter, .index, .transform, .trigger, .generation, .callArgument].contains(self)
+    }
   }
 
   let context: any PlanningContext
-  private let resolver: NameResolver
+  /// Unlike `names`, it does not make the plan depend on the catalog.
+  let resolver: NameResolver
   /// If set, the literals of the statement's own text become parameters.
   let literals: LiteralTracker?
   package private(set) var columns: [ColumnInfo] = []
@@ -27,12 +31,14 @@ package final class Binder {
   /// The references to parameters that have not been given a type, by location. Iterated only for its minimum.
   var untypedParameters: [Int: Int] = [:]
 
+  /// The relations of the trigger in whose function the statement is written.
+  package var transitionTables: [TransitionTable] = []
   var sideEffects: [CommonTable] = []
   var lockedTables: [LockedTable] = []
   /// One element for each reference to a table.
   package var referencedTables: [OID] = []
-  private(set) var requirements: [Requirement] = []
-  package private(set) var usesCatalog = false
+  var requirements: [Requirement] = []
+  package internal(set) var usesCatalog = false
   var readsSystemTables = false
   var hasTransientValues = false
   /// A literal that would mean something else with the default `DateStyle` and `IntervalStyle`.
@@ -40,6 +46,12 @@ package final class Binder {
   /// The name of a called function that release 1.0 lacks.
   var newFunction: String?
   var volatileCalls = VolatileCalls()
+  var routineCalls = RoutineCalls()
+  /// Set for a statement of a routine. The variables that it uses become its parameters, in the order of `variables`.
+  package var variableResolver: (any VariableResolver)?
+  package internal(set) var variables: [Variable] = []
+  /// Whether the rows of the result end with `StatementPlan.rowKeys`.
+  package var returnsRowKeys = false
   /// Whether a COLLATE clause or a column with a collation has been seen. Until then, collations need not be derived.
   var usesCollations = false
   /// Whether the expression that is being bound comes from the catalog, and so has numbers in place of names.
@@ -78,6 +90,7 @@ package final class Binder {
 
   /// Binds a query or a modification. Afterwards, all `parameterTypes` are known.
   package func bind(_ statement: Syntax.Statement) throws -> StatementPlan {
+    if case .call(let call) = statement { return try bindProcedureCall(call) }
     let (query, verb) = try bind(statement, in: Scope(), isTopLevel: true)
     return try finish(query, verb: verb)
   }
@@ -100,14 +113,21 @@ package final class Binder {
     if case .modify = query.plan.operation {
       readsWhileWriting = readsWhileWriting || query.plan.expressions.contains(where: \.hasSubquery)
     }
-    return StatementPlan(
-      plan: plan, result: verb == "SELECT" || !result.isEmpty ? result : nil, outputs: outputs, verb: verb,
+    let keyed = returnsRowKeys ? plan.identifiedScans : []
+    let statement = StatementPlan(
+      plan: plan, result: verb == "SELECT" || !result.isEmpty ? result : nil,
+      outputs: outputs + keyed.map { $0.keyColumn }, verb: verb,
       sideEffects: sideEffects,
       columns: columns, lockedTables: lockedTables, holdsWrites: !sideEffects.isEmpty || rereads && readsWhileWriting,
       usesCatalog: usesCatalog, readsSystemTables: readsSystemTables,
       hasTransientValues: hasTransientValues,
       namedObjects: references.map(\.oid), requirements: requirements, memory: memory,
       runsRowByRow: volatileCalls.dependOnOrder)
+    statement.routineCalls = routineCalls
+    if routineCalls.areAny { statement.routineCalls.tablesInUse = referencedTables + lockedTables.map { $0.table.oid } }
+    statement.variables = variables
+    statement.rowKeys = keyed.map { $0.table.oid }
+    return statement
   }
 
   func bind(_ statement: Syntax.Statement, in scope: Scope, isTopLevel: Bool) throws -> (
@@ -115,7 +135,8 @@ package final class Binder {
   ) {
     switch statement {
     case .query(let query): return (try bind(query, in: scope, isTopLevel: isTopLevel), "SELECT")
-    case .modification(let modification): return try bind(modification, in: scope, isTopLevel: isTopLevel)
+    case .modification(let modification):
+      return try bind(pinningTarget(of: modification), in: scope, isTopLevel: isTopLevel)
     case .unsupported(let error): throw error
     default: throw SQLError.unsupported("this kind of statement in this place")
     }
@@ -134,8 +155,9 @@ package final class Binder {
   func need(_ privileges: Privileges, on relation: Relation) {
     if case .system = relation { return }
     if view == nil { requirements += resolver.usage(ofSchemaOf: relation, in: context.database) }
+    let role = isInView ? view?.owner : nil
     requirements.append(
-      Requirement(object: Securable(relation, in: context.database), privileges: privileges, role: view?.owner))
+      Requirement(object: Securable(relation, in: context.database), privileges: privileges, role: role))
   }
 
   /// Whether to accept what release 1.0 accepted and PostgreSQL rejects. A stored view was checked when it was created, and

@@ -48,8 +48,27 @@ package final class Optimizer {
     result.scannedTables = ScannedTables(parts, written: result.lockedTables.map(\.table))
     result.isCacheable =
       result.needsSnapshot && result.usesCatalog && !result.hasTransientValues && result.lockedTables.isEmpty
-      && !(parts.count == 1 && isShortLookup(result.plan)) && parts.allSatisfy(isImmutable)
+      && !(parts.count == 1 && isShortLookup(result.plan)) && parts.allSatisfy(isImmutable) && result.rowKeys.isEmpty
+    if result.routineCalls.areAny { allowForRoutines(in: result, parts: parts) }
     return result
+  }
+
+  /// Takes back the shortcuts that assume that a statement reads only the tables in its plan.
+  private static func allowForRoutines(in statement: StatementPlan, parts: [Plan]) {
+    statement.isCacheable = false
+    if statement.routineCalls.needCommand { statement.scannedTables = nil }
+    if statement.routineCalls.includeStable {
+      statement.needsSnapshot = true
+    } else if statement.lockedTables.isEmpty, !parts.contains(where: readsTables) {
+      statement.needsSnapshot = false
+    }
+  }
+
+  private static func readsTables(_ plan: Plan) -> Bool {
+    switch plan.operation {
+    case .scan, .catalogScan: true
+    default: plan.inputs.contains(where: readsTables)
+    }
   }
 
   private func finish(_ plan: Plan, isLimited: Bool = false) throws -> Plan {
@@ -88,6 +107,7 @@ package final class Optimizer {
     columns: [ColumnInfo], _ memory: MemoryReservation, _ literals: LiteralTracker?, _ context: any PlanningContext
   ) {
     estimator = Estimator(literals: literals)
+    estimator.disabled = context.disabledMethods
     self.columns = StatementColumns(columns)
     self.context = context
     folder = ConstantFolder(context, charging: memory)
@@ -232,6 +252,11 @@ package final class Optimizer {
       return try optimize(plan.inputs[0], conjuncts + conditions, order: order, isLimited: isLimited)
     case .scan(var scan):
       estimator.add(plan)
+      if let current = conditions.first(where: { $0.arguments.first?.column == scan.keyColumn }) {
+        scan.access.storedKey = current.arguments[1]
+        scan.access.isPoint = true
+        return Plan(.scan(scan)).filtered(by: conditions.cheapestFirst)
+      }
       for position in scan.indexes.indices where scan.indexes[position].isComputed {
         scan.indexes[position].keys = try scan.indexes[position].keys.map(folder.fold)
         scan.indexes[position].predicate = try scan.indexes[position].predicate.flatMap {

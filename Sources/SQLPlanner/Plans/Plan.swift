@@ -96,7 +96,7 @@ package struct Plan {
     case .workTable(let id, _): [id]
     case .commonTable(let table, _): table.outerColumns
     case .lock(let tables, _): tables.flatMap { [$0.scan.keyColumn, $0.scan.rowColumn] }
-    case .modify(let modification): modification.source.map { [$0.keyColumn, $0.rowColumn] } ?? []
+    case .modify(let modification): modification.usedColumns
     default: []
     }
   }
@@ -190,11 +190,12 @@ package struct Plan {
   /// Whether this node has an expression that can change the session's state or depend on it.
   package var usesSessionState: Bool { !expressions.allSatisfy(\.isImmutable) }
 
-  /// The columns with the keys of the rows that a query locks just before it returns them.
-  package var lockedKeyColumns: [ColumnID] {
+  /// The scans of which each row of the result stems from exactly one row: those that a query locks, or its only one.
+  var identifiedScans: [Scan] {
     switch operation {
-    case .lock(let tables, _): tables.map(\.scan.keyColumn)
-    case .project, .filter, .limit: inputs[0].lockedKeyColumns
+    case .lock(let tables, _): tables.map { $0.scan }
+    case .scan(let scan): [scan]
+    case .project, .filter, .limit: inputs[0].identifiedScans
     default: []
     }
   }
@@ -285,6 +286,8 @@ package struct Access {
   package var upper: Bound?
   /// For an inverted index: an operator and its right operand.
   package var search: (symbol: String, operand: Expression)?
+  /// For WHERE CURRENT OF: the stored key of the only row.
+  package var storedKey: Expression?
   package var isBackward = false
   /// Whether the prefix covers all columns of a unique index.
   package var isPoint = false
@@ -293,7 +296,7 @@ package struct Access {
   /// Those of `conditions` that hold for every row that is read.
   var impliedConditions: [Expression] = []
 
-  package var isWhole: Bool { prefix.isEmpty && lower == nil && upper == nil && search == nil }
+  package var isWhole: Bool { prefix.isEmpty && lower == nil && upper == nil && search == nil && storedKey == nil }
 
   /// Returns the conditions that have to be checked for the rows that are read.
   package func removingImplied(from conditions: [Expression]) -> [Expression] {
@@ -413,9 +416,9 @@ package struct Modification {
   }
 
   package var rules: TableRules
-  /// The scan that finds the rows. Nil for INSERT.
+  /// The scan that finds the rows. Nil for INSERT, and for a view.
   package var source: Scan?
-  /// The new value of each column. Nil for DELETE.
+  /// The new value of each column. That of a generated column reads the new values of the others. Nil for DELETE.
   package var values: [Expression]?
   /// The conditions that a row must still satisfy if it has changed since the snapshot.
   package var recheck: [Expression] = []
@@ -424,6 +427,11 @@ package struct Modification {
   package var mayRepeatRows = false
   /// Whether the whole input must be read first, because it could otherwise see the statement's own writes.
   package var buffersInput = false
+  package var triggers: TriggerRules?
+  /// Set if the table stands for a view, whose INSTEAD OF triggers make the changes.
+  package var viewEvent: TriggerEvent?
+  /// The conditions of views that each new row must satisfy.
+  package var viewChecks: [(view: String, condition: Expression)] = []
 
   package var table: TableDescriptor { rules.table }
   /// One column for each of the table's.
@@ -441,17 +449,34 @@ package struct Modification {
     func assigned(_ list: [Expression]?) -> [Expression] {
       (list ?? []).enumerated().filter { !unchanged.contains($0.offset) }.map { $0.element }
     }
-    guard let onConflict else { return assigned(values) + recheck }
-    return (values ?? []) + assigned(onConflict.values) + (onConflict.condition.map { [$0] } ?? [])
+    var conditions: [Expression] = recheck + viewChecks.map { $0.condition }
+    guard let onConflict else { return assigned(values) + conditions }
+    if let condition = onConflict.condition { conditions.append(condition) }
+    return (values ?? []) + assigned(onConflict.values) + conditions
   }
 
-  package var verb: String { source == nil ? "INSERT" : values == nil ? "DELETE" : "UPDATE" }
+  package var event: TriggerEvent { viewEvent ?? (source == nil ? .insert : values == nil ? .delete : .update) }
+  package var events: [TriggerEvent] { onConflict?.values == nil ? [event] : [.insert, .update] }
+  package var verb: String { event.rawValue }
+
+  /// Whether triggers can change a row between the time at which it is read or computed, and its write.
+  package var isIntercepted: Bool {
+    triggers.map { source == nil ? $0.interceptsRows : $0.interruptsStatement } ?? false
+  }
+
+  /// The columns that are needed apart from those in expressions.
+  var usedColumns: [ColumnID] {
+    let stored: [ColumnID] = source.map { [$0.keyColumn, $0.rowColumn] } ?? []
+    let usesRows = triggers?.usesRows == true || isIntercepted || !viewChecks.isEmpty
+    return usesRows ? stored + columns : stored
+  }
 
   func updating(_ update: (Expression) throws -> Expression) rethrows -> Modification {
     var copy = self
     (copy.values, copy.recheck) = (try values?.map(update), try recheck.map(update))
     copy.onConflict?.values = try onConflict?.values?.map(update)
     copy.onConflict?.condition = try onConflict?.condition.map(update)
+    copy.viewChecks = try viewChecks.map { ($0.view, try update($0.condition)) }
     return copy
   }
 }

@@ -9,6 +9,19 @@ package struct LockedTable {
   package let isWritten: Bool
 }
 
+/// The users' functions that a statement calls, directly or through triggers (Docs/Decisions/0124).
+package struct RoutineCalls {
+  package var areAny = false
+  /// A stable function reads any table at the statement's snapshot, and a volatile one writes between the statement's reads.
+  package var includeStable = false
+  package var includeVolatile = false
+  /// The statement's tables, whose definitions the functions must not change.
+  package var tablesInUse: [OID] = []
+
+  /// Whether the statement's snapshot has to cover all tables, and to exclude the writes that follow its start.
+  package var needCommand: Bool { includeStable || includeVolatile }
+}
+
 /// A statement that is ready to run.
 ///
 /// The binder creates it, and the optimizer changes it in place. It is immutable from then on, so its identity can stand for it.
@@ -45,6 +58,13 @@ package final class StatementPlan {
   package internal(set) var isCacheable = false
   /// Nil if the statement may read more than stored tables, or reads none.
   package internal(set) var scannedTables: ScannedTables?
+  package internal(set) var routineCalls = RoutineCalls()
+  /// For a statement of a routine: what each parameter stands for.
+  package internal(set) var variables: [Variable] = []
+  /// For a cursor: the tables whose stored keys follow the columns of the result in each row.
+  package internal(set) var rowKeys: [OID] = []
+  /// Set for CALL, whose plan returns the inputs of this procedure.
+  package internal(set) var procedure: BoundRoutine?
 
   init(
     plan: Plan, result: [ResultColumn]?, outputs: [ColumnID], verb: String, sideEffects: [CommonTable],
@@ -69,15 +89,18 @@ package final class StatementPlan {
     self.runsRowByRow = runsRowByRow
   }
 
-  /// Returns a copy that reads at a snapshot even if it accesses only one row, and whose rows end with more columns.
-  package func atSnapshot(adding more: [ColumnID] = []) -> StatementPlan {
+  /// Returns a copy that reads at a snapshot even if it accesses only one row.
+  package func atSnapshot() -> StatementPlan {
     let copy = StatementPlan(
-      plan: plan, result: result, outputs: outputs + more, verb: verb, sideEffects: sideEffects, columns: columns,
+      plan: plan, result: result, outputs: outputs, verb: verb, sideEffects: sideEffects, columns: columns,
       lockedTables: lockedTables, holdsWrites: holdsWrites, usesCatalog: usesCatalog,
       readsSystemTables: readsSystemTables, hasTransientValues: hasTransientValues,
       namedObjects: namedObjects, requirements: requirements, memory: memory, runsRowByRow: runsRowByRow)
     copy.isCacheable = isCacheable
     copy.scannedTables = scannedTables
+    copy.routineCalls = routineCalls
+    copy.variables = variables
+    copy.rowKeys = rowKeys
     return copy
   }
 }

@@ -16,6 +16,11 @@ package final class SessionAccess {
   /// Whether the directory of this generation has the policy's table.
   private var policyTable: (generation: UInt64, exists: Bool)?
 
+  /// Whether `usableSchemas` checks privileges. The node's own sessions and the row API name their schemas.
+  package var checksSearchPath = false
+  /// Whether its last call has left out a schema.
+  private(set) var hidesSchemas = false
+
   init(_ session: SessionState) { self.session = session }
 
   /// Whether nothing has to be checked.
@@ -49,7 +54,9 @@ package final class SessionAccess {
   /// Throws while the session acts as an owner, whose expressions could otherwise choose any role of the client.
   func checkRoleCanChange(_ parameter: String) throws {
     guard session.statement.actingOwner != nil else { return }
-    throw SQLError(.insufficientPrivilege, "cannot set parameter \"\(parameter)\" while acting as a table's owner")
+    throw SQLError(
+      .insufficientPrivilege, "cannot set parameter \"\(parameter)\" while acting as the owner of a table or a function"
+    )
   }
 
   // MARK: - The policy
@@ -174,6 +181,38 @@ package final class SessionAccess {
     }
   }
 
+  /// Whether only superusers may set a parameter. A session's threshold can only add to the log, so anyone may set that.
+  package static func needsSuperuser(_ parameter: String) -> Bool {
+    PostgresBuiltins.parameter(named: parameter)?.context == "superuser"
+      && parameter.asciiLowercased != "log_min_duration_statement"
+  }
+
+  package func checkCanSet(_ parameter: String) throws {
+    guard !isAdministrator, Self.needsSuperuser(parameter) else { return }
+    try require("permission denied to set parameter \"\(parameter)\"") { $0.isSuperuser }
+  }
+
+  /// Leaves out the schemas of a search path on which the current role has no USAGE.
+  ///
+  /// Like any denial, that is confirmed with the latest policy. If the policy cannot be read, the schema remains, and the check
+  /// of the statement's requirements decides.
+  func usableSchemas(of path: [String]) -> [String] {
+    hidesSchemas = false
+    guard checksSearchPath, !isAdministrator else { return path }
+    let catalog = session.transaction.catalog
+    func usable(in policy: AccessPolicy) -> [String] {
+      let principal = principal(in: policy)
+      return path.filter { name in
+        guard let schema = catalog.schema(named: name), !schema.isBuiltIn, !schema.oid.isTemporary else { return true }
+        return principal.privileges(on: session.securable(schema)).contains(.usage)
+      }
+    }
+    var found = (try? policy()).map(usable) ?? path
+    if found.count < path.count, !isConfirmed { found = (try? currentPolicy()).map(usable) ?? path }
+    hidesSchemas = found.count < path.count
+    return found
+  }
+
   /// Returns the first requirement that is not met.
   package func unmet(_ requirements: [Requirement]) throws -> Requirement? {
     guard needsCheck(requirements), unmet(requirements, in: try policy()) != nil else { return nil }
@@ -233,7 +272,9 @@ package final class SessionAccess {
 
   @inline(never) private func authorizeFully(_ plan: StatementPlan, of statement: PreparedStatement) throws {
     let planned = session.transaction.stored
-    if try unmet(plan.requirements) != nil, try session.names().catalog.stored !== planned { throw StaleCatalog() }
+    if try unmet(plan.requirements) != nil, try session.names().catalog.stored !== planned || session.renewScope() {
+      throw StaleCatalog()
+    }
     try authorize(plan.requirements, statement: statement.auditedText(hidesConstants: true))
   }
 

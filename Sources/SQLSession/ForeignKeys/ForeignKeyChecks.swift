@@ -36,6 +36,14 @@ package final class ForeignKeyChecks {
     }
   }
 
+  /// The part that belongs to one statement.
+  struct StatementEvents {
+    fileprivate let noted: [Event]
+    fileprivate let round: [Event]
+    fileprivate let checks: [Event]
+    fileprivate let isRunning: Bool
+  }
+
   private unowned(unsafe) let session: SessionState
   private(set) var state = State()
   /// The events of the current statement.
@@ -75,6 +83,23 @@ package final class ForeignKeyChecks {
     lockedParents = []
   }
 
+  /// Sets a statement's events aside, so that the statements inside it handle only their own. Returns nil if there are none.
+  func suspend() -> StatementEvents? {
+    guard isRunning || !noted.isEmpty else { return nil }
+    notedReferences = [:]
+    return StatementEvents(
+      noted: exchange(&noted, with: []), round: exchange(&round, with: []), checks: exchange(&checks, with: []),
+      isRunning: exchange(&isRunning, with: false))
+  }
+
+  func resume(_ events: StatementEvents?) {
+    guard let events else { return }
+    noted = events.noted
+    round = events.round
+    checks = events.checks
+    isRunning = events.isRunning
+  }
+
   /// Forgets everything, for the session's next transaction.
   func reset() {
     if !noted.isEmpty || !state.isInitial || !lockedParents.isEmpty || !notedReferences.isEmpty { restore(State()) }
@@ -91,7 +116,7 @@ package final class ForeignKeyChecks {
   // MARK: - Noting changes
 
   func note(_ changes: [TableWriter.Change], of table: TableDescriptor) throws {
-    for key in table.foreignKeys {
+    for key in table.foreignKeys where isEnforced(key.oid, on: table) {
       var values = try newReferences(in: changes, by: key, of: table)
       if changes.count > 1 { values.removeAll { !notedReferences[key.oid, default: []].insert($0).inserted } }
       try note(
@@ -99,7 +124,7 @@ package final class ForeignKeyChecks {
           key: key.oid, child: table.oid, kind: .referenced, isImmediate: false, options: key.options, values: values))
     }
     guard !table.referencedBy.isEmpty, Self.mayRemoveKeys(changes, of: table) else { return }
-    for (child, key) in session.transaction.catalog.references(to: table) {
+    for (child, key) in session.transaction.catalog.references(to: table) where isEnforced(key.oid, on: table) {
       session.charge(work: 8 * changes.count)
       func event(_ kind: Event.Kind, _ action: ForeignKeyAction) -> Event {
         Event(
@@ -122,6 +147,11 @@ package final class ForeignKeyChecks {
       try note(deleted)
       try note(updated)
     }
+  }
+
+  /// PostgreSQL implements foreign keys as triggers, so whatever disables all triggers disables them too.
+  private func isEnforced(_ key: OID, on table: TableDescriptor) -> Bool {
+    !session.settings.current.isReplica && table.disabledForeignKeys?.contains(key) != true
   }
 
   /// Returns whether a row is deleted, or changed in a column of a unique index. Only such columns can be referenced.
@@ -252,6 +282,11 @@ package final class ForeignKeyChecks {
 
   // MARK: - Checking
 
+  /// Whether a constraint trigger is deferred at present.
+  func defers(_ constraint: TriggerDescriptor.Constraint) -> Bool {
+    constraint.isDeferrable && state.defers[constraint.oid] ?? state.defersAll ?? constraint.isInitiallyDeferred
+  }
+
   private func isDeferred(_ event: Event) -> Bool {
     !event.isImmediate && event.options.isDeferrable
       && state.defers[event.key] ?? state.defersAll ?? event.options.isInitiallyDeferred
@@ -311,16 +346,20 @@ package final class ForeignKeyChecks {
       let resolver = try session.names()
       if let error = resolver.missingSchema(of: name) { throw error }
       let schemas =
-        (name.schema.map { [resolver.catalog.schema(named: $0)].compactMap(\.self) } ?? resolver.existingSchemas).map(
+        (name.schema.map { [resolver.catalog.schema(named: $0)].compactMap(\.self) } ?? resolver.searchedSchemas).map(
           \.oid)
       let tables = resolver.catalog.tables(withConstraintNamed: name.name).filter { schemas.contains($0.schema) }
       guard !tables.isEmpty else { throw SQLError(.undefinedObject, "constraint \"\(name.name)\" does not exist") }
       let keys = tables.flatMap(\.foreignKeys).filter { $0.name == name.name && $0.options.isDeferrable }
-      guard !isDeferred || !keys.isEmpty else {
+      let constraints: [TriggerDescriptor.Constraint] = tables.flatMap { $0.triggers }.compactMap { $0.constraint }
+      let triggers = constraints.filter { $0.name == name.name && $0.isDeferrable }
+      for trigger in triggers { state.defers[trigger.oid] = isDeferred }
+      guard !isDeferred || !keys.isEmpty || !triggers.isEmpty else {
         throw SQLError(.wrongObjectType, "constraint \"\(name.name)\" is not deferrable")
       }
       for key in keys { state.defers[key.oid] = isDeferred }
     }
+    try session.transaction.triggers.fireDeferred(isCommitting: false)
     try checkDeferred { !self.isDeferred($0) }
   }
 

@@ -238,9 +238,14 @@ package final class Reference {
     return try transaction.storage.withNewSnapshots {
       transaction.storage.beginStatement()
       let parameters = types.enumerated().map { position, type in Datum.list(rows.map { $0[position] }, of: type) }
+      let cause = session.statement
       return try session.statements.run {
-        try session.access.acting(asOwnerOf: child) {
-          try statement.start(statement.plan(session), parameters: parameters, session).next(1)
+        session.statement.cause = cause
+        defer { session.statement.cause = nil }
+        return try session.access.acting(asOwnerOf: child) {
+          let plan = try statement.plan(session)
+          if plan.routineCalls.areAny { try transaction.prepareForRoutines(of: plan) }
+          return try statement.start(plan, parameters: parameters, session).next(1)
         }
       }
     }

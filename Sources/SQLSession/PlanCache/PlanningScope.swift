@@ -27,6 +27,7 @@ final class PlanningScope {
   let needsPolicy: Bool
 
   private let hasPrivateCatalog: Bool
+  private let actingOwner: String?
   private let database: DatabaseDescriptor
   private let directoryGeneration: UInt64
   /// Whether the scope depends on more than `isCurrent` compares.
@@ -42,7 +43,9 @@ final class PlanningScope {
     bytes.reserveCapacity(256)
     bytes.appendLittleEndian(transaction.database.oid)
     bytes.appendLittleEndian(generation)
-    bytes.appendLittleEndian(settings.extraFloatDigits)
+    bytes.append(UInt8(truncatingIfNeeded: settings.extraFloatDigits))
+    bytes.append(settings.disabledMethods.rawValue)
+    bytes.append(settings.escapesBytes ? 1 : 0)
     bytes.appendLittleEndian(names.existingSchemas.count)
     for schema in names.existingSchemas { bytes.appendLittleEndian(schema.oid) }
     bytes.appendLittleEndian(transaction.stored.version?.count ?? -1)
@@ -62,7 +65,8 @@ final class PlanningScope {
     // A directory that arrives in the meantime must not pass for the one in the key.
     directoryGeneration = names.catalog.directory?.generation ?? session.directoryGeneration
     needsPolicy = session.access.needsPolicy
-    isMomentary = !names.catalog.hidden.isEmpty || session.statement.actingOwner != nil
+    isMomentary = session.access.hidesSchemas || !names.catalog.hidden.isEmpty
+    actingOwner = session.statement.actingOwner
   }
 
   private static func append(_ texts: [String], to bytes: inout [UInt8]) {
@@ -79,6 +83,6 @@ final class PlanningScope {
     return !isMomentary && key.catalog === transaction.stored
       && directoryGeneration == session.directoryGeneration && database == transaction.database
       && hasPrivateCatalog == transaction.hasPrivateCatalog && !transaction.hidesNativeTables
-      && session.statement.actingOwner == nil
+      && session.statement.actingOwner == actingOwner
   }
 }

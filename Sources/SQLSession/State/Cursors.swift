@@ -1,4 +1,6 @@
+import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
@@ -13,7 +15,27 @@ package final class Cursors {
   /// Iterated only in sorted order, or where the order does not matter.
   private var cursors: [String: Cursor] = [:]
 
+  private var unnamedCount = 0
+
   private static let countMax = 10_000
+
+  /// See `PlanningContext.currentRowKey`.
+  static let currentRowKey = Function(
+    "current_of", [.refcursor, .oid], .bytea, [.stable, .acceptsNull],
+    .scalar { call in
+      guard !call[0].isNull else { throw SQLError(.nullValueNotAllowed, "the cursor variable is null") }
+      let name = call[0].string
+      return try call.session.cursors.cursor(named: name).currentKey(in: OID(call[1].int), name: name, call.session)
+    })
+
+  /// Sorted by name.
+  package var all: [(key: String, value: Cursor)] { cursors.sorted { $0.key < $1.key } }
+
+  /// Returns a name for a routine's cursor that has none.
+  func makeName() -> String {
+    repeat { unnamedCount += 1 } while cursors["<unnamed portal \(unnamedCount)>"] != nil
+    return "<unnamed portal \(unnamedCount)>"
+  }
 
   /// Whether `materialize` has any rows to compute.
   package var hasUnfinished: Bool { !cursors.isEmpty && cursors.values.contains(where: \.hasRowsToCompute) }
@@ -42,7 +64,7 @@ package final class Cursors {
 
   /// Computes the remaining rows of all cursors, so that they do not depend on what the transaction does next.
   package func materialize() throws {
-    for (_, cursor) in cursors.sorted(by: { $0.key < $1.key }) { try cursor.materialize() }
+    for (_, cursor) in all { try cursor.materialize() }
   }
 
   func savepointAdded() -> SavepointNumber {
@@ -94,8 +116,7 @@ private final class ChangedRows {
   func removing(from batch: Batch, width: Int) -> Batch {
     let keys = batch.vectors[width...]
     let kept = (0..<batch.count).filter { row in keys.allSatisfy { savepoints[$0[row].bytes] == nil } }
-    return Batch(columns: Array(batch.columns[..<width]), vectors: Array(batch.vectors[..<width]), count: batch.count)
-      .selecting(kept)
+    return batch.selecting(kept)
   }
 }
 
@@ -106,12 +127,21 @@ private final class ChangedRows {
 package final class Cursor {
   package let columns: [ResultColumn]
   package let isBinary: Bool
-  fileprivate let isHeld: Bool
+  package private(set) var isHeld: Bool
+  /// The statement that has declared the cursor, and its time in microseconds since 2000.
+  package let text: String
+  package let creationTime: Int64
+  /// See `StatementPlan.rowKeys`.
+  private let keyedTables: [OID]
+  /// The key in each of those, or nil unless the cursor is on a row.
+  private var currentKeys: [Datum]?
+  /// Whether rows are being computed, so that a function in the query must not use the cursor.
+  private var isRunning = false
   fileprivate let savepoint: Cursors.SavepointNumber
   fileprivate let changedRows: ChangedRows?
   fileprivate var hasCommitted = false
   private let account: MemoryAccount
-  private let scrolling: Syntax.CursorCommand.Scrolling
+  package let scrolling: Syntax.CursorCommand.Scrolling
   private var result: StatementResult
   /// All rows that have been computed, or nil if they are not kept.
   private var history: Batch?
@@ -126,7 +156,7 @@ package final class Cursor {
 
   package init(
     _ result: StatementResult, _ scrolling: Syntax.CursorCommand.Scrolling, isHeld: Bool, isBinary: Bool,
-    _ session: SessionState
+    text: String, _ session: SessionState
   ) throws {
     self.result = result
     self.scrolling = scrolling
@@ -134,7 +164,11 @@ package final class Cursor {
     self.isBinary = isBinary
     columns = result.columns ?? []
     savepoint = session.cursors.latestSavepoint
-    changedRows = result.execution?.statement.plan.lockedKeyColumns.isEmpty == false ? ChangedRows(session) : nil
+    self.text = text
+    creationTime = session.timer.startTime
+    let plan = result.execution?.statement
+    keyedTables = plan?.rowKeys ?? []
+    changedRows = plan?.rowKeys.isEmpty == false && plan?.lockedTables.isEmpty == false ? ChangedRows(session) : nil
     history = scrolling == .forbidden ? nil : Batch(nulls: 0, in: [])
     memory = MemoryReservation(session.memory)
     account = session.memory
@@ -144,12 +178,46 @@ package final class Cursor {
 
   fileprivate var isMaterialized: Bool { result.execution?.isFinished ?? true }
   fileprivate var hasRowsToCompute: Bool { !isMaterialized && !isExhausted }
-  fileprivate func materialize() throws { try result.execution?.materialize(defersErrors: true) }
+
+  fileprivate func materialize() throws {
+    isRunning = true
+    defer { isRunning = false }
+    try result.execution?.materialize(defersErrors: true)
+  }
+
+  /// Lets a routine's cursor outlast its transaction, however that ends. Throws 55000 if it locks rows.
+  func hold() throws {
+    guard changedRows == nil, isMaterialized else {
+      throw SQLError(
+        .objectNotInPrerequisiteState, "cannot perform transaction commands inside a cursor loop that is not read-only")
+    }
+    isHeld = true
+    hasCommitted = true
+  }
+
+  /// Throws 24000 unless the cursor is on a row of this table.
+  fileprivate func currentKey(in table: OID, name: String, _ session: SessionState) throws -> Datum {
+    func invalid(_ reason: String) -> SQLError { SQLError(SQLState("24000"), "cursor \"\(name)\" \(reason)") }
+    guard !hasCommitted else { throw invalid("is held from a previous transaction") }
+    guard let position = keyedTables.firstIndex(of: table), keyedTables.lastIndex(of: table) == position else {
+      throw invalid(
+        "is not a simply updatable scan of table \"\(session.transaction.catalog.table(table)?.name ?? "")\"")
+    }
+    guard let currentKeys else { throw invalid("is not positioned on a row") }
+    return currentKeys[position]
+  }
+
+  private func keys(ofRow row: Int, in batch: Batch) -> [Datum] {
+    batch.vectors.dropFirst(columns.count).map { $0[row] }
+  }
 
   /// Moves the cursor, and returns the source of the rows that FETCH returns.
   ///
   /// Throws 55000 if the cursor has failed or must not move backward, and 0A000 if it no longer has its history.
   package func move(_ movement: Syntax.CursorCommand.Movement) throws -> (_ wanted: Int) throws -> Batch? {
+    guard !isRunning else {
+      throw SQLError(.objectNotInPrerequisiteState, "the cursor cannot be used by its own query")
+    }
     guard !hasFailed else {
       throw SQLError(.objectNotInPrerequisiteState, "the cursor cannot be used after an error", hint: "Close it.")
     }
@@ -176,6 +244,7 @@ package final class Cursor {
     guard wanted > 0, !isExhausted else { return nil }
     let batch = try compute(min(wanted, Batch.sizeMax))
     position += batch?.count ?? 1
+    currentKeys = batch.map { keys(ofRow: $0.count - 1, in: $0) }
     if scrolling == .unspecified, memory.bytes > Self.unrequestedHistoryBytesMax {
       history = nil
       memory.releaseAll()
@@ -185,6 +254,8 @@ package final class Cursor {
 
   /// Returns between 1 and `wanted` new rows, or nil at the end, and adds them to the history.
   private func compute(_ wanted: Int) throws -> Batch? {
+    isRunning = true
+    defer { isRunning = false }
     do {
       while let computed = try result.next(wanted) {
         let batch = changedRows?.removing(from: computed, width: columns.count) ?? computed
@@ -210,6 +281,7 @@ package final class Cursor {
         : SQLError.unsupported("moving backward in a large cursor that was declared without SCROLL", hint: hint)
     }
     var rest = scroll(movement, count: rows.count)[...]
+    currentKeys = position >= 1 && position <= rows.count ? keys(ofRow: position - 1, in: rows) : nil
     let positionsMemory = try MemoryReservation(account, bytes: rest.count * MemoryLayout<Int>.stride)
     return { wanted in
       defer { withExtendedLifetime(positionsMemory) {} }

@@ -6,6 +6,7 @@ import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables
+import Synchronization
 
 /// A transaction as SQL sees it: the node's transaction, its version of the catalog, and its savepoints.
 ///
@@ -18,6 +19,7 @@ package final class SQLTransaction {
     let droppedNative: [String]
     let convertedNative: [Table]
     let foreignKeys: ForeignKeyChecks.State
+    let triggers: TriggerDispatcher.State
     let policyChange: PolicyChange
     let catalogWriteCount: Int
     let number: Cursors.SavepointNumber
@@ -25,36 +27,36 @@ package final class SQLTransaction {
     let memory: MemoryReservation
   }
 
-  private unowned(unsafe) let session: SessionState
+  unowned(unsafe) let session: SessionState
   package let database: DatabaseDescriptor
   package let storage: StorageTransaction
   /// In microseconds since 2000.
-  package private(set) var startTime: Int64
+  package internal(set) var startTime: Int64
   package private(set) var isReadOnly: Bool
   /// The choice of DEFERRABLE or NOT DEFERRABLE, if one was made.
   private var deferral: Bool?
   /// The number of statements that have run with a snapshot.
-  private var statementCount = 0
+  var statementCount = 0
   /// Whether the directory is known to have all native tables of the snapshot. Never set at read committed.
   package var hasDirectoryOfSnapshot = false
   private var initialSettings: Settings
   private var initialSettingsVersion: Int
   private var savepoints: [Savepoint] = []
 
-  package private(set) var stored: StoredCatalog
+  package internal(set) var stored: StoredCatalog
   /// Whether `stored` has been checked against the snapshot, or will be by the next request.
-  private var isCatalogChecked = false
+  var isCatalogChecked = false
   /// Whether any statement has checked the catalog's version.
   private var hasCheckedVersion = false
   private let descriptorLocks = DescriptorLocks()
   private let catalogLocks = CatalogLocks()
   package let foreignKeys: ForeignKeyChecks
-  /// The number of rows that were written in each table. Iterated only where the order does not matter.
-  package var changedRows: [OID: Int] = [:]
+  package let triggers: TriggerDispatcher
+  var changedRows = WrittenRows()
 
   /// Whether the transaction has written to the catalog, and whether `stored` lacks such writes.
   private(set) var changesCatalog = false
-  private var needsReload = false
+  private(set) var needsReload = false
   private var catalogWrites = CatalogWrites()
   /// Whether the catalog is read even if the database has been dropped, as change feeds require.
   var readsDroppedDatabase = false
@@ -71,6 +73,8 @@ package final class SQLTransaction {
 
   /// How often a statement is planned again because other sessions keep changing the schema.
   package static let plansMax = 100
+  /// The settings that AND CHAIN keeps.
+  package static let characteristics = ["transaction_isolation", "transaction_read_only", "transaction_deferrable"]
   private static let reusedTablesMax = 32
 
   /// `outer` is a transaction of the row API, of which this one becomes a part.
@@ -81,6 +85,7 @@ package final class SQLTransaction {
     self.session = session
     self.database = database
     foreignKeys = ForeignKeyChecks(session)
+    triggers = TriggerDispatcher(session)
     initialSettings = session.settings.committed
     initialSettingsVersion = session.settingsVersion
     storage = StorageTransaction(
@@ -88,6 +93,7 @@ package final class SQLTransaction {
     startTime = session.timer.startTime
     isReadOnly = session.settings.current.isReadOnly
     stored = session.catalog(of: database)
+    addTemporaryObjects()
     // The mode that the statement had in an earlier transaction does not apply to this one.
     session.statement.readMode = .snapshot
   }
@@ -96,7 +102,7 @@ package final class SQLTransaction {
   var isReusable: Bool {
     !hasPrivateCatalog && !readsDroppedDatabase && savepoints.isEmpty && !changesPolicy && !policyChange.isRestrictive
       && auditRecordCount == 0 && reserved.token.isEmpty && reserved.oids.isEmpty
-      && changedRows.count <= Self.reusedTablesMax
+      && changedRows.tables.count <= Self.reusedTablesMax
       && storage.isResettable
   }
 
@@ -113,11 +119,12 @@ package final class SQLTransaction {
     statementCount = 0
     hasDirectoryOfSnapshot = false
     stored = session.catalog(of: database)
+    addTemporaryObjects()
     isCatalogChecked = false
     hasCheckedVersion = false
     needsReload = false
     foreignKeys.reset()
-    if !changedRows.isEmpty { changedRows.removeAll(keepingCapacity: true) }
+    if !changedRows.isEmpty { changedRows.reset() }
     session.statement.readMode = .snapshot
   }
 
@@ -172,6 +179,10 @@ package final class SQLTransaction {
       context: session)
   }
 
+  @inline(__always) private func addTemporaryObjects() {
+    if let temporary = session.temporary { stored = temporary.adding(to: stored, of: database) }
+  }
+
   /// Returns nil if no object has ever been created in the default database.
   private func catalogLocation() throws -> CatalogLocation? {
     let session = session
@@ -214,16 +225,22 @@ package final class SQLTransaction {
       try loadCatalog()
     } else if !isCatalogChecked, !changesCatalog {
       stored = session.catalog(of: database)
+      addTemporaryObjects()
     }
   }
 
   /// Arranges for the next request to check the catalog with which a plan was made, and to lock the tables that it changes.
   package func prepare(for plan: StatementPlan) throws {
-    for locked in plan.lockedTables { try session.checkWritable(locked.command) }
+    for locked in plan.lockedTables where !isReadOnly || !locked.table.oid.isTemporary {
+      try session.checkWritable(locked.command)
+    }
     guard plan.usesCatalog else { return }
+    let callsRoutines = plan.routineCalls.areAny
+    if callsRoutines { try prepareForRoutines(of: plan) }
     let storage = storage
     let readsLatest = !plan.needsSnapshot && storage.isolation == .readCommitted
-    let readsAlone = readsLatest && plan.lockedTables.isEmpty && storage.beginTimestamp == nil && !isCatalogChecked
+    let readsAlone =
+      readsLatest && plan.lockedTables.isEmpty && storage.beginTimestamp == nil && !isCatalogChecked && !callsRoutines
     session.statement.readMode = readsAlone ? .withoutTransaction : readsLatest ? .latest : .snapshot
     if readsAlone { return }
     let found = try catalogLocation()
@@ -231,7 +248,7 @@ package final class SQLTransaction {
     guard let location = found else { return }
     guard readsLatest || !plan.lockedTables.isEmpty else { return expectCatalog(at: location) }
     // The lock on a descriptor shows that it is current, so a plan that uses nothing else needs no check of the version.
-    if readsLatest, hasCheckedVersion, locksAllObjects(of: plan) { isCatalogChecked = true }
+    if readsLatest, hasCheckedVersion, !callsRoutines, locksAllObjects(of: plan) { isCatalogChecked = true }
     expectCatalog(at: location)
     for locked in plan.lockedTables where locked.table.native == nil {
       let mode: LockMode = locked.isWritten ? .share : .keyShare
@@ -263,7 +280,7 @@ package final class SQLTransaction {
     storage.takeLocalSnapshot(for: scope, mayAskLeader: directory.clusterVersion >= .second)
   }
 
-  private func notePendingLocks() { descriptorLocks.settlePending(areTaken: !storage.hasPreconditions) }
+  func notePendingLocks() { descriptorLocks.settlePending(areTaken: !storage.hasPreconditions) }
 
   /// Arranges for the next request to check the catalog again, for a statement that has turned out to need a snapshot.
   func expectCatalogAtSnapshot() throws {
@@ -337,12 +354,15 @@ package final class SQLTransaction {
 
   private func loadCatalog() throws {
     let loader = try existingCatalogTable().map { CatalogReader($0, in: storage, session) }
-    let loaded = try loader?.load(from: stored, ownKeys: catalogWrites.unloaded) ?? .empty
+    let loaded =
+      try storage.seeingAllWrites { try loader?.load(from: stored.shared ?? stored, ownKeys: catalogWrites.unloaded) }
+      ?? .empty
     let isSealed = loaded.version == DatabaseOccupancy.sealedVersion
     guard !isSealed || readsDroppedDatabase else { throw SQLError.dropped(database) }
     // Other sessions would take a sealed catalog in the cache for a current one.
     let isPublished = try !changesCatalog && !isSealed && mayBeLatest(loaded)
     stored = isPublished ? session.engine.publish(loaded, of: database) : loaded
+    addTemporaryObjects()
     catalogWrites.noteLoaded()
     isCatalogChecked = true
     needsReload = false
@@ -391,9 +411,13 @@ package final class SQLTransaction {
     guard value?.count ?? 0 <= KeyValueTable.valueBytesMax else {
       throw SQLError(.programLimitExceeded, "the definition is too large")
     }
-    changesCatalog = true
+    if case .object(let oid) = key { try session.nested.checkIsUnused(oid) }
+    try session.temporary?.noteWrite(of: key, value, in: catalog)
     needsReload = true
-    catalogWrites.add(key, isDeletion: value == nil)
+    if !key.isTemporary {
+      changesCatalog = true
+      catalogWrites.add(key, isDeletion: value == nil)
+    }
     try storage.write([(try catalogTable().key(key), value.map(KeyValueTable.row))])
   }
 
@@ -403,7 +427,7 @@ package final class SQLTransaction {
   package func layout(of table: TableDescriptor, index: IndexDescriptor? = nil) throws -> TableLayout {
     if let native = table.native { return TableLayout(table, index: table.primaryKey, in: native) }
     let name = index?.storage ?? table.storage
-    var found = session.directory.table(named: name)
+    var found = session.directory.table(named: name) ?? session.temporary?.storedTable(named: name)
     if found == nil {
       // Either this node has not learned of the table yet, or the cached catalog is old and the table is gone.
       if session.statement.readMode == .withoutTransaction { throw StaleCatalog() }
@@ -492,9 +516,10 @@ package final class SQLTransaction {
     savepoints.append(
       Savepoint(
         name: name, settings: session.settings, isReadOnly: isReadOnly, droppedNative: droppedNative,
-        convertedNative: convertedNative, foreignKeys: foreignKeys.state, policyChange: policyChange,
+        convertedNative: convertedNative, foreignKeys: foreignKeys.state, triggers: triggers.state,
+        policyChange: policyChange,
         catalogWriteCount: catalogWrites.keys.count, number: session.cursors.savepointAdded(), memory: memory))
-    try storage.addDeferred(.savepoint(name))
+    try storage.addSavepoint(name)
   }
 
   package var savepointCount: Int { savepoints.count }
@@ -512,7 +537,7 @@ package final class SQLTransaction {
     // SET TRANSACTION READ ONLY lasts only as long as the savepoint within which it was run.
     isReadOnly = savepoints[position].isReadOnly
     savepoints.removeSubrange(position...)
-    try storage.addDeferred(.release(savepoint: name))
+    try storage.release(savepoint: name)
   }
 
   package func rollBack(toSavepoint name: String) throws {
@@ -527,12 +552,14 @@ package final class SQLTransaction {
     session.settingsVersion += 1
     descriptorLocks.forgetLocks()
     catalogLocks.forgetLocks()
-    needsReload = changesCatalog
+    needsReload = changesCatalog || session.temporary?.changesCatalog == true
     if changesCatalog { catalogWrites.rollBack(toCount: savepoints[position].catalogWriteCount) }
     policyChange = savepoints[position].policyChange
     foreignKeys.restore(savepoints[position].foreignKeys)
+    triggers.restore(savepoints[position].triggers)
     session.cursors.rollBack(to: savepoints[position].number)
     session.advisoryLocks.rollBack(to: savepoints[position].number)
+    session.notifications?.rollBack(to: savepoints[position].number)
   }
 
   /// Rolls back what cannot be continued after an error: the work since the last savepoint, or all if there is none.
@@ -553,7 +580,9 @@ package final class SQLTransaction {
   /// `end` commits the node's transaction.
   package func commit(by end: (StorageTransaction) throws -> Void) throws {
     let session = session
+    try triggers.fireDeferred(isCommitting: true)
     try foreignKeys.checkPending()
+    try session.temporary?.prepareCommit(of: self)
     if changesCatalog {
       try catalogLocks.upgradeForCommit(of: catalogWrites.keys, in: catalogTable(), as: stored, storage, session)
     }
@@ -561,10 +590,11 @@ package final class SQLTransaction {
     if changesCatalog {
       try CatalogCommit(catalogTable(), in: self, session).writeVersion(changing: catalogWrites.keys)
     }
+    try session.notifications?.prepareCommit(of: self)
     try session.advisoryLocks.verify()
     try end(storage)
     finish(with: session.settings.committed, hasCommitted: true)
-    if !changedRows.isEmpty { noteCommitted(rows: changedRows) }
+    if !changedRows.isEmpty { noteCommitted(rows: changedRows.tables) }
     if policyChange.isRestrictive { policyChange.awaitLeases(session) }
     if !convertedNative.isEmpty { awaitConversions() }
     for name in droppedNative {
@@ -577,7 +607,7 @@ package final class SQLTransaction {
   }
 
   /// Counts rows that have been written in each table, and has its statistics renewed once they are stale.
-  package func noteCommitted(rows: [OID: Int]) {
+  package func noteCommitted(rows: [(oid: OID, rows: Int)]) {
     if session.engine.staleStatistics.note(rows, in: database, stored) { session.host.requestSweep() }
   }
 
@@ -590,8 +620,18 @@ package final class SQLTransaction {
     let session = session
     descriptorLocks.forgetLocks()
     catalogLocks.transactionEnded()
+    triggers.transactionEnded()
+    if let usage = session.databaseUsage {
+      if hasCommitted {
+        usage.commits.wrappingAdd(1, ordering: .relaxed)
+      } else {
+        usage.rollbacks.wrappingAdd(1, ordering: .relaxed)
+      }
+    }
     session.cursors.transactionEnded(hasCommitted: hasCommitted)
     session.advisoryLocks.transactionEnded()
+    if session.temporary?.transactionEnded(hasCommitted: hasCommitted) == false { session.temporary = nil }
+    if session.notifications?.transactionEnded(hasCommitted: hasCommitted) == false { session.notifications = nil }
     if changesCatalog { session.engine.sweeps.add(catalogWrites.finish(hasCommitted: hasCommitted), in: database) }
     if changesCatalog || auditRecordCount > 0 { session.host.requestSweep() }
     if session.settings.current !== settings || session.settings.committed !== settings {

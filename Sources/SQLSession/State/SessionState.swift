@@ -27,8 +27,17 @@ package final class SessionState: CatalogContext, StorageSession {
   /// Nil if tracing is off.
   package let tracer: (any StatementTracer)?
   package var sequences = Sequences()
+  /// Nil unless they are in use.
+  package var temporary: TemporarySchema?
+  package internal(set) var notifications: SessionNotifications?
+  /// The OIDs that are left for temporary objects.
+  package var temporaryOIDs = OID.temporaryObjects
+  /// False for the node's own sessions, including those of the row API.
+  var hasClient: Bool { processID != 0 }
   package let cursors = Cursors()
   package let statements = StatementStack()
+  package private(set) lazy var nested = NestedStatements(self)
+  package private(set) lazy var routines = RoutineRunner(self)
   var blockerCache: BlockerCache?
   /// The foreign keys that have been checked.
   var references = CatalogCache<Reference>()
@@ -37,8 +46,21 @@ package final class SessionState: CatalogContext, StorageSession {
 
   /// The values that RESET restores.
   package var initialSettings = Settings()
+  /// Where those values come from, by lower-case name and as in `pg_settings.source`. Never iterated.
+  package internal(set) var parameterSources: [String: String] = [:]
+  /// Called with the client's encoding whenever the settings change.
+  package var encodingObserver: ((Transcoder?) -> Void)?
+  /// Counts the transactions of a client's session.
+  package var databaseUsage: UsageCounters?
+  /// Returns the client's named statements.
+  package var namedStatements: () -> [(name: String, statement: PreparedStatement)] = { [] }
   /// The current settings, and those that remain after a commit, which SET LOCAL does not change.
-  package var settings = (current: Settings(), committed: Settings()) { didSet { lastScope = nil } }
+  package var settings = (current: Settings(), committed: Settings()) {
+    didSet {
+      lastScope = nil
+      encodingObserver?(settings.current.transcoder)
+    }
+  }
   /// Pays for `settings`.
   private(set) lazy var settingsMemory = MemoryReservation(memory)
   var settingsBytes: Int { settings.current.byteCount + settings.committed.byteCount }
@@ -254,7 +276,7 @@ package final class SessionState: CatalogContext, StorageSession {
     request.lockTimeout = settings.current.lockTimeout
     request.reportsShards = statement.shardsRead != nil
     request.freesSpace = statement.freesSpace
-    let reply = host.execute(request)
+    let reply = if let temporary { temporary.store.execute(request) } else { host.execute(request) }
     statement.shardsRead?.formUnion(reply.shards)
     if reply.directory !== directory { engine.note(reply.directory) }
     oldestSnapshot = reply.oldestSnapshot
@@ -293,7 +315,9 @@ package final class SessionState: CatalogContext, StorageSession {
     switch failure {
     case .mismatch: return StaleCatalog()
     case .locked: return SQLError(.lockNotAvailable, "canceling statement due to lock timeout")
-    case .cancelled: return timer.interruption ?? SQLError(.queryCanceled, "canceling statement due to user request")
+    case .cancelled:
+      return temporary?.store.failure ?? timer.interruption
+        ?? SQLError(.queryCanceled, "canceling statement due to user request")
     case .problem(var problem):
       if problem.mentionsStorage { problem = StorageNames(cachedIn: engine).translate(problem) }
       return (problem.code == .deadlineExceeded ? timer.interruption : nil) ?? SQLError(problem)
@@ -325,11 +349,18 @@ package final class SessionState: CatalogContext, StorageSession {
   package func securable(_ relation: Relation) -> Securable { Securable(relation, in: transaction.database) }
   package func securable(_ schema: SchemaDescriptor) -> Securable { Securable(schema, in: transaction.database) }
 
+  package var usableSearchPath: [String] {
+    access.usableSchemas(of: settings.current.searchPath.map { $0 == "$user" ? user : $0 })
+  }
+
+  /// Returns whether the planning scope has changed, as it does when the role loses a schema of its search path.
+  func renewScope() -> Bool { lastScope.take().map { !$0.key.matches(planningScope().key) } ?? false }
+
   /// Resolves names with the cached catalog, which may be out of date.
   package var cachedNames: NameResolver {
     NameResolver(
       transaction.catalog, database: database.name,
-      searchPath: settings.current.searchPath.map { $0 == "$user" ? user : $0 })
+      searchPath: usableSearchPath)
   }
 
   /// Returns what a plan would depend on if it were made now. It is the same object for as long as nothing changes.
@@ -370,6 +401,7 @@ package final class SessionState: CatalogContext, StorageSession {
 
   package var timeZone: SQLTimeZone { settings.current.timeZone }
   package var dateTimeStyle: DateTimeStyle { settings.current.dateTimeStyle }
+  package var escapesBytes: Bool { settings.current.escapesBytes }
   package var extraFloatDigits: Int { settings.current.extraFloatDigits }
 
   package func oid(named name: String, as type: SQLType) throws -> OID {
@@ -398,6 +430,7 @@ package final class SessionState: CatalogContext, StorageSession {
     case "in_hot_standby": return (key, isStandby ? "on" : "off")
     case "lc_collate": return (key, database.locale.collate)
     case "lc_ctype": return (key, database.locale.ctype)
+    case "max_connections": return (key, String(engine.monitor.node.connectionsMax))
     case "server_version": return (key, engine.serverVersion)
     case "session_authorization": return (key, loginUser)
     case "is_superuser": return (key, access.isKnownSuperuser ? "on" : "off")
@@ -424,8 +457,8 @@ package final class SessionState: CatalogContext, StorageSession {
     if key == "role", let value, value != "none" { try access.checkSetRole(value) }
     let value = value ?? (try? initialSettings.get(name).value) ?? ""
     openTransaction()
-    // A time zone is read from a file.
-    if key == "timezone" { leaveLane() }
+    try access.checkCanSet(key)
+    if Settings.readsFile(key, for: value) { leaveLane() }
     let changed = try settings.current.setting(name, to: value)
     if !isLocal {
       settings.committed =
@@ -433,6 +466,7 @@ package final class SessionState: CatalogContext, StorageSession {
     }
     settings.current = changed
     settingsVersion += 1
+    nested.noteScope()
     try settingsMemory.resize(to: settingsBytes)
   }
 
@@ -450,5 +484,5 @@ extension SQLError {
     severity: .fatal)
 
   /// Whether the transaction was rolled back and may succeed if it is run again.
-  package var isTransient: Bool { state == .serializationFailure || state == .deadlockDetected }
+  package var isTransient: Bool { (state == .serializationFailure || state == .deadlockDetected) && !isRaised }
 }

@@ -12,7 +12,8 @@ extension PreparedStatement {
   package var isRetryable: Bool {
     switch utility {
     case nil: kind != .empty
-    case .execute, .maintenance, .access: true
+    case .call, .anonymousBlock: true
+    case .execute, .maintenance, .notification, .access: true
     case .definition(let definition): !definition.isConcurrent
     default: false
     }
@@ -37,6 +38,8 @@ extension PreparedStatement {
     case .transaction(.commit): "COMMIT"
     case .transaction(.rollback): "ROLLBACK"
     case .set: "SET"
+    case .call: "CALL"
+    case .anonymousBlock: "DO"
     case .execute: "EXECUTE"
     default: "statement"
     }

@@ -53,6 +53,11 @@ package final class PreparedStatement {
   /// The result's columns as they were described to the client. They must not change.
   package var description: [ResultColumn]??
 
+  /// Whether the statement belongs to a routine, whose variables it can use.
+  private var isNested = false
+  /// See `Binder.returnsRowKeys`.
+  package var returnsRowKeys = false
+
   private var planned: Planned?
   /// The parameters of the most recent plan if it has any for literals, with nulls in place of the statement's own.
   private var literalValues: [Datum] = []
@@ -65,6 +70,9 @@ package final class PreparedStatement {
   private var planMemory: MemoryReservation?
   /// Pays for the name and the description of a named statement.
   private var registration: MemoryReservation?
+  /// When a named statement was prepared, in microseconds since 2000, and whether PREPARE rather than Parse did so.
+  package private(set) var preparedAt: Int64 = 0
+  package var isFromSQL = false
 
   /// Estimates of the memory of a syntax tree and a plan, and of the parser's intermediate results, per byte of text.
   static var retainedBytesPerByte: Int { 24 }
@@ -170,15 +178,47 @@ package final class PreparedStatement {
       Kind(syntax), syntax: syntax, text: text, position: position, range: range, shape: nil, memory, engine)
   }
 
+  /// Returns the statements of a text for a routine. Their plans are never shared.
+  static func parseNested(_ text: [UInt8], _ session: SessionState) throws -> [NestedStatement] {
+    let size = measure(text, session)
+    let memory = try MemoryReservation(
+      session.memory, bytes: 1_024 + size.other * retainedBytesPerByte + 2 * size.longStrings)
+    return try parseText(text, size, session).map {
+      nested($0.statement, in: text, range: $0.source.indices, memory, session)
+    }
+  }
+
+  static func nested(
+    _ syntax: Syntax.Statement, in text: [UInt8], range: Range<Int>, _ memory: MemoryReservation,
+    _ session: SessionState
+  ) -> NestedStatement {
+    let statement = PreparedStatement(
+      Kind(syntax), syntax: syntax, text: text, range: range, shape: nil, memory, session.engine)
+    statement.isNested = true
+    return NestedStatement(statement, syntax)
+  }
+
+  /// Like `inner`, for the query of a routine's cursor.
+  func nestedCursor(_ query: Syntax.Query) -> PreparedStatement {
+    let statement = inner(.query(query))
+    statement.isNested = true
+    statement.returnsRowKeys = true
+    return statement
+  }
+
   /// Charges what the session keeps for a statement with this name and these result columns. Throws 53200.
   package func chargeRegistration(as name: String, columns: [ResultColumn]?, _ session: SessionState) throws {
     let bytes =
       name.utf8.count + (parameterTypes?.count ?? 0) * MemoryLayout<SQLType>.stride
       + (columns?.count ?? 0) * MemoryLayout<ResultColumn>.stride
     registration = try MemoryReservation(session.memory, bytes: bytes)
+    preparedAt = session.timer.startTime
   }
 
   // MARK: - Texts
+
+  /// The start of the text of this statement, as it was written.
+  package var excerpt: String { String(decoding: text[range].prefix(4 << 10), as: UTF8.self) }
 
   /// Returns the whole text of this statement without its constants and comments, so that it can be logged.
   func normalizedText() -> String { String(utf8: StatementNormalizer.normalize(text[range])) }
@@ -203,7 +243,7 @@ package final class PreparedStatement {
   package func resolveTypes(_ session: SessionState) throws -> [ResultColumn]? {
     let scope = session.planningScope()
     let types = parameterTypes ?? []
-    if let (shared, values) = findShared(in: scope, session, where: { $0.declaredTypes == types }) {
+    if let (shared, values) = findShared(in: scope, session, where: { types.isIdentical(to: $0.declaredTypes) }) {
       if shared.plan.usesCatalog { try session.transaction.requireCurrentCatalog() }
       try adopt(shared, values, in: scope, session)
       parameterTypes = shared.parameterTypes
@@ -215,7 +255,7 @@ package final class PreparedStatement {
       if binder.usesCatalog { try session.transaction.requireCurrentCatalog() }
       parameterTypes = binder.parameterTypes
       declared = (types, scope)
-      return bound.result
+      return bound.procedure.map { $0.resultColumns } ?? bound.result
     }
   }
 
@@ -240,7 +280,7 @@ package final class PreparedStatement {
     // A plan that Parse cannot find is made again.
     let declaredTypes = parameterTypes == nil ? nil : declaredTypes(in: scope)
     let found = findShared(in: scope, session) { shared in
-      shared.parameterTypes == types && (declaredTypes == nil || shared.declaredTypes == declaredTypes)
+      types.isIdentical(to: shared.parameterTypes) && (declaredTypes == nil || shared.declaredTypes == declaredTypes)
     }
     if let (shared, values) = found { try adopt(shared, values, in: scope, session) }
   }
@@ -317,9 +357,9 @@ package final class PreparedStatement {
     #endif
     let types = parameterTypes ?? []
     let declaredTypes = (description ?? plan.result) == plan.result ? declaredTypes(in: scope) : nil
-    // An enum type that was resolved in an older catalog may lack labels.
+    // A type that was resolved in an older catalog may lack labels or fields.
     guard let shape, isShareable, bytes <= engine.plans.planBytesMax,
-      declaredTypes != nil || types.allSatisfy({ $0.enumeration == nil })
+      declaredTypes != nil || types.allSatisfy({ $0.definition == nil })
     else { return nil }
     plan.memory = nil
     let shared = SharedPlan(
@@ -336,6 +376,8 @@ package final class PreparedStatement {
     syntax = parsed
     let names = session.cachedNames
     let binder = Binder(session.statement, names: names, parameterTypes: parameterTypes, literals: literals)
+    binder.returnsRowKeys = returnsRowKeys
+    if isNested { session.nested.addNames(to: binder) }
     do { return try body(binder, parsed) } catch let error as SQLError
       where binder.usesCatalog && error.mayStemFromOldCatalog
     {
@@ -370,7 +412,7 @@ package final class PreparedStatement {
     try reservation.resize(to: bytes)
   }
 
-  private func releasePlan() {
+  func releasePlan() {
     guard let old = planned.take(), let shared = old.shared else { return }
     engine.plans.keep(old.instance, of: shared)
   }

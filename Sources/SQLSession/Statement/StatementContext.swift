@@ -6,6 +6,7 @@ import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
 import FSTables
+import Synchronization
 
 /// The state of one statement, and its view of the session.
 ///
@@ -31,16 +32,26 @@ package final class StatementContext {
   unowned(unsafe) let session: SessionState
   package let memory: MemoryAccount
   private let timer: StatementTimer
+  private lazy var domainChecks = DomainChecks()
 
   package var counters = StatementCounters()
   /// Chosen by `SQLTransaction` for the statement's plan.
   var readMode = ReadMode.snapshot
-  /// The table's owner, while the statement evaluates that table's stored expressions on the owner's behalf.
+  /// The table's owner, while the statement evaluates that table's stored expressions on the owner's behalf, or the owner of a
+  /// function with SECURITY DEFINER.
   var actingOwner: String?
+  /// See `RoutineCalls.tablesInUse`.
+  var tablesInUse: [OID]?
+  /// What the routines that the statement calls may change.
+  package var routineAccess = RoutineAccess.everything
   /// While EXPLAIN ANALYZE runs: the shards that have been read. Iterated only where the order does not matter.
   package var shardsRead: Set<ShardID>?
   /// See `SessionRequest.freesSpace`.
   private(set) var freesSpace = false
+  /// While this is the action of a foreign key: the statement that has caused it.
+  var cause: StatementContext?
+  /// While foreign keys are handled: the AFTER triggers of the statement and of the actions.
+  private var triggerQueue: TriggerQueue?
 
   /// Whether the statement depends on options of `SessionRequest`, which direct calls lack.
   var needsRequests: Bool { freesSpace || shardsRead != nil }
@@ -51,9 +62,11 @@ package final class StatementContext {
     timer = session.timer
   }
 
-  /// Makes this the context of a new statement. It inherits everything except the counters.
+  /// Makes this the context of a new statement. It inherits everything except the counters and the tables.
   func begin(inside enclosing: StatementContext) {
     counters = StatementCounters()
+    if tablesInUse != nil { tablesInUse = nil }
+    routineAccess = enclosing.routineAccess
     readMode = enclosing.readMode
     actingOwner = enclosing.actingOwner
     shardsRead = enclosing.shardsRead
@@ -71,6 +84,7 @@ package final class StatementContext {
 extension StatementContext: FunctionContext {
   package var timeZone: SQLTimeZone { session.timeZone }
   package var dateTimeStyle: DateTimeStyle { session.dateTimeStyle }
+  package var escapesBytes: Bool { session.escapesBytes }
   package var extraFloatDigits: Int { session.extraFloatDigits }
   package var letters: Letters { session.letters }
   package var transactionTime: Int64 { session.transactionTime }
@@ -82,6 +96,9 @@ extension StatementContext: FunctionContext {
   package func name(of oid: OID, as type: SQLType) throws -> String? { try session.name(of: oid, as: type) }
   package func require(_ version: ClusterVersion, for feature: String) throws {
     try session.require(version, for: feature)
+  }
+  package func check(_ value: Datum, against domain: UserType) throws {
+    try domainChecks.check(value, against: domain, self)
   }
   package func random() -> UInt64 { session.host.random() }
   package func checkInterrupt() throws { try timer.check() }
@@ -95,7 +112,10 @@ extension StatementContext: PlanningContext {
   package var database: DatabaseDescriptor { session.transaction.database }
   package var cachedNames: NameResolver { session.cachedNames }
   package var functions: FunctionTable { session.engine.builtIns.functions }
+  package var disabledMethods: PlanMethods { session.settings.current.disabledMethods }
   package var nextIdentity: Function { Sequences.nextIdentity }
+  package var currentRowKey: Function { Cursors.currentRowKey }
+  package var routineInvoker: any RoutineInvoker { SessionRoutines() }
 
   package func isSuperuser() throws -> Bool { try session.access.allows(\.isSuperuser) }
   package func makeConstantEvaluator() -> ConstantEvaluator { Evaluator(ExecutionContext(self, parameters: [])).value }
@@ -161,21 +181,54 @@ extension StatementContext: ExecutionEnvironment {
     session.engine.nextRowIDs(count: count, at: statementTime)
   }
 
+  package func usage(of relation: OID) -> UsageCounters {
+    session.engine.monitor.usage.counters(of: relation, in: database.oid)
+  }
+
   package func noteInserted(count: Int, into table: TableDescriptor) {
-    session.transaction.changedRows[table.oid, default: 0] += count
+    let counters = session.transaction.changedRows.add(count, to: table.oid) { usage(of: table.oid) }
+    counters.inserts.wrappingAdd(count, ordering: .relaxed)
   }
 
   package func note(_ changes: [TableWriter.Change], of table: TableDescriptor) throws {
     let transaction = session.transaction
-    transaction.changedRows[table.oid, default: 0] += changes.count
+    let counters = transaction.changedRows.add(changes.count, to: table.oid) { usage(of: table.oid) }
+    var inserts = 0
+    var deletes = 0
+    for position in changes.indices {
+      if case .none = changes[position].new { deletes += 1 } else if case .none = changes[position].old { inserts += 1 }
+    }
+    counters.inserts.wrappingAdd(inserts, ordering: .relaxed)
+    counters.deletes.wrappingAdd(deletes, ordering: .relaxed)
+    counters.updates.wrappingAdd(changes.count - inserts - deletes, ordering: .relaxed)
     try transaction.foreignKeys.note(changes, of: table)
+    if transaction.triggers.depth > 0 { try transaction.triggers.note(changes, of: table.oid) }
   }
 
   package func prefetch(for changes: [TableWriter.Change], of table: TableDescriptor) -> Prefetch {
     session.transaction.foreignKeys.prefetch(for: changes, of: table)
   }
 
-  package func checkForeignKeys() throws { try session.transaction.foreignKeys.finishStatement() }
+  package func finishWrites(firing queue: TriggerQueue?) throws {
+    guard cause == nil else { return }
+    let transaction = session.transaction
+    triggerQueue = queue
+    defer { triggerQueue = nil }
+    try transaction.foreignKeys.finishStatement()
+    if let triggerQueue { try transaction.triggers.fire(triggerQueue) }
+  }
+
+  package var isReplica: Bool { session.settings.current.isReplica }
+
+  package func makeTriggerQueue() -> TriggerQueue {
+    let queue = cause?.triggerQueue ?? TriggerQueue()
+    cause?.triggerQueue = queue
+    return queue
+  }
+
+  package func fire(_ call: TriggerCall, for queue: TriggerQueue) throws -> [Datum]? {
+    try session.transaction.triggers.fire(call, for: queue)
+  }
 
   package func clientCanRead(_ table: TableDescriptor) throws -> Bool {
     try session.access.clientCanRead(session.securable(.table(table)))
@@ -186,7 +239,8 @@ extension Call {
   /// The caller's session, for the system functions, whose purpose is to inspect or change it. Other functions are in a module
   /// that cannot name it.
   package var session: SessionState {
-    guard let statement = context as? StatementContext else { preconditionFailure("only statements call functions") }
-    return statement.session
+    // A conditional cast would cost more than the call of a small function.
+    precondition(type(of: context) == StatementContext.self, "only statements call functions")
+    return unsafeDowncast(context, to: StatementContext.self).session
   }
 }

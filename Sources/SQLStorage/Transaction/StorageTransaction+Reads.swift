@@ -114,6 +114,8 @@ extension StorageTransaction {
     -> Bool?
   {
     guard let timestamp = statementSnapshot else { return nil }
+    // A direct read would see all of the transaction's writes.
+    if hasCommand, hasWritten(to: StateKey.table(of: key)) { return nil }
     try checkSnapshotCovers(StateKey.table(of: key))
     guard let isFound = try getDirectly(key, at: timestamp, visit: visit) else { return nil }
     noteRead(KeyRange(only: Array(key)), at: timestamp)

@@ -13,7 +13,7 @@ struct StagedRuns {
   /// The number of the next run, and of the first one that may be unfinished.
   fileprivate var nextNumber = 0
   fileprivate var firstUnfinished = 0
-  fileprivate var duplicates: [RunDuplicate] = []
+  var duplicates: [RunDuplicate] = []
 
   /// Whether the transaction has staged any.
   var isUsed: Bool { nextNumber > 0 }

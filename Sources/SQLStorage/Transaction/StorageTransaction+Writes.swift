@@ -1,6 +1,7 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
+import FSSQLCatalog
 import FSSQLTypes
 import FSSchema
 import FSTables
@@ -160,16 +161,19 @@ extension StorageTransaction {
   /// Writes rows that are locked in a mode that allows it.
   package func write(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws {
     guard !changes.isEmpty else { return }
+    if boundaries.areUnsent { sendBoundaries() }
     writeCount += 1
+    var hasTemporaryRows = false
     for change in changes {
       let table = StateKey.table(of: change.key)
+      if table.isTemporary { hasTemporaryRows = true }
       if writtenTables.last != table, !writtenTables.contains(table) { writtenTables.append(table) }
     }
     if !prefetched.isEmpty { prefetched.removeAll { row in changes.contains { $0.key == row.key } } }
     try session.noteWrites(changes)
     session.charge(work: Self.rowWork * changes.count)
     var count = 0
-    if let local = directWrites {
+    if !hasTemporaryRows, let local = directWrites {
       while count < changes.count, local.write(changes[count].key, changes[count].row, in: slot) { count += 1 }
       if count == changes.count { return }
     }

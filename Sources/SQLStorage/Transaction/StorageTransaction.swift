@@ -74,11 +74,13 @@ package final class StorageTransaction {
   /// The timestamp of all reads, if the client has chosen one.
   package var fixedSnapshot: Timestamp?
   /// Whether each statement takes a new snapshot, although the transaction's level keeps the first.
-  private var readsNewSnapshots = false
+  var readsNewSnapshots = false
+  var hasExportedSnapshot = false
+  var boundaries = WriteBoundaries()
   package private(set) var commitTimestamp: Timestamp?
   private var state = State.usable
   /// The timestamp of the last read, as of the last reply.
-  package private(set) var snapshot: Timestamp?
+  package internal(set) var snapshot: Timestamp?
   /// Includes writes that were rolled back to a savepoint. Few transactions write to many tables.
   var writtenTables: [TableID] = []
   /// Increases with each call that can make the node store the transaction's buffer.
@@ -119,6 +121,8 @@ package final class StorageTransaction {
     mustCommit = false
     fixedSnapshot = nil
     readsNewSnapshots = false
+    hasExportedSnapshot = false
+    if boundaries.lastCommand != 0 { boundaries = WriteBoundaries() }
     commitTimestamp = nil
     state = .usable
     if !prefetched.isEmpty { prefetched = [] }
@@ -155,11 +159,14 @@ package final class StorageTransaction {
 
   /// Whether the transaction may have writes, to any table or to this one.
   package var hasWritten: Bool { outer != nil || !writtenTables.isEmpty }
-  package func hasWritten(to table: TableID) -> Bool { outer != nil || writtenTables.contains(table) }
+  package func hasWritten(to table: TableID) -> Bool {
+    outer != nil || writtenTables.contains(table) || table.isTemporary
+  }
 
   /// At read committed, makes the next read take a new snapshot. Drops the preconditions of the previous statement.
   package func beginStatement() {
     needsSnapshot = isolation == .readCommitted && fixedSnapshot == nil || readsNewSnapshots
+    if boundaries.command != 0 { boundaries.endCommand() }
     if !preconditions.isEmpty { preconditions = [] }
     forgetLocalSnapshot()
     if !prefetched.isEmpty { prefetched = [] }
@@ -173,6 +180,7 @@ package final class StorageTransaction {
     }
     needsSnapshot = true
     forgetLocalSnapshot()
+    guard !hasExportedSnapshot else { return }
     if let local = session.local { return local.releaseSnapshot(in: slot) }
     _ = session.send(SessionRequest(slot, [.releaseSnapshot]))
   }
@@ -195,8 +203,8 @@ package final class StorageTransaction {
     guard isolation != .readCommitted, let beginTimestamp else { return try body() }
     readsNewSnapshots = true
     defer {
-      (readsNewSnapshots, needsSnapshot) = (false, false)
-      deferred.append(.useSnapshot(beginTimestamp))
+      readsNewSnapshots = false
+      use(snapshot: fixedSnapshot ?? beginTimestamp)
     }
     return try body()
   }
@@ -221,7 +229,9 @@ package final class StorageTransaction {
       }
       noteBeginWithoutSnapshot(id)
     }
-    return local
+    guard boundaries.areUnsent else { return local }
+    sendBoundaries()
+    return deferred.isEmpty ? local : nil
   }
 
   private var mayBeginWithoutSnapshot: Bool {
@@ -238,6 +248,9 @@ package final class StorageTransaction {
     deferredBytes += bytes
     if deferredBytes > Self.deferredBytesMax { try execute([]) }
   }
+
+  /// Executes a call that `LocalWrites.apply` accepts, now or with the next request.
+  func applyOrDefer(_ call: SessionCall) { if directWrites?.apply(call, in: slot) != true { deferred.append(call) } }
 
   /// Executes calls after the deferred ones, and returns their results.
   @discardableResult
@@ -264,6 +277,7 @@ package final class StorageTransaction {
   private func execute(_ calls: [SessionCall], needsTransaction: Bool) throws -> [SessionResult] {
     try checkUsable()
     if leaderScope != nil || !indexedRows.isEmpty, let results = try readAtLeader(calls) { return results }
+    if boundaries.areUnsent, !(preconditions + calls).allSatisfy(\.onlyReads) { sendBoundaries() }
     let mayOmitBegin =
       localSnapshot != nil && !needsTransaction && deferred.isEmpty && preconditions.allSatisfy(\.onlyReads)
     var essential = beginTimestamp == nil && !mayOmitBegin ? opening(before: calls) + deferred : deferred
@@ -278,7 +292,9 @@ package final class StorageTransaction {
     let refreshes =
       needsSnapshot && (calls.contains(where: \.usesSnapshot) || preconditions.contains(where: \.usesSnapshot))
     let prefix = essential + (refreshes && !isFresh ? [.takeSnapshot] : []) + preconditions
-    let reply = session.send(SessionRequest(slot, prefix + calls))
+    var request = SessionRequest(slot, prefix + calls)
+    request.command = boundaries.command
+    let reply = session.send(request)
     for (call, result) in zip(prefix, reply.results) {
       switch (call, result) {
       case (.beginWithoutSnapshot, .began(let id)): noteBeginWithoutSnapshot(id)
@@ -340,6 +356,7 @@ package final class StorageTransaction {
   package func rollBack(toSavepoint name: String) throws {
     prefetched = []
     preconditions = []
+    guard !hasUnsentSavepoint else { return try checkUsable() }
     runs.forgetDuplicates()
     try execute([.rollBackTo(savepoint: name)])
   }

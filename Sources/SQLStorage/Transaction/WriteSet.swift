@@ -13,6 +13,8 @@ package final class WriteSet {
     let key: [UInt8]
     /// The current row: the locked version, or the last write.
     var row: [UInt8]?
+    /// The locked version, once it has been replaced.
+    var replaced: [UInt8]?
     /// Nil if the row has only been read.
     var mode: LockMode?
     var isWritten = false
@@ -195,7 +197,8 @@ package final class WriteSet {
     guard let position = position(of: key), entries[position].mode != nil else {
       preconditionFailure("a key is locked before it is written")
     }
-    entries[position].row = row
+    let old = exchange(&entries[position].row, with: row)
+    if !entries[position].isWritten { entries[position].replaced = old }
     entries[position].isWritten = true
     try reserve((row?.count ?? 0) + 64)
   }
@@ -208,11 +211,17 @@ package final class WriteSet {
     let storage = storage
     // Other writes, such as the chunks of a large value, may have filled the transaction's buffer. If one of these rows had an
     // earlier write there, that is now an intent, which has replaced the lock and keeps its mode.
-    if storage.writeCount != writeCountAtLock {
-      let request = SessionLock(.noKeyUpdate, ignoresSnapshot: true)
-      try storage.lock(changes.map { $0.key }, request, prefetching: { Prefetch() }) { _, _ in }
-    }
+    if storage.writeCount != writeCountAtLock { try lockAgain(storage) }
     try storage.write(changes)
+  }
+
+  /// Throws 27000 if a nested statement has changed a row, so that its index entries are no longer those that were computed.
+  @inline(never) private func lockAgain(_ storage: StorageTransaction) throws {
+    let written = entries.filter { $0.isWritten }
+    let request = SessionLock(.noKeyUpdate, ignoresSnapshot: true)
+    try storage.lock(written.map { $0.key }, request, prefetching: { Prefetch() }) { index, row in
+      if row != written[index].replaced { throw SQLError.changedByNestedStatement }
+    }
   }
 
   /// Forgets the rows and the writes that have not been flushed. The transaction keeps the locks.

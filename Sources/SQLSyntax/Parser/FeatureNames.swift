@@ -14,11 +14,11 @@ enum FeatureNames {
     return objects[constant] ?? constant.split(separator: "_").joined(separator: " ")
   }
 
-  /// Returns the keywords of an action of ALTER TABLE, such as `DISABLE TRIGGER ALL`.
+  /// Returns the keywords of an action of ALTER TABLE, such as `ATTACH PARTITION`.
   static func name(of action: PgQuery__AlterTableType) -> String {
     let constant = suffix(of: fs_pg_alter_table_type_name(action))
     let words = constant.map { $0.isUppercase ? " \($0)" : String($0) }.joined().split(separator: " ")
-    return tableActions[constant] ?? words.map { $0 == "Trig" ? "TRIGGER" : $0.uppercased() }.joined(separator: " ")
+    return tableActions[constant] ?? words.map { $0.uppercased() }.joined(separator: " ")
   }
 
   /// Removes the prefix of an enumeration constant, such as `OBJECT_` or `AT_`.
@@ -50,27 +50,22 @@ enum FeatureNames {
     "create_event_trig_stmt": "CREATE EVENT TRIGGER",
     "create_fdw_stmt": "CREATE FOREIGN DATA WRAPPER",
     "create_foreign_server_stmt": "CREATE SERVER",
-    "create_function_stmt": "CREATE FUNCTION or PROCEDURE",
     "create_op_class_stmt": "CREATE OPERATOR CLASS",
     "create_op_family_stmt": "CREATE OPERATOR FAMILY",
     "create_plang_stmt": "CREATE LANGUAGE",
     "create_range_stmt": "a range type",
     "create_stats_stmt": "CREATE STATISTICS",
     "create_table_space_stmt": "CREATE TABLESPACE",
-    "create_trig_stmt": "CREATE TRIGGER",
-    "current_of_expr": "WHERE CURRENT OF",
-    "define_stmt": "CREATE TYPE, AGGREGATE, OPERATOR, COLLATION or TEXT SEARCH",
+    "define_stmt": "CREATE TYPE, OPERATOR, COLLATION or TEXT SEARCH",
     "drop_table_space_stmt": "DROP TABLESPACE",
     "grouping_func": "GROUPING",
     "grouping_set": "GROUPING SETS, ROLLUP or CUBE",
     "multi_assign_ref": "assigning to several columns in this place",
-    "named_arg_expr": "a named argument",
     "range_table_func": "XMLTABLE",
     "range_table_sample": "TABLESAMPLE",
     "refresh_mat_view_stmt": "REFRESH MATERIALIZED VIEW",
     "rule_stmt": "CREATE RULE",
     "sec_label_stmt": "SECURITY LABEL",
-    "table_like_clause": "LIKE in CREATE TABLE",
     "xml_expr": "XML",
     "xml_serialize": "XMLSERIALIZE",
   ]
@@ -100,7 +95,6 @@ enum FeatureNames {
     "DetachPartitionFinalize": "DETACH PARTITION … FINALIZE",
     "DisableRowSecurity": "DISABLE ROW LEVEL SECURITY",
     "DropCluster": "SET WITHOUT CLUSTER",
-    "DropExpression": "ALTER COLUMN … DROP EXPRESSION",
     "DropInherit": "NO INHERIT",
     "DropOf": "NOT OF",
     "DropOids": "SET WITHOUT OIDS",

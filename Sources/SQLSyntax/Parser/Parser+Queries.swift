@@ -102,12 +102,7 @@ extension Parser {
         isLateral: subquery.lateral != 0)
     case PG_QUERY__NODE__NODE_RANGE_FUNCTION:
       let range = node.range_function.pointee
-      let calls = nodes(range.n_functions, range.functions).map(items)
-      guard range.n_coldeflist == 0, calls.allSatisfy({ items($0.dropFirst().first).isEmpty }) else {
-        throw unsupported("a column definition list")
-      }
-      return .functions(
-        try calls.map { try expression($0[0]) }, try alias(range.alias), hasOrdinality: range.ordinality != 0)
+      return .functions(try tableFunctions(range), try alias(range.alias), hasOrdinality: range.ordinality != 0)
     case PG_QUERY__NODE__NODE_JOIN_EXPR: return .join(try join(node.join_expr.pointee))
     default: throw unsupported(pointer)
     }
@@ -139,9 +134,6 @@ extension Parser {
 
   static func modification(_ insert: PgQuery__InsertStmt) throws -> Syntax.Modification {
     let columns = nodes(insert.n_cols, insert.cols).map(\.pointee.res_target.pointee)
-    guard columns.allSatisfy({ $0.n_indirection == 0 }) else {
-      throw unsupported("inserting into an element or a field")
-    }
     let overriding: Syntax.Modification.Overriding? =
       switch insert.override {
       case PG_QUERY__OVERRIDING_KIND__OVERRIDING_SYSTEM_VALUE: .systemValue
@@ -149,13 +141,17 @@ extension Parser {
       default: nil
       }
     let source = try items(insert.select_stmt).first.map { try query($0.pointee.select_stmt) }
-    return Syntax.Modification(
+    var result = Syntax.Modification(
       with: try with(insert.with_clause), table: try name(insert.relation),
       alias: try alias(insert.relation.pointee.alias)?.name,
       action: .insert(
         columns: columns.map(columnName), source, overriding,
         try insert.on_conflict_clause.map { try onConflict($0.pointee) }),
       returning: try targets(insert.n_returning_list, insert.returning_list))
+    if columns.contains(where: { $0.n_indirection > 0 }) {
+      result.paths = try columns.map { try path($0.n_indirection, $0.indirection) }
+    }
+    return result
   }
 
   private static func onConflict(_ clause: PgQuery__OnConflictClause) throws -> Syntax.OnConflict {
@@ -172,13 +168,20 @@ extension Parser {
     return conflict
   }
 
+  /// Returns the name in WHERE CURRENT OF.
+  private static func cursor(in condition: Node?) -> String? {
+    guard let condition, condition.pointee.node_case == PG_QUERY__NODE__NODE_CURRENT_OF_EXPR else { return nil }
+    return string(condition.pointee.current_of_expr.pointee.cursor_name)
+  }
+
   static func modification(_ update: PgQuery__UpdateStmt) throws -> Syntax.Modification {
     Syntax.Modification(
       with: try with(update.with_clause), table: try name(update.relation),
       alias: try alias(update.relation.pointee.alias)?.name,
       action: .update(try assignments(update.n_target_list, update.target_list)),
       from: try nodes(update.n_from_clause, update.from_clause).map(source),
-      condition: try optionalExpression(update.where_clause),
+      condition: cursor(in: update.where_clause) == nil ? try optionalExpression(update.where_clause) : nil,
+      cursor: cursor(in: update.where_clause),
       returning: try targets(update.n_returning_list, update.returning_list))
   }
 
@@ -187,7 +190,8 @@ extension Parser {
       with: try with(delete.with_clause), table: try name(delete.relation),
       alias: try alias(delete.relation.pointee.alias)?.name,
       action: .delete, from: try nodes(delete.n_using_clause, delete.using_clause).map(source),
-      condition: try optionalExpression(delete.where_clause),
+      condition: cursor(in: delete.where_clause) == nil ? try optionalExpression(delete.where_clause) : nil,
+      cursor: cursor(in: delete.where_clause),
       returning: try targets(delete.n_returning_list, delete.returning_list))
   }
 
@@ -197,21 +201,16 @@ extension Parser {
       let multiple =
         target.val.pointee.node_case == PG_QUERY__NODE__NODE_MULTI_ASSIGN_REF
         ? target.val.pointee.multi_assign_ref.pointee : nil
-      let steps = nodes(target.n_indirection, target.indirection)
-      let index = steps.first.flatMap {
-        $0.pointee.node_case == PG_QUERY__NODE__NODE_A_INDICES ? $0.pointee.a_indices.pointee : nil
-      }
-      guard steps.isEmpty || steps.count == 1 && multiple == nil && index?.is_slice == 0 else {
-        throw unsupported("assigning to a slice, a field or a nested element", target.location)
-      }
+      let steps = try path(target.n_indirection, target.indirection)
       if let multiple, multiple.colno > 1 {
         list[list.count - 1].columns.append(columnName(target))
+        list[list.count - 1].paths.append(steps)
       } else {
         list.append(
           Syntax.Assignment(
             columns: [columnName(target)], value: try expression(multiple?.source ?? target.val),
             isMultiple: multiple != nil,
-            index: try optionalExpression(index?.uidx)))
+            paths: [steps]))
       }
     }
     return list

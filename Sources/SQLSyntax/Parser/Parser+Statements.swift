@@ -30,6 +30,8 @@ extension Parser {
     case PG_QUERY__NODE__NODE_EXECUTE_STMT:
       let execute = node.execute_stmt.pointee
       return .execute(string(execute.name) ?? "", try expressions(execute.n_params, execute.params))
+    case PG_QUERY__NODE__NODE_CALL_STMT: return .call(try call(node.call_stmt.pointee.funccall.pointee))
+    case PG_QUERY__NODE__NODE_DO_STMT: return try anonymousBlock(node.do_stmt.pointee)
     case PG_QUERY__NODE__NODE_DEALLOCATE_STMT: return .deallocate(string(node.deallocate_stmt.pointee.name))
     case PG_QUERY__NODE__NODE_VACUUM_STMT: return try maintenance(node.vacuum_stmt.pointee)
     case PG_QUERY__NODE__NODE_DECLARE_CURSOR_STMT: return .cursor(try declare(node.declare_cursor_stmt.pointee))
@@ -40,7 +42,13 @@ extension Parser {
     case PG_QUERY__NODE__NODE_CONSTRAINTS_SET_STMT:
       let set = node.constraints_set_stmt.pointee
       return .setConstraints(try names(set.n_constraints, set.constraints), isDeferred: set.deferred != 0)
-    case PG_QUERY__NODE__NODE_UNLISTEN_STMT: return .withoutEffect(tag: "UNLISTEN")
+    case PG_QUERY__NODE__NODE_LISTEN_STMT:
+      return .notification(.listen(channel: string(node.listen_stmt.pointee.conditionname) ?? ""))
+    case PG_QUERY__NODE__NODE_UNLISTEN_STMT:
+      return .notification(.unlisten(channel: string(node.unlisten_stmt.pointee.conditionname)))
+    case PG_QUERY__NODE__NODE_NOTIFY_STMT:
+      let notify = node.notify_stmt.pointee
+      return .notification(.notify(channel: string(notify.conditionname) ?? "", payload: string(notify.payload) ?? ""))
     default: return try accessChange(pointer).map(Syntax.Statement.access) ?? .definition(definition(pointer))
     }
   }
@@ -60,12 +68,10 @@ extension Parser {
       return Syntax.Copy(
         direction: .from(try name(relation), columns: columns.map { Syntax.Name(name: $0) }), options: options)
     }
-    let targets = (columns.isEmpty ? [.star([])] : columns.map { .column([$0]) }).map {
-      Syntax.Target(expression: Syntax.Expression($0))
-    }
-    let select = Syntax.Select(targets: targets, from: [.table(try name(relation), nil)])
+    let source = try name(relation)
     return Syntax.Copy(
-      direction: .to(.query(Syntax.Query(.select(select)))), options: options, source: try name(relation))
+      direction: .to(Syntax.Copy.query(of: columns.isEmpty ? nil : columns, from: source)), options: options,
+      source: source, sourceColumns: columns.map { Syntax.Name(name: $0) })
   }
 
   private static func transactionSettings(_ count: Int, _ items: NodeList) throws -> [(String, String)] {
@@ -102,12 +108,15 @@ extension Parser {
     case PG_QUERY__VARIABLE_SET_KIND__VAR_SET_MULTI where name != "TRANSACTION SNAPSHOT":
       return .transaction(
         .configure(settings: try transactionSettings(set.n_args, set.args), isForSession: name != "TRANSACTION"))
-    default: throw unsupported("SET TRANSACTION SNAPSHOT or SET … FROM CURRENT")
+    case PG_QUERY__VARIABLE_SET_KIND__VAR_SET_MULTI:
+      guard !isLocal else { throw unsupported("SET LOCAL TRANSACTION SNAPSHOT") }
+      return .transaction(.importSnapshot(try words(set.n_args, set.args).joined()))
+    default: throw unsupported("SET … FROM CURRENT")
     }
   }
 
   /// The only value with a type is that of `SET TIME ZONE INTERVAL '2' HOUR`.
-  private static func settingValue(_ node: Node) throws -> String {
+  static func settingValue(_ node: Node) throws -> String {
     guard node.pointee.node_case == PG_QUERY__NODE__NODE_TYPE_CAST else { return try word(node) }
     let modifier = try TypeModifier.encode(typeName(node.pointee.type_cast.pointee.type_name).modifiers, for: .interval)
     let interval = try IntervalParser.parse(Array(word(node).utf8), modifier: modifier, style: .postgres)

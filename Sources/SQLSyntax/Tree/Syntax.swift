@@ -9,6 +9,8 @@ package enum Syntax {
     package var schema: String?
     package var name: String
     package var location = -1
+    /// Only for a new table.
+    package var commitAction: CommitAction?
 
     package init(catalog: String? = nil, schema: String? = nil, name: String, location: Int = -1) {
       self.catalog = catalog
@@ -83,8 +85,7 @@ package enum Syntax {
       case call(Call)
       /// A keyword such as CURRENT_DATE, with the expression that defines it.
       case keyword(String, Expression)
-      case element(Expression, index: Expression)
-      case slice(Expression, lower: Expression?, upper: Expression?)
+      case subscripts(Expression, [Subscript])
       /// A field of a record, or all of them for nil.
       case field(Expression, String?)
       case exists(Query)
@@ -106,6 +107,10 @@ package enum Syntax {
   package struct Call: Sendable {
     package var name: Name
     package var arguments: [Expression]
+    /// The names of the last arguments, which are written as `name => value`.
+    package var argumentNames: [String] = []
+    /// Whether the last argument has the keyword VARIADIC.
+    package var isVariadic = false
     package var hasStar = false
     package var isDistinct = false
     package var isWithinGroup = false
@@ -210,7 +215,7 @@ package enum Syntax {
   package indirect enum Source: Sendable {
     case table(Name, Alias?)
     case subquery(Query, Alias, isLateral: Bool)
-    case functions([Expression], Alias?, hasOrdinality: Bool)
+    case functions([TableFunction], Alias?, hasOrdinality: Bool)
     case join(Join)
   }
 
@@ -244,6 +249,9 @@ package enum Syntax {
     case discard(String)
     case prepare(String, [TypeName], Statement)
     case execute(String, [Expression])
+    case call(Call)
+    /// DO.
+    case anonymousBlock(language: String, source: String)
     /// Nil means all prepared statements.
     case deallocate(String?)
     /// VACUUM or ANALYZE.
@@ -252,7 +260,8 @@ package enum Syntax {
     /// SET CONSTRAINTS. No names mean all constraints.
     case setConstraints([Name], isDeferred: Bool)
     case lock([Name], TableLockMode, waits: Bool)
-    /// A statement that has nothing to act on, such as UNLISTEN.
+    case notification(NotificationCommand)
+    /// A statement that has nothing to act on.
     case withoutEffect(tag: String)
     /// A statement that parses but is not supported. The error is raised only when it is reached.
     case unsupported(SQLError)
@@ -282,8 +291,8 @@ package enum Syntax {
     package var columns: [Name]
     package var value: Expression
     package var isMultiple: Bool
-    /// The subscript in `SET column[index] = value`.
-    package var index: Expression?
+    /// For each column, the part of it that is assigned, as in `SET column[1].field = value`.
+    package var paths: [[Indirection]]
   }
 
   package struct OnConflict: Sendable {
@@ -310,13 +319,17 @@ package enum Syntax {
     package var table: Name
     package var alias: String?
     package var action: Action
+    /// For each column of an INSERT, the part of it that gets the value. Empty if all columns get whole values.
+    package var paths: [[Indirection]] = []
     package var from: [Source] = []
     package var condition: Expression?
+    /// The cursor of WHERE CURRENT OF.
+    package var cursor: String?
     package var returning: [Target]
 
     package init(
       with: With? = nil, table: Name, alias: String? = nil, action: Action, from: [Source] = [],
-      condition: Expression? = nil, returning: [Target]
+      condition: Expression? = nil, cursor: String? = nil, returning: [Target]
     ) {
       self.with = with
       self.table = table
@@ -324,6 +337,7 @@ package enum Syntax {
       self.action = action
       self.from = from
       self.condition = condition
+      self.cursor = cursor
       self.returning = returning
     }
   }
@@ -338,12 +352,22 @@ package enum Syntax {
     package var options: [Option]
     /// The table of `COPY table TO`, which the query of the direction reads.
     package var source: Name?
+    package var sourceColumns: [Name] = []
+
+    /// Returns the query that reads some columns of a table, or for nil all of them.
+    package static func query(of columns: [String]?, from table: Name) -> Statement {
+      let values: [Expression.Kind] = columns?.map { .column([$0]) } ?? [.star([])]
+      let targets: [Target] = values.map { Target(expression: Expression($0)) }
+      return .query(Query(.select(Select(targets: targets, from: [.table(table, nil)]))))
+    }
   }
 
   package enum TransactionControl: Sendable {
     /// The settings are names and values for SET.
     case begin(settings: [(String, String)], tag: String)
     case configure(settings: [(String, String)], isForSession: Bool)
+    /// SET TRANSACTION SNAPSHOT.
+    case importSnapshot(String)
     case commit(chains: Bool)
     case rollback(chains: Bool)
     case savepoint(String)

@@ -1,11 +1,14 @@
 import FSPrimitives
+import FSSQLCatalog
 import FSSQLFunctions
+import FSSQLSession
 import FSSQLTypes
 
 // Functions about the session, its settings, and sequences.
 
 extension FunctionTable {
   mutating func addSessionFunctions() {
+    addNotificationFunctions()
     add("version", [], .text, .stable) { .text("PostgreSQL \($0.session.engine.serverVersion) on Linux") }
     add("current_database", [], .name, .stable) { .text($0.session.databaseName) }
     add("current_user getpgusername", [], .name, .stable) { .text($0.session.user) }
@@ -17,8 +20,17 @@ extension FunctionTable {
       let names = try call.session.names()
       return .list((call[0].isTrue ? names.searchedSchemas : names.existingSchemas).map { .text($0.name) }, of: .name)
     }
+    add("pg_my_temp_schema", [], .oid, .stable) {
+      .integer(try $0.session.names().catalog.schema(.temporarySchema)?.oid ?? 0)
+    }
+    // A session never sees the temporary schema of another.
+    add("pg_is_other_temp_schema", [.oid], .bool, .stable) { _ in .bool(false) }
+    add("pg_postmaster_start_time", [], .timestamptz, .stable) {
+      .int($0.session.engine.monitor.node.startedAt - Microseconds.unixEpoch)
+    }
     add("pg_backend_pid", [], .int4, .stable) { .integer($0.session.processID) }
-    add("pg_client_encoding getdatabaseencoding", [], .name, .stable) { _ in .text("UTF8") }
+    add("pg_client_encoding", [], .name, .stable) { .text(try $0.session.show("client_encoding").value) }
+    add("getdatabaseencoding", [], .name, .stable) { _ in .text("UTF8") }
     add("pg_is_in_recovery", [], .bool, .volatile) { .bool($0.session.isStandby) }
     add("pg_typeof", [.any], .regtype, [.stable, .acceptsNull]) { .integer($0.types[0].oid) }
     add("current_setting", [.text, .bool], .text, .stable, optional: 1) { call in
@@ -33,6 +45,7 @@ extension FunctionTable {
       try call.session.set(call[0].string, to: call[1].isNull ? nil : call[1].string, isLocal: call[2].isTrue)
       return .text(try call.session.show(call[0].string).value)
     }
+    add("pg_export_snapshot", [], .text, .volatile) { .text(try ExportedSnapshot.export($0.session)) }
     add("pg_sleep", [.float8], .void, .volatile) { call in
       try call.session.timer.sleep(.microseconds(call[0].float > 0 ? UInt64(min(call[0].float, 1e9) * 1e6) : 0))
       return .bytes([])

@@ -25,7 +25,8 @@ package final class SystemTable: Sendable {
 
   static let all: [SystemTable] = [
     relationTables, typeTables, indexingTables, clusterTables, accessTables, emptyTables, views, informationSchema,
-    monitoringTables, timeZoneTables, routineTables,
+    usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, routineTables,
+    RoutineListing.tables,
   ].flatMap { $0 }
   static let descriptors = SystemTableSet(all.map(\.descriptor))
   /// Never iterated.
@@ -85,6 +86,7 @@ package final class SystemTable: Sendable {
     }
     var view = SystemView(session: session, names: try session.names())
     let builtIn = try loadBuiltInRows(view)
+    view.wantedColumns = positions.map { columns[$0].name }
     let wanted = keys?.map { $0.withoutDuplicates }
     if let wanted { view.sources = try sources(of: wanted, view) }
     let builtInMatches = wanted.map(builtIn.rows)
@@ -151,9 +153,13 @@ extension SystemTableDescriptor.KeyValues {
 /// The OIDs of the system tables to which other system tables refer.
 enum SystemOID {
   static let type: OID = 1247
+  static let routine: OID = 1255
   static let relation: OID = 1259
+  static let role: OID = 1260
+  static let database: OID = 1262
   static let defaultValue: OID = 2604
   static let constraint: OID = 2606
   static let namespace: OID = 2615
   static let rule: OID = 2618
+  static let trigger: OID = 2620
 }

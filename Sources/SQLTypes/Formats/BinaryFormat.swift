@@ -30,11 +30,7 @@ package enum BinaryFormat {
       out.append(1)
       json.append(to: &out, indent: nil)
     case .array(let array):
-      var header = [
-        array.elements.isEmpty ? 0 : 1, array.elements.contains(where: \.isNull) ? 1 : 0, Int(array.elementType.oid),
-      ]
-      if !array.elements.isEmpty { header += [array.elements.count, array.lowerBound] }
-      for field in header { out.appendBigEndian(Int32(field)) }
+      appendHeader(of: array, element: (type.element ?? array.elementType).oid, to: &out)
       for element in array.elements { try appendSized(element, as: array.elementType, to: &out) }
     case .record(let record):
       out.appendBigEndian(Int32(record.values.count))
@@ -42,6 +38,17 @@ package enum BinaryFormat {
         out.appendBigEndian(field.type.oid)
         try appendSized(value, as: field.type, to: &out)
       }
+    }
+  }
+
+  static func appendHeader(of array: SQLArray, element: OID, to out: inout [UInt8]) {
+    let dimensions = array.dimensions
+    out.appendBigEndian(Int32(dimensions.count))
+    out.appendBigEndian(Int32(array.elements.contains { $0.isNull } ? 1 : 0))
+    out.appendBigEndian(element)
+    for dimension in dimensions {
+      out.appendBigEndian(Int32(dimension.count))
+      out.appendBigEndian(Int32(dimension.lowerBound))
     }
   }
 
@@ -80,7 +87,7 @@ package enum BinaryFormat {
   /// Parses untrusted bytes. Throws 22P03, or the error of a value that is out of range.
   package static func parse(_ bytes: [UInt8], as type: SQLType) throws -> Datum {
     switch type {
-    case .text, .varchar, .unknown: return .bytes(try bytes.validatedText())
+    case .text, .varchar, .unknown, .refcursor: return .bytes(try bytes.validatedText())
     case .name: return .bytes(try bytes.validatedText().truncated(toBytes: 63))
     case .byte where bytes.count == 1: return .bytes(bytes[0] == 0 ? [] : bytes)
     case .bpchar: return .padded(try bytes.validatedText())
@@ -91,7 +98,7 @@ package enum BinaryFormat {
       return .bytes(bytes)
     case .jsonb where bytes.first == 1: return .jsonb(try JSONB(text: Array(bytes.dropFirst()).validatedText()))
     default:
-      if type.isEnum, let enumeration = type.enumeration { return try enumeration.value(of: bytes) }
+      if let enumeration = type.enumeration { return try enumeration.value(of: bytes) }
       var reader = BinaryReader(bytes)
       let value = try read(type, from: &reader)
       guard reader.isAtEnd else { throw BinaryReader.invalid }
@@ -127,8 +134,9 @@ package enum BinaryFormat {
     case .numeric: return .numeric(try numeric(from: &reader))
     case .record: throw SQLError.unsupported("input of anonymous composite types")
     default:
+      if let fields = type.fields { return .record(try record(fields, from: &reader)) }
       guard let element = type.element else { throw BinaryReader.invalid }
-      return .array(try array(of: element, from: &reader))
+      return .array(try array(of: element, from: &reader) { try parse($0, as: element) })
     }
   }
 
@@ -153,27 +161,48 @@ package enum BinaryFormat {
     }
   }
 
-  private static func array(of type: SQLType, from reader: inout BinaryReader) throws -> SQLArray {
-    let (dimensions, _, oid) = (try reader.read(Int32.self), try reader.read(Int32.self), try reader.read(OID.self))
-    guard oid == type.oid else {
-      throw SQLError(
-        .datatypeMismatch,
-        "binary data has array element type \(oid) instead of expected \(type.oid) (\(type.displayName))")
+  /// Throws 42804 unless the OID is that of the type. The OIDs of other than built-in types differ between databases.
+  private static func check(_ oid: OID, is type: SQLType, _ noun: String) throws {
+    guard oid != type.oid, type.definition == nil else { return }
+    throw SQLError(
+      .datatypeMismatch, "binary data has \(noun) \(oid) instead of expected \(type.oid) (\(type.displayName))")
+  }
+
+  private static func record(_ fields: [Field], from reader: inout BinaryReader) throws -> Record {
+    let count = try reader.read(Int32.self)
+    guard count == fields.count else {
+      throw SQLError(.datatypeMismatch, "wrong number of columns: \(count), expected \(fields.count)")
     }
-    guard dimensions != 0 else { return SQLArray([], of: type) }
-    guard dimensions == 1 else { throw dimensions > 1 ? SQLError.multidimensionalArray : BinaryReader.invalid }
-    let count = Int(try reader.read(Int32.self))
-    let lowerBound = Int(try reader.read(Int32.self))
-    guard count >= 0, lowerBound + count <= Int32.max else { throw BinaryReader.invalid }
-    try SQLLimits.checkArrayLength(count)
+    return try Record(fitting: fields) { position in
+      try check(reader.read(OID.self), is: fields[position].type, "type")
+      return try reader.readSized().map { try parse($0, as: fields[position].type) } ?? .null
+    }
+  }
+
+  static func array(of type: SQLType, from reader: inout BinaryReader, parseElement: ([UInt8]) throws -> Datum) throws
+    -> SQLArray
+  {
+    let dimensionCount = Int(try reader.read(Int32.self))
+    guard dimensionCount >= 0 else { throw BinaryReader.invalid }
+    try SQLArray.check(dimensionCount: dimensionCount)
+    _ = try reader.read(Int32.self)
+    try check(reader.read(OID.self), is: type, "array element type")
+    var dimensions: [SQLArray.Dimension] = []
+    for _ in 0..<dimensionCount {
+      let count = Int(try reader.read(Int32.self))
+      let lowerBound = Int(try reader.read(Int32.self))
+      guard count >= 0, lowerBound + count <= Int32.max else { throw BinaryReader.invalid }
+      dimensions.append(SQLArray.Dimension(count: count, lowerBound: lowerBound))
+    }
+    let count = try SQLArray.elementCount(dimensions)
     var size = 0
     let elements = try (0..<count).map { _ in
-      let element = try reader.readSized().map { try parse($0, as: type) } ?? .null
+      let element = try reader.readSized().map(parseElement) ?? .null
       size += element.byteCount
       try SQLLimits.checkMemory(size)
       return element
     }
-    return SQLArray(elements, of: type, lowerBound: lowerBound)
+    return try SQLArray(elements, of: type, dimensions: dimensions)
   }
 }
 
@@ -184,7 +213,7 @@ package struct BinaryReader {
 
   package static let invalid = SQLError(.invalidBinaryRepresentation, "incorrect binary data format")
 
-  init(_ bytes: [UInt8]) { self.bytes = bytes }
+  package init(_ bytes: [UInt8]) { self.bytes = bytes }
 
   var isAtEnd: Bool { offset == bytes.count }
 
@@ -195,7 +224,7 @@ package struct BinaryReader {
   }
 
   /// Reads what `BinaryFormat.appendSized` has written.
-  mutating func readSized() throws -> [UInt8]? {
+  package mutating func readSized() throws -> [UInt8]? {
     let count = Int(try read(Int32.self))
     guard count != -1 else { return nil }
     guard count >= 0, offset + count <= bytes.count else { throw Self.invalid }

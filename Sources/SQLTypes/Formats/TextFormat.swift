@@ -8,7 +8,7 @@ package enum TextFormat {
     -> Datum
   {
     switch type {
-    case .text, .varchar, .unknown: return .bytes(text)
+    case .text, .varchar, .unknown, .refcursor: return .bytes(text)
     case .int4, .int8, .int2: return .int(try integer(text, as: type))
     case .bpchar: return .padded(text)
     case .bool:
@@ -22,7 +22,9 @@ package enum TextFormat {
     case .uuid: return .bytes(try uuid(text))
     case .date, .time, .timestamp, .timestamptz: return .int(try DateTimeParser.parse(text, as: type, context))
     case .interval:
-      return .interval(try IntervalParser.parse(text, modifier: modifier, style: context.dateTimeStyle.intervals))
+      return .interval(
+        try IntervalParser.parse(
+          text, modifier: max(modifier, type.baseModifier), style: context.dateTimeStyle.intervals))
     case .json:
       context.charge(work: text.count / 4)
       _ = try JSONDocument(text, decodesStrings: false)
@@ -42,13 +44,24 @@ package enum TextFormat {
       let values = try text.split(whereSeparator: \.isSpace).map { Datum.int(try integer(Array($0), as: element)) }
       return .array(SQLArray(values, of: element, lowerBound: 0))
     default:
-      if type.isEnum, let enumeration = type.enumeration { return try enumeration.value(of: text) }
+      if let enumeration = type.enumeration { return try enumeration.value(of: text) }
+      if let fields = type.fields { return .record(try record(text, fields, context)) }
       guard let element = type.element else { throw SQLError.unsupported("input of type \(type.displayName)") }
       let array = try ArrayText.parse(text, of: element) {
         context.charge(work: 8)
         return noted(try parse($0, as: element, modifier: modifier, context), context)
       }
-      return .array(array)
+      return try array.admitted(context)
+    }
+  }
+
+  private static func record(_ text: [UInt8], _ fields: [Field], _ context: any TypeContext) throws -> Record {
+    try StackGuard.check()
+    let items = try ArrayText.parseRecord(text, count: fields.count)
+    return try Record(fitting: fields) { position in
+      guard let item = items[position] else { return .null }
+      context.charge(work: 8)
+      return noted(try parse(item, as: fields[position].type, modifier: fields[position].modifier, context), context)
     }
   }
 
@@ -79,7 +92,7 @@ package enum TextFormat {
     case .int(let integer) where type.isInteger: appendInt64(integer, to: &out)
     case .bytes(let text) where type == .text || type == .varchar, .padded(let text):
       text.withBytes { out.appendBytes($0) }
-    case .bytes(let bytes) where type == .bytea: appendHexadecimal(bytes, to: &out)
+    case .bytes(let bytes) where type == .bytea && !context.escapesBytes: appendHexadecimal(bytes, to: &out)
     case .numeric(let number): number.appendText(to: &out)
     case .bool(let isTrue): out.append(UInt8(ascii: isTrue ? "t" : "f"))
     default: try format(value, as: type, context).withBytes { out.appendBytes($0) }
@@ -94,6 +107,7 @@ package enum TextFormat {
     case .int(let value): return try format(value, as: type, context)
     case .float(let value): return FloatText.format(value, as: type, extraDigits: context.extraFloatDigits)
     case .bytes(let bytes) where type == .bytea:
+      if context.escapesBytes { return try escaped(bytes) }
       try SQLLimits.checkLength(2 + 2 * bytes.count)
       var out: [UInt8] = []
       appendHexadecimal(bytes, to: &out)
@@ -108,7 +122,7 @@ package enum TextFormat {
     case .array(let array):
       let texts = try formatElements(of: array, context)
       if type == .int2vector || type == .oidvector { return Array(texts.compactMap(\.self).joined(separator: [0x20])) }
-      return try ArrayText.format(texts, lowerBound: array.lowerBound)
+      return ArrayText.format(texts, dimensions: array.dimensions)
     case .record(let record):
       return try ArrayText.formatRecord(formatAll(record.values, as: record.fields.map(\.type), context))
     }
@@ -227,6 +241,22 @@ package enum TextFormat {
     return bytes
   }
 
+  /// Writes each byte that is not printable ASCII as a backslash and three octal digits.
+  private static func escaped(_ bytes: [UInt8]) throws -> [UInt8] {
+    try SQLLimits.checkLength(bytes.count + 3 * bytes.count { $0 < 0x20 || $0 > 0x7E || $0.is("\\") })
+    var text: [UInt8] = []
+    for byte in bytes {
+      let isPrintable = (0x20...0x7E).contains(byte)
+      if !isPrintable || byte.is("\\") { text.append(UInt8(ascii: "\\")) }
+      if isPrintable {
+        text.append(byte)
+      } else {
+        for shift: UInt8 in [6, 3, 0] { text.append(0x30 + (byte >> shift) & 7) }
+      }
+    }
+    return text
+  }
+
   /// Decodes the escape format of `bytea`.
   package static func unescaped(_ text: [UInt8]) throws -> [UInt8] {
     var scanner = TextScanner(text)
@@ -255,92 +285,7 @@ package enum TextFormat {
   }
 }
 
-/// The text forms of arrays and records.
-enum ArrayText {
-  static func parse(_ text: [UInt8], of type: SQLType, element: ([UInt8]) throws -> Datum) throws -> SQLArray {
-    var malformed: SQLError {
-      SQLError(.invalidTextRepresentation, "malformed array literal: \"\(String(utf8: text))\"")
-    }
-    var scanner = TextScanner(Array(text.trimmed))
-    var bounds: (lower: Int, upper: Int)?
-    if scanner.take("[") {
-      func bound() -> Int? { scanner.takeSign() ? scanner.takeNumber().map(-) : scanner.takeNumber() }
-      guard let first = bound(), let found = scanner.take(":") ? bound().map({ (first, $0) }) : (1, first),
-        scanner.take("]"),
-        abs(found.0) < Int32.max, abs(found.1) < Int32.max
-      else { throw malformed }
-      guard !scanner.next.is("[") else { throw SQLError.multidimensionalArray }
-      guard scanner.take("=") else { throw malformed }
-      bounds = found
-    }
-    guard scanner.take("{") else { throw malformed }
-    var items: [[UInt8]?] = []
-    scanner.skipSpaces()
-    if !scanner.take("}") {
-      repeat {
-        scanner.skipSpaces()
-        guard !scanner.next.is("{") else { throw items.isEmpty ? SQLError.multidimensionalArray : malformed }
-        guard let item = item(&scanner) else { throw malformed }
-        items.append(item.isNull ? nil : item.text)
-        try SQLLimits.checkArrayLength(items.count)
-      } while scanner.take(",")
-      guard scanner.take("}") else { throw malformed }
-    }
-    guard scanner.isAtEnd, bounds.map({ $0.upper - $0.lower + 1 }) ?? items.count == items.count else {
-      throw malformed
-    }
-    var array = SQLArray(items.map { $0.map(Datum.bytes) ?? .null }, of: type, lowerBound: bounds?.lower ?? 1)
-    try array.convertElements { try element($0.bytes) }
-    return array
-  }
-
-  private static func item(_ scanner: inout TextScanner) -> (text: [UInt8], isNull: Bool)? {
-    let isQuoted = scanner.take("\"")
-    var text = [UInt8]()
-    var literalCount = 0
-    while !scanner.isAtEnd, !scanner.next.is("\""), isQuoted || !",{}".utf8.contains(scanner.next) {
-      if scanner.take("\\") { literalCount = text.count + 1 }
-      text.append(scanner.next)
-      scanner.offset += 1
-    }
-    guard !isQuoted else {
-      defer { scanner.skipSpaces() }
-      return scanner.take("\"") ? (text, false) : nil
-    }
-    while text.count > literalCount, text.last?.isSpace == true { text.removeLast() }
-    return text.isEmpty ? nil : (text, literalCount == 0 && isNullWord(text))
-  }
-
-  private static func isNullWord(_ text: [UInt8]) -> Bool { text.lazy.map(\.lowercased).elementsEqual("null".utf8) }
-
-  static func format(_ items: [[UInt8]?], lowerBound: Int) throws -> [UInt8] {
-    var out = Array((lowerBound == 1 ? "{" : "[\(lowerBound):\(lowerBound + items.count - 1)]={").utf8)
-    for (position, item) in items.enumerated() {
-      if position > 0 { out.append(",") }
-      guard let item else {
-        out.append("NULL")
-        continue
-      }
-      let needsQuotes = item.isEmpty || isNullWord(item) || item.contains { $0.isSpace || "{},\"\\".utf8.contains($0) }
-      out += needsQuotes ? quoted(item) { _ in 0x5C } : item
-    }
-    return out + "}".utf8
-  }
-
-  static func formatRecord(_ items: [[UInt8]?]) throws -> [UInt8] {
-    let texts = items.map { item -> [UInt8] in
-      guard let item else { return [] }
-      return item.isEmpty || item.contains { $0.isSpace || "(),\"\\".utf8.contains($0) } ? quoted(item) { $0 } : item
-    }
-    return Array("(".utf8) + texts.joined(separator: ",".utf8) + ")".utf8
-  }
-
-  private static func quoted(_ text: [UInt8], escape: (UInt8) -> UInt8) -> [UInt8] {
-    var out: [UInt8] = [0x22]
-    for byte in text {
-      if byte.is("\"") || byte.is("\\") { out.append(escape(byte)) }
-      out.append(byte)
-    }
-    return out + [0x22]
-  }
+extension TypeContext {
+  /// Only a session can choose the escape format.
+  package var escapesBytes: Bool { false }
 }

@@ -4,18 +4,32 @@ import FSTables
 @usableFromInline package typealias OID = UInt32
 
 /// A data type, identified by the OID that it has in PostgreSQL.
+///
+/// **A domain equals its base type**, and has its elements, fields and category. Code that handles values therefore need not know
+/// about domains. Compare `oid` to tell the two apart.
 @usableFromInline package struct SQLType: Hashable, Sendable, Codable {
-  @usableFromInline package let oid: OID
-  /// Set for an enum type and for its array type, whose OID is the next one.
-  @usableFromInline package let enumeration: EnumType?
+  /// The OID of `base`.
+  @usableFromInline package let baseOID: OID
+  /// Set for a type of the catalog and for its array type.
+  @usableFromInline package let definition: UserType?
 
   @inlinable init(_ oid: OID) {
-    self.oid = oid
-    enumeration = nil
+    baseOID = oid
+    definition = nil
   }
-  package init(_ enumeration: EnumType, isArray: Bool = false) {
-    oid = enumeration.descriptor.oid + (isArray ? 1 : 0)
-    self.enumeration = enumeration
+  package init(_ definition: UserType, isArray: Bool = false) {
+    if case .domain(let underlying) = definition.kind, !isArray {
+      baseOID = underlying.type.baseOID
+    } else {
+      baseOID = definition.oid + (isArray ? 1 : 0)
+    }
+    self.definition = definition
+  }
+
+  /// The OID in `pg_type`.
+  package var oid: OID {
+    guard let definition, !isArrayOfDefinition else { return baseOID }
+    return definition.oid
   }
 
   /// Returns nil unless this is a supported built-in type.
@@ -30,13 +44,11 @@ import FSTables
     self = info.type
   }
 
-  /// An enum type is stored as its OID, with `_` before it for an array. It has no labels until the catalog has resolved it.
+  /// A type of the catalog is stored as its `dependency`, with `_` before it for an array. It has to be `resolved` before use.
   @usableFromInline package init(from decoder: any Decoder) throws {
     let name = try String(from: decoder)
-    if let oid = OID(name.drop { $0 == "_" }), (16_384..<OID.max).contains(oid) {
-      self.init(
-        EnumType(EnumDescriptor(oid: oid, schema: 0, name: name, owner: ""), schemaName: ""), isArray: name.first == "_"
-      )
+    if let oid = OID(name.drop { $0 == "_" }), oid < OID.max {
+      self.init(UserType(unresolved: oid), isArray: name.first == "_")
       return
     }
     guard let type = SQLType(name: name) else {
@@ -46,11 +58,11 @@ import FSTables
   }
 
   @usableFromInline package func encode(to encoder: any Encoder) throws {
-    try (enumeration.map { (isEnum ? "" : "_") + String($0.descriptor.oid) } ?? name).encode(to: encoder)
+    try (dependency.map { (isArrayOfDefinition ? "_" : "") + String($0) } ?? name).encode(to: encoder)
   }
 
-  @inlinable package static func == (a: SQLType, b: SQLType) -> Bool { a.oid == b.oid }
-  @usableFromInline package func hash(into hasher: inout Hasher) { hasher.combine(oid) }
+  @inlinable package static func == (a: SQLType, b: SQLType) -> Bool { a.baseOID == b.baseOID }
+  @usableFromInline package func hash(into hasher: inout Hasher) { hasher.combine(baseOID) }
 
   @inlinable package static var bool: SQLType { SQLType(16) }
   @inlinable package static var bytea: SQLType { SQLType(17) }
@@ -78,6 +90,8 @@ import FSTables
   @inlinable package static var timestamptz: SQLType { SQLType(1184) }
   @inlinable package static var interval: SQLType { SQLType(1186) }
   @inlinable package static var numeric: SQLType { SQLType(1700) }
+  /// The name of a cursor.
+  @inlinable package static var refcursor: SQLType { SQLType(1790) }
   @inlinable package static var regprocedure: SQLType { SQLType(2202) }
   @inlinable package static var regoper: SQLType { SQLType(2203) }
   @inlinable package static var regoperator: SQLType { SQLType(2204) }
@@ -102,11 +116,14 @@ import FSTables
   @inlinable package static var anyEnum: SQLType { SQLType(3500) }
   @inlinable package static var anyCompatible: SQLType { SQLType(5077) }
   @inlinable package static var anyCompatibleArray: SQLType { SQLType(5078) }
+  @inlinable package static var anyCompatibleNonArray: SQLType { SQLType(5079) }
+  @inlinable package static var trigger: SQLType { SQLType(2279) }
 
   /// The groups within which types are converted implicitly (`pg_type.typcategory`).
   package enum Category: String, Sendable {
     case array = "A"
     case boolean = "B"
+    case composite = "C"
     case dateTime = "D"
     case enumeration = "E"
     case number = "N"
@@ -169,6 +186,7 @@ import FSTables
     Info(.timestamptz, "timestamptz", "timestamp with time zone", 8, .dateTime, isPreferred: true, array: 1185),
     Info(.interval, "interval", nil, 16, .timespan, isPreferred: true, array: 1187),
     Info(.numeric, "numeric", nil, -1, .number, array: 1231),
+    Info(.refcursor, "refcursor", nil, -1, .user, array: 2201),
     Info(.regprocedure, "regprocedure", nil, 4, .number, array: 2207),
     Info(.regoper, "regoper", nil, 4, .number, array: 2208),
     Info(.regoperator, "regoperator", nil, 4, .number, array: 2209),
@@ -190,6 +208,8 @@ import FSTables
     Info(.anyNonArray, "anynonarray", nil, 4, .pseudo),
     Info(.anyCompatible, "anycompatible", nil, 4, .pseudo),
     Info(.anyCompatibleArray, "anycompatiblearray", nil, -1, .pseudo),
+    Info(.anyCompatibleNonArray, "anycompatiblenonarray", nil, 4, .pseudo),
+    Info(.trigger, "trigger", nil, 4, .pseudo),
   ]
 
   package static let all: [Info] =
@@ -197,32 +217,44 @@ import FSTables
     + base.compactMap { info in
       info.array.map { Info($0, "_" + info.name, info.displayName + "[]", -1, .array, element: info.type) }
     }
-  private static let byOID: [Info?] = all.reduce(into: Array(repeating: nil, count: 5_079)) {
+  private static let byOID: [Info?] = all.reduce(into: Array(repeating: nil, count: 5_080)) {
     $0[Int($1.type.oid)] = $1
   }
 
   private var info: Info {
-    guard let info = Self.byOID[Int(oid)] else { preconditionFailure("every built-in type is in the table") }
+    guard let info = Self.byOID[Int(baseOID)] else { preconditionFailure("every built-in type is in the table") }
     return info
   }
 
-  package var isEnum: Bool { enumeration?.descriptor.oid == oid }
   /// The name in `pg_type`, such as `int4`.
-  package var name: String { enumeration.map { (isEnum ? "" : "_") + $0.descriptor.name } ?? info.name }
+  package var name: String { definition.map { (isArrayOfDefinition ? "_" : "") + $0.name } ?? info.name }
   /// The name in SQL, such as `integer`.
-  package var displayName: String { enumeration.map { $0.displayName + (isEnum ? "" : "[]") } ?? info.displayName }
-  package var length: Int16 { enumeration == nil ? info.length : isEnum ? 4 : -1 }
-  package var category: Category { enumeration == nil ? info.category : isEnum ? .enumeration : .array }
-  package var isPreferred: Bool { enumeration == nil && info.isPreferred }
-  /// Nil unless this is an array type.
+  package var displayName: String {
+    definition.map { $0.displayName + (isArrayOfDefinition ? "[]" : "") } ?? info.displayName
+  }
+  package var length: Int16 { definition == nil ? info.length : underlying?.type.length ?? (isEnum ? 4 : -1) }
+  package var category: Category {
+    guard let definition else { return info.category }
+    guard !isArrayOfDefinition else { return .array }
+    return switch definition.kind {
+    case .enumeration: .enumeration
+    case .composite: .composite
+    case .domain(let underlying): underlying.type.category
+    case .unresolved: .user
+    }
+  }
+  package var isPreferred: Bool { definition == nil && info.isPreferred }
+  /// Nil unless the values are arrays.
   package var element: SQLType? {
-    guard let enumeration else { return info.element }
-    return isEnum ? nil : SQLType(enumeration)
+    guard let definition else { return info.element }
+    return isArrayOfDefinition ? SQLType(definition) : underlying?.type.element
   }
   package var array: SQLType? {
-    guard let enumeration else { return info.array }
-    return isEnum ? SQLType(enumeration, isArray: true) : nil
+    guard let definition else { return info.array }
+    return isArrayOfDefinition ? nil : SQLType(definition, isArray: true)
   }
+  /// Whether an array of such values has one more dimension, instead of another type.
+  package var isPlainArray: Bool { array == nil && element != nil }
 
   var rangeName: String {
     self == .timestamp || self == .timestamptz ? "timestamp" : self == .oid ? "OID" : displayName
@@ -240,24 +272,26 @@ import FSTables
   }
   /// Whether release 1.0 lacks the type, so that the catalog may name it only from cluster version 2 on.
   package var requiresSecondVersion: Bool {
-    [.regprocedure, .regoper, .regoperator, .regrole].contains(element ?? self)
+    if let definition { return if case .enumeration = definition.kind { false } else { true } }
+    return [.refcursor, .regprocedure, .regoper, .regoperator, .regrole].contains(element ?? self)
   }
-  package var isPolymorphic: Bool { category == .pseudo && self != .record && self != .void }
+  package var isPolymorphic: Bool { category == .pseudo && self != .record && self != .void && self != .trigger }
   /// Whether values can be sorted and compared for equality.
   package var isComparable: Bool {
+    if let definition { return definition.isComparable }
     let base = element ?? self
-    return base != .json && base != .void && !base.isTextSearch
+    return base != .json && base != .refcursor && base != .void && !base.isTextSearch
   }
   package var isTextSearch: Bool { self == .tsvector || self == .tsquery || self == .regconfig }
 
   package func arrayType(at location: Int? = nil) throws -> SQLType {
     if let array { return array }
-    if element != nil { throw SQLError.multidimensionalArray.located(at: location ?? -1) }
     throw SQLError(.undefinedObject, "could not find array type for data type \(displayName)", at: location)
   }
 
   /// Returns the name with a type modifier, as `format_type` does. The modifier -1 means none.
   package func displayName(modifier: Int32) -> String {
+    guard definition == nil else { return displayName }
     if let element, element.array == self { return element.displayName(modifier: modifier) + "[]" }
     guard modifier >= 0 else { return self == .bpchar ? "bpchar" : displayName }
     switch self {
@@ -281,6 +315,8 @@ package protocol TypeContext: WorkCounter {
   var timeZone: SQLTimeZone { get }
   var dateTimeStyle: DateTimeStyle { get }
   var extraFloatDigits: Int { get }
+  /// Whether `bytea_output` is `escape`.
+  var escapesBytes: Bool { get }
   /// The start of the transaction, in microseconds since 2000.
   var transactionTime: Int64 { get }
   /// Converts between the name and the OID of an object. The type is an alias of `oid`, such as `regclass`.

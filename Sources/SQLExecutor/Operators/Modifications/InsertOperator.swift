@@ -22,13 +22,14 @@ final class InsertOperator: ModifyOperator {
 
   init(_ input: Operator, _ modification: Modification, source: (any FieldSource)?, _ plans: PlanCompiler) throws {
     let expressions = modification.values ?? []
-    let values = try ExpressionList(expressions, plans.expressions(for: input.output))
+    let values = try ExpressionList.newValues(expressions, modification.rules, over: input.output, plans)
     let rows = input.output.adding(modification.columns, from: values)
     self.values = values
     self.rows = rows
     self.source = source
     rules = modification.rules
-    evaluatesRowByRow = source != nil && expressions.contains { $0.isVolatile }
+    evaluatesRowByRow =
+      source != nil && (expressions.contains { $0.isVolatile } || !modification.rules.generated.isEmpty)
     try super.init(input, modification, output: rows)
   }
 
@@ -46,12 +47,14 @@ final class InsertOperator: ModifyOperator {
     if load == nil, source != nil { try beginLoad() }
     if let load {
       try load.write(count: count, failure: evaluateForLoad(count: count))
+      try recordLoadedRows(count: count)
       return count
     }
     try values.evaluate(count: count)
     rowCount += count
     if rowCount > 1, isLarge() {
       try beginLoad().write(count: count, failure: nil)
+      try recordLoadedRows(count: count)
       return count
     }
     for row in 0..<count { changes.append(TableWriter.Change(new: values.vectors.row(row))) }
@@ -59,10 +62,15 @@ final class InsertOperator: ModifyOperator {
     return count
   }
 
+  private func recordLoadedRows(count: Int) throws {
+    guard let triggers, triggers.rules.usesRows else { return }
+    for row in 0..<count { try triggers.record(old: nil, new: values.vectors.row(row)) }
+  }
+
   /// Writes that have to stay invisible until the statement ends cannot be sent as runs.
   private func isLarge() -> Bool {
     let settings = context.environment.loadSettings
-    guard settings.allowsRuns, !context.holdsWrites else { return false }
+    guard settings.allowsRuns, !context.holdsWrites, !context.callsVolatileRoutine else { return false }
     for vector in values.vectors { byteCount += vector.byteCount }
     return rowCount >= settings.rowsMin || byteCount >= settings.runBytes
   }

@@ -9,6 +9,7 @@ import FSSQLTypes
 class ModifyOperator: UnaryOperator {
   let writer: TableWriter
   let constraints: ConstraintChecker
+  let triggers: TriggerRunner?
   /// Whether the input could see the statement's writes, and whether it can name a row more than once.
   private let mayReadWrites: Bool
   private let mayRepeatRows: Bool
@@ -19,7 +20,8 @@ class ModifyOperator: UnaryOperator {
   init(_ input: Operator, _ modification: Modification, unchanged: [Int] = [], output: VectorSet) throws {
     writer = try TableWriter(unopened: modification.rules, unchanged: unchanged, input.context)
     constraints = ConstraintChecker(modification.rules, Evaluator(input.context))
-    mayReadWrites = modification.buffersInput
+    triggers = try modification.triggers.map { try TriggerRunner($0, input.context) }
+    mayReadWrites = modification.buffersInput && !modification.isIntercepted
     mayRepeatRows = modification.mayRepeatRows
     super.init(input, passingOn: output)
   }
@@ -34,7 +36,7 @@ class ModifyOperator: UnaryOperator {
     try super.start()
     try writer.open()
     // Reading the input first would evaluate it out of turn. Holding the writes back hides them from it just as well.
-    if context.runsRowByRow, mayReadWrites { context.holdsWrites = true }
+    if context.runsRowByRow, mayReadWrites, !context.environment.storage.hasCommand { context.holdsWrites = true }
   }
 
   final override func produce(wanted: Int) throws -> Int? {
@@ -48,6 +50,7 @@ class ModifyOperator: UnaryOperator {
   final func applyChanges() throws {
     defer { changes.recycle() }
     try writer.apply(changes, checking: constraints)
+    try triggers?.record(changes)
   }
 
   /// Notes a row as changed, and returns false if the statement has already changed it.

@@ -33,7 +33,7 @@ final class UpdateOperator: ModifyOperator {
     let unchanged = modification.unchangedPositions
     let assigned = Set((modification.values ?? []).indices).subtracting(unchanged).sorted()
     let values = try modification.values.map { all in
-      try ExpressionList(assigned.map { all[$0] }, plans.expressions(for: rows))
+      try ExpressionList.newValues(all, at: assigned, modification.rules, over: rows, plans)
     }
     let unread = scan.columns.indices.filter { rows[scan.columns[$0]] == nil }
     let oldVectors = scan.columns.map { rows[$0] ?? Vector() }
@@ -79,7 +79,20 @@ final class UpdateOperator: ModifyOperator {
     for key in keys {
       latest.append(!context.changedKeys.isEmpty && context.changedKeys.contains(key) ? nil : writes[key])
     }
+    if context.callsVolatileRoutine { try checkUnchangedByRoutines() }
     return try refresher.refresh(with: latest, writer.primary)
+  }
+
+  /// Throws 27000 if a row differs from the scan's version because of a function that the statement has called.
+  @inline(never) private func checkUnchangedByRoutines() throws {
+    let storage = context.environment.storage
+    for row in keys.indices where storage.hasCommand && !context.changedKeys.contains(keys[row]) {
+      let seen = refresher.storedRows[row].bytes
+      // The snapshot excludes the changes of other transactions.
+      if latest[row] != seen, try storage.seeingAllWrites({ try storage.get([keys[row]]) })[0] != seen {
+        throw SQLError.changedByNestedStatement
+      }
+    }
   }
 
   private func keepUnclaimedRows(count: Int) throws -> Int {

@@ -33,6 +33,8 @@ final class ScanKeys {
   /// Whether the bounded column is stored in descending order, so that its upper bound comes first.
   private let areBoundsReversed: Bool
   private let isPoint: Bool
+  /// Whether the only value of `prefix` is an encoded key.
+  private let isEncoded: Bool
   private let isBackward: Bool
 
   private var values: [Datum] = []
@@ -46,7 +48,9 @@ final class ScanKeys {
     func compile(_ bound: Access.Bound) throws -> Bound {
       Bound(value: try ScalarExpression(bound.value, compiler), isInclusive: bound.isInclusive)
     }
-    prefix = try access.prefix.map { try ScalarExpression($0.value, compiler) }
+    let fixed = access.storedKey.map { [$0] } ?? access.prefix.map { $0.value }
+    prefix = try fixed.map { try ScalarExpression($0, compiler) }
+    isEncoded = access.storedKey != nil
     listPositions = access.prefix.indices.filter { access.prefix[$0].isList }
     lower = try access.lower.map(compile)
     upper = try access.upper.map(compile)
@@ -75,6 +79,11 @@ final class ScanKeys {
     let low = try lower?.value.value()
     let high = try upper?.value.value()
     guard !hasNull, low?.isNull != true, high?.isNull != true else { return }
+    guard !isEncoded else {
+      // A schema change may have moved the rows to another stored table.
+      if StateKey.table(of: values[0].bytes) == layout.stored.id { points.append(values[0].bytes) }
+      return
+    }
     guard !listPositions.isEmpty else { return add(low: low, high: high, layout) }
     addAlternatives(low: low, high: high, layout, environment)
   }

@@ -1,0 +1,131 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLSyntax
+import FSSQLTypes
+
+// The binder's entry points for routines.
+
+extension Binder {
+  /// Whether the text that is being bound comes from the catalog, and its names mean what they did when it was stored.
+  var isInDefinition: Bool { view != nil || isBindingStored }
+  /// Whether the query of a view is being bound, as opposed to a statement or the standard body of a routine.
+  package var isInView: Bool { view?.isRoutineBody == false }
+
+  /// Makes the names in a routine's standard body mean what they did when the routine was created. The statements must come
+  /// from parsing the whole `source`.
+  package func pinNames(of routine: RoutineDescriptor) {
+    if routine.bodyForm != .string { view = routine.body }
+  }
+
+  /// In a standard body, returns the statement with the current name of its table, and the original one as an alias.
+  func pinningTarget(of syntax: Syntax.Modification) throws -> Syntax.Modification {
+    guard view != nil else { return syntax }
+    let table = try relation(syntax.table, hasAlias: true).0.identity
+    var pinned = syntax
+    pinned.table = Syntax.Name(schema: names.catalog.schema(table.schema)?.name, name: table.name)
+    pinned.alias = syntax.alias ?? syntax.table.name
+    return pinned
+  }
+
+  /// Returns the user-defined routines that a name can mean. Finding none does not make the plan depend on the catalog.
+  func routines(named name: Syntax.Name) throws -> [RoutineDescriptor] {
+    // The calls that define keywords such as CURRENT_DATE have no location.
+    guard name.location >= 0 else { return [] }
+    guard isInDefinition else { return try resolver.routines(named: name) }
+    let oid = isBindingStored ? OID(name.name) : view?.references.first { $0.location == name.location }?.oid
+    return oid.flatMap { names.catalog.routine($0) }.map { [$0] } ?? []
+  }
+
+  /// Records the dependency on a routine, and the privileges that calling it needs.
+  func noteUse(of routine: RoutineDescriptor, at location: Int) {
+    noteRoutine(routine.volatility)
+    // A stored expression is often bound without being evaluated. The invoker checks the privilege if it is.
+    guard !isBindingStored else { return }
+    if view == nil { references.append(.init(location: location, oid: routine.oid)) }
+    // Unlike a table, a function in a view is used with the rights of the current role.
+    let needed = names.requirements(toCall: routine, in: context.database)
+    requirements += needed.filter { view == nil || $0.object.kind != .schema }
+  }
+
+  /// Returns the stored form of a parameter's default. That of a polymorphic parameter keeps its own type.
+  package func storedDefault(_ syntax: Syntax.Expression, for type: SQLType) throws -> StoredExpression {
+    let value = try bind(syntax, in: Scope(), clause: .defaultValue)
+    guard type.isPolymorphic else { return try stored(require(value, toBe: type, in: "DEFAULT")) }
+    _ = try Polymorphism(parameters: [type], arguments: [value.type])
+    return try stored(value)
+  }
+
+  func call(_ routine: BoundRoutine, _ inputs: [Expression]) throws -> Expression {
+    let aggregate = try routine.descriptor.aggregate.map { try UserAggregate($0, of: routine.descriptor, self) }
+    let function = Function(routine, aggregate: aggregate, invoker: context.routineInvoker)
+    var call = Expression(.call(function), inputs, type: routine.descriptor.result)
+    call.fields = routine.fields
+    return call
+  }
+
+  /// Binds `row.name` as `name(row)`. Returns nil unless that means a user's function.
+  func call(_ name: String, onRow row: Expression, at location: Int) throws -> Expression? {
+    let syntax = Syntax.Call(name: Syntax.Name(name: name, location: location), arguments: [])
+    let candidates = try routines(named: syntax.name).filter { $0.kind == .function && !$0.returnsSet }
+    guard !candidates.isEmpty, let call = try RoutineBinder(self, syntax, arguments: [row]).function(among: candidates)
+    else { return nil }
+    if !isInDefinition { references[references.count - 1].use = .attribute }
+    volatileCalls.add(call, isInCondition: true)
+    return call
+  }
+
+  /// Returns a plan of one row, which has the values of the procedure's input parameters.
+  func bindProcedureCall(_ syntax: Syntax.Call) throws -> StatementPlan {
+    let arguments = try syntax.arguments.map { try bind($0, in: Scope(), clause: .callArgument) }
+    do {
+      let (routine, inputs) = try RoutineBinder(self, syntax, arguments: arguments).procedure()
+      let outputs = inputs.map { Output(name: "?column?", value: $0) }
+      let plan = try finish(BoundQuery(plan: .unit, outputs: outputs), verb: "SELECT")
+      plan.procedure = routine
+      return plan
+    } catch let error as SQLError { throw error.located(at: syntax.name.location) }
+  }
+}
+
+extension Function {
+  /// Set for a user-defined function.
+  package var routine: BoundRoutine? { definition.flatMap { $0 as? BoundRoutine } }
+  /// The name for messages.
+  package var displayName: String { routine?.descriptor.name ?? name }
+
+  /// The optimizer and the executor recognize built-in functions by their names, so the name is one that none of them has.
+  fileprivate convenience init(_ routine: BoundRoutine, aggregate: UserAggregate?, invoker: any RoutineInvoker) {
+    let descriptor = routine.descriptor
+    var traits: Traits = descriptor.isStrict ? [] : .acceptsNull
+    if descriptor.volatility == .stable { traits.insert(.stable) }
+    if descriptor.volatility == .volatile { traits.insert(.volatile) }
+    let body: Body
+    if let aggregate {
+      body = .aggregate { aggregate.makeAccumulator() }
+    } else if descriptor.returnsSet {
+      body = .rows(fields: []) { call in
+        let next = try invoker.values(of: routine, call)
+        return { try next().map { [$0] } }
+      }
+    } else {
+      body = .scalar { try invoker.value(of: routine, $0) }
+    }
+    self.init("routine \(descriptor.oid)", descriptor.inputTypes, descriptor.result, traits, body, definition: routine)
+  }
+}
+
+extension Deparser {
+  /// Writes the call of a user's function without the defaults that the binder has added. The catalog names it by its OID.
+  func text(of routine: BoundRoutine, _ inputs: [Expression]) throws -> String {
+    let parameters = routine.declared.parameters
+    let items = try routine.writtenArguments.map { argument -> String in
+      let parameter = parameters[argument.parameter]
+      let value = inputs[parameters[..<argument.parameter].count { $0.mode.isInput }]
+      let keyword = parameter.mode == .variadic ? "VARIADIC " : ""
+      let label = argument.isNamed ? Quoting.identifier(parameter.name ?? "") + " => " : ""
+      return try keyword + label + text(value)
+    }
+    let name = isStored ? "\"\(routine.declared.oid)\"" : context.cachedNames.displayName(routine.declared)
+    return "\(name)(\(items.joined(separator: ", ")))"
+  }
+}

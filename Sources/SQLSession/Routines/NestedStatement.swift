@@ -1,0 +1,87 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSyntax
+import FSSQLTypes
+
+/// A statement of a routine. It keeps its plan for as long as that is valid, and may run inside itself.
+package final class NestedStatement {
+  package let syntax: Syntax.Statement?
+  let prepared: PreparedStatement
+  /// The query as a cursor runs it.
+  var cursorQuery: PreparedStatement?
+  /// Set for a statement of a body in SQL.
+  var routine: RoutineDescriptor?
+
+  init(_ prepared: PreparedStatement, _ syntax: Syntax.Statement) {
+    self.prepared = prepared
+    self.syntax = syntax
+  }
+
+  package var kind: PreparedStatement.Kind { prepared.kind }
+}
+
+package struct NestedResult {
+  /// Nil if the statement returns no rows.
+  package var columns: [ResultColumn]?
+  /// The rows that the statement has changed, or else those that were fetched.
+  package var count: Int
+}
+
+/// An expression that needs no plan.
+package struct BoundExpression {
+  package let expression: Expression
+  /// What each parameter stands for.
+  package let variables: [Variable]
+}
+
+/// The values of `$1`, `$2` and so on in a statement that is built at run time.
+package final class PositionalArguments: VariableSource {
+  private let values: [Datum]
+  private let types: [SQLType]
+
+  package init(_ values: [Datum], types: [SQLType]) {
+    self.values = values
+    self.types = types
+  }
+
+  package var nameConflict: NameConflict { .useColumn }
+  package func variable(named parts: [String]) -> (variable: Variable, length: Int)? { nil }
+
+  package func variable(number: Int) -> Variable? {
+    guard types.indices.contains(number - 1) else { return nil }
+    var variable = Variable(slot: number - 1, type: types[number - 1])
+    if case .record(let record) = values[number - 1] { variable.fields = record.fields }
+    return variable
+  }
+
+  package func value(of variable: Variable) -> Datum? {
+    self.variable(number: variable.slot + 1) == variable ? values[variable.slot] : nil
+  }
+}
+
+/// What routines need from the modules above this one.
+package protocol RoutineHost {
+  var plpgsql: any ProceduralLanguage { get }
+  /// Runs a statement that is neither a query nor a modification, as if in a transaction block.
+  func run(utility statement: PreparedStatement, _ session: SessionState) throws -> StatementResult
+  func endTransaction(commits: Bool) throws
+  /// Sends a notice to the client, if there is one.
+  func send(_ notice: SQLError) throws
+}
+
+extension BoundRoutine {
+  /// The columns of CALL, or nil for a procedure without output parameters.
+  package var resultColumns: [ResultColumn]? {
+    fields.isEmpty ? nil : fields.map { ResultColumn(name: $0.name, type: $0.type) }
+  }
+}
+
+extension SQLError {
+  /// A position in a routine's statement would be taken for one in the client's.
+  var withoutPosition: SQLError {
+    var error = self
+    error.location = nil
+    error.position = nil
+    return error
+  }
+}

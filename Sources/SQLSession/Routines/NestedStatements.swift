@@ -1,0 +1,244 @@
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLStorage
+import FSSQLSyntax
+import FSSQLTypes
+
+/// The interface through which a procedural language runs SQL. PostgreSQL calls it SPI (Docs/Decisions/0124).
+///
+///     the client's statement        suspended: its snapshot, command and foreign key events are set aside
+///       └─ frame of f()
+///            └─ f's UPDATE          suspended
+///                 └─ frame of a trigger's function
+///                      └─ its INSERT    the transaction's current statement
+///
+/// Invariants:
+/// - A nested statement has computed all its rows before the routine gets the first. Statements thus end in the reverse order
+///   of their starts, and no snapshot is in use between two statements of a volatile routine.
+/// - `StaleCatalog` never leaves a frame, because the caller would then run again.
+package final class NestedStatements {
+  package unowned(unsafe) let session: SessionState
+  /// Nil in those of the node's own sessions that evaluate no expressions of users.
+  package var host: (any RoutineHost)?
+  /// When a routine last did something that a rollback does not undo, after which the client's statement must not be retried.
+  private var lastingEffectAt: Instant?
+  private(set) var innermost: RoutineFrame?
+  /// The language's own record of its innermost call, from which it lists the call stack.
+  package var proceduralCaller: AnyObject?
+  private var scopes = ScopeNumbers()
+
+  /// Each level also holds the memory of its plans and variables, which the check of the stack does not limit.
+  private static let depthMax = 2_000
+
+  init(_ session: SessionState) { self.session = session }
+
+  /// A `BoundExpression` is valid whenever this has the value that it had just after the expression was bound.
+  package var generation: Int { scopes.current }
+
+  package func allowsRetry(ofStatementAt start: Instant) -> Bool { lastingEffectAt.map { $0 < start } ?? true }
+  func noteLastingEffect() { lastingEffectAt = session.host.now }
+
+  func requireHost() throws -> any RoutineHost {
+    guard let host else { throw SQLError.unsupported("calling a user-defined function in this operation") }
+    return host
+  }
+
+  // MARK: - Frames
+
+  /// Begins a routine. `leave` must follow. Throws 54001, and `StaleCatalog` if the caller's plan is out of date.
+  func enter(_ volatility: Volatility) throws -> RoutineFrame {
+    try StackGuard.check()
+    try session.checkInterrupt()
+    let storage = session.transaction.storage
+    try storage.checkPreconditions()
+    let frame = RoutineFrame(in: innermost, isReadOnly: volatility != .volatile, session.statement)
+    guard frame.depth <= Self.depthMax else {
+      throw SQLError(.statementTooComplex, "stack depth limit exceeded", hint: "Check for endless recursion.")
+    }
+    if volatility != .volatile {
+      // A simple expression is no statement, so the transaction's current one may be unrelated to this call.
+      let isShared = innermost?.context === frame.context ? innermost?.reading == .shared : storage.isSnapshotShared
+      frame.reading = isShared ? .shared : .newForFirstStatement
+    }
+    scopes.note(session.planningScope())
+    if innermost == nil { try notePolicy() }
+    innermost = frame
+    return frame
+  }
+
+  func leave(_ frame: RoutineFrame) {
+    precondition(innermost === frame, "routines end in the reverse order of their starts")
+    if case .suspended(let statement) = frame.caller { session.transaction.resume(statement) }
+    innermost = frame.parent
+    noteScope()
+  }
+
+  /// Returns the current frame, after making sure that its use of the transaction does not disturb its caller.
+  @discardableResult func suspendCaller() throws -> RoutineFrame {
+    guard let frame = innermost else { preconditionFailure("only a routine runs nested statements") }
+    if case .running = frame.caller { frame.caller = .suspended(try session.transaction.suspendStatement()) }
+    return frame
+  }
+
+  /// Updates `generation` after the catalog, the settings or the role may have changed.
+  func noteScope() { if innermost != nil { scopes.note(session.planningScope()) } }
+
+  func notePolicy() throws { if !scopes.hasCurrentPolicy(session) { scopes.note(try session.access.policy()) } }
+
+  /// Throws 55006 if an enclosing statement uses this table.
+  func checkIsUnused(_ table: OID) throws {
+    var next = innermost
+    while let frame = next {
+      if frame.trigger?.relation == table || frame.context.tablesInUse?.contains(table) == true {
+        let name = session.transaction.catalog.table(table)?.name ?? frame.trigger?.relationName ?? ""
+        throw SQLError(
+          .objectInUse, "cannot change \"\(name)\" because it is being used by active queries in this session")
+      }
+      next = frame.parent
+    }
+  }
+
+  // MARK: - Parsing and binding
+
+  package func parse(_ text: [UInt8]) throws -> [NestedStatement] {
+    do { return try PreparedStatement.parseNested(text, session) } catch let error as SQLError {
+      throw error.withoutPosition
+    }
+  }
+
+  /// `text` is for messages and the audit log. Throws 53200.
+  package func prepare(_ syntax: Syntax.Statement, text: [UInt8]) throws -> NestedStatement {
+    let memory = try MemoryReservation(session.memory, bytes: 512 + text.count * PreparedStatement.retainedBytesPerByte)
+    return PreparedStatement.nested(syntax, in: text, range: text.indices, memory, session)
+  }
+
+  package func names() throws -> NameResolver {
+    try suspendCaller()
+    defer { noteScope() }
+    return try session.names()
+  }
+
+  /// Lets a binder resolve the variables and the transition tables of the routine's running statement, if there is one.
+  package func addNames(to binder: Binder) {
+    if let (statement, variables) = innermost?.running { addNames(to: binder, statement, variables) }
+  }
+
+  private func addNames(to binder: Binder, _ statement: NestedStatement, _ variables: any VariableResolver) {
+    binder.variableResolver = variables
+    binder.transitionTables = innermost?.trigger?.transitionTables ?? []
+    if let routine = statement.routine { binder.pinNames(of: routine) }
+  }
+
+  /// Returns the parameters of a plan that has just been bound with `addNames`.
+  package func parameters(of plan: StatementPlan) throws -> [Datum] {
+    guard let values = try currentValues(of: plan.variables) else {
+      throw SQLError(.datatypeMismatch, "the type of a variable has changed while its statement was planned")
+    }
+    return values
+  }
+
+  /// Returns nil if a variable has changed its type.
+  func currentValues(of variables: [Variable]) throws -> [Datum]? {
+    guard !variables.isEmpty, let source = innermost?.running?.variables else { return [] }
+    var values: [Datum] = []
+    values.reserveCapacity(variables.count)
+    for variable in variables {
+      guard let value = try source.value(of: variable) else { return nil }
+      if case let bytes = value.byteCount, bytes > SQLLimits.smallValueBytes { session.noteValue(bytes: bytes) }
+      values.append(value)
+    }
+    return values
+  }
+
+  /// Calls `body` with a binder for a statement that is not run.
+  func binding<Result>(
+    _ statement: NestedStatement, _ variables: any VariableResolver, _ body: (Binder) throws -> Result
+  ) throws -> Result {
+    let binder = Binder(session.statement, names: try names())
+    addNames(to: binder, statement, variables)
+    do { return try body(binder) } catch let error as SQLError { throw error.withoutPosition }
+  }
+
+  /// Binds and authorizes `SELECT expression`. Returns nil if the query needs a plan, and so has to be `run`.
+  package func bindExpression(_ statement: NestedStatement, _ variables: any VariableResolver) throws
+    -> BoundExpression?
+  {
+    guard case .query(let query)? = statement.syntax else { return nil }
+    return try binding(statement, variables) { binder in
+      guard let (value, requirements) = try binder.bindSimple(query) else { return nil }
+      try session.access.authorize(requirements)
+      return BoundExpression(expression: value, variables: binder.variables)
+    }
+  }
+
+  /// Returns, for each output parameter of the procedure, the position of its argument in CALL, or -1 if that was omitted.
+  package func outputPositions(ofCall statement: NestedStatement, _ variables: any VariableResolver) throws -> [Int] {
+    guard let syntax = statement.syntax,
+      let routine = try binding(statement, variables, { try $0.bind(syntax).procedure })
+    else { return [] }
+    let parameters = routine.descriptor.parameters
+    return parameters.indices.filter { parameters[$0].mode.isOutput }.map { position in
+      routine.writtenArguments.firstIndex { $0.parameter == position } ?? -1
+    }
+  }
+
+  // MARK: - Transactions
+
+  /// Runs `body` after a savepoint. If it fails, rolls back to there and returns the error. Throws an error that has ended the
+  /// session or the whole transaction.
+  package func subtransaction(_ body: () throws -> Void) throws -> SQLError? {
+    let frame = try suspendCaller()
+    let transaction = session.transaction
+    let name = StorageTransaction.subtransaction
+    try transaction.addSavepoint(name)
+    // Releasing this kind of savepoint sends no request, and so cannot fail.
+    defer { try? transaction.release(savepoint: name) }
+    do {
+      try body()
+      return nil
+    } catch let error as SQLError where error.severity != .fatal {
+      // After an error of the node, only the node knows whether the transaction has survived.
+      if error.cause != nil { transaction.storage.sendBoundaries() }
+      guard (try? transaction.rollBack(toSavepoint: name)) != nil else { throw error }
+      if frame.reading != .shared, transaction.needsReload { try transaction.renewSnapshot() }
+      noteScope()
+      try notePolicy()
+      return error
+    }
+  }
+
+  /// COMMIT or ROLLBACK in a procedure or a DO block, which continues in a new transaction. Throws 2D000 where that is not allowed.
+  package func endTransaction(commits: Bool, chains: Bool) throws {
+    let invalid = SQLState("2D000")
+    guard innermost?.controlsTransaction == true else { throw SQLError(invalid, "invalid transaction termination") }
+    guard session.transaction.savepointCount == 0 else {
+      throw SQLError(invalid, "cannot \(commits ? "commit" : "roll back") while a subtransaction is active")
+    }
+    let kept = chains ? try SQLTransaction.characteristics.map { try session.show($0) } : []
+    noteLastingEffect()
+    try requireHost().endTransaction(commits: commits)
+    session.access.isConfirmed = false
+    session.transaction.startTime = session.clockTime
+    for (name, value) in kept { try session.set(name, to: value, isLocal: true) }
+    noteScope()
+    try notePolicy()
+  }
+
+  // MARK: - Notices
+
+  /// Sends a notice at once, unless `client_min_messages` hides it.
+  package func notify(_ notice: SQLError) throws {
+    guard session.settings.current.shows(notice.severity) else { return }
+    session.notices.append(notice)
+    try sendNotices()
+  }
+
+  func sendNotices() throws {
+    for notice in exchange(&session.notices, with: []) {
+      noteLastingEffect()
+      try host?.send(notice)
+    }
+  }
+}

@@ -1,0 +1,50 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSyntax
+import FSSQLTypes
+
+/// What the routines that a statement calls may change. A schema change works on descriptors and rows that it has read before.
+package enum RoutineAccess {
+  case everything, rows, nothing
+}
+
+/// One running routine or DO block.
+final class RoutineFrame {
+  /// The snapshot at which the routine's statements read.
+  enum Reading {
+    case newForEachStatement
+    /// The first statement takes one, which is then `shared`.
+    case newForFirstStatement
+    /// The transaction's current snapshot and command.
+    case shared
+  }
+
+  /// The state of the statement that has called the routine.
+  enum Caller {
+    /// The routine has not needed the transaction yet. Many never do.
+    case running
+    case suspended(SuspendedStatement)
+    /// CALL or DO, which continues with nothing.
+    case finished
+  }
+
+  let parent: RoutineFrame?
+  let depth: Int
+  /// The caller's context, in which the routine also evaluates its simple expressions.
+  let context: StatementContext
+  let isReadOnly: Bool
+  var reading = Reading.newForEachStatement
+  var caller = Caller.running
+  /// Whether COMMIT and ROLLBACK are allowed.
+  var controlsTransaction = false
+  var trigger: TriggerCall.Site?
+  /// The statement that is running, and its variables.
+  var running: (statement: NestedStatement, variables: any VariableSource)?
+
+  init(in parent: RoutineFrame?, isReadOnly: Bool, _ context: StatementContext) {
+    self.parent = parent
+    self.isReadOnly = isReadOnly
+    self.context = context
+    depth = (parent?.depth ?? 0) + 1
+  }
+}

@@ -1,0 +1,51 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLStorage
+import FSSQLTypes
+
+/// `pg_export_snapshot` and SET TRANSACTION SNAPSHOT (Docs/Decisions/0125).
+///
+/// A snapshot is a timestamp, which is valid on every node. Its identifier has three hexadecimal numbers: that timestamp, the begin of
+/// the exporting transaction, and the database's OID.
+package enum ExportedSnapshot {
+  /// Covers the delay with which a node learns of another node's transactions.
+  private static var reportWait: Nanoseconds { .seconds(2) }
+
+  /// Returns the identifier of the statement's snapshot. Throws 25001 after a savepoint, and 55000 before cluster version 2.
+  package static func export(_ session: SessionState) throws -> String {
+    try session.require(.second, for: "exporting a snapshot")
+    let transaction = session.transaction
+    guard transaction.savepointCount == 0 else {
+      throw SQLError(.activeTransaction, "cannot export a snapshot from a subtransaction")
+    }
+    guard transaction.storage.fixedSnapshot == nil else {
+      throw SQLError.unsupported("exporting an imported snapshot", hint: "Use its original identifier.")
+    }
+    let (snapshot, exporter) = try transaction.storage.exportSnapshot()
+    let numbers: [UInt64] = [snapshot.rawValue, exporter.rawValue, UInt64(transaction.database.oid)]
+    return numbers.map { String($0, radix: 16, uppercase: true) }.joined(separator: "-")
+  }
+
+  /// Throws 22023 if the identifier is malformed or its transaction has ended.
+  package static func adopt(_ identifier: String, _ session: SessionState) throws {
+    let transaction = session.transaction
+    try transaction.checkCanImportSnapshot()
+    try session.require(.second, for: "importing a snapshot")
+    let invalid = SQLError(
+      .invalidParameterValue, "invalid snapshot identifier: \"\(identifier.prefix(100))\"",
+      hint: "A snapshot can be imported only while the transaction that has exported it is open.")
+    let numbers = identifier.prefix(100).split(separator: "-").map { UInt64($0, radix: 16) }
+    guard numbers.count == 3, let snapshot = numbers[0], let exporter = numbers[1], let database = numbers[2],
+      exporter <= snapshot
+    else { throw invalid }
+    guard database == UInt64(transaction.database.oid) else {
+      throw SQLError(.featureNotSupported, "cannot import a snapshot from a different database")
+    }
+    let deadline = session.host.now + reportWait
+    while try !transaction.importSnapshot(Timestamp(snapshot), exporter: Timestamp(exporter)) {
+      guard session.host.now < deadline else { throw invalid }
+      try session.timer.sleep(.milliseconds(50))
+    }
+  }
+}

@@ -1,0 +1,140 @@
+import FSAPI
+import FSPrimitives
+import FSSQLPlanner
+import FSSQLTypes
+
+// Statements that run inside other statements (Docs/Decisions/0124).
+
+/// The commands and the subtransactions that divide a transaction's writes. The node learns of them only before the next lock
+/// or write, so those in which the transaction only reads cost it nothing.
+struct WriteBoundaries {
+  /// The current statement, if it must not see later writes.
+  var command: CommandNumber = 0
+  /// Whether the node may lack a boundary.
+  fileprivate(set) var areUnsent = false
+  /// Whether the statements of stable functions can use the current statement's snapshot.
+  fileprivate var isSnapshotShared = false
+  /// The commands of the suspended statements, and those that the node knows, oldest first.
+  fileprivate var suspended: [CommandNumber] = []
+  fileprivate var sent: [CommandNumber] = []
+  fileprivate(set) var lastCommand: CommandNumber = 0
+  /// The number of innermost subtransactions whose savepoints the node lacks.
+  fileprivate var unsentSavepoints = 0
+
+  fileprivate var live: [CommandNumber] {
+    command == 0 || suspended.last == command ? suspended : suspended + [command]
+  }
+
+  mutating func endCommand() {
+    command = 0
+    isSnapshotShared = false
+    areUnsent = true
+  }
+}
+
+/// How a statement reads, kept while other statements run inside it.
+package struct SuspendedReads {
+  fileprivate let snapshot: Timestamp?
+  fileprivate let needsSnapshot: Bool
+  fileprivate let readsNewSnapshots: Bool
+  fileprivate let localSnapshot: LocalSnapshot?
+  fileprivate let command: CommandNumber
+  fileprivate let isSnapshotShared: Bool
+  fileprivate let enclosing: [CommandNumber]
+  fileprivate let duplicates: [RunDuplicate]
+}
+
+extension StorageTransaction {
+  /// The name of the savepoint of each subtransaction. No client can use it.
+  package static var subtransaction: String { "" }
+
+  // MARK: - Commands
+
+  /// Whether the current statement's reads ignore all writes since its start.
+  package var hasCommand: Bool { boundaries.command != 0 }
+  package var isSnapshotShared: Bool { boundaries.isSnapshotShared }
+
+  /// Hides later writes from the statement that has just begun. With `sharesSnapshot`, it must not take a local snapshot.
+  package func beginCommand(sharesSnapshot: Bool) throws {
+    guard boundaries.lastCommand < CommandNumber.max / 4 else {
+      throw SQLError(.programLimitExceeded, "the transaction has too many commands")
+    }
+    boundaries.lastCommand += 1
+    boundaries.command = boundaries.lastCommand
+    boundaries.isSnapshotShared = sharesSnapshot
+    boundaries.areUnsent = true
+  }
+
+  /// Runs reads that see all of the transaction's writes.
+  package func seeingAllWrites<Result>(_ body: () throws -> Result) rethrows -> Result {
+    let command = exchange(&boundaries.command, with: 0)
+    defer { boundaries.command = command }
+    return try body()
+  }
+
+  /// Lets other statements begin before the current one has ended. `resume` must follow.
+  package func suspend() throws -> SuspendedReads {
+    try awaitRuns()
+    let reads = SuspendedReads(
+      snapshot: snapshot, needsSnapshot: needsSnapshot, readsNewSnapshots: readsNewSnapshots,
+      localSnapshot: localSnapshot,
+      command: boundaries.command, isSnapshotShared: boundaries.isSnapshotShared, enclosing: boundaries.suspended,
+      duplicates: takeDuplicates())
+    if hasCommand { boundaries.suspended = boundaries.live }
+    if exchange(&readsNewSnapshots, with: false), let first = fixedSnapshot ?? beginTimestamp { use(snapshot: first) }
+    return reads
+  }
+
+  package func resume(_ reads: SuspendedReads) {
+    readsNewSnapshots = reads.readsNewSnapshots
+    beginStatement()
+    localSnapshot = reads.localSnapshot
+    if reads.localSnapshot != nil {
+      needsSnapshot = false
+    } else if !reads.needsSnapshot, let earlier = reads.snapshot {
+      use(snapshot: earlier)
+    }
+    boundaries.command = reads.command
+    boundaries.isSnapshotShared = reads.isSnapshotShared
+    boundaries.suspended = reads.enclosing
+    if !reads.duplicates.isEmpty { runs.duplicates = reads.duplicates + runs.duplicates }
+  }
+
+  /// Returns to an earlier snapshot of the transaction.
+  func use(snapshot timestamp: Timestamp) {
+    needsSnapshot = false
+    guard snapshot != timestamp else { return }
+    snapshot = timestamp
+    applyOrDefer(.useSnapshot(timestamp))
+  }
+
+  /// Precedes a lock or a write.
+  @inline(never) package func sendBoundaries() {
+    boundaries.areUnsent = false
+    for _ in 0..<exchange(&boundaries.unsentSavepoints, with: 0) { applyOrDefer(.savepoint(Self.subtransaction)) }
+    let live = boundaries.live
+    if exchange(&boundaries.sent, with: live) != live { applyOrDefer(.setCommands(live)) }
+  }
+
+  // MARK: - Savepoints
+
+  package func addSavepoint(_ name: String) throws {
+    guard name == Self.subtransaction else { return try addDeferred(.savepoint(name)) }
+    boundaries.unsentSavepoints += 1
+    boundaries.areUnsent = true
+  }
+
+  package func release(savepoint name: String) throws {
+    guard name == Self.subtransaction else { return try addDeferred(.release(savepoint: name)) }
+    if hasUnsentSavepoint { boundaries.unsentSavepoints -= 1 } else { applyOrDefer(.release(savepoint: name)) }
+  }
+
+  /// Whether nothing has been locked or written since the innermost subtransaction began.
+  var hasUnsentSavepoint: Bool { boundaries.unsentSavepoints > 0 }
+}
+
+extension SQLError {
+  package static let changedByNestedStatement = SQLError(
+    SQLState("27000"), "tuple to be updated was already modified by an operation triggered by the current command",
+    hint: "Change the other rows in a separate statement or in an AFTER trigger.")
+}

@@ -1,0 +1,20 @@
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+extension SystemTable {
+  static let cursorTables: [SystemTable] = [
+    SystemTable(
+      12_077, "pg_cursors",
+      "name:text statement:text is_holdable:bool is_binary:bool is_scrollable:bool creation_time:timestamptz"
+    ) { view in
+      view.session.cursors.all.map { name, cursor -> Row in
+        [
+          "name": .text(name), "statement": .text(cursor.text), "is_holdable": .bool(cursor.isHeld),
+          "is_binary": .bool(cursor.isBinary), "is_scrollable": .bool(cursor.scrolling != .forbidden),
+          "creation_time": .int(cursor.creationTime),
+        ]
+      }
+    }
+  ]
+}
