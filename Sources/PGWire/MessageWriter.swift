@@ -8,6 +8,8 @@ import FSSQLTypes
 /// Encodes messages to a client.
 package struct MessageWriter {
   package var bytes: [UInt8] = []
+  /// Set if the client's encoding is not UTF-8.
+  var transcoder: Transcoder?
 
   package init() {}
 
@@ -36,14 +38,14 @@ package struct MessageWriter {
       ("S", error.severity.rawValue), ("V", error.severity.rawValue), ("C", error.state.code), ("M", error.message),
       ("D", error.detail),
       ("H", error.hint), ("P", error.position.map(String.init)), ("W", error.context), ("s", error.schema),
-      ("t", error.table),
+      ("t", error.table), ("d", error.dataType),
       ("c", error.column), ("n", error.constraint), ("R", error.routine),
     ]
-    message(error.severity == .notice || error.severity == .warning ? "N" : "E") { out in
+    message(error.severity == .error || error.severity == .fatal ? "E" : "N") { [transcoder] out in
       for case (let code, let text?) in fields {
         out.append(UInt8(ascii: code))
         // A message can quote a long value.
-        out.append(terminated: text.utf8.count > 8_192 ? String(text.unicodeScalars.prefix(2_048)) + "..." : text)
+        out.append(terminated: text.utf8.count > 8_192 ? String(text.unicodeScalars.prefix(2_048)) + "..." : text, transcoder)
       }
       out.append(0)
     }
@@ -51,15 +53,15 @@ package struct MessageWriter {
 
   /// Appends RowDescription.
   fileprivate mutating func describe(_ columns: [ResultColumn], formats: Formats) {
-    message("T") { out in
+    message("T") { [transcoder] out in
       out.appendBigEndian(UInt16(columns.count))
       for (position, column) in columns.enumerated() {
-        out.append(terminated: column.name)
+        out.append(terminated: column.name, transcoder)
         out.appendBigEndian(column.table)
         out.appendBigEndian(column.column)
-        out.appendBigEndian(column.type.oid)
+        out.appendBigEndian(column.type.baseOID)
         out.appendBigEndian(column.type.length)
-        out.appendBigEndian(column.modifier)
+        out.appendBigEndian(column.type.definition == nil ? column.modifier : max(column.modifier, column.type.baseModifier))
         out.appendBigEndian(Int16(formats.isBinary(position) ? 1 : 0))
       }
     }
@@ -67,6 +69,12 @@ package struct MessageWriter {
 
   /// Appends DataRow. Throws 54000 if the row is larger than `bytesMax`.
   mutating func row(_ row: Int, of rows: ResultRows, bytesMax: Int) throws {
+    if let transcoder {
+      return try message("D") { out in
+        out.appendBigEndian(UInt16(rows.columns.count))
+        try rows.appendSized(row: row, to: &out, bytesMax: bytesMax, transcoder)
+      }
+    }
     try message("D") { out in
       out.appendBigEndian(UInt16(rows.columns.count))
       try rows.appendSized(row: row, to: &out, bytesMax: bytesMax)
@@ -74,6 +82,14 @@ package struct MessageWriter {
   }
 
   /// Appends CommandComplete.
+  mutating func notification(_ notification: ChannelMessage) {
+    message("A") { [transcoder] out in
+      out.appendBigEndian(notification.processID)
+      out.append(terminated: String(utf8: notification.channel), transcoder)
+      out.append(terminated: String(utf8: notification.payload), transcoder)
+    }
+  }
+
   mutating func complete(_ tag: CommandTag) {
     message("C") { out in
       withText(tag.name) { name in
@@ -132,6 +148,12 @@ struct RowDescriptions {
 }
 
 extension Array where Element == UInt8 {
+  mutating func append(terminated text: String, _ transcoder: Transcoder?) {
+    guard let transcoder else { return append(terminated: text) }
+    self += transcoder.encodeLossily(text).filter { $0 != 0 }
+    append(0)
+  }
+
   mutating func append(terminated text: String) {
     withText(text) { text in
       appendFields(bytesMax: text.count + 1) { fields in

@@ -183,7 +183,8 @@ package final class SessionAccess {
 
   /// Whether only superusers may set a parameter. A session's threshold can only add to the log, so anyone may set that.
   package static func needsSuperuser(_ parameter: String) -> Bool {
-    PostgresBuiltins.parameter(named: parameter)?.context == "superuser"
+    if parameter.asciiLowercased == "plpgsql.variable_conflict" { return true }
+    return PostgresBuiltins.parameter(named: parameter)?.context == "superuser"
       && parameter.asciiLowercased != "log_min_duration_statement"
   }
 

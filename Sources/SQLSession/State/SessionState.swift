@@ -73,6 +73,7 @@ package final class SessionState: CatalogContext, StorageSession {
   var catalogLocation: CatalogLocation?
   package private(set) var oldestSnapshot: Timestamp?
   private(set) lazy var regularExpressions = RegularExpressionCache(memory)
+  package private(set) lazy var textSearch = TextSearchCache()
 
   /// These refer back to the session, so they are nil until the end of `init`. Lazy properties would cost a call at each use.
   private var storedAccess: SessionAccess?

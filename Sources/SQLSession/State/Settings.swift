@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLPlanner
 import FSSQLTypes
 
 /// The run-time parameters of a session, which SET and SHOW work on.
@@ -40,6 +41,10 @@ package final class Settings {
   private(set) var timeZone = SQLTimeZone.utc
   private(set) var dateTimeStyle = DateTimeStyle.standard
   private(set) var extraFloatDigits = 1
+  private(set) var escapesBytes = false
+  /// Set if `client_encoding` needs a conversion.
+  package private(set) var transcoder: Transcoder?
+  private(set) var disabledMethods: PlanMethods = []
   package private(set) var searchPath = ["$user", "public"]
   private(set) var statementTimeout: Nanoseconds?
   private(set) var lockTimeout: Nanoseconds?
@@ -49,6 +54,8 @@ package final class Settings {
   package private(set) var isolation = Isolation.readCommitted
   private(set) var isReadOnly = false
   private(set) var usesResultCache = true
+  /// Whether `session_replication_role` is `replica`.
+  private(set) var isReplica = false
   private(set) var usesKernels = true
   private(set) var parallelWorkers = (perScan: 2, perLane: 8)
   /// The role of SET ROLE. `SessionAccess` checks that the user may act as it.
@@ -64,6 +71,9 @@ package final class Settings {
     timeZone = other.timeZone
     dateTimeStyle = other.dateTimeStyle
     extraFloatDigits = other.extraFloatDigits
+    escapesBytes = other.escapesBytes
+    transcoder = other.transcoder
+    disabledMethods = other.disabledMethods
     searchPath = other.searchPath
     statementTimeout = other.statementTimeout
     lockTimeout = other.lockTimeout
@@ -73,6 +83,7 @@ package final class Settings {
     isolation = other.isolation
     isReadOnly = other.isReadOnly
     usesResultCache = other.usesResultCache
+    isReplica = other.isReplica
     usesKernels = other.usesKernels
     parallelWorkers = other.parallelWorkers
     role = other.role
@@ -94,14 +105,15 @@ package final class Settings {
   /// The parameters that `SessionState` computes.
   private static let computed = [
     "audit_fail_closed", "audit_log", "audit_retention", "in_hot_standby", "is_superuser", "lc_collate", "lc_ctype",
-    "server_version", "session_authorization", "transaction_deferrable", "transaction_isolation",
+    "max_connections",    "server_version", "session_authorization", "transaction_deferrable", "transaction_isolation",
     "transaction_read_only",
   ]
-  package static let names = (definitions.map(\.name) + computed).sorted { $0.asciiLowercased < $1.asciiLowercased }
+  package static let names = (allDefinitions.map(\.name) + computed).sorted { $0.asciiLowercased < $1.asciiLowercased }
 
   private static let messageLevels = [
     "debug5", "debug4", "debug3", "debug2", "debug1", "log", "notice", "warning", "error",
   ]
+  private static let replicationRoles = ["origin", "replica", "local"]
   private static let customMax = 1_000
 
   private static let definitions: [Definition] = [
@@ -111,6 +123,12 @@ package final class Settings {
     Definition("default_transaction_read_only", "off", boolean),
     Definition("default_transaction_deferrable", "off", boolean),
     Definition("enable_kernels", "on", boolean),
+    Definition("default_text_search_config", "pg_catalog.english") { value in
+      BuiltInAddOns.find(.configuration, named: value.asciiLowercased).map { "pg_catalog." + $0.name } ?? value
+    },
+    Definition("pg_trgm.similarity_threshold", "0.3", fraction),
+    Definition("pg_trgm.word_similarity_threshold", "0.6", fraction),
+    Definition("pg_trgm.strict_word_similarity_threshold", "0.5", fraction),
     Definition("enable_result_cache", "on", boolean),
     Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
     Definition("idle_in_transaction_session_timeout", "0", duration),
@@ -118,8 +136,16 @@ package final class Settings {
     Definition("lock_timeout", "0", duration),
     Definition("max_parallel_workers", "8", workerCount),
     Definition("max_parallel_workers_per_gather", "2", workerCount),
+    Definition("plpgsql.check_asserts", "on", boolean),
+    Definition("plpgsql.extra_errors", "none") { ProceduralCheck.parse($0) == nil ? nil : $0 },
+    Definition("plpgsql.extra_warnings", "none") { ProceduralCheck.parse($0) == nil ? nil : $0 },
+    Definition("plpgsql.print_strict_params", "off", boolean),
+    Definition("plpgsql.variable_conflict", "error") { value in
+      ["error", "use_variable", "use_column"].first { $0 == value.asciiLowercased }
+    },
     Definition("role", "none") { $0 },
     Definition("log_min_duration_statement", "-1") { $0 == "-1" ? $0 : duration($0) },
+    Definition("session_replication_role", "origin") { value in replicationRoles.first { $0 == value.asciiLowercased } },
     Definition("statement_timeout", "0", duration),
     Definition("search_path", "\"$user\", public") { Quoting.identifiers(in: $0, separator: ",") == nil ? nil : $0 },
     Definition("traceparent", "") { $0.isEmpty || TraceParent($0.utf8) != nil ? $0 : nil },
@@ -127,22 +153,19 @@ package final class Settings {
     Definition("TimeZone", "UTC") { try SQLTimeZone.find(setting: $0)?.name },
     Definition("DateStyle", "ISO, MDY") { DateStyle().applying($0) == nil ? nil : $0 },
     Definition("IntervalStyle", "postgres") { IntervalStyle(rawValue: $0.asciiLowercased)?.rawValue },
+    Definition("bytea_output", "hex") { value in ["hex", "escape"].first { $0 == value.asciiLowercased } },
+    Definition("client_encoding", "UTF8") { TextEncoding(name: $0)?.name },
 
-    Definition("bytea_output", only: "hex"),
-    Definition("client_encoding", only: "UTF8", accepts: EncodingName.isUTF8),
     Definition("default_table_access_method", only: "heap"),
     Definition("default_tablespace", only: ""),
     Definition("password_encryption", only: "scram-sha-256"),
     Definition("standard_conforming_strings", only: "on") { TextFormat.boolean($0) == true },
     Definition("transaction_timeout", only: "0"),
     Definition("xmloption", only: "content"),
-    // These control features that FileStore does not have, so both values behave alike.
     Definition("check_function_bodies", "on", boolean),
+    // These control features that FileStore does not have, so both values behave alike.
     Definition("escape_string_warning", "on", boolean),
-    Definition("jit", "off", boolean),
     Definition("row_security", "on", boolean),
-    Definition("synchronize_seqscans", "on", boolean),
-    Definition("synchronous_commit", "on", boolean),
 
     Definition("integer_datetimes", "on"),
     Definition("max_identifier_length", "63"), Definition("max_index_keys", "32"),
@@ -154,27 +177,24 @@ package final class Settings {
     Definition("array_nulls", always: true),
     Definition("backslash_quote", only: "safe_encoding"),
     Definition("default_with_oids", always: false),
-    Definition("enable_hashagg", always: true),
-    Definition("enable_hashjoin", always: true),
-    Definition("enable_indexscan", always: true),
-    Definition("enable_nestloop", always: true),
-    Definition("enable_seqscan", always: true),
-    Definition("enable_sort", always: true),
     Definition("exit_on_error", always: false),
-    Definition("force_parallel_mode", always: false),
     Definition("gin_fuzzy_search_limit", only: "0"),
     Definition("lc_messages", only: "C.UTF-8", accepts: isPlainLocale),
     Definition("lc_monetary", only: "C.UTF-8", accepts: isPlainLocale),
     Definition("lc_numeric", only: "C.UTF-8", accepts: isPlainLocale),
     Definition("lc_time", only: "C.UTF-8", accepts: isPlainLocale),
     Definition("local_preload_libraries", only: ""),
-    Definition("max_parallel_maintenance_workers", only: "0"),
+    Definition("log_duration", always: false),
+    Definition("log_statement", only: "none"),
     Definition("quote_all_identifiers", always: false),
     Definition("session_preload_libraries", only: ""),
-    Definition("session_replication_role", only: "origin"),
     Definition("ssl_renegotiation_limit", only: "0"),
     Definition("temp_tablespaces", only: ""),
     Definition("timezone_abbreviations", only: "Default"),
+    Definition("track_activities", always: true),
+    Definition("track_counts", always: true),
+    Definition("track_functions", only: "none"),
+    Definition("track_io_timing", always: false),
     Definition("transform_null_equals", always: false),
     Definition("archive_mode", "off"),
     Definition("data_checksums", "on"),
@@ -187,7 +207,15 @@ package final class Settings {
     Definition("ssl_library", "OpenSSL"),
     Definition("track_commit_timestamp", "off"),
   ]
-  private static let byName = Dictionary(uniqueKeysWithValues: definitions.map { ($0.name.asciiLowercased, $0) })
+  private static let allDefinitions: [Definition] = {
+    var all = definitions
+    for (name, _) in PlanMethods.parameters { all.append(Definition(name, "on", boolean)) }
+    for (name, initial) in TuningParameters.all {
+      all.append(Definition(name, initial) { TuningParameters.normalize($0, of: name) })
+    }
+    return all
+  }()
+  private static let byName = Dictionary(uniqueKeysWithValues: allDefinitions.map { ($0.name.asciiLowercased, $0) })
 
   @Sendable private static func isPlainLocale(_ name: String) -> Bool { ["C", "POSIX", "C.utf8"].contains(name) }
 
@@ -195,54 +223,44 @@ package final class Settings {
     TextFormat.boolean(value).map { $0 ? "on" : "off" }
   }
 
+  @Sendable private static func fraction(_ value: String) -> String? {
+    guard let number = Double(value), (0...1).contains(number) else { return nil }
+    return String(utf8: FloatText.format(number, as: .float8, extraDigits: 1))
+  }
+
   @Sendable private static func workerCount(_ value: String) -> String? {
     Int(value).flatMap { (0...1_024).contains($0) ? String($0) : nil }
   }
 
-  private static let units: [(name: String, milliseconds: Double)] = [
-    ("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1_000), ("ms", 1),
-  ]
-
   private static func milliseconds(_ value: String) -> Double? {
-    let number = value.prefix { !$0.isLetter && $0 != " " }
-    let unit = value.drop { !$0.isLetter }
-    guard let count = Double(number),
-      let size = unit.isEmpty ? 1 : units.first(where: { $0.name == unit })?.milliseconds
-    else { return nil }
-    return (0...Double(Int32.max)).contains(count * size) ? (count * size).rounded() : nil
+    ParameterUnit.milliseconds.number(in: value).flatMap { (0...Double(Int32.max)).contains($0) ? $0.rounded() : nil }
   }
 
   @Sendable private static func duration(_ value: String) -> String? {
-    guard let total = milliseconds(value),
-      let unit = units.first(where: { total.truncatingRemainder(dividingBy: $0.milliseconds) == 0 })
-    else { return nil }
-    return total == 0 ? "0" : "\(Int(total / unit.milliseconds))\(unit.name)"
+    milliseconds(value).map(ParameterUnit.milliseconds.text)
   }
 
-  private static let memoryUnits: [(name: String, kilobytes: Int)] = [
-    ("TB", 1 << 30), ("GB", 1 << 20), ("MB", 1 << 10), ("kB", 1),
-  ]
-
   private static func kilobytes(_ value: String) -> Int? {
-    let number = value.prefix(while: \.isNumber)
-    let unit = value.drop { $0.isNumber || $0 == " " }
-    guard let count = Int32(number),
-      let size = unit.isEmpty ? 1 : memoryUnits.first(where: { $0.name == unit })?.kilobytes
-    else { return nil }
-    return (64...Int(Int32.max)).contains(Int(count) * size) ? Int(count) * size : nil
+    ParameterUnit.kilobytes.number(in: value).flatMap { (64...Double(Int32.max)).contains($0) ? Int($0.rounded()) : nil }
   }
 
   @Sendable private static func memory(_ value: String) -> String? {
-    guard let total = kilobytes(value), let unit = memoryUnits.first(where: { total % $0.kilobytes == 0 }) else {
-      return nil
-    }
-    return "\(total / unit.kilobytes)\(unit.name)"
+    kilobytes(value).map { ParameterUnit.kilobytes.text(of: Double($0)) }
   }
 
-  /// Converts a canonical value to a number of `ms` or `kB`, as `pg_settings` shows it. Any other value stays as it is.
-  package static func convert(_ value: String, to unit: String?) -> String {
-    let number = unit == "ms" ? milliseconds(value).map { Int($0) } : unit == "kB" ? kilobytes(value) : nil
-    return number.map { String($0) } ?? value
+  /// Joins the values of a SET statement. Throws 22023 if the parameter takes only one.
+  package static func value(of name: String, listing values: [String]) throws -> String {
+    let key = name.asciiLowercased
+    // A parameter that FileStore lacks has its own error, whatever the values are.
+    guard values.count == 1 || lists.contains(key) || !key.contains(".") && !isDefined(key) else {
+      throw SQLError.invalidParameter("SET \(name) takes only one argument")
+    }
+    return (key == "search_path" ? values.map(Quoting.identifier) : values).joined(separator: ", ")
+  }
+
+  /// Whether setting the parameter with this lower-case name can read a file, and so must not run on the lane.
+  static func readsFile(_ key: String, for value: String) -> Bool {
+    key == "timezone" || key == "client_encoding" && TextEncoding(name: value)?.isUTF8 == false
   }
 
   /// Whether FileStore has a parameter with this lower-case name.
@@ -317,9 +335,12 @@ package final class Settings {
       values[key] = dateTimeStyle.dates.name
     case "intervalstyle": dateTimeStyle.intervals = IntervalStyle(rawValue: canonical) ?? .postgres
     case "extra_float_digits": extraFloatDigits = Int(canonical) ?? 1
+    case "bytea_output": escapesBytes = canonical == "escape"
+    case "client_encoding": transcoder = try TextEncoding(name: canonical).flatMap { try Transcoder($0) }
     case "enable_kernels": usesKernels = canonical == "on"
     case "max_parallel_workers": parallelWorkers.perLane = Int(canonical) ?? 0
     case "max_parallel_workers_per_gather": parallelWorkers.perScan = Int(canonical) ?? 0
+    case "session_replication_role": isReplica = canonical == "replica"
     case "enable_result_cache": usesResultCache = canonical == "on"
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
     case "role": role = canonical == "none" ? nil : canonical
@@ -332,15 +353,18 @@ package final class Settings {
     case "work_mem": workMemory = (Self.kilobytes(canonical) ?? 64) << 10
     case "default_transaction_isolation": isolation = Isolation(sql: canonical) ?? .readCommitted
     case "default_transaction_read_only": isReadOnly = canonical == "on"
-    default: break
+    default:
+      guard let method = PlanMethods.parameters.first(where: { $0.name == key })?.method else { return }
+      if canonical == "on" { disabledMethods.subtract(method) } else { disabledMethods.formUnion(method) }
     }
   }
 
   /// The approximate memory of the changed values, in bytes.
-  var byteCount: Int { values.reduce(0) { $0 + 128 + $1.key.utf8.count + $1.value.utf8.count } }
+  var byteCount: Int { values.reduce(transcoder == nil ? 0 : Transcoder.byteCount) { $0 + 128 + $1.key.utf8.count + $1.value.utf8.count } }
 
   func shows(_ severity: SQLError.Severity) -> Bool {
-    Self.messageLevels.firstIndex(of: severity.rawValue.asciiLowercased) ?? .max >= Self.messageLevels.firstIndex(
+    let level = severity == .debug ? "debug1" : severity.rawValue.asciiLowercased
+    return Self.messageLevels.firstIndex(of: level) ?? .max >= Self.messageLevels.firstIndex(
       of: values["client_min_messages"] ?? "notice") ?? 0
   }
 }

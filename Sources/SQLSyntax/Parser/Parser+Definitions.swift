@@ -3,9 +3,14 @@ import FSSQLTypes
 
 extension Parser {
   static func definition(_ pointer: Node) throws -> Syntax.Definition {
+    if let definition = try addOnDefinition(pointer) { return .addOn(definition) }
+    if let command = try triggerCommand(pointer.pointee) { return .trigger(command) }
+    if let routine = try routineDefinition(pointer) { return .routine(routine) }
     let node = pointer.pointee
     switch node.node_case {
-    case PG_QUERY__NODE__NODE_CREATE_STMT: return try createTable(node.create_stmt.pointee)
+    case PG_QUERY__NODE__NODE_CREATE_STMT:
+      let create = node.create_stmt.pointee
+      return try hinted(createTable(create), create.relation, nodes(create.n_options, create.options))
     case PG_QUERY__NODE__NODE_CREATE_TABLE_AS_STMT:
       let create = node.create_table_as_stmt.pointee
       guard create.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABLE else { throw unsupported("a materialized view") }
@@ -15,9 +20,9 @@ extension Parser {
     case PG_QUERY__NODE__NODE_INDEX_STMT: return try createIndex(node.index_stmt.pointee)
     case PG_QUERY__NODE__NODE_CREATE_SEQ_STMT:
       let create = node.create_seq_stmt.pointee
-      return .createSequence(
-        try name(create.sequence), try options(create.n_options, create.options), ifNotExists: create.if_not_exists != 0
-      )
+      let creation = Syntax.Definition.createSequence(
+        try name(create.sequence), try options(create.n_options, create.options), ifNotExists: create.if_not_exists != 0)
+      return try hinted(creation, create.sequence)
     case PG_QUERY__NODE__NODE_ALTER_SEQ_STMT:
       let alter = node.alter_seq_stmt.pointee
       return .alterSequence(
@@ -42,10 +47,13 @@ extension Parser {
     }
   }
 
-  /// Converts the statements about enum types, and those that apply to several kinds of objects.
+  /// Converts the statements about types, and those that apply to several kinds of objects.
   private static func otherDefinition(_ pointer: Node) throws -> Syntax.Definition {
     let node = pointer.pointee
     switch node.node_case {
+    case PG_QUERY__NODE__NODE_COMPOSITE_TYPE_STMT: return .type(try createComposite(node.composite_type_stmt.pointee))
+    case PG_QUERY__NODE__NODE_CREATE_DOMAIN_STMT: return .type(try createDomain(node.create_domain_stmt.pointee))
+    case PG_QUERY__NODE__NODE_ALTER_DOMAIN_STMT: return .type(try alterDomain(node.alter_domain_stmt.pointee))
     case PG_QUERY__NODE__NODE_CREATE_ENUM_STMT:
       let create = node.create_enum_stmt.pointee
       return .createEnum(
@@ -90,10 +98,16 @@ extension Parser {
 
   private static func alterRelation(_ alter: PgQuery__AlterTableStmt) throws -> Syntax.Definition {
     let changes = nodes(alter.n_cmds, alter.cmds).map(\.pointee.alter_table_cmd.pointee)
+    if alter.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TYPE {
+      return .type(.alterComposite(try name(alter.relation), try changes.map(tableChange)))
+    }
     if changes.count == 1, changes[0].subtype == PG_QUERY__ALTER_TABLE_TYPE__AT_ChangeOwner {
       return .setOwner(
         try object(alter.objtype, alter.relation, nil, ifExists: alter.missing_ok),
         role(changes[0].newowner))
+    }
+    if case let hints = try changes.compactMap(hintChange), hints.count == changes.count {
+      return .alterHints(try object(alter.objtype, alter.relation, nil, ifExists: alter.missing_ok), hints)
     }
     guard alter.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABLE else {
       throw unsupported("this form of ALTER " + FeatureNames.name(of: alter.objtype))
@@ -131,7 +145,9 @@ extension Parser {
     var target: Syntax.Object
     switch rename.rename_type {
     case PG_QUERY__OBJECT_TYPE__OBJECT_SCHEMA: target = Syntax.Object(kind: .schema, name: Syntax.Name(name: old))
-    case PG_QUERY__OBJECT_TYPE__OBJECT_COLUMN:
+    case PG_QUERY__OBJECT_TYPE__OBJECT_DOMCONSTRAINT:
+      target = Syntax.Object(kind: .domain, name: try name(parts(rename.object)), part: .constraint(old))
+    case PG_QUERY__OBJECT_TYPE__OBJECT_COLUMN, PG_QUERY__OBJECT_TYPE__OBJECT_ATTRIBUTE:
       target = try object(rename.relation_type, rename.relation, nil, ifExists: rename.missing_ok)
       target.part = .column(old)
     case PG_QUERY__OBJECT_TYPE__OBJECT_TABCONSTRAINT:
@@ -143,6 +159,10 @@ extension Parser {
   }
 
   private static func comment(_ comment: PgQuery__CommentStmt) throws -> Syntax.Definition {
+    if comment.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_DOMCONSTRAINT, case let pair = items(comment.object), pair.count == 2 {
+      let object = try Syntax.Object(kind: .domain, name: name(Self.parts(pair[0])), part: .constraint(word(pair[1])))
+      return .comment(object, string(comment.comment))
+    }
     let isColumn = comment.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_COLUMN
     guard isColumn || comment.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABCONSTRAINT else {
       let kind = try kind(comment.objtype, in: "COMMENT ON")
@@ -166,67 +186,52 @@ extension Parser {
       ifExists: drop.missing_ok != 0, cascades: cascades, isConcurrent: drop.concurrent != 0)
   }
 
+  private static func checkOption(of view: PgQuery__ViewStmt) throws -> CheckOption? {
+    var found: CheckOption?
+    if view.with_check_option == PG_QUERY__VIEW_CHECK_OPTION__LOCAL_CHECK_OPTION { found = .local }
+    if view.with_check_option == PG_QUERY__VIEW_CHECK_OPTION__CASCADED_CHECK_OPTION { found = .cascaded }
+    for option in try options(view.n_options, view.options) {
+      guard option.name == "check_option" else { throw unsupported("the option \(option.name) of a view") }
+      guard found == nil, let value = CheckOption(rawValue: option.values.first?.asciiLowercased ?? "") else {
+        throw SQLError.invalidParameter("check_option must be given once, as local or cascaded")
+      }
+      found = value
+    }
+    return found
+  }
+
   /// `source` is the text of the statement.
   static func createView(_ view: PgQuery__ViewStmt, source: ArraySlice<UInt8>) throws -> Syntax.Definition {
     let text = Array(source)
     let tokens = Tokens(Array(source))
-    guard view.n_options == 0, view.with_check_option == PG_QUERY__VIEW_CHECK_OPTION__NO_CHECK_OPTION,
-      let keyword = tokens.first(PG_QUERY__TOKEN__VIEW), tokens.list[keyword - 1].kind != PG_QUERY__TOKEN__RECURSIVE,
+    guard string(view.view.pointee.relpersistence) != "u" else {
+      throw SQLError(.syntaxError, "views cannot be unlogged because they do not have storage")
+    }
+    let hasClause = view.with_check_option != PG_QUERY__VIEW_CHECK_OPTION__NO_CHECK_OPTION
+    let clauseStart = hasClause ? tokens.list.lastIndex(where: { $0.kind == PG_QUERY__TOKEN__WITH }) : nil
+    guard let keyword = tokens.first(PG_QUERY__TOKEN__VIEW), tokens.list[keyword - 1].kind != PG_QUERY__TOKEN__RECURSIVE,
       let start = tokens.first(PG_QUERY__TOKEN__AS, from: tokens.end(ofNameAt: keyword + 1)),
-      let last = tokens.list.last
-    else { throw unsupported("a recursive view, or one with options") }
+      let last = tokens.list.prefix(clauseStart ?? .max).last
+    else { throw unsupported("a recursive view") }
     return .createView(
       try name(view.view), columns: try words(view.n_aliases, view.aliases),
       text: String(utf8: text[tokens.list[start + 1].range.lowerBound..<last.range.upperBound]),
-      replaces: view.replace != 0)
+      try checkOption(of: view), replaces: view.replace != 0)
   }
 
-  private static func createDatabase(_ create: PgQuery__CreatedbStmt) throws -> Syntax.Definition {
-    var owner = Syntax.RoleName.current
-    var locale = DatabaseLocale()
-    let options = try options(create.n_options, create.options)
-    guard Set(options.map(\.name)).count == options.count else {
-      throw SQLError(.syntaxError, "conflicting or redundant options")
-    }
-    // LC_COLLATE and LC_CTYPE override LOCALE, wherever they stand.
-    for option in options.filter({ $0.name == "locale" }) + options.filter({ $0.name != "locale" }) {
-      guard let value = option.values.first else { continue }
-      switch option.name {
-      case "owner": owner = .named(value)
-      case "locale", "lc_collate", "lc_ctype":
-        let name = try DatabaseLocale.canonicalName(value, at: option.location)
-        if option.name != "lc_ctype" { locale.collate = name }
-        if option.name != "lc_collate" { locale.ctype = name }
-      case _ where isDefaultOfDatabase(option.name, value): break
-      default: throw SQLError.unsupported("CREATE DATABASE with \(option.name) \(value)", at: option.location)
-      }
-    }
-    return .createDatabase(string(create.dbname) ?? "", owner: owner, locale)
-  }
-
-  /// Whether an option of CREATE DATABASE asks for what every database has anyway.
-  private static func isDefaultOfDatabase(_ option: String, _ value: String) -> Bool {
-    switch option {
-    case "encoding": EncodingName.isUTF8(value)
-    case "template": value == "template0" || value == "template1"
-    case "locale_provider": value.asciiLowercased == "libc"
-    case "tablespace": value == "pg_default"
-    case "connection_limit": value == "-1"
-    case "allow_connections": TextFormat.boolean(value) == true
-    case "is_template": TextFormat.boolean(value) == false
-    default: false
-    }
-  }
 }
 
 /// The tokens of valid SQL, without its comments.
 package struct Tokens {
   package private(set) var list: [(range: Range<Int>, kind: PgQuery__Token)] = []
+  /// The scanner's message, if it has rejected the text. The list is then empty.
+  package private(set) var failure: String?
 
   package init(_ text: [UInt8]) {
     ParserThread.initializeIfNeeded()
     let result = LongStrings(in: text).withMarkedText { pg_query_scan($0) }
     defer { pg_query_free_scan_result(result) }
+    if let error = result.error { failure = String(cString: error.pointee.message) }
     let bytes = UnsafeRawPointer(result.pbuf.data)?.assumingMemoryBound(to: UInt8.self)
     guard result.error == nil, let scan = pg_query__scan_result__unpack(nil, result.pbuf.len, bytes) else { return }
     defer { pg_query__scan_result__free_unpacked(scan, nil) }
@@ -238,6 +243,12 @@ package struct Tokens {
       while end > token.start + 1, text[end - 1].isSpace { end -= 1 }
       list.append((Int(token.start)..<end, token.token))
     }
+  }
+
+  /// Returns the names that the tokens of a text would be if they were identifiers. Never iterated.
+  package static func identifiers(in source: String) -> Set<String> {
+    let text = Array(source.utf8)
+    return Set(Tokens(text).list.flatMap { Quoting.identifiers(in: String(utf8: text[$0.range]), separator: ".") ?? [] })
   }
 
   func first(_ kind: PgQuery__Token, from start: Int = 0) -> Int? { list[start...].firstIndex { $0.kind == kind } }

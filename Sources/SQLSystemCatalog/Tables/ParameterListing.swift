@@ -22,16 +22,16 @@ package struct ParameterListing {
     let boot = (try? Settings().get(name).value) ?? value
     let reset = (try? session.initialSettings.get(name).value) ?? value
     func optional(_ text: String?) -> Datum { text.map(Datum.text) ?? .null }
-    func inBaseUnit(_ value: String) -> Datum { .text(Settings.convert(value, to: parameter?.unit)) }
+    func inBaseUnit(_ value: String) -> Datum { .text(ParameterUnit(parameter?.unit).plainText(of: value)) }
     let context =
-      parameter.map { $0.isSettable ? "user" : $0.context } ?? (name.hasPrefix("audit_") ? "sighup" : "user")
+      parameter.map { $0.isSettable && !SessionAccess.needsSuperuser(name) ? "user" : $0.context } ?? (name.hasPrefix("audit_") ? "sighup" : "user")
     let valueType = parameter?.valueType ?? (boot == "on" || boot == "off" ? "bool" : "string")
     let choices = parameter?.choices.map(Datum.text) ?? []
     return [
       "name": .text(name), "setting": inBaseUnit(value), "unit": optional(parameter?.unit),
       "category": .text(parameter?.category ?? "Customized Options"), "short_desc": .text(Self.summary(of: name)),
       "context": .text(context), "vartype": .text(valueType),
-      "source": .text(value != reset ? "session" : reset != boot ? "client" : "default"),
+      "source": .text(value != reset ? "session" : session.parameterSources[name.asciiLowercased] ?? "default"),
       "min_val": optional(parameter?.minimum), "max_val": optional(parameter?.maximum),
       "enumvals": choices.isEmpty ? .null : .list(choices, of: .text), "boot_val": inBaseUnit(boot),
       "reset_val": inBaseUnit(reset), "sourceline": .null,
@@ -40,7 +40,8 @@ package struct ParameterListing {
 
   /// Returns one sentence about a parameter.
   package static func summary(of name: String) -> String {
-    summaries[name] ?? "Has PostgreSQL's meaning. FileStore supports only this value."
+    if TuningParameters.contains(name) { return withoutEffect }
+    return summaries[name] ?? "Has PostgreSQL's meaning. FileStore supports only this value."
   }
 
   private static let withoutEffect = "Is accepted, and has no effect in FileStore."
@@ -52,11 +53,24 @@ package struct ParameterListing {
     "audit_log": "Whether the cluster keeps an audit log.",
     "audit_retention": "The age at which audit records are removed, or 0 to keep them.",
     "check_function_bodies": withoutEffect,
+    "bytea_output": "The format in which binary strings are printed.",
+    "client_encoding": "The encoding of the text that the client sends and receives.",
     "client_min_messages": "The lowest severity of the messages that are sent to the client.",
     "DateStyle": "The format in which dates are printed, and the order of the fields in ambiguous input.",
     "default_transaction_deferrable": "Whether new transactions are deferrable.",
     "default_transaction_isolation": "The isolation level of new transactions.",
     "default_transaction_read_only": "Whether new transactions are read-only.",
+    "enable_bitmapscan": "If off, the planner avoids searching inverted indexes.",
+    "enable_hashjoin": "If off, the planner avoids hash joins.",
+    "enable_indexonlyscan": "If off, the planner avoids reading values from indexes alone.",
+    "enable_indexscan": "If off, the planner avoids reading ordered and hash indexes.",
+    "enable_nestloop": "If off, the planner avoids index joins.",
+    "enable_seqscan": "If off, the planner avoids reading whole tables.",
+    "enable_sort": "If off, the planner avoids sorting rows that an index can order.",
+    "default_text_search_config": "The configuration of text search for calls that name none.",
+    "pg_trgm.similarity_threshold": "The similarity from which the operator % holds.",
+    "pg_trgm.word_similarity_threshold": "The similarity from which the operators <% and %> hold.",
+    "pg_trgm.strict_word_similarity_threshold": "The similarity from which the operators <<% and %>> hold.",
     "enable_kernels": "Whether queries may compute on typed vectors.",
     "enable_result_cache": "Whether queries may use the result cache.",
     "escape_string_warning": withoutEffect,
@@ -65,19 +79,23 @@ package struct ParameterListing {
     "idle_session_timeout": "How long a session may be idle outside a transaction. 0 means no limit.",
     "in_hot_standby": "Whether the cluster is a standby.",
     "IntervalStyle": "The format in which intervals are printed.",
-    "jit": withoutEffect,
     "lc_collate": "The locale by which the database sorts text.",
     "lc_ctype": "The locale that decides which characters are letters in the database.",
     "lock_timeout": "How long a statement may wait for a lock. 0 means no limit.",
     "log_min_duration_statement": "The duration from which a statement is logged as slow.",
+    "max_connections": "The most connections that this node accepts.",
     "max_parallel_workers": "The number of helpers from which a scan starts no further one on its lane.",
     "max_parallel_workers_per_gather": "The most helpers that one scan may have. 0 turns parallel scans off.",
     "row_security": withoutEffect,
+    "plpgsql.check_asserts": "Whether ASSERT checks its condition.",
+    "plpgsql.extra_errors": "The optional checks of PL/pgSQL that raise errors.",
+    "plpgsql.extra_warnings": "The optional checks of PL/pgSQL that send warnings.",
+    "plpgsql.print_strict_params": "Whether the errors of INTO STRICT show the values of parameters.",
+    "plpgsql.variable_conflict": "What a name means if it fits both a variable and a column.",
     "search_path": "The schemas in which names without a schema are looked up.",
     "server_version": "The version of PostgreSQL's dialect, followed by that of FileStore.",
+    "session_replication_role": "With replica, ordinary triggers do not fire, and foreign keys are not enforced.",
     "statement_timeout": "How long a statement may run. 0 means no limit.",
-    "synchronize_seqscans": withoutEffect,
-    "synchronous_commit": withoutEffect,
     "TimeZone": "The time zone in which timestamps are read and printed.",
     "traceparent": "The distributed trace to which the following statements belong.",
     "transaction_deferrable": "Whether the current transaction is deferrable.",
