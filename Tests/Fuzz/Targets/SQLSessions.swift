@@ -16,6 +16,15 @@ extension FuzzTarget {
     runSession(Message("Q", input.bytes + [0]).bytes)
   }
 
+  /// The body of a PL/pgSQL function, which is parsed and then called.
+  static let plpgsqlBody = FuzzTarget("plpgsql-body", inputBytesMax: 1024, memory: sessionMemory) { input in
+    let head = utf8("create function f(n integer) returns setof t language plpgsql as $body$")
+    let tail = utf8("$body$; select * from f(3)")
+    // RAISE can give an error any code.
+    let canRaise = input.bytes.map(\.lowercased).find(utf8("raise")) != nil
+    runSession(Message("Q", head, input.bytes, tail, [0]).bytes, allowsInternalErrors: canRaise)
+  }
+
   /// The bytes that a client sends after it has logged in.
   static let postgresProtocol = FuzzTarget("postgres-protocol", inputBytesMax: 1024, memory: sessionMemory) {
     let sessions: [[Message]] = [
@@ -37,12 +46,12 @@ extension FuzzTarget {
     runSession($0.bytes)
   }
 
-  private static func runSession(_ bytes: [UInt8]) {
+  private static func runSession(_ bytes: [UInt8], allowsInternalErrors: Bool = false) {
     let node = MemoryNode(memoryBytes: 8 << 20)
     node.checksMax = 2_000
     let schema =
       "create table t (a integer primary key, b text, c numeric, d jsonb); insert into t values (1, 'x', 1.5, '[1]'), (2, null, 2, '{}')"
-    for response in node.exchange(bytes: Message.query(schema).bytes + bytes).joined() {
+    for response in node.exchange(bytes: Message.query(schema).bytes + bytes).joined() where !allowsInternalErrors {
       require(response.type != "E" || !response.text.hasPrefix("ERROR XX"), "no input causes an internal error")
     }
     require(node.engine.reservedBytes == 0, "a session returns its memory")
