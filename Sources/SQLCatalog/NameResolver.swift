@@ -7,6 +7,8 @@ package struct NameResolver {
   package let database: String
   /// The schemas of the search path that exist.
   package let existingSchemas: [SchemaDescriptor]
+  /// A table that only a qualified name finds, because it is being created from a query that may use its namesake.
+  package var unlisted: OID?
 
   package init(_ catalog: CatalogSnapshot, database: String, searchPath: [String]) {
     self.catalog = catalog
@@ -14,12 +16,16 @@ package struct NameResolver {
     existingSchemas = searchPath.compactMap(catalog.schema(named:))
   }
 
-  /// `pg_catalog` comes first unless the search path names it.
+  /// The temporary schema and `pg_catalog` come first, unless the search path names them.
   package var searchedSchemas: [SchemaDescriptor] {
-    existingSchemas.contains { $0.oid == SchemaDescriptor.system.oid } ? existingSchemas : [.system] + existingSchemas
+    func isNamed(_ oid: OID) -> Bool { existingSchemas.contains { $0.oid == oid } }
+    let schemas = isNamed(SchemaDescriptor.system.oid) ? existingSchemas : [.system] + existingSchemas
+    guard catalog.stored.shared != nil, !isNamed(.temporarySchema), let temporary = catalog.schema(.temporarySchema)
+    else { return schemas }
+    return [temporary] + schemas
   }
 
-  private func checkDatabase(of name: Syntax.Name) throws {
+  func checkDatabase(of name: Syntax.Name) throws {
     guard name.catalog ?? database == database else {
       throw SQLError.unsupported("a cross-database reference", at: name.location)
     }
@@ -27,7 +33,11 @@ package struct NameResolver {
 
   package func find(_ name: Syntax.Name) throws -> Relation? {
     try checkDatabase(of: name)
-    return schemas(for: name).lazy.compactMap { catalog.relation(named: name.name, in: $0.oid) }.first
+    for schema in schemas(for: name) {
+      guard let relation = catalog.relation(named: name.name, in: schema.oid) else { continue }
+      if unlisted == nil || name.schema != nil || relation.identity.oid != unlisted { return relation }
+    }
+    return nil
   }
 
   /// Returns the schemas in which a name is looked up, in order.
@@ -35,22 +45,24 @@ package struct NameResolver {
     name.schema.map { catalog.schema(named: $0).map { [$0] } ?? [] } ?? searchedSchemas
   }
 
-  package func findEnum(_ name: Syntax.Name) throws -> EnumType? {
+  /// Returns a type that is not built in.
+  package func findType(_ name: Syntax.Name) throws -> SQLType? {
     try checkDatabase(of: name)
-    let schemas = name.schema.map { catalog.schema(named: $0).map { [$0] } ?? [] } ?? existingSchemas
-    return schemas.lazy.compactMap { catalog.enumeration(named: name.name, in: $0.oid) }.first
+    for schema in schemas(for: name) {
+      if let type = catalog.type(named: name.name, in: schema.oid) { return type }
+    }
+    return nil
   }
 
   /// Returns the name of a type, with the schema if that is necessary.
   package func displayName(_ type: SQLType, modifier: Int32) -> String {
-    guard let enumeration = type.enumeration else { return type.displayName(modifier: modifier) }
-    let name = isVisible(enumeration) ? Quoting.identifier(enumeration.descriptor.name) : enumeration.qualifiedName
-    return name + (type.isEnum ? "" : "[]")
+    guard let definition = type.definition else { return qualifier(for: type.provider) + type.displayName(modifier: modifier) }
+    let name = isVisible(definition) ? Quoting.identifier(definition.name) : definition.qualifiedName
+    return name + (type.isArrayOfDefinition ? "[]" : "")
   }
 
-  package func isVisible(_ type: EnumType) -> Bool {
-    SQLType(name: type.descriptor.name) == nil
-      && (try? findEnum(Syntax.Name(name: type.descriptor.name)))?.descriptor.oid == type.descriptor.oid
+  package func isVisible(_ type: UserType) -> Bool {
+    SQLType(name: type.name) == nil && (try? findType(Syntax.Name(name: type.name)))?.oid == type.oid
   }
 
   /// Throws 42P01 if there is no such relation, or 0A000 for a system table that only PostgreSQL has.
@@ -113,6 +125,12 @@ package struct NameResolver {
   /// The type is `regclass` or `regnamespace`.
   package func oid(named text: String, as type: SQLType) throws -> OID {
     let name = try Syntax.Name(text: text)
+    if type == .regclass, try find(name) == nil, let found = try findType(name),
+      let composite = catalog.compositeType(withRelation: found.oid + 2)
+    {
+      return composite.relationOID
+    }
+    if let kind = type.addOnKind { return try addOn(kind, name).oid }
     guard type == .regnamespace else { return try relation(name).identity.oid }
     guard name.schema == nil, let schema = catalog.schema(named: name.name) else {
       throw SQLError(.invalidSchemaName, "schema \"\(text)\" does not exist")
@@ -123,8 +141,10 @@ package struct NameResolver {
   package func name(of oid: OID, as type: SQLType) -> String? {
     switch type {
     case .regnamespace: catalog.schema(oid).map { Quoting.identifier($0.name) }
+    case .regconfig, .regdictionary: catalog.addOn(oid).flatMap { $0.kind == type.addOnKind ? displayName($0) : nil }
     case .regtype: catalog.type(oid).map { displayName($0, modifier: -1) }
     default: catalog.relation(oid).map { displayName($0) }
+      ?? catalog.compositeType(withRelation: oid).flatMap { name(of: $0.oid, as: .regtype) }
     }
   }
 

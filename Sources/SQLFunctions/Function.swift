@@ -27,6 +27,10 @@ package final class Function: Sendable, Equatable {
     package static let acceptsNull = Traits(rawValue: 4)
     /// The last parameter can be repeated.
     package static let variadic = Traits(rawValue: 8)
+    /// The repeated arguments come as one array (`takingArray`).
+    package static let takesArray = Traits(rawValue: 16)
+    /// The body runs a query, as a stable user-defined function may.
+    package static let runsStatements = Traits(rawValue: 128)
   }
 
   package let name: String
@@ -36,16 +40,20 @@ package final class Function: Sendable, Equatable {
   package let body: Body
   /// Set for the six comparison operators.
   package let comparison: Comparison?
+  /// Set for the signatures of rare types, which are candidates only if an argument has the first parameter's type.
+  package let needsTypedArgument: Bool
   /// See `FunctionVersions`.
   package let requiresSecondVersion: Bool
   /// Whether the function may run on the event loop. See `BoundedFunctions`.
   package let isBounded: Bool
   /// Computes the same results as `body` for a batch of typed values.
   package let kernel: ScalarKernel?
+  /// For a user-defined function: its `BoundRoutine`, which this module cannot name.
+  package let definition: (any AnyObject & Sendable)?
 
   package init(
     _ name: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Traits, _ body: Body,
-    kernel: ScalarKernel? = nil
+    kernel: ScalarKernel? = nil, definition: (any AnyObject & Sendable)? = nil
   ) {
     self.name = name
     self.parameters = parameters
@@ -53,12 +61,18 @@ package final class Function: Sendable, Equatable {
     self.traits = traits
     self.body = body
     self.kernel = kernel
+    self.definition = definition
     comparison = Comparison(rawValue: name)
+    needsTypedArgument = parameters.first == .citext || Comparison(rawValue: name) != nil && parameters[0].isTextSearch
     requiresSecondVersion = FunctionVersions.requiresSecondVersion(name, parameters)
     isBounded = BoundedFunctions.contains(name, parameters)
   }
 
-  package static func == (a: Function, b: Function) -> Bool { a === b }
+  /// A signature of the function table exists once. The binder makes the others for each call.
+  package static func == (a: Function, b: Function) -> Bool {
+    guard a !== b, a.definition != nil || a.traits.contains(.takesArray) else { return a === b }
+    return a.name == b.name && a.traits == b.traits
+  }
 
   package var isOperator: Bool { name.utf8.first.map { !$0.isLetter && !$0.is("_") } ?? false }
   package var returnsSet: Bool { if case .rows = body { true } else { false } }
@@ -71,8 +85,8 @@ package final class Function: Sendable, Equatable {
 
   /// Whether PostgreSQL would choose a signature that FileStore lacks, and so give an untyped argument another type.
   package func isShadowedInPostgres(for arguments: [SQLType]) -> Bool {
-    // A literal that is concatenated with a value of text search has that type, and is not text.
-    if parameters.contains(.anyNonArray) { return arguments.contains(where: \.isTextSearch) }
+    // Geometric types and pg_trgm have this operator too.
+    if result == .tsquery, name == "<->" { return !arguments.contains(.tsquery) }
     // A literal is a bit string unless the position is a `bigint`.
     return arguments.first == .unknown && (name == "get_bit" || name == "set_bit") && arguments[1] != .int8
   }
@@ -156,6 +170,10 @@ package enum Comparison: String, CaseIterable, Sendable {
 package struct FunctionTable: Sendable {
   /// Iterated only if followed by a sort.
   package private(set) var functions: [String: [Function]] = [:]
+  /// The functions and operators that each extension adds. Never iterated.
+  package var extensions: [BuiltInExtension: FunctionTable] = [:]
+
+  package init() {}
 
   /// The functions of this module, which compute their results from their arguments and a `FunctionContext`.
   package static let standard: FunctionTable = {
@@ -174,6 +192,7 @@ package struct FunctionTable: Sendable {
     table.addWindowFunctions()
     table.addEnumFunctions()
     table.addTextSearchFunctions()
+    table.addCitextOperators()
     return table
   }()
 
@@ -181,7 +200,7 @@ package struct FunctionTable: Sendable {
   package func named(_ name: String) -> [Function] { functions[name] ?? [] }
 
   /// Adds a function under each of the space-separated names. The last `optional` parameters can be omitted.
-  mutating func add(
+  package mutating func add(
     _ names: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Function.Traits = [], optional: Int = 0,
     body: Function.Body
   ) {
@@ -217,7 +236,7 @@ package struct FunctionTable: Sendable {
     let types: [SQLType] = [
       .bool, .bytea, .byte, .name, .int2, .int4, .int8, .text, .oid, .float4, .float8, .bpchar, .date, .time,
       .timestamp,
-      .timestamptz, .interval, .numeric, .uuid, .jsonb, .anyArray, .anyEnum, .record,
+      .timestamptz, .interval, .numeric, .uuid, .jsonb, .anyArray, .anyEnum, .record, .tsvector, .tsquery, .citext,
     ]
     for pair in types.map({ [$0, $0] }) + [[.float4, .float8], [.float8, .float4]] {
       for comparison in Comparison.allCases {
@@ -229,5 +248,5 @@ package struct FunctionTable: Sendable {
   }
 
   /// The functions that belong to `information_schema` instead of `pg_catalog`.
-  package static let informationSchemaNames = ["_pg_expandarray"]
+  package static let informationSchemaNames = ["_pg_expandarray", "_pg_char_max_length", "_pg_char_octet_length", "_pg_numeric_precision", "_pg_numeric_precision_radix", "_pg_numeric_scale", "_pg_datetime_precision"]
 }

@@ -9,6 +9,8 @@ enum FunctionVersions {
   /// The functions of which release 1.0 has no signature. Never iterated.
   private static let newNames = Set(
     """
+    array_to_tsvector get_current_ts_config json_to_tsvector jsonb_to_tsvector pg_describe_object phraseto_tsquery
+    to_tsquery ts_debug ts_lexize ts_parse ts_stat ts_token_type websearch_to_tsquery
     _pg_expandarray bit_count boolsend byteasend date_send float4send float8send get_bit int2send int4send int8send
     interval_send json_object jsonb_concat jsonb_contained jsonb_contains jsonb_delete jsonb_delete_path
     jsonb_exists_all jsonb_exists_any jsonb_object jsonb_set_lax numeric_send oidsend oidvectortypes overlaps
@@ -42,6 +44,9 @@ enum FunctionVersions {
     case "substring": parameters == [.text, .text, .text]
     case "timestamp", "timestamptz", "width_bucket": parameters.count == 2
     case "to_char": parameters.first == .interval
+    case "to_tsvector", "plainto_tsquery": parameters != [.regconfig, .text]
+    case "@@": parameters.contains(.text)
+    case _ where parameters.contains { $0.isTextSearch || $0 == .citext }: true
     default: newNames.contains(name)
     }
   }

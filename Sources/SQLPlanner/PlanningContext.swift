@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLFunctions
 import FSSQLTypes
+import FSTables
 
 /// Evaluates an expression that uses no columns, parameters or subqueries.
 package typealias ConstantEvaluator = (Expression) throws -> Datum
@@ -9,6 +10,7 @@ package typealias ConstantEvaluator = (Expression) throws -> Datum
 package protocol PlanningContext: FunctionContext {
   /// The database of the current transaction.
   var database: DatabaseDescriptor { get }
+  var clusterVersion: ClusterVersion { get }
   /// Resolves names with the cached catalog, which may be out of date.
   var cachedNames: NameResolver { get }
   /// All functions that a statement can name.

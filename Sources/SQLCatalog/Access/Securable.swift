@@ -32,6 +32,16 @@ package struct Securable: Sendable {
     name = schema.name
     owner = schema.owner
     if schema.isBuiltIn || schema.oid == SchemaDescriptor.standard.oid { publicPrivileges = .usage }
+    if schema.oid.isTemporary { publicPrivileges = [.usage, .create] }
+  }
+
+  package init(_ routine: RoutineDescriptor, in database: DatabaseDescriptor) {
+    kind = .function
+    key = Self.key(routine.oid, in: database.oid) + "/function"
+    self.database = database.oid
+    name = routine.name
+    owner = routine.owner
+    publicPrivileges = .execute
   }
 
   /// A table of the row API is identified by its name, because its id differs on a standby and after a restore.
@@ -40,6 +50,18 @@ package struct Securable: Sendable {
     key = "acl/native/" + name
     database = DatabaseDescriptor.standard.oid
     self.name = name
+  }
+
+  package init(_ type: UserType, in database: DatabaseDescriptor) { self.init(SQLType(type), in: database) }
+
+  /// An array type stands for its element type.
+  package init(_ type: SQLType, in database: DatabaseDescriptor) {
+    kind = .type
+    key = Self.key(type.dependency ?? type.oid, in: database.oid) + "/type"
+    self.database = database.oid
+    name = type.name
+    owner = type.definition?.owner ?? Role.administratorName
+    publicPrivileges = .usage
   }
 
   /// An index stands for its table.
@@ -72,12 +94,20 @@ package struct Securable: Sendable {
     name = "default privileges of \(owner)"
     self.owner = owner
     defaultsSchema = schema ?? 0
+    if kind == .type, schema == nil { publicPrivileges = .usage }
+    if kind == .function, schema == nil { publicPrivileges = .execute }
   }
 
   /// Set only for default privileges. Zero means all schemas.
   package private(set) var defaultsSchema: OID?
 
   private static func key(_ oid: OID, in database: OID) -> String { "acl/\(database)/\(oid)" }
+
+  /// Whether the key has the OID of a temporary object, which each session uses for another one.
+  package var isTemporary: Bool {
+    let parts = key.split(separator: "/").dropFirst().prefix(2).compactMap { OID($0) }
+    return (defaultsSchema ?? parts.dropFirst().first)?.isTemporary == true
+  }
 
   package var description: String { "\(kind.rawValue) \(name)" }
 }
@@ -130,7 +160,7 @@ package struct AccessList: Codable, Equatable, Sendable {
     // The default privileges of one schema are only additions to those of all schemas.
     let own = Item(grantee: owner, grantor: owner, privileges: defaultsSchema ?? 0 == 0 ? kind.privileges : [])
     let everyone = Item(grantee: Item.everyone, grantor: owner, privileges: object.publicPrivileges)
-    items = (kind == .database ? [everyone, own] : [own, everyone]).filter { !$0.privileges.isEmpty }
+    items = (kind == .database || kind == .type || kind == .function ? [everyone, own] : [own, everyone]).filter { !$0.privileges.isEmpty }
   }
 
   package mutating func add(_ item: Item) {

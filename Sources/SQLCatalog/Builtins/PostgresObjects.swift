@@ -1,3 +1,4 @@
+import FSSQLSyntax
 import FSSQLTypes
 
 // The kinds of built-in objects. Letters have the meaning that they have in PostgreSQL's catalog, and the OID 0 means none.
@@ -65,7 +66,7 @@ package struct PostgresSignature: Sendable {
       {
         return type
       }
-      let isAccepted = argument == .unknown || PostgresBuiltins.hasCast(from: argument.oid, to: oid, in: .implicit)
+      let isAccepted = argument == .unknown || PostgresBuiltins.hasCast(from: argument.baseOID, to: oid, in: .implicit)
       return isAccepted ? .any : nil
     }
     return parameters.count == arguments.count ? parameters : nil
@@ -75,11 +76,7 @@ package struct PostgresSignature: Sendable {
 /// A row of PostgreSQL's `pg_proc`.
 package struct PostgresFunction: Sendable {
   package struct Parameter: Sendable {
-    package enum Mode: String, Sendable {
-      case input = "i"
-      case output = "o"
-      case variadic = "v"
-    }
+    package typealias Mode = ParameterMode
 
     package var type: OID
     package var mode = Mode.input
@@ -133,7 +130,7 @@ package struct PostgresFunction: Sendable {
     self.parameters = parameters
   }
 
-  package var inputs: [Parameter] { parameters.filter { $0.mode != .output } }
+  package var inputs: [Parameter] { parameters.filter { $0.mode.isInput } }
 
   package var signature: PostgresSignature {
     PostgresSignature(

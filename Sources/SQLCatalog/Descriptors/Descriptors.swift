@@ -57,10 +57,13 @@ package struct ColumnDescriptor: Codable, Sendable {
   package var isNotNull = false
   package var defaultValue: StoredExpression?
   package var identity: Identity?
+  /// The expression of a generated column, which has no default. Needs cluster version 2.
+  package var generation: StoredExpression?
   /// The encoded value in rows that were written before the column was added. Nil stands for null.
   package var missingValue: [UInt8]?
   /// Nil for the default collation. Needs cluster version 2.
   package var collation: Collation?
+  package var hints: StorageHints?
   package var comment: String?
 
   package init(
@@ -133,10 +136,9 @@ package struct ForeignKeyDescriptor: Codable, Sendable {
 }
 
 extension ColumnDescriptor {
-  func resolvingType(_ find: (OID) -> EnumType?) -> ColumnDescriptor {
-    guard let enumeration = type.enumeration.flatMap({ find($0.descriptor.oid) }) else { return self }
+  func resolvingType(_ find: (OID) -> UserType?) -> ColumnDescriptor {
     var column = self
-    column.type = SQLType(enumeration, isArray: !type.isEnum)
+    column.type = type.resolved(find)
     return column
   }
 }
@@ -154,14 +156,25 @@ package struct ViewDescriptor: Codable, Sendable {
       }
     }
 
+    package enum Use: String, Codable, Sendable {
+      /// The table of an INSERT, an UPDATE or a DELETE in the body of a routine.
+      case target
+      /// A function that is called as `row.name`.
+      case attribute
+    }
+
     /// The offset of the name in the text, in bytes.
     package var location: Int
     package var oid: OID
     /// A relation's columns as they were. Nil for a type, and for a literal of type `regclass`.
     package var columns: [Column]?
     package var hasAlias = false
+    /// Set for the name of a type, unless that is an enum type: whether it names the array type.
+    package var isArrayType: Bool?
     /// The ids of the columns that the query uses.
     package var usedColumns: [UInt16] = []
+    /// Nil for an ordinary use of the name.
+    package var use: Use?
 
     package init(location: Int, oid: OID, columns: [Column]? = nil, hasAlias: Bool = false, usedColumns: [UInt16] = [])
     {
@@ -182,6 +195,9 @@ package struct ViewDescriptor: Codable, Sendable {
   package var references: [Reference]
   /// The OIDs of the primary key constraints on which a GROUP BY clause relies.
   package var primaryKeys: [OID] = []
+  /// These two need cluster version 2.
+  package var checkOption: CheckOption?
+  var triggerList: [TriggerDescriptor]?
   package var comment: String?
 
   package init(
@@ -205,18 +221,23 @@ package struct RetiredTable: Codable {
   package var table: TableDescriptor
   package var schemaName: String
   package var enums: [EnumDescriptor]
+  /// The other types within the columns, each after those that it contains. Nil if there are none.
+  package var types: [TypeDescriptor]?
   /// Whether the table got other storage, instead of being dropped. Release 1.0 did not record it.
   package var isReplaced: Bool?
   /// The timestamp at which the table got this storage, if it is known.
   package var claimedAt: UInt64?
 
   package init(
-    table: TableDescriptor, schemaName: String, enums: [EnumDescriptor], isReplaced: Bool? = nil,
+    table: TableDescriptor, schemaName: String, isReplaced: Bool? = nil,
     claimedAt: UInt64? = nil
   ) {
     self.table = table
     self.schemaName = schemaName
-    self.enums = enums
+    let definitions = table.columns.map(\.type).definitions
+    enums = definitions.compactMap { if case .enumeration(let type) = $0.kind { type.descriptor } else { nil } }
+    let others = definitions.compactMap(TypeDescriptor.init(layoutOf:))
+    types = others.isEmpty ? nil : others
     self.isReplaced = isReplaced
     self.claimedAt = claimedAt
   }
@@ -225,8 +246,9 @@ package struct RetiredTable: Codable {
 extension SQLType {
   /// Whether a column can have this type.
   package var isStorable: Bool {
+    if let definition { return definition.isStorable }
     let base = element ?? self
-    return base.category != .pseudo && base != .unknown && (base == .oid || !base.isOID) && !base.isTextSearch
+    return base.category != .pseudo && base != .unknown && (base == .oid || base == .regconfig || !base.isOID)
       && (element == nil || base.array == self)
   }
 }
@@ -260,6 +282,8 @@ package struct SequenceDescriptor: Codable, Sendable {
   /// The column with which the sequence is dropped.
   package var column: Owner?
   package var comment: String?
+  /// A storage hint, which is nil instead of false.
+  package var isUnlogged: Bool?
 
   package init(
     oid: OID, schema: OID, name: String, owner: String, type: SQLType = .int8, increment: Int64 = 1, minimum: Int64 = 1,
@@ -292,7 +316,10 @@ package indirect enum CatalogEntry: Sendable {
   case sequence(SequenceDescriptor)
   case view(ViewDescriptor)
   case enumeration(EnumDescriptor)
+  case type(TypeDescriptor)
+  case addOn(AddOnDescriptor)
   case statistics(TableStatistics)
+  case routine(RoutineDescriptor)
 
   var oid: OID {
     switch self {
@@ -302,7 +329,10 @@ package indirect enum CatalogEntry: Sendable {
     case .sequence(let sequence): sequence.oid
     case .view(let view): view.oid
     case .enumeration(let type): type.oid
+    case .type(let type): type.oid
+    case .addOn(let addOn): addOn.oid
     case .statistics(let statistics): statistics.table
+    case .routine(let routine): routine.oid
     }
   }
 
@@ -310,7 +340,7 @@ package indirect enum CatalogEntry: Sendable {
 }
 
 extension CatalogEntry: Codable {
-  private enum Kind: CodingKey { case database, schema, table, sequence, view, enumeration, statistics }
+  private enum Kind: CodingKey { case database, schema, table, sequence, view, routine, enumeration, type, addOn, statistics }
 
   /// Throws XX001 unless the entry has the properties on which the executor relies.
   package init(from decoder: any Decoder) throws {
@@ -325,9 +355,14 @@ extension CatalogEntry: Codable {
       case .sequence: .sequence(try decoded())
       case .view: .view(try decoded())
       case .enumeration: .enumeration(try decoded())
+      case .type: .type(try decoded())
+      case .addOn: .addOn(try decoded())
       case .statistics: .statistics(try decoded())
+      case .routine: .routine(try decoded())
       }
     if case .table(let table) = self, !table.isConsistent { throw SQLError.invalidCatalog }
+    if case .type(let type) = self, !type.isConsistent { throw SQLError.invalidCatalog }
+    if case .addOn(let addOn) = self, !addOn.isConsistent { throw SQLError.invalidCatalog }
     if case .sequence(let sequence) = self, sequence.increment == 0 { throw SQLError.invalidCatalog }
   }
 
@@ -340,7 +375,10 @@ extension CatalogEntry: Codable {
     case .sequence(let sequence): try container.encode(sequence, forKey: .sequence)
     case .view(let view): try container.encode(view, forKey: .view)
     case .enumeration(let type): try container.encode(type, forKey: .enumeration)
+    case .type(let type): try container.encode(type, forKey: .type)
+    case .addOn(let addOn): try container.encode(addOn, forKey: .addOn)
     case .statistics(let statistics): try container.encode(statistics, forKey: .statistics)
+    case .routine(let routine): try container.encode(routine, forKey: .routine)
     }
   }
 }
@@ -427,7 +465,7 @@ package struct IndexBuildProgress: Codable {
 
 extension ViewDescriptor {
   /// The OIDs of the relations and types that the view uses.
-  package var dependencies: [OID] { references.map(\.oid) + columns.compactMap { $0.type.enumeration?.descriptor.oid } }
+  package var dependencies: [OID] { references.map(\.oid) + columns.compactMap { $0.type.dependency } }
 }
 
 extension SequenceDescriptor {

@@ -62,12 +62,13 @@ package struct CatalogConflicts {
   }
 
   private func checkIsEmpty(_ schema: SchemaDescriptor) throws {
-    let groups: [ObjectGroup] = [.relations(in: schema.oid), .enums(in: schema.oid)]
+    let groups: [ObjectGroup] = [.relations(in: schema.oid), .routines(in: schema.oid), .addOns(in: schema.oid), .types(in: schema.oid)]
     guard let added = remaining(groups.flatMap(latest.stored.index.members)).first else { return }
     throw Self.conflict("Another transaction has added \(Self.describe(added)) to schema \"\(schema.name)\".")
   }
 
-  /// The search continues through views, because replacing a view could otherwise close a cycle.
+  /// The search continues through views, because replacing a view could otherwise close a cycle. It also continues
+  /// through the objects that contain a changed type.
   private func checkDependents(of changed: [OID]) throws {
     var waiting = changed
     var seen = Set(changed)
@@ -78,7 +79,7 @@ package struct CatalogConflicts {
             "Another transaction has created or changed \(Self.describe(dependent)), which depends on a changed object."
           )
         }
-        if dependent.view != nil { waiting.append(dependent.oid) }
+        if dependent.view != nil || dependent.usedTypes.contains(where: { $0.dependency == oid }) { waiting.append(dependent.oid) }
       }
     }
   }

@@ -6,40 +6,55 @@ import FSSQLTypes
 final class CatalogObject: Sendable {
   /// Nil for a built-in object.
   let row: [UInt8]?
-  /// The entry as it is stored, in which an enum type is only an OID.
+  /// The entry as it is stored, in which a type of the catalog is only an OID.
   let entry: CatalogEntry
   let oid: OID
-  /// A sequence, a view, or a table followed by its indexes. Their columns have the current definitions of enum types.
+  /// A sequence, a view, or a table followed by its indexes. Their columns have the current definitions of their types.
   let relations: [Relation]
-  let enumeration: EnumType?
+  /// Set for an enum type, a composite type or a domain. The last two also have a descriptor, whose types are resolved.
+  let type: UserType?
+  let typeDescriptor: TypeDescriptor?
+  /// It has the current definitions of its types.
+  let routine: RoutineDescriptor?
 
   /// The objects that exist without being stored. A row with the same OID takes precedence.
   static let builtIn: [CatalogEntry] = [
     .database(.standard), .schema(.system), .schema(.standard), .schema(.information),
   ]
 
-  /// `others` has the schema of an enum type, and the enum types of columns.
+  /// `others` has the schema of a type, and the `usedTypes`.
   init(row: [UInt8]?, _ entry: CatalogEntry, among others: CatalogIndex) {
     self.row = row
     self.entry = entry
     oid = entry.oid
     var relations: [Relation] = []
-    var enumeration: EnumType?
+    var type: UserType?
+    var typeDescriptor: TypeDescriptor?
+    var routine: RoutineDescriptor?
     switch entry {
     case .table(let table):
-      let hasEnums = table.columns.contains { $0.type.enumeration != nil }
-      relations = Relation.all(of: hasEnums ? table.resolvingTypes { others[$0]?.enumeration } : table)
+      let usesTypes = table.columns.contains { $0.type.definition != nil }
+      relations = Relation.all(of: usesTypes ? table.resolvingTypes(others.userType) : table)
     case .view(var view):
-      view.columns = view.columns.map { column in column.resolvingType { others[$0]?.enumeration } }
+      view.columns = view.columns.map { column in column.resolvingType(others.userType) }
       relations = [.view(view)]
     case .sequence(let sequence): relations = [.sequence(sequence)]
-    case .enumeration(let type): enumeration = EnumType(type, schemaName: others[type.schema]?.schema?.name ?? "")
-    case .database, .schema, .statistics: break
+    case .enumeration(let stored): type = UserType(EnumType(stored, schemaName: others[stored.schema]?.schema?.name ?? ""))
+    case .type(let stored):
+      let resolved = stored.resolvingTypes(others.userType)
+      type = UserType(resolved, schemaName: others[stored.schema]?.schema?.name ?? "")
+      typeDescriptor = resolved
+    case .routine(let stored): routine = stored.mappingTypes { $0.resolved(others.userType) }
+    case .database, .schema, .addOn, .statistics: break
     }
     self.relations = relations
-    self.enumeration = enumeration
+    self.routine = routine
+    self.type = type
+    self.typeDescriptor = typeDescriptor
   }
 
+  var enumeration: EnumType? { if case .enumeration(let enumeration)? = type?.kind { enumeration } else { nil } }
+  var addOn: AddOnDescriptor? { if case .addOn(let addOn) = entry { addOn } else { nil } }
   var database: DatabaseDescriptor? { if case .database(let database) = entry { database } else { nil } }
   var schema: SchemaDescriptor? { if case .schema(let schema) = entry, !schema.isDropped { schema } else { nil } }
   var table: TableDescriptor? { if case .table(let table)? = relations.first { table } else { nil } }
@@ -52,34 +67,62 @@ final class CatalogObject: Sendable {
     case .database(let database): [ObjectName(database: database.name)]
     case .schema(let schema): schema.isDropped ? [] : [ObjectName(schema: schema.name)]
     case .enumeration(let type): [ObjectName(type.name, in: type.schema)]
+    case .type(let type): [ObjectName(type.name, in: type.schema)]
+    case .routine(let routine): [ObjectName(routine)]
+    case .addOn(let addOn): [addOn.objectName]
     default: relations.map { ObjectName($0.identity.name, in: $0.identity.schema) }
     }
   }
 
-  /// The OIDs of a table's indexes and constraints.
-  var parts: [OID] { table.map { $0.allIndexes.map(\.oid) + $0.constraintOIDs } ?? [] }
+  /// The OIDs of a table's indexes and constraints, or of a domain's constraints.
+  var parts: [OID] {
+    let own: [OID] = table.map { $0.allIndexes.map(\.oid) + $0.constraintOIDs } ?? typeDescriptor?.checks.map(\.oid) ?? []
+    return own + triggers.map { $0.oid }
+  }
+
+  private var triggers: [TriggerDescriptor] { relations.first?.triggers ?? [] }
 
   /// The OIDs of the relations, types and constraints on which the object depends. Some may be repeated.
-  var dependencies: [OID] {
+  var dependencies: [OID] { ownDependencies + triggers.flatMap { $0.usedObjects } }
+
+  private var ownDependencies: [OID] {
     switch entry {
     case .table(let table):
-      let types = table.columns.compactMap { $0.type.enumeration?.descriptor.oid }
+      let types: [OID] = table.columns.compactMap { $0.type.dependency } + table.indexes.flatMap { $0.extensionOIDs }
       return types + table.storedExpressions.flatMap(\.objects) + table.foreignKeys.map(\.parent)
     case .view(let view): return view.dependencies + view.primaryKeys
+    case .type(let type): return type.dependencies
+    case .routine(let routine): return routine.dependencies
+    case .addOn(let addOn): return addOn.dependencies
     case .sequence(let sequence): return sequence.column.map { [$0.table] } ?? []
     default: return []
+    }
+  }
+
+  /// The types whose definitions the object includes. It is decoded again when one of them changes.
+  var usedTypes: [SQLType] {
+    switch entry {
+    case .table(let table): table.columns.map { $0.type }
+    case .view(let view): view.columns.map { $0.type }
+    case .type(let type): type.columns.map { $0.type }
+    case .routine(let routine): routine.types
+    default: []
     }
   }
 
   /// The groups of which the object is a member. Some may be repeated.
   var groups: [ObjectGroup] {
     var groups = dependencies.map(ObjectGroup.dependents)
+    groups += usedTypes.compactMap { $0.dependency }.map(ObjectGroup.users)
+    if let type { groups += [.types, .types(in: type.schema), .named(type.name)] }
+    for check in typeDescriptor?.checks ?? [] { groups.append(.named(check.name)) }
     groups += relations.map { ObjectGroup.named($0.identity.name) }
     if let relation = relations.first { groups.append(.relations(in: relation.identity.schema)) }
     switch entry {
     case .database: groups.append(.databases)
+    case .addOn(let addOn): groups += [.addOns, .addOns(in: addOn.schema)]
     case .schema: groups.append(.schemas)
-    case .enumeration(let type): groups += [.enums, .enums(in: type.schema)]
+    case .routine(let routine): groups += [.routines, .routines(in: routine.schema), .routines(named: routine.name)]
     case .table(let table):
       groups += (table.constraintNames + [table.storage] + table.indexes.compactMap(\.storage)).map(ObjectGroup.named)
       if table.conversion != nil { groups.append(.convertedTables) }
@@ -101,6 +144,8 @@ struct ObjectName {
 
   init(schema name: String) { self.init(name, in: 0) }
   init(database name: String) { self.init(name, in: 1) }
+  /// The routines of a schema have a namespace of their own, in which the input types are part of the name.
+  init(_ routine: RoutineDescriptor) { self.init("\(routine.name)\(routine.inputOIDs)", in: ~routine.schema) }
 
   var hash: UInt64 { withText(text) { stableHash($0, seed: UInt64(namespace)) } }
 }
@@ -108,7 +153,9 @@ struct ObjectName {
 /// A set of objects that `CatalogIndex` can list.
 struct ObjectGroup: Hashable {
   private enum Kind: UInt64 {
-    case databases, schemas, enums, convertedTables, relationsInSchema, enumsInSchema, dependents, named
+    case addOns, addOnsInSchema
+    case databases, schemas, types, convertedTables, relationsInSchema, typesInSchema, dependents, users, named
+    case routines, routinesInSchema, routinesNamed
   }
 
   let id: UInt64
@@ -117,13 +164,21 @@ struct ObjectGroup: Hashable {
 
   static let databases = ObjectGroup(.databases)
   static let schemas = ObjectGroup(.schemas)
-  static let enums = ObjectGroup(.enums)
+  static let types = ObjectGroup(.types)
   static let convertedTables = ObjectGroup(.convertedTables)
+  static let addOns = ObjectGroup(.addOns)
+  static func addOns(in schema: OID) -> ObjectGroup { ObjectGroup(.addOnsInSchema, schema) }
   static func relations(in schema: OID) -> ObjectGroup { ObjectGroup(.relationsInSchema, schema) }
-  static func enums(in schema: OID) -> ObjectGroup { ObjectGroup(.enumsInSchema, schema) }
+  static func types(in schema: OID) -> ObjectGroup { ObjectGroup(.typesInSchema, schema) }
+  static func users(ofType oid: OID) -> ObjectGroup { ObjectGroup(.users, oid) }
+  static let routines = ObjectGroup(.routines)
+  static func routines(in schema: OID) -> ObjectGroup { ObjectGroup(.routinesInSchema, schema) }
+  static func routines(named name: String) -> ObjectGroup {
+    ObjectGroup(.routinesNamed, UInt32(truncatingIfNeeded: named(name).id))
+  }
   static func dependents(of oid: OID) -> ObjectGroup { ObjectGroup(.dependents, oid) }
 
-  /// The objects of any schema that have a relation, a constraint or a stored table with this name. The group is identified by a
+  /// The objects of any schema that have a relation, a type, a constraint or a stored table with this name. The group is identified by a
   /// hash, so it may have further members.
   static func named(_ name: String) -> ObjectGroup {
     ObjectGroup(.named, UInt32(truncatingIfNeeded: withText(name) { stableHash($0) }))

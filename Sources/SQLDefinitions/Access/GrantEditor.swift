@@ -105,12 +105,24 @@ struct GrantEditor {
       return Set(oids).sorted().flatMap(names.catalog.relations(in:)).filter { kinds.contains($0.kind) }.map {
         ($0.identity.oid, session.securable($0))
       }
+    case .routines(let list):
+      let editor = RoutineEditor(SchemaEditor(session))
+      return try list.map(editor.find).map { ($0.oid, editor.securable($0)) }
+    case .allRoutines(let kind, let schemas):
+      let routines = try schemas.flatMap { try names.catalog.routines(in: schema($0).oid) }
+      return routines.filter { $0.kind.isMeant(by: kind) }.map {
+        ($0.oid, Securable($0, in: session.transaction.database))
+      }
+    case .types(let list, let areDomains):
+      return try list.map { try TypeEditor(SchemaEditor(session)).grantTarget($0, isDomain: areDomains) }
     case .schemas(let list): return try list.map(schema).map { ($0.oid, session.securable($0)) }
     case .databases(let list): return try list.map { (nil, Securable(try session.database(named: $0))) }
     case .defaults(let kind, let owners, let schemas):
       guard kind != .schema || schemas.isEmpty else {
         throw SQLError(.invalidGrantOperation, "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS")
       }
+      if kind == .function { try session.require(.second, for: "default privileges on functions") }
+      if kind == .type { try session.require(.second, for: "default privileges on types") }
       let places: [OID?] = try schemas.isEmpty ? [nil] : schemas.map { try schema($0).oid }
       return try (owners.isEmpty ? [.current] : owners).map { $0.name(in: session) }.flatMap { owner in
         try session.access.requireMembership(in: owner)
@@ -146,10 +158,10 @@ struct GrantEditor {
       return relation.kind != .index && roles.contains(policy.owner(of: session.securable(relation)))
     }
     return relations.map { ($0.identity.oid, .init(kind: $0.kind, name: SchemaEditor(session).qualifiedName($0))) }
-      + catalog.stored.enums.filter { roles.contains($0.descriptor.owner) }.map {
+      + catalog.stored.types.filter { roles.contains($0.owner) }.map {
         (
-          $0.descriptor.oid,
-          .init(kind: .type, name: .init(schema: catalog.schema($0.descriptor.schema)?.name, name: $0.descriptor.name))
+          $0.oid,
+          .init(kind: .type, name: .init(schema: catalog.schema($0.schema)?.name, name: $0.name))
         )
       }
       + catalog.stored.schemas.filter { roles.contains($0.owner) }.map {
@@ -162,6 +174,8 @@ struct GrantEditor {
     for (_, object) in try objects(of: roles) {
       try ObjectEditor(SchemaEditor(session)).setOwner(of: object, to: owner)
     }
+    try AddOnEditor(SchemaEditor(session)).reassign(ownedBy: roles, to: owner)
+    try RoutineEditor(SchemaEditor(session)).reassign(ownedBy: roles, to: owner)
     for database in try session.databases().map(Securable.init)
     where try roles.contains(session.access.currentPolicy().owner(of: database)) {
       try ObjectAccess(session).transfer(database, to: owner)
@@ -172,7 +186,9 @@ struct GrantEditor {
   func dropOwned(by roles: [String], cascades: Bool) throws {
     let dropper = ObjectDropper(SchemaEditor(session), cascades: cascades)
     let owned = try objects(of: roles)
-    try dropper.remove(owned.filter { $0.object.kind != .schema }.map(\.oid))
+    let addOns: [OID] = names.catalog.stored.addOns.filter { roles.contains($0.owner) }.map { $0.oid }
+    let routines: [OID] = names.catalog.routines.filter { roles.contains($0.owner) }.map { $0.oid }
+    try dropper.remove(addOns + routines + owned.filter { $0.object.kind != .schema }.map(\.oid))
     try dropper.drop(.schema, owned.filter { $0.object.kind == .schema }.map(\.object.name), ifExists: true)
     let editor = try PolicyEditor(session)
     for (key, old) in editor.policy.lists
@@ -205,6 +221,11 @@ extension Syntax.AccessChange {
     case .grant(let grant): try GrantEditor(session).run(grant)
     case .setDatabaseOwner(let database, let owner):
       try GrantEditor(session).setOwner(ofDatabase: database, to: owner.name(in: session))
+    case .changeDefault(let change, let role, let database, _):
+      try PropertyEditor(session).changeDefault(change, role: role?.name(in: session), database: database)
+    case .alterDatabase(let name, let options): try PropertyEditor(session).alter(database: name, options)
+    case .commentOnDatabase(let name, let text): try PropertyEditor(session).comment(onDatabase: name, text)
+    case .commentOnRole(let name, let text): try PropertyEditor(session).comment(onRole: name, text)
     case .reassignOwned(let roles, let owner):
       try GrantEditor(session).reassignOwned(by: names(roles), to: owner.name(in: session))
     case .dropOwned(let roles, let cascades): try GrantEditor(session).dropOwned(by: names(roles), cascades: cascades)

@@ -205,12 +205,17 @@ struct RoleEditor {
       }
       var owned = latest.relations.filter { $0.owner == name }.map(\.identity.oid)
       owned += latest.schemas.filter { $0.owner == name }.map(\.oid)
-      owned += latest.enums.filter { $0.descriptor.owner == name }.map(\.descriptor.oid)
+      owned += latest.types.filter { $0.owner == name }.map(\.oid)
+      owned += latest.addOns.filter { $0.owner == name }.map(\.oid)
+      owned += latest.routines.filter { $0.owner == name }.map(\.oid)
       for oid in owned { _ = try session.transaction.storage.lock([table.key(.object(oid))], SessionLock(.share)) }
     }
     for var member in editor.policy.roles where member.memberships.contains(where: { $0.role == name }) {
       member.memberships.removeAll { $0.role == name }
       try editor.save(member, isRestrictive: true)
+    }
+    for defaults in editor.policy.sessionDefaults where defaults.role == name {
+      try editor.write(defaults.key, nil, isRestrictive: true)
     }
     for (key, token) in editor.policy.tokens where token.user == name {
       try editor.write(key, nil, isRestrictive: true)
@@ -230,8 +235,9 @@ struct RoleEditor {
         : session.autonomously {
           try CatalogReader(table, in: $0, session).loadCommitted(database)
         }
+      if catalog.addOns.contains(where: { $0.owner == role }) { return true }
       return catalog.relations.contains { $0.owner == role } || catalog.schemas.contains { $0.owner == role }
-        || catalog.enums.contains { $0.descriptor.owner == role }
+        || catalog.types.contains { $0.owner == role } || catalog.routines.contains { $0.owner == role }
     }?.name
   }
 }

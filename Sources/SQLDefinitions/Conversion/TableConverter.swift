@@ -84,6 +84,12 @@ struct TableConverter {
         detail: "An expression of table \"\(other.name)\" refers to it as a regclass.",
         hint: "Drop that default, check or index, and add it again afterwards.")
     }
+    for routine in oids.flatMap(editor.names.catalog.routines(using:)) {
+      throw SQLError(
+        .dependentObjectsStillExist, "cannot convert table \"\(old.name)\" to a table of SQL",
+        detail: "The \(routine.kind.rawValue) \(routine.signature) depends on it.",
+        hint: "Drop it, and create it again afterwards.")
+    }
     let views = Set(oids.flatMap(editor.names.catalog.views(using:)).map(\.oid)).sorted()
     guard !views.isEmpty else { return }
     try editor.lock(views.map { .object($0) })

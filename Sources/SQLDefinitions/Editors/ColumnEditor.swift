@@ -44,16 +44,21 @@ struct ColumnEditor {
       guard !syntax.isArray else { throw SQLError.unsupported("an array of serial", at: syntax.name.location) }
       syntax.name.name = integer.name
     }
+    var result = try descriptor(named: column.name.name, syntax, id: id)
+    result.isNotNull = column.isNotNull == true
+    if let method = column.compression { try HintEditor(editor).set(.compression, to: method, of: &result) }
+    return result
+  }
+
+  func descriptor(named name: String, _ syntax: Syntax.TypeName, id: UInt16) throws -> ColumnDescriptor {
     let (type, modifier) = try Binder(session.statement, names: editor.names).resolve(syntax)
-    return ColumnDescriptor(
-      id: id, name: column.name.name, type: type, modifier: modifier, isNotNull: column.isNotNull == true,
-      collation: try collation(column.type.collation, for: type))
+    return ColumnDescriptor(id: id, name: name, type: type, modifier: modifier, collation: try collation(syntax.collation, for: type))
   }
 
   /// Returns what is stored for a column's COLLATE clause. Throws 42804 if the type is not text.
   private func collation(_ named: Collation?, for type: SQLType) throws -> Collation? {
     if named != nil { try Collation.check(appliesTo: type) }
-    return named == .default ? nil : named
+    return named == .default ? nil : named ?? type.definition.flatMap { SQLType($0).underlying?.collation }
   }
 
   /// Checks the columns of a relation, and keeps their types from being dropped.
@@ -66,21 +71,40 @@ struct ColumnEditor {
       guard seen.insert(column.name).inserted else {
         throw SQLError(.duplicateColumn, "column \"\(column.name)\" specified more than once")
       }
+      if areStored, (column.type.element ?? column.type).isTextSearch {
+        try session.require(.second, for: "a column of type \(column.type.displayName)")
+      }
       if column.collation != nil { try session.require(.second, for: "a column with a collation") }
+      if let definition = column.type.definition {
+        if column.type.requiresSecondVersion { try session.require(.second, for: "a column of a row type") }
+        guard (16_384..<TableDescriptor.firstNativeOID).contains(definition.object) else {
+          throw SQLError.unsupported("a column with the row type of a system table or a table of the row API")
+        }
+      }
       guard areStored ? column.type.isStorable : column.type.category != .pseudo else {
         throw SQLError.unsupported("a column of type \(column.type.displayName)")
       }
     }
-    try editor.depend(on: columns.compactMap { $0.type.enumeration?.descriptor.oid })
+    try editor.requireUsage(of: columns.map { $0.type })
+    try editor.depend(on: columns.compactMap { $0.type.dependency })
   }
 
-  /// Gives the last columns of a table their defaults. The sequences come first, because any default may refer to them.
+  /// Gives new columns of a table their defaults. The sequences come first, because any default may refer to them.
   func addDefaults(of columns: [Syntax.Column], to table: inout TableDescriptor) throws {
-    let added = Array(zip(table.columns.indices.suffix(columns.count), columns))
+    let added: [(Int, Syntax.Column)] = try columns.map { (try table.position(of: $0.name), $0) }
+    let generated: [Int] = table.generatedPositions + added.filter { $1.generation != nil }.map { $0.0 }
+    for (position, column) in added {
+      guard let syntax = column.generation else { continue }
+      try session.require(.second, for: "a generated column")
+      let binder = Binder(session.statement, names: editor.names)
+      let stored = try binder.storedGeneration(syntax, of: table.columns[position], in: table, generated: generated)
+      try editor.depend(on: stored.objects)
+      table.columns[position].generation = stored
+    }
     for (position, column) in added {
       let isSerial = Self.serialType(column.type) != nil
       guard isSerial || column.identity != nil else { continue }
-      guard column.defaultValue == nil, column.isNotNull != false, !isSerial || column.identity == nil else {
+      guard column.defaultValue == nil, column.generation == nil, column.isNotNull != false, !isSerial || column.identity == nil else {
         throw SQLError(
           .syntaxError, "conflicting declarations for column \"\(column.name.name)\" of table \"\(table.name)\"")
       }
@@ -94,7 +118,7 @@ struct ColumnEditor {
   }
 
   /// Adds the columns of one statement together, so that their defaults are computed row by row. Rows are rewritten only for a
-  /// default that differs between them. Returns the constraints of the columns that did not exist.
+  /// default that differs between them, or has a domain. Returns the constraints of the columns that did not exist.
   func add(_ requests: [Addition], to oid: OID) throws -> [Syntax.Constraint] {
     let old = try editor.lockTable(oid)
     var table = old
@@ -116,9 +140,24 @@ struct ColumnEditor {
     guard !added.isEmpty else { return [] }
     try addDefaults(of: added.map(\.column), to: &table)
     try editor.refresh()
+    let generated = table.generatedPositions.filter { $0 >= old.columns.count }
+    // A generated column can use the other new columns, so it is null until those have their values.
+    let required = generated.filter { table.columns[$0].isNotNull }
+    for position in required { table.columns[position].isNotNull = false }
     try fillNewColumns(of: &table, from: old)
+    for position in required { table.columns[position].isNotNull = true }
+    if !generated.isEmpty { try fillGeneratedColumns(at: generated, of: &table) }
     try editor.save(.table(table))
     return added.flatMap(\.constraints)
+  }
+
+  private func fillGeneratedColumns(at positions: [Int], of table: inout TableDescriptor) throws {
+    let old = table
+    let binder = Binder(session.statement, names: editor.names)
+    let rules = try binder.rules(for: old)
+    var values: [Expression] = rules.columns.map { binder.reference($0) }
+    for (position, value) in rules.generated where positions.contains(position) { values[position] = value }
+    try TableEditor(editor).rewrite(old, as: &table, values: (rules.columns, values))
   }
 
   /// Gives the existing rows the defaults of the columns that `old` lacks.
@@ -127,7 +166,8 @@ struct ColumnEditor {
     let ids = binder.scope(for: old).columns
     let positions = old.columns.count..<table.columns.count
     let values = try table.columns[positions].map(binder.defaultValue)
-    guard !values.contains(where: \.isVolatile) else {
+    // A default that violates a domain is an error only if there is a row.
+    guard !values.contains(where: { $0.isVolatile || $0.type.isDomain }) else {
       return try TableEditor(editor).rewrite(old, as: &table, values: (ids, ids.map(binder.reference) + values))
     }
     for (position, value) in zip(positions, values) {
@@ -150,6 +190,7 @@ struct ColumnEditor {
     switch change {
     case .setType(let change): return try setTypes([(name, change)], of: oid)
     case .setDefault(let value):
+      guard column.generation == nil else { throw SQLError(.syntaxError, "\(place) is a generated column") }
       guard column.identity == nil else { throw SQLError(.syntaxError, "\(place) is an identity column") }
       try setDefault(value, of: &table.columns[position])
     case .setNotNull(let isNotNull):
@@ -163,7 +204,7 @@ struct ColumnEditor {
       if isNotNull, !column.isNotNull { try TableRebuilder(session).validate(table, checks: []) }
     case .addIdentity(let identity):
       // `addSequence` reports a wrong type, which takes precedence.
-      guard !column.type.isInteger || column.isNotNull && column.defaultValue == nil else {
+      guard !column.type.isInteger || column.isNotNull && column.defaultValue == nil && column.generation == nil else {
         throw SQLError(
           .objectNotInPrerequisiteState, "\(place) must be NOT NULL and have no default before identity can be added")
       }
@@ -178,6 +219,11 @@ struct ColumnEditor {
       }
       try editor.alterSequence(
         editor.qualifiedName(sequence), options.filter { $0.name != "generated" }, ifExists: false)
+    case .dropExpression(let ifExists):
+      guard column.generation != nil else {
+        return try editor.skip(SQLError(.objectNotInPrerequisiteState, "\(place) is not a stored generated column"), if: ifExists)
+      }
+      table.columns[position].generation = nil
     case .dropIdentity(let ifExists):
       guard let sequence = identitySequence(of: column) else {
         return try editor.skip(notIdentity(place), if: ifExists)
@@ -220,6 +266,7 @@ struct ColumnEditor {
     var changed = [Int]()
     for (name, change) in changes {
       let position = try old.position(of: Syntax.Name(name: name))
+      try Self.checkTypeCanChange(of: old.columns[position], in: old, hasUsing: change.using != nil)
       guard !changed.contains(position) else {
         throw SQLError(.featureNotSupported, "cannot alter type of column \"\(name)\" twice")
       }
@@ -252,6 +299,18 @@ struct ColumnEditor {
     }
   }
 
+  private static func checkTypeCanChange(of column: ColumnDescriptor, in table: TableDescriptor, hasUsing: Bool) throws {
+    if hasUsing, column.generation != nil {
+      throw SQLError(.invalidColumnDefinition, "cannot specify USING when altering type of generated column")
+    }
+    for trigger in table.triggers where trigger.usedColumns.contains(column.id) {
+      throw SQLError(.featureNotSupported, "cannot alter type of a column used by trigger \"\(trigger.name)\"")
+    }
+    for other in table.columns where other.generation?.columns.contains(column.id) == true {
+      throw SQLError(.featureNotSupported, "cannot alter type of a column used by generated column \"\(other.name)\"")
+    }
+  }
+
   /// With another collation, a check can reject a value that it has accepted. Throws 23514.
   private func validateChecks(of table: TableDescriptor, afterChangingCollationsOf old: TableDescriptor) throws {
     let changed = zip(old.columns, table.columns).filter { $0.collation != $1.collation }.map(\.1.id)
@@ -264,6 +323,11 @@ struct ColumnEditor {
     -> Expression
   {
     try check([column])
+    guard editor.names.catalog.routines(usingColumn: column.id, of: table).isEmpty else {
+      throw SQLError(
+        .featureNotSupported, "cannot alter type of a column used by a function or procedure",
+        hint: "Drop it, and create it again afterwards.")
+    }
     if let view = editor.names.catalog.views(using: table).first(where: { $0.uses(column: column.id, of: table) }) {
       throw SQLError(
         .featureNotSupported, "cannot alter type of a column used by a view or rule",
@@ -323,27 +387,27 @@ struct ColumnEditor {
 
   // MARK: - Defaults
 
-  private func setDefault(_ syntax: Syntax.Expression?, of column: inout ColumnDescriptor) throws {
+  func setDefault(_ syntax: Syntax.Expression?, of column: inout ColumnDescriptor) throws {
     column.defaultValue = nil
     guard let syntax else { return }
     let binder = Binder(session.statement, names: editor.names)
     var value = try binder.bind(syntax, in: Scope(), clause: .defaultValue)
     _ = try binder.assign(value, to: column)
-    if value.type == .unknown {
+    if value.type == .unknown || value.type == .record && column.type.isComposite {
       value =
-        try binder.coerce(value, to: column.type, modifier: column.type == .interval ? column.modifier : -1) ?? value
+        try binder.coerce(value, to: column.type.base, modifier: column.type == .interval ? column.modifier : -1, in: .assignment) ?? value
     }
     // PostgreSQL stores a null default only if it still has to be converted to the column's type or length.
-    let isConverted = value.type != column.type || column.modifier >= 0 && value.modifier != column.modifier
+    let isConverted = column.type.isDomain || value.type != column.type || column.modifier >= 0 && value.modifier != column.modifier
     guard value.constant?.isNull != true || isConverted else { return }
     column.defaultValue = try binder.stored(value)
     try editor.depend(on: column.defaultValue?.objects ?? [])
   }
 
-  private func addSequence(to position: Int, of table: inout TableDescriptor, identity: Syntax.Identity?) throws {
+  func addSequence(to position: Int, of table: inout TableDescriptor, identity: Syntax.Identity?) throws {
     let column = table.columns[position]
     let options = identity?.options ?? []
-    guard column.type.isInteger else {
+    guard column.type.isInteger, !column.type.isDomain else {
       throw SQLError.invalidParameter("identity column type must be smallint, integer, or bigint")
     }
     let given = try options.filter { $0.name == "sequence_name" }.map { try Parser.name($0.values) }

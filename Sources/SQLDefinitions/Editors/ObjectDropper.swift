@@ -9,9 +9,12 @@ import FSSQLTypes
 struct ObjectDropper {
   private let editor: SchemaEditor
   private let cascades: Bool
+  /// Whether the client gets no notices about the cascade.
+  private let isSilent: Bool
   private var catalog: CatalogSnapshot { editor.names.catalog }
 
-  init(_ editor: SchemaEditor, cascades: Bool) {
+  init(_ editor: SchemaEditor, cascades: Bool, isSilent: Bool = false) {
+    self.isSilent = isSilent
     self.editor = editor
     self.cascades = cascades
   }
@@ -21,8 +24,8 @@ struct ObjectDropper {
     for name in list {
       if kind == .schema {
         try editor.lockSchema(name.name, ifExists: ifExists).map(dropSchema)
-      } else if kind == .type {
-        if let type = try EnumEditor(editor).lock(name, ifExists: ifExists) { oids.append(type.oid) }
+      } else if kind.isType {
+        if let type = try TypeEditor(editor).lock(name, kind: kind, toDrop: true, ifExists: ifExists) { oids.append(type.oid) }
       } else if let relation = try editor.lockRelation(name, for: .drop) {
         guard relation.kind == kind else { throw SQLError.wrongKind(name, kind) }
         if case .index(let index, let table) = relation {
@@ -48,11 +51,13 @@ struct ObjectDropper {
         detail: "\(dependent) depends on \(object)",
         hint: "Use DROP ... CASCADE to drop the dependent objects too.")
     }
-    editor.session.notify("drop cascades to \(dependent)")
+    if !isSilent { editor.session.notify("drop cascades to \(dependent)") }
   }
 
   private func describe(_ oid: OID) -> String {
-    catalog.relation(oid).map { "\($0.kind.rawValue) \(editor.names.displayName($0))" }
+    if let addOn = catalog.addOn(oid) { return "\(addOn.kind.rawValue) \(editor.names.displayName(addOn))" }
+    return catalog.relation(oid).map { "\($0.kind.rawValue) \(editor.names.displayName($0))" }
+      ?? catalog.routine(oid).map { "function " + editor.names.signature($0) }
       ?? "type \(catalog.type(oid)?.displayName ?? "")"
   }
 
@@ -65,15 +70,31 @@ struct ObjectDropper {
       let oid = oids[position]
       try editor.lock([.object(oid)])
       oids += catalog.sequences(ownedBy: oid).map(\.oid).filter { dropped.insert($0).inserted }
+      oids += catalog.members(ofExtension: oid).filter { dropped.insert($0).inserted }
+      let addOns: [OID?] = catalog.addOns(using: oid).map { $0.oid } + [catalog.owningExtension(of: oid)]
+      for case let addOn? in addOns where dropped.insert(addOn).inserted {
+        try cascade(to: describe(addOn), from: describe(oid))
+        oids.append(addOn)
+      }
       for view in catalog.views(using: oid) where dropped.insert(view.oid).inserted {
         try cascade(to: describe(view.oid), from: describe(oid))
         oids.append(view.oid)
+      }
+      for routine in catalog.routines(using: oid) where dropped.insert(routine.oid).inserted {
+        try cascade(to: describe(routine.oid), from: describe(oid))
+        oids.append(routine.oid)
+      }
+      for domain in catalog.types(using: oid) where domain.requires(oid) && dropped.insert(domain.oid).inserted {
+        try cascade(to: describe(domain.oid), from: describe(oid))
+        oids.append(domain.oid)
       }
       position += 1
     }
     for oid in oids { try removeUses(of: oid, outside: dropped) }
     for oid in oids {
       try catalog.relation(oid).map { try ObjectAccess(editor.session).dropped(editor.session.securable($0)) }
+      try catalog.routine(oid).map { try ObjectAccess(editor.session).dropped(RoutineEditor(editor).securable($0)) }
+      try catalog.type(oid)?.definition.map { try ObjectAccess(editor.session).dropped(TypeEditor(editor).securable($0)) }
       switch catalog.relation(oid) {
       case .table(let table)? where table.native != nil:
         editor.transaction.droppedNative.append(table.name)
@@ -98,17 +119,31 @@ struct ObjectDropper {
   /// Removes the parts of other tables that use an object.
   private func removeUses(of oid: OID, outside dropped: Set<OID>) throws {
     let object = describe(oid)
+    for type in catalog.types(using: oid) where !dropped.contains(type.oid) {
+      try TypeEditor(editor).removeUses(of: oid, from: type) { try cascade(to: $0, from: object) }
+    }
+    if let relation = catalog.relation(oid) { try editor.transaction.triggers.checkHasNoEvents(relation, command: "DROP") }
+    for relation in catalog.relations(withTriggersUsing: oid) where !dropped.contains(relation.identity.oid) {
+      try TriggerEditor(editor).removeTriggers(of: relation.identity.oid) { trigger in
+        guard trigger.usedObjects.contains(oid) else { return false }
+        if trigger.constraint?.referencedTable != oid {
+          try cascade(to: "trigger \(trigger.name) on \(describe(relation.identity.oid))", from: object)
+        }
+        return true
+      }
+    }
     for table in catalog.tables(using: oid) where !dropped.contains(table.oid) {
       for key in table.foreignKeys where key.parent == oid {
         try cascade(to: "constraint \(key.name) on table \(table.name)", from: object)
         try dropForeignKey(key.oid, of: table.oid)
       }
-      for column in table.columns where column.type.enumeration?.descriptor.oid == oid {
+      for column in table.columns where column.generation?.objects.contains(oid) == true || column.type.dependency == oid {
         try cascade(to: "column \(column.name) of table \(table.name)", from: object)
         try dropColumn(column.name, of: table.oid, ifExists: true)
       }
       guard let current = catalog.table(table.oid),
         current.storedExpressions.contains(where: { $0.objects.contains(oid) })
+          || current.indexes.contains(where: { $0.extensionOIDs.contains(oid) })
       else { continue }
       try editor.updateTable(table.oid) { try removeExpressions(using: oid, object, from: &$0) }
       try editor.refresh()
@@ -129,7 +164,7 @@ struct ObjectDropper {
       try cascade(to: "constraint \(check.name) on table \(table.name)", from: object)
       table.checks.removeAll { $0.oid == check.oid }
     }
-    for index in table.indexes where index.expressions.contains(where: { $0.objects.contains(oid) }) {
+    for index in table.indexes where index.usedObjects.contains(oid) {
       try cascade(to: "index \(index.name)", from: object)
       try editor.releaseStorage(index.storage)
       table.indexes.removeAll { $0.oid == index.oid }
@@ -138,7 +173,9 @@ struct ObjectDropper {
 
   private func dropSchema(_ dropped: SchemaDescriptor) throws {
     let relations = catalog.relations(in: dropped.oid).filter { $0.kind != .index }.map(\.identity.oid)
-    let contents = relations + catalog.stored.enums(in: dropped.oid).map(\.descriptor.oid)
+    let routines: [OID] = catalog.routines(in: dropped.oid).map { $0.oid }
+    let addOns: [OID] = catalog.addOns(in: dropped.oid).map { $0.oid }
+    let contents: [OID] = relations + routines + addOns + catalog.stored.types(in: dropped.oid).map(\.oid)
     if !contents.isEmpty {
       try cascade(
         to: contents.count == 1 ? describe(contents[0]) : "\(contents.count) other objects",
@@ -170,11 +207,26 @@ struct ObjectDropper {
 
   /// Drops the views, constraints and indexes that use a column.
   func dropDependents(ofColumn name: String, of oid: OID) throws {
-    let table = try editor.lockTable(oid)
+    var table = try editor.lockTable(oid)
     let id = table.columns[try table.position(of: Syntax.Name(name: name))].id
+    try editor.transaction.triggers.checkHasNoEvents(.table(table), command: "ALTER TABLE")
+    for column in table.columns where column.generation?.columns.contains(id) == true {
+      try cascade(to: "column \(column.name) of table \(table.name)", from: "column \(name) of table \(table.name)")
+      try dropColumn(column.name, of: oid, ifExists: false)
+      // That may have removed some of the other dependents.
+      table = try editor.lockTable(oid)
+    }
+    try TriggerEditor(editor).removeTriggers(of: oid) { trigger in
+      guard trigger.usedColumns.contains(id) else { return false }
+      try cascade(to: "trigger \(trigger.name) on table \(table.name)", from: "column \(name) of table \(table.name)")
+      return true
+    }
     let views = catalog.views(using: oid).filter { $0.uses(column: id, of: oid) }.map(\.oid)
     for view in views { try cascade(to: describe(view), from: "column \(name) of table \(table.name)") }
     try remove(views)
+    let others = catalog.routines(usingColumn: id, of: oid).map { $0.oid }
+    for other in others { try cascade(to: describe(other), from: "column \(name) of table \(table.name)") }
+    if !others.isEmpty { try remove(others) }
     for key in table.foreignKeys where key.columns.contains(id) { try dropForeignKey(key.oid, of: oid) }
     for index in table.indexes + (table.primaryKey.map { [$0] } ?? []) where index.usedColumns.contains(id) {
       try removeIndex(index, of: oid, as: "column \(name) of table \(table.name)")
@@ -190,6 +242,11 @@ struct ObjectDropper {
       try removeIndex(index, of: oid, as: "constraint \(name) on table \(table.name)")
     } else if table.checks.contains(where: { $0.name == name }) {
       try editor.updateTable(oid) { $0.checks.removeAll { $0.name == name } }
+    } else if let trigger = table.triggers.first(where: { $0.constraint?.name == name }) {
+      throw SQLError(
+        .dependentObjectsStillExist,
+        "cannot drop constraint \(name) on table \(table.name) because trigger \(trigger.name) requires it",
+        hint: "Use DROP TRIGGER.")
     } else {
       try editor.skip(ConstraintEditor.missing(name, in: table), if: ifExists)
     }

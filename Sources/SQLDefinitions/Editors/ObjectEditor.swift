@@ -53,7 +53,10 @@ struct ObjectEditor {
     try session.access.requireMembership(in: owner)
     if object.kind == .schema, let schema = try editor.lockSchema(object.name.name, ifExists: false) {
       try access.transfer(session.securable(schema), to: owner)
-    } else if object.kind != .type, let relation = try editor.lockRelation(object.name), relation.kind != .index {
+    } else if object.kind.isType, let type = try TypeEditor(editor).lock(object.name, kind: object.kind) {
+      try requireCreation(in: type.schema, by: owner)
+      try access.transfer(TypeEditor(editor).securable(type), to: owner)
+    } else if let relation = try editor.lockRelation(object.name), relation.kind != .index {
       if relation.owner != owner { try checkIsIndependent(relation, "change the owner of") }
       try requireCreation(in: relation.identity.schema, by: owner)
       try access.transfer(session.securable(relation), to: owner)
@@ -76,7 +79,7 @@ struct ObjectEditor {
   }
 
   /// Only a superuser can give an object to a role that could not have created it.
-  private func requireCreation(in oid: OID, by owner: String) throws {
+  func requireCreation(in oid: OID, by owner: String) throws {
     guard let schema = editor.names.catalog.schema(oid).map(editor.session.securable) else { return }
     try editor.session.access.require("permission denied for \(schema.description)") {
       $0.isSuperuser || Principal(owner, in: $0.policy).privileges(on: schema).contains(.create)
@@ -85,7 +88,7 @@ struct ObjectEditor {
 
   /// A table takes its indexes and its sequences along.
   func move(_ object: Syntax.Object, to name: String) throws {
-    if object.kind != .type {
+    if !object.kind.isType {
       guard let relation = try editor.lockRelation(object.name) else {
         return try editor.skip(editor.names.missingRelation(object.name), if: object.ifExists)
       }
@@ -116,7 +119,7 @@ struct ObjectEditor {
 
   private func claim(_ name: String, in schema: OID, kind: Syntax.ObjectKind?) throws {
     let qualified = Syntax.Name(schema: editor.names.catalog.schema(schema)?.name, name: name)
-    _ = kind == .type ? try EnumEditor(editor).claim(qualified) : try editor.claim(qualified)
+    _ = kind?.isType == true ? try TypeEditor(editor).claim(qualified) : try editor.claim(qualified)
   }
 
   /// `change` also gets the kind of the namespace that the name is in, or nil if that is its table.
@@ -144,12 +147,7 @@ struct ObjectEditor {
       }
       return try editor.save(.schema(schema))
     }
-    if object.kind == .type {
-      guard var type = try EnumEditor(editor).lock(object.name) else { return }
-      (type.name, type.schema, type.owner, type.comment) = try changed(
-        type.name, type.schema, type.owner, type.comment, .type)
-      return try editor.save(.enumeration(type))
-    }
+    if try namesType(object) { return try updateType(object, change) }
     guard let relation = try editor.lockRelation(object.name) else {
       return try editor.skip(editor.names.missingRelation(object.name), if: object.ifExists)
     }
@@ -189,6 +187,40 @@ struct ObjectEditor {
     }
   }
 
+  /// The column of COMMENT and RENAME can also be an attribute.
+  private func namesType(_ object: Syntax.Object) throws -> Bool {
+    guard case .column = object.part, !object.kind.isType else { return object.kind.isType }
+    return try editor.names.find(object.name) == nil && editor.names.findType(object.name)?.isComposite == true
+  }
+
+  private func updateType(_ object: Syntax.Object, _ change: (inout Label, Syntax.ObjectKind?) throws -> Void) throws {
+    guard let current = try TypeEditor(editor).lock(object.name, kind: object.kind) else { return }
+    func changed(_ comment: String?) throws -> (String, OID, String, String?) {
+      var label = Label(name: current.name, schema: current.schema, owner: current.owner, comment: comment)
+      try change(&label, object.kind)
+      return (label.name, label.schema, label.owner, label.comment)
+    }
+    switch (current.kind, editor.names.catalog.typeDescriptor(current.oid), object.part) {
+    case (.enumeration(let enumeration), _, .whole):
+      var type = enumeration.descriptor
+      (type.name, type.schema, type.owner, type.comment) = try changed(type.comment)
+      try editor.save(.enumeration(type))
+    case (_, var type?, .whole):
+      (type.name, type.schema, type.owner, type.comment) = try changed(type.comment)
+      try editor.save(.type(type))
+    case (.composite, var type?, .column(let name)):
+      let table = type.asTable
+      try updateColumn(name, in: &type.columns, of: .table(table), change)
+      try editor.save(.type(type))
+    case (.domain, var type?, .constraint(let name)):
+      var table = type.asTable
+      try updateConstraint(name, of: &table, change)
+      type.checks = table.checks
+      try editor.save(.type(type))
+    default: throw SQLError(.wrongObjectType, "\"\(current.name)\" is not a composite type")
+    }
+  }
+
   private func updateColumn(
     _ name: String, in columns: inout [ColumnDescriptor], of relation: Relation,
     _ change: (inout Label, Syntax.ObjectKind?) throws -> Void
@@ -202,6 +234,7 @@ struct ObjectEditor {
       throw SQLError(
         .duplicateColumn, "column \"\(label.name)\" of relation \"\(relation.identity.name)\" already exists")
     }
+    if label.name != name { try RoutineEditor(editor).checkRenaming(of: columns[position], in: relation.identity.oid) }
     (columns[position].name, columns[position].comment) = (label.name, label.comment)
   }
 
@@ -227,6 +260,10 @@ struct ObjectEditor {
       try table.updateIndex(index.oid) {
         ($0.name, $0.constraintComment) = try changed(index.constraintComment, .index)
       }
+    } else if let position = table.triggers.firstIndex(where: { $0.constraint?.name == name }) {
+      let (newName, comment) = try changed(table.triggers[position].constraint?.comment, nil)
+      table.triggers[position].constraint?.name = newName
+      table.triggers[position].constraint?.comment = comment
     } else {
       throw ConstraintEditor.missing(name, in: table)
     }

@@ -14,10 +14,11 @@ package struct SchemaEditor {
   let session: SessionState
   /// Applies to `lockRelation`, `lockTable` and all writes of descriptors.
   private var schemaLock = SchemaLock.exclusive
+  /// Set during CREATE UNLOGGED TABLE, which stores that hint only after it has added the foreign keys.
+  var createsUnloggedTable = false
 
   /// The OIDs that one autonomous transaction reserves.
   private static let oidsPerReservation: OID = 16
-  private static let temporarySchema = "pg_temp"
 
   var transaction: SQLTransaction { session.transaction }
   var names: NameResolver { session.cachedNames }
@@ -42,8 +43,8 @@ package struct SchemaEditor {
     try begin(definition.tag)
     let tables = TableEditor(self)
     switch definition {
-    case .createTable(let name, let columns, let constraints, let ifNotExists):
-      try tables.create(name, columns, constraints, ifNotExists: ifNotExists)
+    case .createTable(let name, let columns, let likes, let constraints, let ifNotExists):
+      try tables.create(name, columns, likes, constraints, ifNotExists: ifNotExists)
     case .createTableAs(let name, let columns, let query, let hasData, let ifNotExists):
       if let count = try tables.create(name, columns: columns, as: query, hasData: hasData, ifNotExists: ifNotExists) {
         return CommandTag("SELECT", count: count)
@@ -51,6 +52,9 @@ package struct SchemaEditor {
     case .alterTable(let name, let changes, let ifExists):
       let lock = SchemaLock(for: changes, hasOldSnapshot: transaction.storage.isolation != .readCommitted)
       try TableEditor(locking(lock)).alter(name, changes, ifExists: ifExists)
+    case .createWithHints(let creation, let name, let hints): return try HintEditor(self).create(creation, named: name, hints)
+    case .alterHints(let object, let hints):
+      try HintEditor(locking(.besideWriters(removesStorage: false))).alter(object, hints)
     case .truncate(let names, let restartsIdentity, let cascades):
       try tables.truncate(names, restartsIdentity: restartsIdentity, cascades: cascades)
     case .createIndex(let index, let table, _, let ifNotExists):
@@ -59,12 +63,16 @@ package struct SchemaEditor {
     case .createSequence(let name, let options, let ifNotExists):
       try createSequence(name, options, ifNotExists: ifNotExists)
     case .alterSequence(let name, let options, let ifExists): try alterSequence(name, options, ifExists: ifExists)
-    case .createView(let name, let columns, let text, let replaces):
-      try ViewEditor(self).create(name, columns: columns, text: text, replaces: replaces)
+    case .createView(let name, let columns, let text, let checkOption, let replaces):
+      try ViewEditor(self).create(name, columns: columns, text: text, checkOption, replaces: replaces)
     case .createEnum(let name, let labels): try EnumEditor(self).create(name, labels: labels)
+    case .routine(let definition): try RoutineEditor(self).run(definition)
+    case .type(let definition): try TypeEditor(self).run(definition)
     case .alterEnum(let name, let change): try EnumEditor(self).alter(name, change)
+    case .addOn(let definition): try AddOnEditor(self).run(definition)
     case .createSchema(let name, let owner, let ifNotExists):
       try createSchema(name ?? owner.name(in: session), owner: owner.name(in: session), ifNotExists: ifNotExists)
+    case .trigger(let command): try TriggerEditor(self).run(command)
     case .rename(let object, let name):
       let isIndex = try object.kind == .index && names.find(object.name)?.kind == .index
       try ObjectEditor(isIndex ? locking(.besideWriters(removesStorage: false)) : self).rename(object, to: name)
@@ -75,8 +83,7 @@ package struct SchemaEditor {
     case .drop(let kind, let names, let ifExists, let cascades, let isConcurrent):
       let editor = isConcurrent ? locking(.besideWriters(removesStorage: true)) : self
       try ObjectDropper(editor, cascades: cascades).drop(kind, names, ifExists: ifExists)
-    case .createDatabase(let name, let owner, let locale):
-      try createDatabase(name, owner: owner.name(in: session), locale: locale)
+    case .createDatabase(let database): try createDatabase(database)
     case .dropDatabase(let name, let ifExists, let forces): try dropDatabase(name, ifExists: ifExists, forces: forces)
     }
     return CommandTag(definition.tag)
@@ -163,7 +170,8 @@ package struct SchemaEditor {
   func depend(on objects: [OID]) throws {
     guard !objects.isEmpty else { return }
     try lock(objects.map { .object($0) }, SessionLock(.accessShare))
-    guard objects.allSatisfy({ names.catalog.relation($0) != nil || names.catalog.type($0) != nil }) else {
+    let others = objects.filter { names.catalog.addOn($0) == nil }
+    guard others.allSatisfy({ names.catalog.relation($0) != nil || names.catalog.routine($0) != nil || names.catalog.type($0) != nil }) else {
       throw SQLError.droppedConcurrently
     }
   }
@@ -185,7 +193,14 @@ package struct SchemaEditor {
     try transaction.writeCatalog(key, value)
   }
 
-  func save(_ entry: CatalogEntry) throws { try write(entry.key, entry.json) }
+  func save(_ entry: CatalogEntry) throws {
+    switch entry {
+    case .table(let table): try TypeUsers(of: table.oid, self).save(entry, columns: table.columns)
+    case .view(let view): try TypeUsers(of: view.oid, self).save(entry, columns: view.columns)
+    case .type(let type): try TypeUsers(of: type.oid, self).save(entry, columns: type.columns)
+    default: try write(entry.key, entry.json)
+    }
+  }
 
   /// Saves a new table, view or sequence, and applies its owner's default privileges.
   func add(_ entry: CatalogEntry, as relation: Relation) throws {
@@ -197,11 +212,8 @@ package struct SchemaEditor {
   /// Returns the schema of a new object. Throws 42501 unless the current role may create one there, so a statement calls this
   /// before it locks anything that the object depends on.
   func creationSchema(for name: Syntax.Name) throws -> SchemaDescriptor {
-    let searchPath = session.settings.current.searchPath.map { $0 == "$user" ? session.user : $0 }
-    let first = searchPath.first { $0 == Self.temporarySchema || names.catalog.schema(named: $0) != nil }
-    guard name.schema ?? first != Self.temporarySchema else {
-      throw SQLError.unsupported("an object in the temporary schema", at: name.location)
-    }
+    let temporary = TemporaryEditor(self)
+    if temporary.isTarget(of: name) { try temporary.prepareSchema() }
     let schema = try names.creationSchema(for: name)
     try session.access.require(anyOf: .create, on: session.securable(schema))
     return schema
@@ -215,10 +227,12 @@ package struct SchemaEditor {
     guard names.catalog.schema(schema.oid) != nil else {
       throw SQLError(.invalidSchemaName, "schema \"\(schema.name)\" does not exist")
     }
-    guard names.catalog.enumeration(named: name.name, in: schema.oid) == nil else {
+    let type = names.catalog.declaredType(named: name.name, in: schema.oid)
+    // A composite type counts as a relation.
+    if let type, names.catalog.typeDescriptor(type.oid)?.kind != .composite {
       throw SQLError(.duplicateObject, "type \"\(name.name)\" already exists")
     }
-    guard names.catalog.relation(named: name.name, in: schema.oid) != nil else { return schema }
+    guard type != nil || names.catalog.relation(named: name.name, in: schema.oid) != nil else { return schema }
     try skip(SQLError(.duplicateTable, "relation \"\(name.name)\" already exists"), if: ifNotExists)
     return nil
   }
@@ -263,8 +277,10 @@ package struct SchemaEditor {
 
   func randomToken() -> String { String(session.host.random() % 0x7FFF_FFFF | 0x4000_0000, radix: 36) }
 
-  /// Returns the first of `count` consecutive OIDs.
-  func allocateOID(count: Int = 1) throws -> OID {
+  /// Returns the first of `count` consecutive OIDs. `container` is the new object's schema or table, unless the object cannot be
+  /// temporary.
+  func allocateOID(count: Int = 1, in container: OID? = nil) throws -> OID {
+    if container?.isTemporary == true { return try TemporaryEditor(self).allocateOID(count: count) }
     if transaction.reserved.oids.count < count {
       let key = try transaction.catalogTable().key(.allocator)
       transaction.reserved = try session.autonomously { storage in
@@ -272,7 +288,7 @@ package struct SchemaEditor {
         var allocator =
           try row.map { try Allocator(json: Array(KeyValueTable.value(in: $0))) }
           ?? Allocator(token: transaction.database.token ?? randomToken())
-        guard allocator.next < 0x6000_0000 else {
+        guard RowTypeOID.allocatable.contains(allocator.next) else {
           throw SQLError(.programLimitExceeded, "the database has no OIDs left")
         }
         allocator.next += Self.oidsPerReservation
@@ -285,15 +301,16 @@ package struct SchemaEditor {
   }
 
   /// Returns a new id for a stored table or a counter, and claims it (see `StorageSweeper`).
-  func allocateStorageID() throws -> OID {
-    let id = try allocateOID()
+  func allocateStorageID(in container: OID? = nil) throws -> OID {
+    let id = try allocateOID(in: container)
     try write(.claim(id), [])
     return id
   }
 
   /// Creates an empty stored table, and returns its name.
-  func createStorage(for name: String) throws -> String {
-    let id = try allocateStorageID()
+  func createStorage(for name: String, in container: OID? = nil) throws -> String {
+    let id = try allocateStorageID(in: container)
+    if id.isTemporary { return StorageName.make(token: TemporarySchema.storageToken, id: id, nonce: "0", name: name) }
     let storage = StorageName.make(token: transaction.reserved.token, id: id, nonce: randomToken(), name: name)
     try session.perform(
       .createTable(KeyValueTable.description(name: storage, group: transaction.database.colocationGroup)))
@@ -305,9 +322,10 @@ package struct SchemaEditor {
     guard let id = StorageName.parse(table.storage)?.id else { return }
     let claim = try transaction.storage.inspect([transaction.catalogTable().key(.claim(id))], .latest)[0]
     for name in [table.storage] + table.indexes.map(\.storage) { try releaseStorage(name) }
+    guard !id.isTemporary else { return }
     let retired = RetiredTable(
       table: table, schemaName: names.catalog.schema(table.schema)?.name ?? "",
-      enums: table.columns.compactMap { $0.type.enumeration?.descriptor }, isReplaced: isReplaced,
+      isReplaced: isReplaced,
       claimedAt: claim.version?.rawValue)
     try write(.retired(id), retired.json)
   }
@@ -315,6 +333,7 @@ package struct SchemaEditor {
   /// Records that a table's name now means something else, so that no change feed resumes by that name from an earlier
   /// cursor. An empty table name stands for all tables of the schema.
   func recordRenaming(schema: String, table: String = "") throws {
+    guard names.catalog.schema(named: schema)?.oid != .temporarySchema else { return }
     try write(.renamed(schema: schema, table: table), [])
   }
 

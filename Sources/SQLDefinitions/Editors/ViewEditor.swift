@@ -9,9 +9,10 @@ struct ViewEditor {
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
-  func create(_ name: Syntax.Name, columns: [String], text: String, replaces: Bool) throws {
+  func create(_ name: Syntax.Name, columns: [String], text: String, _ checkOption: CheckOption?, replaces: Bool) throws {
     // The query is bound again once nothing that it uses can change.
     let dependencies = try define(columns: columns, text: text).references.map(\.oid)
+    let name = try TemporaryEditor(editor).name(ofView: name, using: dependencies)
     let target = Syntax.Name(schema: try editor.creationSchema(for: name).name, name: name.name)
     if replaces, let existing = try editor.names.find(target) { try editor.require(.ownership, to: existing) }
     try editor.depend(on: dependencies.filter { $0 >= 16_384 })
@@ -25,6 +26,8 @@ struct ViewEditor {
     for column in view.columns where column.type.requiresSecondVersion {
       try editor.session.require(.second, for: "a column of type \(column.type.displayName)")
     }
+    view.checkOption = checkOption
+    if checkOption != nil { try checkIsUpdatable(view) }
     if replaces, let existing = try editor.lockRelation(target) {
       guard case .view(var old) = existing else { throw SQLError.wrongKind(name, .view) }
       try checkReplacement(of: old.columns, by: view.columns)
@@ -32,13 +35,15 @@ struct ViewEditor {
         old.columns + view.columns.dropFirst(old.columns.count), text, view.references
       )
       old.primaryKeys = view.primaryKeys
+      old.checkOption = checkOption
+      try editor.transaction.triggers.checkHasNoEvents(existing, command: "CREATE OR REPLACE VIEW")
       guard !dependsOnItself(old) else {
         throw SQLError.unsupported("a view that refers to itself", hint: "Use WITH RECURSIVE in its query.")
       }
       return try editor.save(.view(old))
     }
     guard let schema = try editor.claim(name) else { return }
-    (view.oid, view.schema, view.name) = (try editor.allocateOID(), schema.oid, name.name)
+    (view.oid, view.schema, view.name) = (try editor.allocateOID(in: schema.oid), schema.oid, name.name)
     try editor.add(.view(view), as: .view(view))
   }
 
@@ -50,10 +55,27 @@ struct ViewEditor {
       error.location = nil
       throw error
     }
-    try editor.session.access.authorize(statement.requirements.filter { $0.object.kind == .schema })
     guard statement.sideEffects.isEmpty else {
       throw SQLError.unsupported("a view with a data-modifying statement in WITH")
     }
+    let references = try references(of: statement, binder)
+    return ViewDescriptor(
+      oid: 0, schema: 0, name: "", owner: editor.session.user,
+      columns: try (statement.result ?? []).descriptors(named: columns), text: text,
+      references: references, primaryKeys: binder.primaryKeys.sorted())
+  }
+
+  /// The relation below the view need not be updatable yet: a dump creates its triggers later.
+  private func checkIsUpdatable(_ view: ViewDescriptor) throws {
+    try editor.session.require(.second, for: "a view with a check option")
+    guard try Parser.query(text: view.text).selectionFromOneRelation != nil else {
+      throw SQLError(.featureNotSupported, "WITH CHECK OPTION is supported only on automatically updatable views")
+    }
+  }
+
+  /// Checks that a statement can be stored as its text, and returns what its names refer to.
+  func references(of statement: StatementPlan, _ binder: Binder) throws -> [ViewDescriptor.Reference] {
+    try editor.session.access.authorize(statement.requirements.filter { $0.object.kind == .schema })
     if let literal = binder.styleDependentLiteral {
       throw SQLError.unsupported(
         "a view with the literal \"\(literal)\", whose meaning depends on DateStyle or IntervalStyle,",
@@ -74,15 +96,12 @@ struct ViewEditor {
       references[position].usedColumns = Set(origins.filter { $0.table == references[position].oid }.map(\.column))
         .sorted()
     }
-    return ViewDescriptor(
-      oid: 0, schema: 0, name: "", owner: editor.session.user,
-      columns: try (statement.result ?? []).descriptors(named: columns), text: text,
-      references: references, primaryKeys: binder.primaryKeys.sorted())
+    return references
   }
 
   private func checkReplacement(of old: [ColumnDescriptor], by new: [ColumnDescriptor]) throws {
     guard new.count >= old.count else { throw SQLError(.invalidTableDefinition, "cannot drop columns from view") }
-    for (old, new) in zip(old, new) where old.name != new.name || old.type != new.type || old.modifier != new.modifier {
+    for (old, new) in zip(old, new) where old.name != new.name || old.type.oid != new.type.oid || old.modifier != new.modifier {
       throw SQLError(
         .invalidTableDefinition,
         "cannot change \(old.name == new.name ? "data type" : "name") of view column \"\(old.name)\"")

@@ -14,6 +14,8 @@ protocol RestorableObject: Sendable {
   var definedOIDs: [Range<OID>] { get }
   /// The table with which the object is restored, if it belongs to one.
   var owningTable: OID? { get }
+  /// The extension of which the object is a member.
+  var extensionOID: OID? { get }
   /// The form in which it is restored merely because another object uses it. Nil if that never happens.
   var asDependency: Self? { get }
 
@@ -28,6 +30,7 @@ protocol RestorableObject: Sendable {
 extension RestorableObject {
   var definedOIDs: [Range<OID>] { [oid..<oid + 1] }
   var owningTable: OID? { nil }
+  var extensionOID: OID? { nil }
   var asDependency: Self? { nil }
 
   /// The OIDs in the definition that are not built in. They include its own, and some may be repeated.
@@ -52,7 +55,10 @@ extension CatalogEntry {
     case .table(let table): table
     case .sequence(let sequence): sequence
     case .view(let view): view
+    case .addOn(let addOn): addOn
+    case .routine(let routine): routine
     case .enumeration(let type): type
+    case .type(let type): type
     case .database, .schema, .statistics: nil
     }
   }
@@ -67,6 +73,8 @@ extension TableDescriptor: RestorableObject {
     for index in allIndexes { oids += [index.oid, index.constraint].compactMap { $0 } }
     oids += checks.map { $0.oid }
     oids += foreignKeys.map { $0.oid }
+    oids += triggers.map { $0.oid }
+    oids += triggers.compactMap { $0.constraint?.oid }
     return oids.map { $0..<$0 + 1 }
   }
 
@@ -85,6 +93,9 @@ extension TableDescriptor: RestorableObject {
       foreignKeys[position].parentIndex = map(key.parentIndex)
     }
     referencedBy = referencedBy.map(map)
+    triggers = triggers.map { $0.mappingOIDs(map) }
+    // As after a dump, the foreign keys are enforced again.
+    disabledForeignKeys = nil
   }
 
   func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)] {
@@ -100,12 +111,14 @@ extension TableDescriptor: RestorableObject {
 extension ViewDescriptor: RestorableObject {
   var entry: CatalogEntry { .view(self) }
   var noun: String { "view" }
+  var definedOIDs: [Range<OID>] { ([oid] + triggers.map { $0.oid }).map { (oid: OID) in oid..<oid + 1 } }
 
   mutating func mapOIDs(_ map: (OID) -> OID) {
     oid = map(oid)
     columns = columns.map { $0.mappingOIDs(map) }
     for position in references.indices { references[position].oid = map(references[position].oid) }
     primaryKeys = primaryKeys.map(map)
+    triggers = triggers.map { $0.mappingOIDs(map) }
   }
 
   func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)] {
@@ -156,6 +169,32 @@ extension EnumDescriptor: RestorableObject {
   }
 }
 
+extension TypeDescriptor: RestorableObject {
+  var entry: CatalogEntry { .type(self) }
+  var noun: String { kind == .domain ? "domain" : "type" }
+  var definedOIDs: [Range<OID>] { [oid..<oid + Self.oidCount] + checks.map { (check: CheckDescriptor) -> Range<OID> in check.oid..<check.oid + 1 } }
+  var asDependency: TypeDescriptor? { self }
+
+  mutating func mapOIDs(_ map: (OID) -> OID) {
+    oid = map(oid)
+    columns = columns.map { $0.mappingOIDs(map) }
+    for (position, check) in checks.enumerated() {
+      checks[position].oid = map(check.oid)
+      checks[position].expression.mapOIDs(map)
+    }
+  }
+
+  /// The restored rows are neither converted nor checked. So the live type may only have gained attributes or lost constraints.
+  func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)] {
+    guard let other = live.declaredType(named: name, in: schema).flatMap({ live.typeDescriptor($0.oid) }), other.kind == kind,
+      columns.exist(in: other.columns, isSame), other.columns.count(where: { $0.id <= lastColumn }) == columns.count,
+      other.lastColumn >= lastColumn, zip(columns, other.columns).allSatisfy({ $0.isNotNull || !$1.isNotNull })
+    else { return [] }
+    let known = checks.filter { $0.isValidated }.map { $0.expression.text }
+    return other.checks.allSatisfy { !$0.isValidated || known.contains($0.expression.text) } ? [(oid, other.oid)] : []
+  }
+}
+
 // MARK: - Parts of objects
 
 extension [ColumnDescriptor] {
@@ -173,11 +212,23 @@ extension ColumnDescriptor {
   fileprivate func mappingOIDs(_ map: (OID) -> OID) -> ColumnDescriptor {
     var column = self
     column.defaultValue?.mapOIDs(map)
-    if var enumeration = type.enumeration?.descriptor {
-      enumeration.mapOIDs(map)
-      column.type = SQLType(EnumType(enumeration, schemaName: ""), isArray: !type.isEnum)
-    }
+    column.generation?.mapOIDs(map)
+    column.type = type.mappingOIDs(map)
     return column
+  }
+}
+
+extension TriggerDescriptor {
+  fileprivate func mappingOIDs(_ map: (OID) -> OID) -> TriggerDescriptor {
+    var trigger = self
+    trigger.oid = map(oid)
+    if !function.isBuiltIn { trigger.function = map(function) }
+    trigger.condition?.mapOIDs(map)
+    if let constraint {
+      trigger.constraint?.oid = map(constraint.oid)
+      trigger.constraint?.referencedTable = constraint.referencedTable.map(map)
+    }
+    return trigger
   }
 }
 
@@ -185,15 +236,16 @@ extension IndexDescriptor {
   fileprivate mutating func mapOIDs(_ map: (OID) -> OID) {
     oid = map(oid)
     constraint = constraint.map(map)
+    for position in columns.indices { columns[position].extensionOID = columns[position].extensionOID.map(map) }
     predicate?.mapOIDs(map)
     for position in columns.indices { columns[position].expression?.mapOIDs(map) }
   }
 }
 
 extension StoredExpression {
-  /// The text names a type as `"OID"`, and a relation as `'OID'::regclass`. Any other quoted text is copied as it is. A doubled
+  /// The text names a type or a function as `"OID"`, and a relation as `'OID'::regclass`. Any other quoted text is copied as it is. A doubled
   /// quote is read as two adjacent strings, of which neither can be followed by that cast.
-  fileprivate mutating func mapOIDs(_ map: (OID) -> OID) {
+  mutating func mapOIDs(_ map: (OID) -> OID) {
     guard !objects.isEmpty else { return }
     var rest = Array(text.utf8)[...]
     var mapped: [UInt8] = []
@@ -202,7 +254,7 @@ extension StoredExpression {
       guard byte.is("\"") || byte.is("'") else { continue }
       let quoted = rest.prefix { $0 != byte }
       rest = rest.dropFirst(quoted.count + 1)
-      let isReference = byte.is("\"") || rest.starts(with: "::regclass".utf8)
+      let isReference = byte.is("\"") || ["::regclass", "::regconfig", "::regdictionary"].contains { rest.starts(with: $0.utf8) }
       if isReference, let oid = OID(String(utf8: quoted)), objects.contains(oid) {
         mapped += String(map(oid)).utf8
       } else {

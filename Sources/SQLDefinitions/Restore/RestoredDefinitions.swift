@@ -52,19 +52,27 @@ final class RestoredDefinitions {
     self.backup = backup
     self.destination = destination
     try placeSchemas()
-    for object in backup.selected { try allocateOIDs(of: object) }
+    // A database has an extension at most once, so one that is installed takes the place of the backup's.
+    let selected = backup.selected.filter { installedExtension(of: $0) == nil }
+    for object in selected { try allocateOIDs(of: object) }
     var objects: [any RestorableObject] = []
-    for object in backup.selected { objects.append((object as? TableDescriptor).map(detached) ?? object) }
+    for object in selected { objects.append((object as? TableDescriptor).map(detached) ?? object) }
     let dependencies = try resolveDependencies(of: objects)
-    for object in try omittingIncomplete(objects) { try add(object, isSelected: true) }
-    for object in dependencies { try add(object, isSelected: false) }
+    let unselected = Set(dependencies.map { $0.oid })
+    for object in try omittingIncomplete(objects + dependencies) {
+      try add(object, isSelected: !unselected.contains(object.oid))
+    }
   }
 
   private func allocateOIDs(of object: any RestorableObject) throws {
     for range in object.definedOIDs {
-      let first = try destination.allocate(range)
+      let first = try BuiltInExtension(oid: object.oid)?.oid ?? destination.allocate(range)
       for oid in range { created[oid] = first + (oid - range.lowerBound) }
     }
+  }
+
+  private func installedExtension(of object: any RestorableObject) -> AddOnDescriptor? {
+    BuiltInExtension(oid: object.extensionOID ?? object.oid).flatMap { live.addOn($0.oid) }
   }
 
   private func newOID(_ oid: OID) -> OID? { created[oid] ?? bound[oid] }
@@ -83,7 +91,7 @@ final class RestoredDefinitions {
     if let existing = live.schema(named: name) {
       if destination.name.table == nil {
         let relations = live.relations(in: existing.oid).filter { $0.identity.oid < TableDescriptor.firstNativeOID }
-        guard relations.isEmpty, live.stored.enums(in: existing.oid).isEmpty else {
+        guard relations.isEmpty, live.routines(in: existing.oid).isEmpty, live.stored.types(in: existing.oid).isEmpty else {
           throw SQLError.taken("schema", name)
         }
         warnings.append("the empty schema \(name) exists, and keeps its owner and its privileges")
@@ -114,7 +122,9 @@ final class RestoredDefinitions {
 
   /// Returns the live schema for an object outside the selection: the one with the name of its own, or else the target.
   private func liveSchema(of object: any RestorableObject) -> OID {
-    live.schema(named: backup.schema(object.schema).name)?.oid ?? targetSchema ?? object.schema
+    if let installed = installedExtension(of: object) { return installed.schema }
+    guard object.schema != SchemaDescriptor.system.oid else { return object.schema }
+    return live.schema(named: backup.schema(object.schema).name)?.oid ?? targetSchema ?? object.schema
   }
 
   // MARK: - Dependencies
@@ -128,6 +138,7 @@ final class RestoredDefinitions {
       try allocateOIDs(of: dependency)
       added.append(dependency)
       waiting += dependency.mentionedOIDs
+      if BuiltInExtension(oid: oid) != nil { waiting += backup.objects.values.filter { $0.extensionOID == oid }.map { $0.oid } }
     }
     return added
   }
@@ -145,8 +156,8 @@ final class RestoredDefinitions {
   }
 
   private func isSame(_ old: SQLType, _ new: SQLType) -> Bool {
-    guard let own = old.enumeration, let other = new.enumeration else { return old == new }
-    return old.isEnum == new.isEnum && bind(own.descriptor.oid) == other.descriptor.oid
+    guard let own = old.dependency, let other = new.dependency else { return old.oid == new.oid }
+    return old.isArrayOfDefinition == new.isArrayOfDefinition && bind(own) == other
   }
 
   /// Leaves out the objects that lack a dependency, and then those that depend on them. A table is never left out.
@@ -179,7 +190,11 @@ final class RestoredDefinitions {
     object.mapOIDs { newOID($0) ?? $0 }
     object.schema = isSelected ? targetSchema ?? source.schema : liveSchema(of: source)
     object.owner = destination.roles.owner(replacing: source.owner)
-    if isSelected, source.owningTable == nil {
+    if let routine = object as? RoutineDescriptor {
+      object.name = claimFreeName(of: routine)
+    } else if let addOn = object as? AddOnDescriptor {
+      object.name = claimFreeName(of: addOn)
+    } else if isSelected, source.owningTable == nil {
       object.name = destination.name.table ?? source.name
       guard claim(object.name, in: object.schema) else { throw SQLError.taken(object.noun, object.name) }
     } else {
@@ -201,7 +216,7 @@ final class RestoredDefinitions {
 
   /// Returns false if the name is taken.
   private func claim(_ name: String, in schema: OID) -> Bool {
-    guard live.relation(named: name, in: schema) == nil, live.enumeration(named: name, in: schema) == nil,
+    guard live.relation(named: name, in: schema) == nil, live.declaredType(named: name, in: schema) == nil,
       claimedNames.insert(.name(schema: schema, name)).inserted
     else { return false }
     if live.schema(schema) != nil {
@@ -221,6 +236,39 @@ final class RestoredDefinitions {
     }
     if number > 0 { warnings.append("\(noun) \(wanted) was restored as \(name), because another object has its name") }
     return name
+  }
+
+  private func claimFreeName(of source: AddOnDescriptor) -> String {
+    var addOn = source
+    var number = 0
+    while live.addOn(addOn.kind, named: addOn.name, in: addOn.schema) != nil || !claimedNames.insert(addOn.nameKey).inserted {
+      number += 1
+      addOn.name = source.name.truncated(toBytes: 63 - String(number).count) + String(number)
+    }
+    if number > 0 { warnings.append("\(source.noun) \(source.name) was restored as \(addOn.name), because its name is taken") }
+    if live.schema(addOn.schema) != nil { sharedLocks.append(.object(addOn.schema)) }
+    exclusiveLocks.append(addOn.nameKey)
+    return addOn.name
+  }
+
+  /// A routine's name is taken only by one with the same input types.
+  private func claimFreeName(of source: RoutineDescriptor) -> String {
+    var routine = source
+    var number = 0
+    while live.routine(like: routine) != nil
+      || !claimedNames.insert(.name(schema: routine.schema, "\(routine.name)\(routine.inputOIDs)")).inserted
+    {
+      number += 1
+      routine.name = source.name.truncated(toBytes: 63 - String(number).count) + String(number)
+    }
+    if number > 0 {
+      warnings.append("\(source.noun) \(source.name) was restored as \(routine.name), because another one has its name")
+    }
+    if live.schema(routine.schema) != nil {
+      sharedLocks.append(.object(routine.schema))
+      exclusiveLocks.append(routine.nameKey)
+    }
+    return routine.name
   }
 
   /// The indexes and sequences that are named after a table follow its new name.

@@ -18,6 +18,7 @@ extension Binder {
       return try unresolvedCall(name, arguments, isAmbiguous: false)
     }
     if function.requiresSecondVersion { newFunction = name }
+    if function.traits.contains(.runsStatements) { noteRoutine(.stable) }
     let (parameters, result) = try candidates[0].concreteTypes(types)
     if function.comparison != nil || name == "min" || name == "max", !parameters[0].isComparable {
       throw SQLError.noOperator("a comparison", for: parameters[0])
@@ -40,15 +41,19 @@ extension Binder {
 
   func bind(_ syntax: Syntax.Call, in scope: Scope) throws -> Expression {
     let name = syntax.name.name
-    guard syntax.arguments.count <= 100 else {
-      throw SQLError(SQLState("54023"), "cannot pass more than 100 arguments to a function")
+    guard syntax.arguments.count <= RoutineDescriptor.parametersMax else { throw SQLError.tooManyArguments }
+    let arguments = try syntax.arguments.map { try bind($0, in: scope) }
+    let routines = try routines(named: syntax.name)
+    if !routines.isEmpty || !syntax.isPositional, !syntax.isWithinGroup,
+      let result = try RoutineBinder(self, syntax, arguments: arguments).function(among: routines)
+    {
+      return try place(result, syntax, sortedBy: syntax.order.map { try bind($0.expression, in: scope) }, in: scope)
     }
     let isFound =
       FunctionTable.informationSchemaNames.contains(name)
       ? names.schemas(for: syntax.name).contains { $0.oid == SchemaDescriptor.information.oid }
       : syntax.name.schema ?? "pg_catalog" == "pg_catalog"
-    guard isFound else { return try callInOtherSchema(syntax, in: scope) }
-    let arguments = try syntax.arguments.map { try bind($0, in: scope) }
+    guard isFound else { return try callInOtherSchema(syntax, arguments) }
     if arguments.count == 1, !context.functions.named(name).contains(where: { $0.parameters.count == 1 }),
       let value = try castOrField(named: syntax.name, of: arguments[0])
     {
@@ -60,10 +65,19 @@ extension Binder {
         : SQLError(.wrongObjectType, "WITHIN GROUP is required for ordered-set aggregate \(name)")
     }
     let sortValues = try syntax.order.map { try bind($0.expression, in: scope) }
-    let result = try call(name, arguments + (syntax.isWithinGroup ? sortValues : []))
+    var result = try call(name, arguments + (syntax.isWithinGroup ? sortValues : []))
+    if result.type.isTextSearch { result = choosingVersion(of: result, named: syntax.name) }
     // With WITHIN GROUP, the signature gives the sorted values their types.
     let typedValues = syntax.isWithinGroup ? Array(result.arguments.suffix(sortValues.count)) : sortValues
-    let order = try typedValues.map { try comparable($0, for: "an ordering") }
+    return try place(result, syntax, sortedBy: typedValues, in: scope)
+  }
+
+  /// Checks that the kind of function fits the call's clauses and its place in the query.
+  private func place(_ result: Expression, _ syntax: Syntax.Call, sortedBy values: [Expression], in scope: Scope) throws
+    -> Expression
+  {
+    let name = syntax.name.name
+    let order = try values.map { try comparable($0, for: "an ordering") }
     guard let function = result.function else { preconditionFailure("the result is a call") }
     switch function.body {
     case .aggregate, .window: return try aggregate(function, result, syntax, order: order, in: scope)
@@ -99,7 +113,7 @@ extension Binder {
       )
     }
     if case .aggregate = function.body, call.arguments.isEmpty, !syntax.hasStar {
-      throw SQLError(.wrongObjectType, "\(function.name)(*) must be used to call a parameterless aggregate function")
+      throw SQLError(.wrongObjectType, "\(function.displayName)(*) must be used to call a parameterless aggregate function")
     }
     if let window = syntax.window { return try windowCall(call, over: window, in: scope) }
     guard case .aggregate = function.body else {
@@ -132,7 +146,7 @@ extension Binder {
       return reference(same.column)
     }
     calls.append(call)
-    calls[calls.count - 1].column = newColumn(call.function.name, type: call.type, depth: depth)
+    calls[calls.count - 1].column = newColumn(call.function.displayName, type: call.type, depth: depth)
     inheritCollation(of: calls[calls.count - 1].column, from: call.arguments)
     return reference(calls[calls.count - 1].column)
   }

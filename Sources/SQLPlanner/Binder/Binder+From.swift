@@ -87,11 +87,25 @@ extension Binder {
       try define(query, in: owner)
       return try read(query, alias, at: name.location, in: scope)
     }
+    if let table = transitionTable(named: name) {
+      let plan = plan(reading: table, as: alias?.name ?? name.name, depth: scope.depth)
+      return BoundSource(plan, try range(plan.newColumns, named: name.name, alias))
+    }
     let (relation, reference) = try relation(name, hasAlias: alias != nil)
     need(.select, on: relation)
-    var source = try read(relation, as: alias?.name ?? name.name, at: name.location, in: scope)
+    let source = try read(relation, as: alias?.name ?? name.name, at: name.location, in: scope)
+    return try naming(source, of: relation, reference, name, alias)
+  }
+
+  /// Gives the columns of a relation in FROM the names by which the query knows them.
+  func naming(
+    _ original: BoundSource, of relation: Relation, _ reference: ViewDescriptor.Reference?, _ name: Syntax.Name,
+    _ alias: Syntax.Alias?
+  ) throws -> BoundSource {
+    var source = original
     var outputs = source.visible
     source.ranges[0].rowFields = outputs
+    source.ranges[0].relation = relation.identity.oid
     if let frozen = reference?.columns {
       // A column that was dropped since is not used, but still counts for a list of aliases.
       let current = Dictionary(zip(relation.columns.map(\.id), outputs.map(\.value))) { first, _ in first }
@@ -173,41 +187,14 @@ extension Binder {
 
   // MARK: - Functions
 
-  private func functions(_ syntax: [Syntax.Expression], _ alias: Syntax.Alias?, hasOrdinality: Bool, in scope: Scope)
+  private func functions(_ syntax: [Syntax.TableFunction], _ alias: Syntax.Alias?, hasOrdinality: Bool, in scope: Scope)
     throws -> BoundSource
   {
-    // unnest(a, b) stands for ROWS FROM (unnest(a), unnest(b)).
-    let items = syntax.flatMap { item -> [Syntax.Expression] in
-      guard case .call(let call) = item.kind, call.name.name == "unnest", call.arguments.count > 1 else {
-        return [item]
-      }
-      return call.arguments.map {
-        Syntax.Expression(.call(Syntax.Call(name: call.name, arguments: [$0])), at: item.location)
-      }
-    }
-    let name = alias?.name ?? items[0].columnName?.name ?? "?column?"
-    let calls = try items.map { item -> (call: Expression, columns: [ColumnID]) in
-      let call = try resolvingUnknown(bind(item, in: scope, clause: .from))
-      guard !call.arguments.contains(where: \.returnsSet) else {
-        throw SQLError(
-          .featureNotSupported, "set-returning functions must appear at top level of FROM", at: item.location)
-      }
-      guard call.type != .record || call.function?.fields.isEmpty == false else {
-        throw SQLError.unsupported("an anonymous record in FROM", at: item.location)
-      }
-      let own = [Field(items.count == 1 ? name : item.columnName?.name ?? "?column?", call.type)]
-      let fields =
-        call.function.flatMap { $0.fields.isEmpty ? nil : call.type == .record ? call.fields : $0.fields } ?? own
-      let ids = fields.map { newColumn($0.name, of: name, type: $0.type, depth: scope.depth) }
-      for id in ids { inheritCollation(of: id, from: [call]) }
-      return (call, ids)
-    }
-    let plan = Plan(
-      .functions(
-        calls, ordinality: hasOrdinality ? newColumn("ordinality", of: name, type: .int8, depth: scope.depth) : nil))
-    var range = try range(plan.newColumns, named: name, alias)
-    range.isScalar = range.columns.count == 1
-    return BoundSource(plan, range)
+    let item = try TableFunctionBinder(self, syntax, alias: alias?.name, hasOrdinality: hasOrdinality, in: scope)
+    var range = try range(item.columns, named: item.name, alias)
+    range.isScalar = range.columns.count == 1 && item.type?.isRow != true
+    range.relation = item.type?.base.dependency
+    return BoundSource(item.plan, range)
   }
 
   // MARK: - Joins

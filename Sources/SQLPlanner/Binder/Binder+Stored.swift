@@ -12,6 +12,8 @@ package struct TableRules {
   /// One for each of the table's checks, and one for each of its secondary indexes.
   package var checks: [Expression]
   package var indexes: [IndexRule]
+  /// The value of each generated column.
+  package var generated: [(position: Int, value: Expression)] = []
 }
 
 /// An index with its expressions bound.
@@ -36,8 +38,17 @@ extension Binder {
     scope.add(
       Scope.Range(
         alias: "", columns: zip(table?.columns ?? [], ids).map { Output(name: String($0.id), value: reference($1)) }))
-    isBindingStored = true
-    defer { isBindingStored = false }
+    return try bind(stored: stored, in: scope)
+  }
+
+  func bind(stored: StoredExpression, in scope: Scope) throws -> Expression {
+    // The default of a parameter is bound within another expression or a view, whose locations refer to another text.
+    let wasBindingStored = exchange(&isBindingStored, with: true)
+    let outerView = view.take()
+    defer {
+      isBindingStored = wasBindingStored
+      view = outerView
+    }
     context.charge(work: Parser.work(bytes: stored.text.utf8.count))
     do { return try bind(Parser.expression(text: stored.text), in: scope, clause: .check) } catch var error as SQLError
     {
@@ -57,8 +68,10 @@ extension Binder {
     var newType: SQLType?
     expression.forEach { node in
       if node.type.requiresSecondVersion { newType = node.type }
+      if let routine = node.function?.routine { objects.insert(routine.declared.oid) }
       if node.type == .regclass, case .int(let oid)? = node.constant, oid >= 16_384 { objects.insert(OID(oid)) }
-      if let enumeration = node.type.enumeration { objects.insert(enumeration.descriptor.oid) }
+      if let object = node.type.dependency { objects.insert(object) }
+      if let addOn = addOn(usedBy: node) { objects.insert(addOn) }
     }
     if let newType { try context.require(.second, for: "the type \(newType.displayName) in a definition") }
     try checkVersionOfFunctions()
@@ -98,7 +111,8 @@ extension Binder {
     return TableRules(
       table: table, columns: ids,
       checks: try table.checks.map { try condition($0.expression, in: table, columns: ids) },
-      indexes: try table.indexes.map { try rule(for: $0, of: table, columns: ids) })
+      indexes: try table.indexes.map { try rule(for: $0, of: table, columns: ids) },
+      generated: try generatedValues(of: table, columns: ids))
   }
 
   private func condition(_ stored: StoredExpression, in table: TableDescriptor, columns ids: [ColumnID]) throws
@@ -108,7 +122,8 @@ extension Binder {
   }
 
   package func defaultValue(of column: ColumnDescriptor) throws -> Expression {
-    var value = try column.defaultValue.map { try bind($0) } ?? Expression(.null, type: .unknown)
+    if column.generation != nil { return Expression(.null, type: column.type, modifier: column.modifier) }
+    var value = try (column.defaultValue ?? domainDefault(of: column.type)).map { try bind($0) } ?? Expression(.null, type: .unknown)
     if column.identity != nil { value = Expression(.call(context.nextIdentity), value.arguments, type: .int8) }
     return try assign(value, to: column)
   }
@@ -143,19 +158,28 @@ extension Binder {
   package func resolve(_ syntax: Syntax.TypeName) throws -> (type: SQLType, modifier: Int32) {
     let name = syntax.name
     do {
-      guard let base = try baseType(name), !base.isPolymorphic else { throw try missingType(name) }
+      guard let base = try baseType(name), !base.isPolymorphic, base != .trigger else { throw try missingType(name) }
       return (syntax.isArray ? try base.arrayType() : base, try TypeModifier.encode(syntax.modifiers, for: base))
     } catch let error as SQLError { throw error.located(at: name.location) }
   }
 
-  /// Returns nil unless the name is that of a built-in type or an enum type.
+  /// Returns nil unless the name is that of a type.
   func baseType(_ name: Syntax.Name) throws -> SQLType? {
     if name.schema ?? "pg_catalog" == "pg_catalog", let builtIn = SQLType(name: name.name) { return builtIn }
-    if isBindingStored { return OID(name.name).flatMap(names.catalog.type) }
-    if let view { return view.references.first { $0.location == name.location }.flatMap { names.catalog.type($0.oid) } }
-    guard let enumeration = try names.findEnum(name) else { return nil }
-    references.append(.init(location: name.location, oid: enumeration.descriptor.oid))
-    return SQLType(enumeration)
+    if isBindingStored { return OID(name.name).flatMap(names.catalog.type(definedBy:)) }
+    if let view {
+      guard let reference = view.references.first(where: { $0.location == name.location }) else { return nil }
+      let type = names.catalog.type(definedBy: reference.oid)
+      return reference.isArrayType == true ? type?.array : type
+    }
+    guard let type = try names.findType(name), let object = type.dependency else { return nil }
+    var reference = ViewDescriptor.Reference(location: name.location, oid: object)
+    if !type.isEnum || type.isDomain {
+      reference.isArrayType = type.isArrayOfDefinition
+      newFunction = name.name
+    }
+    references.append(reference)
+    return type
   }
 
   // MARK: - Views
@@ -164,6 +188,11 @@ extension Binder {
   func expand(_ expanded: ViewDescriptor, as alias: String, depth: Int) throws -> (plan: Plan, columns: [ColumnID]) {
     var query = try query(of: expanded, depth: depth)
     guard query.outputs.count == expanded.columns.count else { throw SQLError.invalidCatalog }
+    guard !expanded.oid.isTemporary || zip(expanded.columns, query.outputs).allSatisfy({ $0.type == $1.value.type || $1.value.type == .unknown }) else {
+      throw SQLError(
+        .objectNotInPrerequisiteState, "another session has changed a column that view \"\(expanded.name)\" uses",
+        hint: "Drop the view, and create it again.")
+    }
     query.outputs = zip(expanded.columns, query.outputs).map { Output(name: $0.name, value: $1.value) }
     return try materialize(query, as: alias, depth: depth)
   }

@@ -8,7 +8,15 @@ extension SQLType {
   /// Returns the type to which all of these can be converted, or the first two that do not match. Unknown types are ignored.
   static func common(_ types: some Sequence<SQLType>) -> (type: SQLType, mismatch: SQLType?) {
     var result = SQLType.unknown
-    for type in types where type != .unknown && type != result {
+    for declared in types where declared != .unknown {
+      // A domain counts as its base type, unless all values have it.
+      if result.definition != nil, declared.oid != result.oid { result = result.base }
+      let type = result == .unknown ? declared : declared.base
+      guard type != result else { continue }
+      if type == .record && result.isComposite || result == .record && type.isComposite {
+        result = .record
+        continue
+      }
       guard result == .unknown || type.category == result.category else { return (result, type) }
       let isWider =
         Cast.isAllowed(from: result, to: type, in: .implicit) && !Cast.isAllowed(from: type, to: result, in: .implicit)
@@ -25,6 +33,14 @@ extension Binder {
   ) throws
     -> Expression?
   {
+    guard type.definition == nil, value.type.definition == nil else {
+      return try coerceUserType(value, to: type, modifier: modifier, in: castContext)
+    }
+    return try convert(value, to: type, modifier: modifier, in: castContext)
+  }
+
+  /// Like `coerce`, but checks no domain.
+  func convert(_ value: Expression, to type: SQLType, modifier: Int32, in castContext: Cast.Context) throws -> Expression? {
     let value = value.type == .unknown ? try typing(value, as: type, modifier: modifier) : value
     // An explicit cast without a modifier removes the old one.
     if value.type == type, value.modifier == modifier || modifier < 0 && castContext != .explicit { return value }
@@ -51,21 +67,28 @@ extension Binder {
       typed = Expression(.parameter(number), type: type)
     } else if let literal = value.constant {
       let base = type.element ?? type
-      if base.category == .dateTime, !literal.isNull {
+      if base.category == .dateTime || type.hasStoredLiterals, !literal.isNull {
         // In an array, a backslash can precede any letter.
         let text = String(utf8: literal.bytes.filter { !$0.is("\\") }).asciiLowercased
         hasTransientValues =
           hasTransientValues || ["now", "today", "tomorrow", "yesterday"].contains { text.contains($0) }
       }
       // The session resolves these names, and a plan has no means to notice that the object is gone.
-      if base == .regrole || base == .regtype, !literal.isNull { hasTransientValues = true }
+      if base == .regrole || base == .regtype || base == .regproc || base == .regprocedure, !literal.isNull { hasTransientValues = true }
+      if isBindingStored, type.hasStoredLiterals, !literal.isNull {
+        return Expression(try StoredFormat.parse(TextFormat.hexadecimal(literal.bytes[...]), as: type), type: type)
+      }
       if isBindingStored, base.isEnum, !literal.isNull { return try enumConstant(literal.bytes, as: type) }
       if type == .regclass, let known = view?.references.first(where: { $0.location == value.location }) {
         return Expression(.integer(known.oid), type: type)
       }
+      if type.addOnKind != nil, !literal.isNull {
+        return try addOnConstant(literal.bytes, as: type, at: value.location, NamingContext(context: context, names: names))
+      }
+      if base.isTextSearch, !literal.isNull { newFunction = base.name + "in" }
       // A name must be resolved in the catalog for which the plan is made.
       let literalContext: any TypeContext =
-        base == .regclass || base == .regnamespace
+        base == .regclass || base == .regnamespace || base.addOnKind != nil
         ? NamingContext(context: context, names: names) : styleContext(for: literal, as: type, modifier: modifier)
       do {
         typed = Expression(
@@ -90,7 +113,7 @@ extension Binder {
   /// A view is stored as it was written, so every session reads its literals in the standard style.
   private func styleContext(for literal: Datum, as type: SQLType, modifier: Int32) -> any TypeContext {
     let category = (type.element ?? type).category
-    guard category == .dateTime || category == .timespan, context.dateTimeStyle != .standard, !literal.isNull else {
+    guard category == .dateTime || category == .timespan || type.hasStoredLiterals, context.dateTimeStyle != .standard, !literal.isNull else {
       return context
     }
     let standard = StandardStyleContext(context)
@@ -142,7 +165,8 @@ extension Binder {
   func unify(_ values: [Expression], in construct: String) throws -> (
     values: [Expression], type: SQLType, modifier: Int32
   ) {
-    let (type, mismatch) = SQLType.common(values.lazy.map(\.type))
+    let (common, mismatch) = SQLType.common(values.lazy.map(\.type))
+    let type = common.isDomain && values.contains { $0.type == .unknown } ? common.base : common
     if let mismatch {
       throw SQLError(
         .datatypeMismatch, "\(construct) types \(type.displayName) and \(mismatch.displayName) cannot be matched",

@@ -11,6 +11,7 @@ extension Binder {
   func unresolvedCall(_ name: String, _ arguments: [Expression], isAmbiguous: Bool) throws -> Expression {
     let types = arguments.map(\.type)
     let isOperator = name.utf8.allSatisfy { "+-*/<>=~!@#%^&|`?".utf8.contains($0) }
+    if isOperator, let call = try extensionOperator(name, arguments) { return call }
     let candidates = PostgresBuiltins.resolve(name, types)
     if !isOperator, candidates.count == 1,
       let symbol = context.functions.symbol(ofFunction: candidates[0].function.function),
@@ -22,6 +23,8 @@ extension Binder {
       newFunction = name
       return try call(symbol, operands)
     }
+    // A newer catalog may have the function.
+    if !isOperator { usesCatalog = true }
     let names = types.map(\.displayName)
     let text =
       isOperator
@@ -38,53 +41,41 @@ extension Binder {
   }
 
   /// Handles a call whose schema does not have the function. Only a cast to an enum type can succeed.
-  func callInOtherSchema(_ syntax: Syntax.Call, in scope: Scope) throws -> Expression {
+  func callInOtherSchema(_ syntax: Syntax.Call, _ arguments: [Expression]) throws -> Expression {
     let name = syntax.name
-    guard name.schema != SchemaDescriptor.information.name, name.schema != "pg_temp" else {
+    guard name.schema != SchemaDescriptor.information.name else {
       throw SQLError.unsupported("the function \(name.description)")
     }
-    let arguments = try syntax.arguments.map { try bind($0, in: scope) }
     if arguments.count == 1, let value = try castOrField(named: name, of: arguments[0]) { return value }
-    throw missingSchema(of: name) ?? SQLError(.undefinedFunction, "function \(name.description) does not exist")
+    throw RoutineBinder(self, syntax, arguments: arguments).failure(.function, isAmbiguous: false)
   }
 
   /// Binds `name(argument)` if the function table has no such signature: a cast to the type of that name, or the field of a
   /// record. Returns nil if it is neither.
   func castOrField(named name: Syntax.Name, of argument: Expression) throws -> Expression? {
     let isInSystemSchema = name.schema ?? "pg_catalog" == "pg_catalog"
-    if name.schema == nil, let position = argument.fields.firstIndex(where: { $0.name == name.name }),
-      argument.type == .record
-    {
-      return argument.operation == .row
-        ? argument.arguments[position]
-        : Expression(.field(position), [argument], type: argument.fields[position].type)
+    if name.schema == nil, argument.type.isRow, argument.recordFields.contains(where: { $0.name == name.name }) {
+      return try field(named: name.name, of: argument)
     }
     if isInSystemSchema, let type = SQLType(name: name.name), type.category != .pseudo {
       // PostgreSQL converts a record to a string only with the syntax of a cast.
-      return argument.type == .record && !isLenient ? nil : try coerce(argument, to: type, in: .explicit)
+      return argument.type.isRow && !isLenient ? nil : try coerce(argument, to: type, in: .explicit)
     }
-    guard argument.type == .unknown || argument.type.category == .string || argument.type.isEnum else { return nil }
-    if let type = PostgresBuiltins.type(named: name), type.kind != "c" {
+    let isText = argument.type == .unknown || argument.type.category == .string || argument.type.isEnum
+    if isText, let type = PostgresBuiltins.type(named: name), type.kind != "c" {
       throw SQLError.unsupported("the type \(type.displayName)")
     }
-    guard let type = try baseType(name), type.isEnum else { return nil }
+    let referenceCount = references.count
+    guard let type = try baseType(name), type.isEnum || type.isDomain, isText || type == argument.type else {
+      references.removeLast(references.count - referenceCount)
+      return nil
+    }
     return try coerce(argument, to: type, in: .explicit)
   }
 
   /// Returns 0A000 for a type that only PostgreSQL has, and otherwise 3F000 or 42704.
   func missingType(_ name: Syntax.Name) throws -> SQLError {
     if let type = PostgresBuiltins.type(named: name) { return .unsupported("the type \(type.displayName)") }
-    // The name of an array type is that of its element with an underscore before it.
-    var element = name
-    if name.name.hasPrefix("_") { element.name.removeFirst() }
-    for candidate in [name, element] {
-      if let relation = try names.find(candidate), relation.kind == .table || relation.kind == .view {
-        return .unsupported("the row type of \"\(candidate.description)\"")
-      }
-    }
-    if try names.findEnum(element) != nil {
-      return .unsupported("the type name \(name.name)", hint: "Write \(Quoting.identifier(element.name))[].")
-    }
     return missingSchema(of: name) ?? SQLError(.undefinedObject, "type \"\(name.description)\" does not exist")
   }
 
@@ -97,7 +88,7 @@ extension Binder {
 extension SQLError {
   /// The error for an explicit cast that FileStore does not have: 0A000 if PostgreSQL has it, and otherwise 42846.
   static func noCast(from source: SQLType, to target: SQLType) -> SQLError {
-    guard !PostgresBuiltins.hasCast(from: source.oid, to: target.oid, in: .explicit) else {
+    guard !PostgresBuiltins.hasCast(from: source.baseOID, to: target.baseOID, in: .explicit) else {
       return .unsupported("a cast from \(source.displayName) to \(target.displayName)")
     }
     return SQLError(.cannotCoerce, "cannot cast type \(source.displayName) to \(target.displayName)")

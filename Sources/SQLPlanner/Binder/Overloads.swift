@@ -12,7 +12,7 @@ struct Overloads<Target> {
 
   private let arguments: [SQLType]
   private let isOperator: Bool
-  private var candidates: [Candidate]
+  private(set) var candidates: [Candidate]
 
   init(candidates: [Candidate], arguments: [SQLType], isOperator: Bool) {
     self.candidates = candidates
@@ -25,11 +25,15 @@ struct Overloads<Target> {
     let arguments = arguments
     let known = arguments.filter { $0 != .unknown }
     let assumed = known.first.map { type in arguments.map { $0 == .unknown ? type : $0 } }
-    if let exact = candidates.first(where: { $0.parameters == (isOperator ? assumed : arguments) }) {
+    // A domain equals its base type, but a user's function can be overloaded on both.
+    func isExact(_ candidate: Candidate) -> Bool {
+      isOperator ? candidate.parameters == assumed : candidate.parameters.elementsEqual(arguments) { $0.oid == $1.oid }
+    }
+    if let exact = candidates.first(where: isExact) {
       return [exact]
     }
     candidates = candidates.filter { $0.accepts(arguments) }
-    keepBest { $0 == $1 }
+    keepBest { $0 == $1 && !$1.isDomain }
     keepBest { $0 == $1 || $1.isPreferred && $1.category == $0.category }
     guard candidates.count > 1, known.count < arguments.count else { return candidates }
     narrowByCategory()
@@ -64,6 +68,7 @@ extension Overloads where Target == Function {
   /// Chooses among the signatures of the function table.
   init(name: String, arguments: [SQLType], in table: FunctionTable) {
     let candidates = table.named(name).compactMap { function -> Candidate? in
+      if function.needsTypedArgument, !arguments.contains(function.parameters[0]) { return nil }
       let extra = arguments.count - function.parameters.count
       guard extra == 0 || extra > 0 && function.traits.contains(.variadic) else { return nil }
       return Candidate(
@@ -82,15 +87,15 @@ extension Overloads.Candidate {
   }
 
   /// Returns the types that `anyelement` and `anycompatible` stand for, or nil if the arguments are inconsistent.
-  private func elementTypes(_ arguments: [SQLType]) -> (exact: SQLType?, compatible: SQLType)? {
+  func elementTypes(_ arguments: [SQLType]) -> (exact: SQLType?, compatible: SQLType)? {
     var exact = Set<SQLType>()
     var compatible = [SQLType]()
     for (argument, parameter) in zip(arguments, parameters) where argument != .unknown {
       switch parameter {
-      case .anyNonArray where argument.element != nil: return nil
+      case .anyNonArray where argument.element != nil, .anyCompatibleNonArray where argument.element != nil: return nil
       case .anyEnum where !argument.isEnum: return nil
       case .anyElement, .anyNonArray, .anyEnum: exact.insert(argument)
-      case .anyCompatible: compatible.append(argument)
+      case .anyCompatible, .anyCompatibleNonArray: compatible.append(argument)
       case .anyArray, .anyCompatibleArray:
         guard let element = argument.element else { return nil }
         if parameter == .anyArray { exact.insert(element) } else { compatible.append(element) }
@@ -101,7 +106,7 @@ extension Overloads.Candidate {
     guard exact.count < 2, mismatch == nil,
       compatible.allSatisfy({ Cast.isAllowed(from: $0, to: common, in: .implicit) })
     else { return nil }
-    return common.element == nil || !parameters.contains(.anyCompatibleArray) ? (exact.first, common) : nil
+    return !common.isPlainArray || !parameters.contains(.anyCompatibleArray) ? (exact.first, common) : nil
   }
 }
 
@@ -120,7 +125,7 @@ extension Overloads.Candidate where Target == Function {
         guard let exact else {
           throw SQLError(.datatypeMismatch, "could not determine polymorphic type because input has type unknown")
         }
-        return declared != .anyArray ? exact : argument == .unknown ? try exact.arrayType() : argument
+        return declared != .anyArray ? exact : argument == .unknown ? try exact.arrayType() : argument.base
       default: return declared
       }
     }

@@ -15,6 +15,8 @@ package final class Scope {
     var tableOID: ColumnID?
     /// Set for a table or a view: its current columns under their own names, which are the fields of its whole row.
     var rowFields: [Output]?
+    /// The object that defines the type of its whole row.
+    var relation: OID?
     /// Set if an outer join can replace its row with nulls: a column that is null exactly then.
     var presence: ColumnID?
     /// Whether it is a function with one column, for which the alias also stands.

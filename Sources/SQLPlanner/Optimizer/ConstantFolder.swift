@@ -44,12 +44,13 @@ struct ConstantFolder {
     let folded = expression.with(try expression.arguments.map(simplify))
     let isNull = folded.arguments.contains { $0.constant?.isNull == true }
     switch folded.operation {
-    case .subquery: return folded
+    case .subquery, .domainCheck, .replacePart: return folded
     case .call(let function):
       guard !function.returnsSet else { return folded }
       if function.comparison != nil, let dates = Self.comparingDates(folded) { return dates }
       if isNull, !function.traits.contains(.acceptsNull) { return constant(.null, like: folded) }
-      guard function.traits.isDisjoint(with: [.stable, .volatile]) else { return folded }
+      // A user's function must not run before the privileges and the catalog of the plan have been checked.
+      guard function.definition == nil, function.traits.isDisjoint(with: [.stable, .volatile]) else { return folded }
     case .cast: guard isNull || !Cast.isStable(from: folded.arguments[0].type, to: folded.type) else { return folded }
     default: break
     }

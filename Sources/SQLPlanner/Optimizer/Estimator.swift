@@ -35,6 +35,7 @@ struct Estimator {
   var batchLists: [ColumnID: BatchList] = [:]
   /// Records the estimates that depend on literals.
   let literals: LiteralTracker?
+  var disabled: PlanMethods = []
   /// Set while an estimate is repeated for the literals of another statement: the values of the parameters.
   private var parameters: [Datum]?
 
@@ -261,7 +262,8 @@ struct Estimator {
       let rows = self.rows(of: scan) * selectivity(of: scan.access.conditions)
       return scan.access.isPoint && !scan.access.prefix.contains(where: \.isList) ? 1 : max(1, rows)
     case .catalogScan(let scan): return rows(of: scan)
-    case .functions, .workTable, .commonTable: return 100
+    case .functions(let calls, _): return max(calls[0].call.function?.routine?.descriptor.rows ?? 100, 1)
+    case .workTable, .commonTable: return 100
     case .filter(let conditions):
       if case .catalogScan(let scan) = plan.inputs[0].operation, !scan.lookups.isEmpty {
         return max(1, min(input, Self.tableRows * selectivity(of: conditions)))

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSSQLTypes
 
 /// Writes expressions as SQL, in the form that PostgreSQL's `pg_get_expr` uses. Without subqueries, the text can be parsed and
@@ -10,6 +11,8 @@ package struct Deparser {
   /// Whether the text is for the catalog, and so has numbers in place of names.
   var isStored = false
   package var qualifiesColumns = false
+  /// Whether each column belongs to `old` or `new`, and a whole row is written by that name.
+  var isTriggerCondition = false
   /// The expressions to show in place of computed columns. Never iterated.
   package var definitions: [ColumnID: String] = [:]
 
@@ -32,16 +35,17 @@ package struct Deparser {
   }
 
   private func name(ofType expression: Expression) -> String {
-    guard let enumeration = expression.type.enumeration else {
+    guard let object = expression.type.dependency else {
       return expression.type.displayName(modifier: expression.modifier)
     }
     guard isStored else { return context.cachedNames.displayName(expression.type, modifier: -1) }
-    return "\"\(enumeration.descriptor.oid)\"" + (expression.type.isEnum ? "" : "[]")
+    return "\"\(object)\"" + (expression.type.isArrayOfDefinition ? "[]" : "")
   }
 
   package func name(of column: ColumnID) -> String {
-    if isStored, let origin = columns[column].origin { return "\"\(origin.column)\"" }
-    let qualifier = qualifiesColumns ? columns[column].qualifier.map { Quoting.identifier($0) + "." } : nil
+    let isQualified = qualifiesColumns || isTriggerCondition
+    let qualifier = isQualified ? columns[column].qualifier.map { Quoting.identifier($0) + "." } : nil
+    if isStored, let origin = columns[column].origin { return (qualifier ?? "") + "\"\(origin.column)\"" }
     return definitions[column] ?? (qualifier ?? "") + Quoting.identifier(columns[column].name)
   }
 
@@ -54,6 +58,9 @@ package struct Deparser {
       return "(\(try text(operand, within: 9))\(collation.clause))"
     }
     let arguments = expression.arguments
+    if isTriggerCondition, expression.operation == .wholeRow, let id = arguments.last?.column {
+      return (columns[id].qualifier ?? "") + ".*"
+    }
     func operand(_ position: Int) throws -> String { try text(arguments[position], within: 9) }
     func wrapped(_ precedence: Int, _ text: String) -> String { isPretty && precedence > outer ? text : "(\(text))" }
     func infix(_ symbol: String, _ precedence: Int) throws -> String {
@@ -70,12 +77,17 @@ package struct Deparser {
     case .keyword(let keyword):
       return keyword.uppercased() + (expression.modifier >= 0 ? "(\(expression.modifier))" : "")
     case .call(let function) where !function.isOperator:
+      if let routine = function.routine { return try text(of: routine, arguments) }
+      if function.traits.contains(.takesArray), let array = arguments.last {
+        let items: [String] = try arguments.dropLast().map(text) + ["VARIADIC " + text(array)]
+        return "\(Quoting.identifier(function.name))(\(items.joined(separator: ", ")))"
+      }
       if function.name == "extract", let field = arguments[0].constant, !field.isNull,
         field.bytes.allSatisfy(\.isLetter)
       {
         return "EXTRACT(\(field.string) FROM \(try text(arguments[1])))"
       }
-      return "\(Quoting.identifier(function.name))(\(try list(arguments)))"
+      return "\(versionMarker(of: function))\(Quoting.identifier(function.name))(\(try list(arguments)))"
     case .call(let function):
       guard arguments.count == 2 else { return "(\(function.name) \(try operand(0)))" }
       // PostgreSQL has operators for integers of different widths, and so shows no cast.
@@ -85,8 +97,10 @@ package struct Deparser {
       {
         return try text(expression.with(arguments.map { $0.widensInteger ? $0.arguments[0] : $0 }), within: outer)
       }
-      return try infix(function.name, ["+": 6, "-": 6, "*": 7, "/": 7, "%": 7][function.name] ?? 5)
-    case .cast:
+      let symbol = symbol(of: function)
+      return try infix(symbol, ["+": 6, "-": 6, "*": 7, "/": 7, "%": 7][symbol] ?? 5)
+    case .domainCheck where arguments[0].type.oid == expression.type.oid: return try text(arguments[0], within: outer)
+    case .cast, .domainCheck:
       let isBare =
         isPretty && arguments[0].operation != .conditional
         && !(arguments[0].constant != nil && arguments[0].type != .int4)
@@ -109,20 +123,31 @@ package struct Deparser {
     case .coalesce: return "COALESCE(\(try list(arguments)))"
     case .extremum(let isGreatest): return "\(isGreatest ? "GREATEST" : "LEAST")(\(try list(arguments)))"
     case .array: return "ARRAY[\(try list(arguments))]" + (arguments.isEmpty ? "::" + name(ofType: expression) : "")
-    case .row: return "ROW(\(try list(arguments)))"
+    case .row: return "ROW(\(try list(arguments)))" + (expression.type == .record ? "" : "::" + name(ofType: expression))
     case .wholeRow: return "ROW(\(try list(arguments.dropFirst())))"
     case .field(let position):
-      return
-        "(\(try text(arguments[0]))).\(Quoting.identifier(arguments[0].fields.element(wrapping: position)?.name ?? "f\(position + 1)"))"
-    case .element, .slice, .replaceElement:
+      let field = arguments[0].recordFields.element(wrapping: position) ?? Field("f\(position + 1)", .unknown)
+      let name = isStored && arguments[0].type.isComposite ? "\"\(field.id)\"" : Quoting.identifier(field.name)
+      return "(\(try text(arguments[0]))).\(name)"
+    case .element, .slice:
       let array = arguments[0].column == nil ? "(\(try text(arguments[0])))" : try text(arguments[0])
-      let bounds = try arguments.dropFirst().prefix(expression.operation == .slice ? 2 : 1).map(text).joined(
-        separator: ":")
-      return "\(array)[\(bounds)]" + (expression.operation == .replaceElement ? " := \(try text(arguments[2]))" : "")
+      return array + (try subscripts(of: expression))
+    case .replacePart: return "\(try operand(0))[…] := \(try text(arguments[1]))"
     case .arrayComparison(let function, let isAll):
-      return wrapped(5, "\(try operand(0)) \(function.name) \(isAll ? "ALL" : "ANY") (\(try text(arguments[1])))")
+      return wrapped(5, "\(try operand(0)) \(symbol(of: function)) \(isAll ? "ALL" : "ANY") (\(try text(arguments[1])))")
     case .subquery: return "(SubPlan)"
     }
+  }
+
+  private func subscripts(of expression: Expression) throws -> String {
+    let operands = Array(expression.arguments.dropFirst())
+    guard expression.operation == .slice else { return try operands.map { "[\(try text($0))]" }.joined() }
+    func bound(_ value: Expression, omitted: Int32) throws -> String {
+      value.constant == .integer(omitted) ? "" : try text(value)
+    }
+    return try stride(from: 0, to: operands.count, by: 2).map { (start: Int) -> String in
+      "[\(try bound(operands[start], omitted: .min)):\(try bound(operands[start + 1], omitted: .max))]"
+    }.joined()
   }
 
   private func literal(_ value: Datum, _ expression: Expression) throws -> String {
@@ -140,8 +165,15 @@ package struct Deparser {
   /// The text does not depend on settings or on names.
   private func storedText(_ value: Datum, _ type: SQLType) throws -> [UInt8] {
     if type.isFloat { return FloatText.format(value.float, as: type, extraDigits: 1) }
+    // Release 1.0 knows this configuration only by its name.
+    if type == .regconfig, value.int == OID.simpleConfiguration { return Array("simple".utf8) }
     if type.isEnum || type.isOID && type != .regtype && type != .regnamespace { return Array(String(value.int).utf8) }
-    guard type.enumeration != nil, case .array(var array) = value else {
+    if type.hasStoredLiterals {
+      var bytes: [UInt8] = []
+      try StoredFormat.append(value, as: type, to: &bytes)
+      return Array(Hex.encode(bytes[...]).utf8)
+    }
+    guard type.element?.isEnum == true, case .array(var array) = value else {
       return try TextFormat.format(value, as: type, StandardStyleContext(context))
     }
     array.elementType = .int8

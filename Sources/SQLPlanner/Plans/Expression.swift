@@ -9,6 +9,14 @@ package struct Expression: Equatable {
     package static func == (a: Constant, b: Constant) -> Bool { a.value.isIdentical(to: b.value) }
   }
 
+  /// Leads from a value to a part of it.
+  package enum Step: Equatable {
+    case field(position: Int)
+    /// An element of an array, or a member of a `jsonb` document.
+    case element(operands: Int)
+    case slice(operands: Int)
+  }
+
   package enum Operation: Equatable {
     case constant(Constant)
     case column(ColumnID)
@@ -32,8 +40,12 @@ package struct Expression: Equatable {
     /// The row of an item in FROM. The first argument is null if an outer join has found no row, and the others are the fields.
     case wholeRow
     case field(Int)
-    /// The arguments are an array and a subscript; an array and two bounds; an array, a subscript and a new element.
-    case element, slice, replaceElement
+    /// The arguments are an array and its subscripts, or two bounds for each dimension. An omitted bound is a limit of `Int32`.
+    case element, slice
+    /// The arguments are a value, the new value of a part of it, and the subscripts of all steps that lead to that part.
+    case replacePart([Step])
+    /// Gives the argument the expression's type, after checking the domains in that (`FunctionContext.conform`).
+    case domainCheck
     /// Compares the first argument with the elements of the second.
     case arrayComparison(Function, isAll: Bool)
     /// For ANY and ALL, the argument is the comparison, which refers to the subquery's columns.
@@ -104,6 +116,11 @@ package struct Expression: Equatable {
   @inline(never) package var subquery: Subquery? {
     if case .subquery(let subquery) = operation { subquery } else { nil }
   }
+
+  /// The fields of a composite value, or those of an anonymous record if they are known.
+  package var recordFields: [Field] { type.fields ?? fields }
+  /// For an array constructor: whether its arguments are arrays, to which it adds a dimension.
+  package var stacksArrays: Bool { arguments.first?.type == type }
 
   /// The column whose values this expression returns unchanged.
   var underlyingColumn: ColumnID? { withoutCasts.column }
@@ -180,7 +197,7 @@ package struct Expression: Equatable {
     default: break
     }
     // Folding raises the errors of constants in any case.
-    if !contains(where: { $0.column != nil }), isImmutable { return true }
+    if !contains(where: { $0.column != nil || $0.function?.definition != nil }), isImmutable { return true }
     let isSafe: Bool =
       switch operation {
       case .and, .or, .not, .isNull, .isTruth, .isDistinct, .conditional, .coalesce: true
@@ -218,7 +235,7 @@ package struct Expression: Equatable {
     }
     return conditions.contains { given in
       guard given != self, given.function?.comparison != nil else { return given == self }
-      if operation == .isNull(isNegated: true) {
+      if operation == .isNull(isNegated: true), !arguments[0].type.isRow {
         return given.arguments.contains { $0.withoutCasts == arguments[0].withoutCasts }
       }
       guard let (operand, wanted, bound) = comparisonWithConstant,
@@ -261,6 +278,8 @@ package final class Subquery: Equatable {
   let height: Int32
   /// The number of expressions that share one execution for each row. It exceeds 1 in `SET (a, b) = (SELECT …)`.
   package var usesPerRow = 1
+  /// For ARRAY: the type of the column.
+  package var itemType = SQLType.text
 
   init(_ kind: Kind, _ plan: Plan, columns: [ColumnID]) {
     self.kind = kind

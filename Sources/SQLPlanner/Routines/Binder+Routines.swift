@@ -38,7 +38,7 @@ extension Binder {
 
   /// Records the dependency on a routine, and the privileges that calling it needs.
   func noteUse(of routine: RoutineDescriptor, at location: Int) {
-    noteRoutine(routine.volatility)
+    if routine.language != .c { noteRoutine(routine.volatility) }
     // A stored expression is often bound without being evaluated. The invoker checks the privilege if it is.
     guard !isBindingStored else { return }
     if view == nil { references.append(.init(location: location, oid: routine.oid)) }
@@ -57,7 +57,8 @@ extension Binder {
 
   func call(_ routine: BoundRoutine, _ inputs: [Expression]) throws -> Expression {
     let aggregate = try routine.descriptor.aggregate.map { try UserAggregate($0, of: routine.descriptor, self) }
-    let function = Function(routine, aggregate: aggregate, invoker: context.routineInvoker)
+    let builtIn = context.functions.implementation(of: routine.declared)
+    let function = Function(routine, aggregate: aggregate, builtIn: builtIn, invoker: context.routineInvoker)
     var call = Expression(.call(function), inputs, type: routine.descriptor.result)
     call.fields = routine.fields
     return call
@@ -94,13 +95,15 @@ extension Function {
   package var displayName: String { routine?.descriptor.name ?? name }
 
   /// The optimizer and the executor recognize built-in functions by their names, so the name is one that none of them has.
-  fileprivate convenience init(_ routine: BoundRoutine, aggregate: UserAggregate?, invoker: any RoutineInvoker) {
+  fileprivate convenience init(_ routine: BoundRoutine, aggregate: UserAggregate?, builtIn: Function?, invoker: any RoutineInvoker) {
     let descriptor = routine.descriptor
-    var traits: Traits = descriptor.isStrict ? [] : .acceptsNull
+    var traits: Traits = descriptor.isStrict || builtIn != nil ? [] : .acceptsNull
     if descriptor.volatility == .stable { traits.insert(.stable) }
     if descriptor.volatility == .volatile { traits.insert(.volatile) }
     let body: Body
-    if let aggregate {
+    if let builtIn {
+      body = builtIn.body
+    } else if let aggregate {
       body = .aggregate { aggregate.makeAccumulator() }
     } else if descriptor.returnsSet {
       body = .rows(fields: []) { call in

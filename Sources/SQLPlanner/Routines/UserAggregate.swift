@@ -82,7 +82,9 @@ struct UserAggregate: Sendable {
       binder.noteRoutine(declared.volatility)
       let polymorphism = try Polymorphism(parameters: declared.inputTypes, arguments: types)
       let actual = try declared.mappingTypes(polymorphism.actualType)
-      call = try binder.call(BoundRoutine(actual, declared: declared), arguments)
+      if types.elementsEqual(actual.inputTypes, by: { Cast.preservesValues(from: $0, to: $1) }) {
+        call = try binder.call(BoundRoutine(actual, declared: declared), arguments)
+      }
     }
     guard let call, let function = call.function, case .scalar(let body) = function.body, call.type == result,
       call.arguments.allSatisfy({ $0.withoutCasts.constant != nil })

@@ -110,6 +110,7 @@ package struct PolicyEditor {
     try change(&list)
     if isRestrictive { restrict() }
     guard list != policy.list(of: object) else { return }
+    guard !object.isTemporary else { throw SQLError.unsupported("changing the privileges on a temporary object") }
     let isRemoved = object.defaultsSchema != nil && list == AccessList(initialFor: object, owner: list.owner)
     try write(object.key, isRemoved ? nil : .init(list: list), isRestrictive: isRestrictive)
   }
@@ -145,6 +146,7 @@ package struct ObjectAccess {
 
   /// Applies the owner's default privileges, and records the owner if the object has no descriptor for that.
   package func created(_ object: Securable, schema: OID? = nil, owner: String) throws {
+    guard !object.isTemporary else { return }
     let policy = try session.access.currentPolicy()
     let database = session.transaction.database
     let sources = ([nil] + (schema.map { [$0] } ?? [])).map {
@@ -158,9 +160,10 @@ package struct ObjectAccess {
       list.items = []
       for item in sources.flatMap({ editor.policy.list(of: $0).items }) { list.add(item) }
     }
-    // A node with the earlier policy has no list for the object, and so assumes that the owner has all privileges.
+    // A node with the earlier policy has no list for the object, and so assumes the initial privileges.
     let ownPrivileges = Privileges(list.items.filter { $0.grantee == owner }.map(\.privileges))
-    let isRestrictive = ownPrivileges != object.kind.privileges || list.mentions(PredefinedRole.audited.rawValue)
+    let publicPrivileges = Privileges(list.items.filter { $0.grantee == AccessList.Item.everyone }.map(\.privileges))
+    let isRestrictive = !publicPrivileges.isSuperset(of: object.publicPrivileges) || ownPrivileges != object.kind.privileges || list.mentions(PredefinedRole.audited.rawValue)
     try editor.write(object.key, .init(list: list), isRestrictive: isRestrictive)
   }
 
@@ -180,13 +183,16 @@ package struct ObjectAccess {
     return list.owner
   }
 
-  /// Also removes the lists of what a database contained, and the default privileges of a schema.
+  /// Also removes the settings of a database and the lists of what it contained, and the default privileges of a schema.
   package func dropped(_ object: Securable, schema: OID? = nil) throws {
     func keys(in policy: AccessPolicy) -> [String] {
       guard object.kind == .database || schema != nil else { return policy[object.key] == nil ? [] : [object.key] }
-      return policy.lists.filter { key, list in
+      var keys: [String] = policy.lists.filter { key, list in
         list.database == object.database && (schema == nil || key == object.key || list.defaultsSchema == schema)
       }.map(\.key)
+      guard object.kind == .database else { return keys }
+      keys += policy.sessionDefaults.filter { $0.database == object.database }.map(\.key)
+      return keys + [DatabaseProperties.key(of: object.database)].filter { policy[$0] != nil }
     }
     guard try !keys(in: session.access.currentPolicy()).isEmpty else { return }
     let editor = try PolicyEditor(session)

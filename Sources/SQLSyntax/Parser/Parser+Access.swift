@@ -63,7 +63,7 @@ extension Parser {
         throw SQLError.invalidParameter("parameter \"audit_log\" requires a Boolean value")
       }
       return .setAuditing(isOn)
-    default: return nil
+    default: return try propertyChange(pointer)
     }
   }
 
@@ -131,6 +131,15 @@ extension Parser {
   }
 
   private static func target(_ grant: PgQuery__GrantStmt) throws -> Syntax.Grant.Target {
+    if isRoutine(grant.objtype) {
+      return try grant.targtype == PG_QUERY__GRANT_TARGET_TYPE__ACL_TARGET_ALL_IN_SCHEMA
+        ? .allRoutines(routineKind(grant.objtype), schemas: words(grant.n_objects, grant.objects))
+        : .routines(routineNames(grant.n_objects, grant.objects, grant.objtype))
+    }
+    let areDomains = grant.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_DOMAIN
+    if areDomains || grant.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TYPE {
+      return .types(try nodes(grant.n_objects, grant.objects).map { try name(items($0).map(word)) }, areDomains: areDomains)
+    }
     let kind = try securableKind(grant)
     if kind == .database { return .databases(try words(grant.n_objects, grant.objects)) }
     if kind == .schema { return .schemas(try words(grant.n_objects, grant.objects)) }

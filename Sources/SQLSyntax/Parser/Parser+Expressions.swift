@@ -99,7 +99,7 @@ extension Parser {
 
   private static func operatorName(_ count: Int, _ items: NodeList, _ location: Int32) throws -> String {
     let name = try name(words(count, items), at: location)
-    guard name.schema ?? "pg_catalog" == "pg_catalog" else {
+    guard name.schema ?? "pg_catalog" == "pg_catalog" || BuiltInExtension.hasOperator(name.name) else {
       throw SQLError(.undefinedFunction, "operator does not exist: \(name.description)", at: Int(location))
     }
     return name.name
@@ -140,14 +140,14 @@ extension Parser {
       otherwise: try optionalExpression(conditional.defresult))
   }
 
-  private static func call(_ call: PgQuery__FuncCall) throws -> Syntax.Call {
-    guard call.func_variadic == 0 else { throw unsupported("VARIADIC", call.location) }
-    return Syntax.Call(
-      name: try name(words(call.n_funcname, call.funcname), at: call.location),
-      arguments: try expressions(call.n_args, call.args),
+  static func call(_ call: PgQuery__FuncCall) throws -> Syntax.Call {
+    var result = Syntax.Call(
+      name: try name(words(call.n_funcname, call.funcname), at: call.location), arguments: [],
       hasStar: call.agg_star != 0, isDistinct: call.agg_distinct != 0, isWithinGroup: call.agg_within_group != 0,
       order: try sortKeys(call.n_agg_order, call.agg_order), filter: try optionalExpression(call.agg_filter),
       window: try call.over.map { try window($0.pointee) })
+    try addArguments(of: call, to: &result)
+    return result
   }
 
   private static func keyword(_ keyword: PgQuery__SQLValueFunction) throws -> Kind {
@@ -171,18 +171,12 @@ extension Parser {
   }
 
   private static func indirection(_ indirection: PgQuery__AIndirection) throws -> Syntax.Expression {
-    guard indirection.n_indirection <= SQLLimits.depthMax / 10 else { throw SQLError.tooComplex }
     var value = try expression(indirection.arg)
-    for step in nodes(indirection.n_indirection, indirection.indirection) {
-      guard step.pointee.node_case == PG_QUERY__NODE__NODE_A_INDICES else {
-        value.kind = .field(value, step.pointee.node_case == PG_QUERY__NODE__NODE_A_STAR ? nil : try word(step))
-        continue
+    for step in try path(indirection.n_indirection, indirection.indirection) {
+      switch step {
+      case .field(let name): value.kind = .field(value, name)
+      case .subscripts(let subscripts): value.kind = .subscripts(value, subscripts)
       }
-      let indices = step.pointee.a_indices.pointee
-      value.kind =
-        indices.is_slice != 0
-        ? .slice(value, lower: try optionalExpression(indices.lidx), upper: try optionalExpression(indices.uidx))
-        : .element(value, index: try expression(indices.uidx))
     }
     return value
   }

@@ -57,6 +57,10 @@ package enum Parser {
     return try (0..<tree.pointee.n_stmts).compactMap { tree.pointee.stmts[$0]?.pointee }.map { raw in
       let source = text.dropFirst(Int(raw.stmt_location)).prefix(raw.stmt_len == 0 ? text.count : Int(raw.stmt_len))
       do {
+        if raw.stmt.pointee.node_case == PG_QUERY__NODE__NODE_CREATE_FUNCTION_STMT {
+          let create = raw.stmt.pointee.create_function_stmt.pointee
+          return (.definition(.routine(try createRoutine(create, source: source))), source)
+        }
         guard raw.stmt.pointee.node_case == PG_QUERY__NODE__NODE_VIEW_STMT else {
           return (try statement(raw.stmt), source)
         }
@@ -160,12 +164,10 @@ package enum Parser {
 
   static func name(_ relation: UnsafeMutablePointer<PgQuery__RangeVar>) throws -> Syntax.Name {
     let relation = relation.pointee
-    guard string(relation.relpersistence) ?? "p" == "p" else {
-      throw unsupported("a temporary or unlogged table", relation.location)
-    }
-    return Syntax.Name(
+    let name = Syntax.Name(
       catalog: string(relation.catalogname), schema: string(relation.schemaname), name: string(relation.relname) ?? "",
       location: Int(relation.location))
+    return string(relation.relpersistence) == "t" ? try name.inTemporarySchema() : name
   }
 
   static func names(_ count: Int, _ items: NodeList) throws -> [Syntax.Name] {

@@ -32,7 +32,11 @@ extension Syntax {
       case relations([Name], areSequences: Bool)
       /// ALL TABLES or ALL SEQUENCES IN SCHEMA.
       case contents(schemas: [String], areSequences: Bool)
+      case routines([RoutineName])
+      /// ALL FUNCTIONS or ALL PROCEDURES IN SCHEMA, or ALL ROUTINES for nil.
+      case allRoutines(RoutineKind?, schemas: [String])
       case schemas([String])
+      case types([Name], areDomains: Bool)
       case databases([String])
       /// ALTER DEFAULT PRIVILEGES. No owners mean the current role, and no schemas mean all.
       case defaults(SecurableKind, owners: [RoleName], schemas: [String])
@@ -48,7 +52,36 @@ extension Syntax {
     package var cascades: Bool
   }
 
+  /// Nil stands for an option that was not written.
+  package struct DatabaseOptions: Sendable {
+    package var isTemplate: Bool?
+    package var allowsConnections: Bool?
+  }
+
+  package struct NewDatabase: Sendable {
+    package var name: String
+    package var owner = RoleName.current
+    package var template: String?
+    /// Nil for the locale of the template.
+    package var collate: String?
+    package var ctype: String?
+    package var options = DatabaseOptions()
+  }
+
+  /// The SET or RESET clause of ALTER ROLE or ALTER DATABASE.
+  package enum DefaultChange: Sendable {
+    case set(String, values: [String])
+    case setFromCurrent(String)
+    /// Nil stands for ALL.
+    case reset(String?)
+  }
+
   package enum AccessChange: Sendable {
+    /// Nil stands for all roles, or for all databases.
+    indirect case changeDefault(DefaultChange, role: RoleName?, database: String?, tag: String)
+    case alterDatabase(String, DatabaseOptions)
+    case commentOnDatabase(String, String?)
+    case commentOnRole(String, String?)
     case createRole(String, canLogIn: Bool, [RoleOption])
     case alterRole(RoleName, [RoleOption])
     case dropRoles([RoleName], ifExists: Bool)
@@ -71,7 +104,9 @@ extension Syntax {
       case .grant(let grant):
         if case .defaults = grant.target { return "ALTER DEFAULT PRIVILEGES" }
         return grant.isGrant ? "GRANT" : "REVOKE"
-      case .setDatabaseOwner: return "ALTER DATABASE"
+      case .changeDefault(_, _, _, let tag): return tag
+      case .commentOnDatabase, .commentOnRole: return "COMMENT"
+      case .setDatabaseOwner, .alterDatabase: return "ALTER DATABASE"
       case .reassignOwned: return "REASSIGN OWNED"
       case .dropOwned: return "DROP OWNED"
       case .setAuditing, .setAuditOption: return "ALTER SYSTEM"
@@ -92,16 +127,18 @@ package struct Privileges: OptionSet, Hashable, Codable, Sendable {
   package static let delete = Privileges(rawValue: 1 << 3)
   package static let truncate = Privileges(rawValue: 1 << 4)
   package static let references = Privileges(rawValue: 1 << 5)
-  static let trigger = Privileges(rawValue: 1 << 6)
+  package static let trigger = Privileges(rawValue: 1 << 6)
   package static let usage = Privileges(rawValue: 1 << 7)
   package static let create = Privileges(rawValue: 1 << 8)
   package static let temporary = Privileges(rawValue: 1 << 9)
   package static let connect = Privileges(rawValue: 1 << 10)
+  package static let execute = Privileges(rawValue: 1 << 11)
 
   /// Each privilege with its keyword and its letter in an access list, in PostgreSQL's order.
   package static let all: [(privilege: Privileges, name: String, letter: Character)] = [
     (.insert, "INSERT", "a"), (.select, "SELECT", "r"), (.update, "UPDATE", "w"), (.delete, "DELETE", "d"),
-    (.truncate, "TRUNCATE", "D"), (.references, "REFERENCES", "x"), (.trigger, "TRIGGER", "t"), (.usage, "USAGE", "U"),
+    (.truncate, "TRUNCATE", "D"), (.references, "REFERENCES", "x"), (.trigger, "TRIGGER", "t"), 
+    (.execute, "EXECUTE", "X"), (.usage, "USAGE", "U"),
     (.create, "CREATE", "C"), (.temporary, "TEMPORARY", "T"), (.connect, "CONNECT", "c"),
   ]
 
@@ -117,7 +154,9 @@ package struct Privileges: OptionSet, Hashable, Codable, Sendable {
 
 /// The kinds of objects on which privileges can be granted.
 package enum SecurableKind: String, Codable, Sendable {
-  case database, schema, table, view, sequence
+  case database, schema, table, view, sequence, type
+  /// Any routine. Needs cluster version 2.
+  case function
 
   /// The privileges that exist for this kind.
   package var privileges: Privileges {
@@ -126,6 +165,8 @@ package enum SecurableKind: String, Codable, Sendable {
     case .schema: [.usage, .create]
     case .table, .view: [.insert, .select, .update, .delete, .truncate, .references, .trigger]
     case .sequence: [.select, .update, .usage]
+    case .type: [.usage]
+    case .function: .execute
     }
   }
 }

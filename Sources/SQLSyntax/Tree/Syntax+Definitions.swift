@@ -3,7 +3,7 @@ import FSSQLTypes
 // The statements that change the schema.
 
 extension Syntax {
-  package enum ObjectKind: String, Sendable { case table, index, sequence, schema, view, type }
+  package enum ObjectKind: String, Sendable { case table, index, sequence, schema, view, type, domain }
 
   /// An object, or a column or a constraint of one.
   package struct Object: Sendable {
@@ -27,25 +27,31 @@ extension Syntax {
   }
 
   package enum Definition: Sendable {
-    case createTable(Name, [Column], [Constraint], ifNotExists: Bool)
+    case createTable(Name, [Column], [Like], [Constraint], ifNotExists: Bool)
     case createTableAs(Name, columns: [String], Query, hasData: Bool, ifNotExists: Bool)
     case alterTable(Name, [TableChange], ifExists: Bool)
+    indirect case createWithHints(Definition, Name, [HintChange])
+    indirect case alterHints(Object, [HintChange])
     case createIndex(Index, table: Name, isConcurrent: Bool, ifNotExists: Bool)
     case reindex(Object, isConcurrent: Bool)
     case createSequence(Name, [Option], ifNotExists: Bool)
     case alterSequence(Name, [Option], ifExists: Bool)
-    case createView(Name, columns: [String], text: String, replaces: Bool)
+    case createView(Name, columns: [String], text: String, CheckOption?, replaces: Bool)
     case createEnum(Name, labels: [String])
     case alterEnum(Name, EnumChange)
+    case type(TypeDefinition)
+    indirect case routine(RoutineDefinition)
+    indirect case addOn(AddOnDefinition)
     /// Without a name, the schema is named after its owner.
     case createSchema(String?, owner: RoleName, ifNotExists: Bool)
+    case trigger(TriggerCommand)
     case rename(Object, to: String)
     case setSchema(Object, String)
     case setOwner(Object, RoleName)
     case comment(Object, String?)
     case drop(ObjectKind, [Name], ifExists: Bool, cascades: Bool, isConcurrent: Bool)
     case truncate([Name], restartsIdentity: Bool, cascades: Bool)
-    case createDatabase(String, owner: RoleName, DatabaseLocale)
+    indirect case createDatabase(NewDatabase)
     case dropDatabase(String, ifExists: Bool, forces: Bool)
   }
 
@@ -56,11 +62,41 @@ extension Syntax {
     package var isNotNull: Bool?
     package var defaultValue: Expression?
     package var identity: Identity?
+    package var compression: String?
+    /// The expression of a generated column.
+    package var generation: Expression?
+  }
+
+  /// LIKE in CREATE TABLE.
+  package struct Like: Sendable {
+    /// The raw values are the grammar's. There are no extended statistics to copy.
+    package enum Part: UInt32, Sendable {
+      case comments = 1
+      case compression = 2
+      case constraints = 4
+      case defaults = 8
+      case generated = 16
+      case identity = 32
+      case indexes = 64
+      case storage = 256
+    }
+
+    package var source: Name
+    /// The number of columns that are written out before the clause.
+    package var position: Int
+    var parts: UInt32
+
+    package func includes(_ part: Part) -> Bool { parts & part.rawValue != 0 }
   }
 
   package struct Identity: Sendable {
     package var isAlways: Bool
     package var options: [Option]
+
+    package init(isAlways: Bool, options: [Option]) {
+      self.isAlways = isAlways
+      self.options = options
+    }
   }
 
   package struct IndexColumn: Sendable {
@@ -80,6 +116,7 @@ extension Syntax {
     package var nullsAreDistinct = true
     package var included: [Name] = []
     package var predicate: Expression?
+    package var parameters: [StorageParameter] = []
   }
 
   package struct ForeignKey: Sendable {
@@ -122,6 +159,8 @@ extension Syntax {
     case addIndexConstraint(IndexConstraint)
     case dropConstraint(String, ifExists: Bool, cascades: Bool)
     case validateConstraint(String)
+    case hint(HintChange)
+    case setTriggerMode(TriggerSelection, TriggerMode)
     case alterConstraint(String, isDeferrable: Bool, isInitiallyDeferred: Bool)
   }
 
@@ -138,6 +177,7 @@ extension Syntax {
     /// The option `generated` is the character code of `a` or `d`. The others belong to the sequence.
     case setIdentity([Option])
     case dropIdentity(ifExists: Bool)
+    case dropExpression(ifExists: Bool)
   }
 
   package enum EnumChange: Sendable {
@@ -152,6 +192,8 @@ extension Syntax.Definition {
     case .createTable: "CREATE TABLE"
     case .createTableAs: "CREATE TABLE AS"
     case .alterTable: "ALTER TABLE"
+    case .createWithHints(let creation, _, _): creation.tag
+    case .alterHints(let object, _): "ALTER " + object.kind.rawValue.uppercased()
     case .createIndex: "CREATE INDEX"
     case .reindex: "REINDEX"
     case .createSequence: "CREATE SEQUENCE"
@@ -159,9 +201,13 @@ extension Syntax.Definition {
     case .createView: "CREATE VIEW"
     case .createEnum: "CREATE TYPE"
     case .alterEnum: "ALTER TYPE"
+    case .type(let definition): definition.tag
+    case .routine(let definition): definition.tag
+    case .addOn(let definition): definition.tag
     case .createSchema: "CREATE SCHEMA"
     case .rename(let object, _), .setSchema(let object, _), .setOwner(let object, _):
       "ALTER " + object.kind.rawValue.uppercased()
+    case .trigger(let command): command.tag
     case .comment: "COMMENT"
     case .drop(let kind, _, _, _, _): "DROP " + kind.rawValue.uppercased()
     case .truncate: "TRUNCATE TABLE"
@@ -173,7 +219,7 @@ extension Syntax.Definition {
   /// Whether the statement removes objects or rows, and so is admitted on a full disk.
   package var freesSpace: Bool {
     switch self {
-    case .drop, .dropDatabase, .truncate: true
+    case .drop, .dropDatabase, .routine(.drop), .truncate: true
     default: false
     }
   }
@@ -192,6 +238,10 @@ package enum IndexMethod: String, Codable, Sendable {
   case btree, hash
   /// An inverted index.
   case gin
+  /// Stored like `gin`, and therefore only for `tsvector` and trigrams. Needs cluster version 2.
+  case gist
+
+  package var isInverted: Bool { self == .gin || self == .gist }
 }
 
 /// What a foreign key does when a referenced row changes.
@@ -222,4 +272,12 @@ package struct ForeignKeyOptions: Codable, Sendable {
     self.isDeferrable = isDeferrable
     self.isInitiallyDeferred = isInitiallyDeferred
   }
+}
+
+/// Whose conditions a row must satisfy if it is written through a view. The raw values are stored in the catalog.
+package enum CheckOption: String, Codable, Sendable {
+  /// The view's own.
+  case local
+  /// Also those of the views below it.
+  case cascaded
 }

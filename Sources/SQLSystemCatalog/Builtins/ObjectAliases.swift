@@ -51,7 +51,7 @@ struct ObjectAliases {
         Quoting.identifier($0.name)
       }
     case .regproc, .regprocedure, .regoper, .regoperator:
-      guard let routine = Self.routine(oid, as: type) else { return nil }
+      guard let routine = Self.routine(oid, as: type) else { return try nameOfUserRoutine(oid, as: type) }
       let name = type.namesOperator ? routine.name : Quoting.identifier(routine.name)
       guard type == .regprocedure || type == .regoperator else {
         return Self.routines(named: routine.name, as: type).count > 1 ? "pg_catalog." + name : name
@@ -111,15 +111,33 @@ struct ObjectAliases {
     let kind = type.namesOperator ? "operator" : "function"
     guard name.schema != SchemaDescriptor.information.name else { throw SQLError.unsupported("the \(kind) \(text)") }
     let all = name.schema ?? "pg_catalog" == "pg_catalog" ? Self.routines(named: name.name, as: type) : []
-    let matches = all.filter { inputs == nil || $0.inputs == inputs }
+    let own = try type.namesOperator ? [] : userRoutines(named: name)
+    let visible = own + all.filter { builtIn in !own.contains { $0.inputs == builtIn.inputs } }
+    let matches = visible.filter { inputs == nil || $0.inputs == inputs }
     guard let match = matches.first else {
       throw SQLError(
         .undefinedFunction,
         type.namesOperator ? "operator does not exist: \(text)" : "function \"\(text)\" does not exist")
     }
     guard matches.count == 1 else { throw SQLError(.ambiguousFunction, "more than one \(kind) named \"\(text)\"") }
-    guard Self.routine(match.oid, as: type) != nil else { throw SQLError.unsupported("the \(kind) \(text)") }
+    guard own.contains(where: { $0.oid == match.oid }) || Self.routine(match.oid, as: type) != nil else { throw SQLError.unsupported("the \(kind) \(text)") }
     return match.oid
+  }
+
+  /// Leaves out the routines that others hide.
+  private func userRoutines(named name: Syntax.Name) throws -> [Routine] {
+    let names = try session.names()
+    return try names.routines(named: name).filter { name.schema != nil || names.isVisible($0) }.map {
+      Routine(oid: $0.oid, name: $0.name, inputs: $0.inputOIDs)
+    }
+  }
+
+  private func nameOfUserRoutine(_ oid: OID, as type: SQLType) throws -> String? {
+    let names = try session.names()
+    guard !type.namesOperator, let routine = names.catalog.routine(oid) else { return nil }
+    guard type == .regproc else { return names.signature(routine) }
+    let namesakes = try userRoutines(named: Syntax.Name(name: routine.name)) + Self.routines(named: routine.name, as: type)
+    return names.displayName(routine, isQualified: namesakes.count > 1)
   }
 
   /// Returns an implemented function or operator.

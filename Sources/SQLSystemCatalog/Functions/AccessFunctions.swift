@@ -8,7 +8,9 @@ import FSSQLTypes
 
 extension FunctionTable {
   mutating func addAccessFunctions() {
-    for kind in [SecurableKind.table, .sequence, .schema, .database] {
+    let grant = [Field("grantor", .oid), Field("grantee", .oid), Field("privilege_type", .text), Field("is_grantable", .bool)]
+    addRows("aclexplode", [.textArray], .record, fields: grant) { try $0[0].array.elements.flatMap(Self.explode) }
+    for kind in [SecurableKind.table, .sequence, .schema, .database, .type, .function] {
       addInquiry("has_\(kind.rawValue)_privilege") { principal, value, type, request, session in
         guard let object = try Securable.find(kind, value, type, session) else { return nil }
         let name = request.hasSuffix(Self.grantOption) ? String(request.dropLast(Self.grantOption.count)) : request
@@ -28,6 +30,16 @@ extension FunctionTable {
           : !principal.grantor(of: privilege, on: object).privileges.isEmpty
       }
     }
+    addInquiry("has_language_privilege") { principal, value, type, request, _ in
+      let language = BuiltInLanguage.allCases.first { type == .oid ? $0.rawValue == value.int : $0.name == value.string }
+      guard language != nil || type == .oid else {
+        throw SQLError(.undefinedObject, "language \"\(value.string)\" does not exist")
+      }
+      guard request == "usage" || request == "usage" + Self.grantOption else {
+        throw SQLError.invalidParameter("unrecognized privilege type: \"\(request)\"")
+      }
+      return language.map { _ in principal.isSuperuser || request == "usage" }
+    }
     addInquiry("pg_has_role") { principal, value, type, request, session in
       guard let role = try principal.policy.role(value, type) else { return nil }
       let adminOptions = ["usage", "member"].flatMap { [$0 + Self.grantOption, $0 + " with admin option"] }
@@ -37,6 +49,32 @@ extension FunctionTable {
       }
       return principal.inherits(role.name, in: session.database.oid)
         || request == "member" && principal.isMember(of: role.name)
+    }
+  }
+
+  /// Returns a row for each privilege of an item such as `alice=r*w/admin`. Throws 22P02.
+  private static func explode(_ item: Datum) throws -> [[Datum]] {
+    var parts: [[UInt8]] = [[]]
+    var isQuoted = false
+    var rest = (item.isNull ? [] : item.bytes)[...]
+    while let byte = rest.popFirst() {
+      if byte.is("\""), isQuoted, rest.first == byte {
+        parts[parts.count - 1].append(rest.removeFirst())
+      } else if byte.is("\"") {
+        isQuoted.toggle()
+      } else if !isQuoted, byte.is("=") || byte.is("/"), parts.count < 3 {
+        parts.append([])
+      } else {
+        parts[parts.count - 1].append(byte)
+      }
+    }
+    guard parts.count == 3 else { throw SQLError(.invalidTextRepresentation, "invalid input syntax for type aclitem") }
+    let letters = String(utf8: parts[1])
+    let grantee: Datum = parts[0].isEmpty ? .int(0) : SystemView.roleOID(String(utf8: parts[0]))
+    let grantor = SystemView.roleOID(String(utf8: parts[2]))
+    return Privileges.all.filter { letters.contains($0.letter) }.map { privilege -> [Datum] in
+      let isGrantable = letters.drop { $0 != privilege.letter }.dropFirst().first == "*"
+      return [grantor, grantee, .text(privilege.name), .bool(isGrantable)]
     }
   }
 
@@ -97,6 +135,17 @@ extension Securable {
       let schema = type == .oid ? names.catalog.schema(OID(value.int)) : names.catalog.schema(named: value.string)
       found = schema.map(session.securable)
       state = .invalidSchemaName
+    case .function:
+      let oid = try type == .oid ? OID(value.int) : session.oid(named: value.string, as: .regprocedure)
+      let builtIn = ImplementedBuiltins.function(oid).map {
+        RoutineDescriptor(
+          oid: oid, schema: SchemaDescriptor.system.oid, name: $0.name, owner: Role.administratorName, kind: .function,
+          language: .sql, source: "")
+      }
+      return (builtIn ?? names.catalog.routine(oid)).map { Securable($0, in: session.transaction.database) }
+    case .type:
+      let oid = try type == .oid ? OID(value.int) : session.oid(named: value.string, as: .regtype)
+      return names.catalog.type(oid).map { Securable($0, in: session.transaction.database) }
     case .table, .view, .sequence:
       let relation =
         try type == .oid ? names.catalog.relation(OID(value.int)) : names.relation(Syntax.Name(text: value.string))

@@ -14,7 +14,7 @@ extension FunctionTable {
   mutating func addCatalogFunctions() {
     add("format_type", [.oid, .int4], .text, [.stable, .acceptsNull]) { call in
       guard !call[0].isNull else { return .null }
-      let names = call.oid < 16_384 ? nil : try call.session.names()
+      let names = call.oid < SQLType.citext.oid ? nil : try call.session.names()
       guard let type = names?.catalog.type(call.oid) ?? SQLType(oid: call.oid) else {
         return .text(call.oid == 0 ? "-" : PostgresBuiltins.type(call.oid)?.displayName ?? "???")
       }
@@ -32,20 +32,27 @@ extension FunctionTable {
         { return .null }
       }
     }
+    add("pg_ts_config_is_visible pg_ts_dict_is_visible", [.oid], .bool, .stable) { call in
+      let names = try call.session.names()
+      return names.catalog.addOn(call.oid).map { .bool(names.isVisible($0)) } ?? .null
+    }
     add("pg_table_is_visible", [.oid], .bool, .stable) { call in
       let names = try call.session.names()
+      if let type = names.catalog.compositeType(withRelation: call.oid).flatMap({ names.catalog.stored.userType($0.oid) }) {
+        return .bool(names.isVisible(type))
+      }
       return names.catalog.relation(call.oid).map { .bool(names.isVisible($0)) } ?? .null
     }
     add("pg_type_is_visible", [.oid], .bool, .stable) { call in
       guard !ImplementedBuiltins.hasType(call.oid) else { return .bool(true) }
       let names = try call.session.names()
-      return names.catalog.type(call.oid).map { .bool($0.enumeration.map(names.isVisible) ?? true) } ?? .null
+      if let provider = names.catalog.type(call.oid)?.provider { return .bool(names.reaches(provider)) }
+      return names.catalog.type(call.oid).map { .bool($0.definition.map(names.isVisible) ?? true) } ?? .null
     }
     addVisibilityOfBuiltInObjects()
     add("pg_get_userbyid", [.oid], .name, .stable) { call in
       .text(try call.view().roleName(call[0]) ?? "unknown (OID=\(call.oid))")
     }
-    addEncodings()
     add("pg_tablespace_location", [.oid], .text, .stable) { call in
       guard call.oid == 0 || call.oid == SystemTable.defaultTablespace else {
         throw SQLError(.undefinedObject, "tablespace with OID \(call.oid) does not exist")
@@ -53,9 +60,14 @@ extension FunctionTable {
       return .text("")
     }
     addKeywords()
+    addIndexProperties()
     addInformationSchemaFunctions()
     addDefinitions()
-    add("obj_description shobj_description", [.oid, .name], .text, .stable, optional: 1) { call in
+    add("shobj_description", [.oid, .name], .text, .stable) { call in
+      let comments = try call.view().sharedComments(in: SystemTable.descriptors.named(call[1].string)?.oid ?? 0)
+      return comments.first { $0.object == call.oid }.map { .text($0.text) } ?? .null
+    }
+    add("obj_description", [.oid, .name], .text, .stable, optional: 1) { call in
       let list = call.optional(1).map { name in SystemTable.descriptors.named(name.string)?.oid ?? 0 }
       var view = try call.view()
       view.sources = RowSources(view.catalog, only: Set(view.catalog.sources(ofPart: call.oid)))
@@ -65,15 +77,18 @@ extension FunctionTable {
       return comment.map { .text($0.text) } ?? .null
     }
     add("col_description", [.oid, .int4], .text, .stable) { call in
-      let comment = try call.session.names().catalog.relation(call.oid)?.columns.first { $0.id == call[1].int }?.comment
+      let catalog = try call.session.names().catalog
+      let columns = catalog.relation(call.oid)?.columns ?? catalog.compositeType(withRelation: call.oid)?.columns
+      let comment = columns?.first { $0.id == call[1].int }?.comment
       return comment.map(Datum.text) ?? .null
     }
     add("acldefault", [.byte, .oid], .textArray, .stable) { call in
       let privileges =
-        ["r": "arwdDxt", "s": "rwU", "n": "UC", "d": "CTc", "t": "C", "L": "rw"][call[0].string] ?? "U"
+        ["r": "arwdDxt", "s": "rwU", "n": "UC", "d": "CTc", "t": "C", "L": "rw", "f": "X"][call[0].string] ?? "U"
       let owner = try call.view().roleName(call[1]) ?? String(call[1].int)
       let held = Privileges(Privileges.all.filter { privileges.contains($0.letter) }.map(\.privilege))
-      return .list([.text(AccessList.Item(grantee: owner, grantor: owner, privileges: held).text)], of: .text)
+      let grantees = ["f", "l", "T"].contains(call[0].string) ? [AccessList.Item.everyone, owner] : [owner]
+      return .list(grantees.map { .text(AccessList.Item(grantee: $0, grantor: owner, privileges: held).text) }, of: .text)
     }
     addRows(
       "pg_options_to_table", [.textArray], .record, fields: [Field("option_name", .text), Field("option_value", .text)]
@@ -83,9 +98,12 @@ extension FunctionTable {
         return [.text(String(parts[0])), parts.count == 2 ? .text(String(parts[1])) : .null]
       }
     }
-    // There are no triggers, partitions, publications or extended statistics.
-    add("pg_get_triggerdef", [.oid, .bool], .text, .stable, optional: 1) { _ in .null }
+    // There are no partitions, publications or extended statistics.
     addRows("pg_partition_ancestors", [.regclass], .regclass, fields: [Field("relid", .regclass)]) { _ in [] }
+    let tree = [Field("relid", .regclass), Field("parentrelid", .regclass), Field("isleaf", .bool), Field("level", .int4)]
+    addRows("pg_partition_tree", [.regclass], .record, fields: tree) { _ in [] }
+    add("pg_partition_root", [.regclass], .regclass) { _ in .null }
+    add("pg_get_partkeydef pg_get_partition_constraintdef pg_get_statisticsobjdef", [.oid], .text, .stable) { _ in .null }
     add("pg_get_statisticsobjdef_columns", [.oid], .text, .stable) { _ in .null }
     add("pg_relation_is_publishable", [.regclass], .bool, .stable) { _ in .bool(false) }
   }
@@ -94,26 +112,11 @@ extension FunctionTable {
   private mutating func addVisibilityOfBuiltInObjects() {
     let kinds: [(name: String, oids: @Sendable () -> [OID])] = [
       ("collation", { Collation.allCases.map(\.oid) }), ("opclass", { OperatorClass.listed.map(\.oid) }),
-      ("opfamily", { OperatorClass.listed.map(\.oid) }), ("ts_config", { [TextSearchOID.configuration] }),
-      ("ts_dict", { [TextSearchOID.dictionary] }), ("ts_parser", { [TextSearchOID.parser] }),
-      ("ts_template", { [TextSearchOID.template] }), ("conversion", { [] }), ("statistics_obj", { [] }),
+      ("opfamily", { OperatorClass.listed.map(\.oid) }), ("ts_parser", { [BuiltInAddOns.parser] }),
+      ("ts_template", { DictionaryDefinition.Template.allCases.map(\.oid) }), ("conversion", { [] }), ("statistics_obj", { [] }),
     ]
     for kind in kinds {
       add("pg_\(kind.name)_is_visible", [.oid], .bool, .stable) { kind.oids().contains($0.oid) ? .bool(true) : .null }
-    }
-  }
-
-  private mutating func addEncodings() {
-    let otherEncoding = SQLError.unsupported("an encoding other than UTF8")
-    // PostgreSQL numbers its 42 encodings from 0.
-    add("pg_encoding_to_char", [.int4], .name, .stable) { call in
-      guard (0..<42).contains(call[0].int) else { return .text("") }
-      guard call[0] == SystemTable.utf8Encoding else { throw otherEncoding }
-      return .text("UTF8")
-    }
-    add("pg_char_to_encoding", [.name], .int4, .stable) { call in
-      guard EncodingName.isUTF8(call[0].string) else { throw otherEncoding }
-      return SystemTable.utf8Encoding
     }
   }
 
@@ -138,6 +141,18 @@ extension FunctionTable {
   }
 
   private mutating func addInformationSchemaFunctions() {
+    let measures = [
+      "character_maximum_length", "character_octet_length", "numeric_precision", "numeric_precision_radix", "numeric_scale",
+      "datetime_precision",
+    ]
+    for (name, column) in zip(Self.informationSchemaNames.dropFirst(), measures) {
+      add(name, [.oid, .int4], .int4, .stable) { call in
+        guard let type = SQLType(oid: call.oid),
+          let value = try InformationSchema(call.view()).dimensions(type, Int32(call[1].int))[column]
+        else { return .null }
+        return try .checked(value.int, as: .int4)
+      }
+    }
     addRows("_pg_expandarray", [.anyArray], .record, fields: [Field("x", .anyElement), Field("n", .int4)]) { call in
       call[0].array.elements.enumerated().map { [$1, .integer($0 + 1)] }
     }
@@ -153,6 +168,8 @@ extension FunctionTable {
     add("pg_get_expr", [.text, .oid, .bool], .text, .stable, optional: 1) { call in
       let view = try call.view()
       let stored = StoredExpression(text: call[0].string)
+      // `pg_proc.proargdefaults` and the expressions of domains have the text that is shown.
+      guard call[1].int != 0, call[1].int != SystemOID.type else { return call[0] }
       guard let table = view.catalog.table(OID(call[1].int)) else { return .null }
       return .text(try view.printer.display(stored, in: table, isPretty: call.optional(2)?.isTrue ?? false))
     }

@@ -6,20 +6,27 @@ import FSSQLTypes
 
 extension FunctionTable {
   mutating func addRoutineFunctions() {
-    addDescription("pg_get_function_arguments") { $0.argumentList(withDefaults: true) }
-    addDescription("pg_get_function_identity_arguments") { $0.argumentList(withDefaults: false) }
-    addDescription("pg_get_function_result") { $0.resultText }
-    addDescription("pg_get_functiondef") { try $0.definition() }
+    for (name, withDefaults) in [("pg_get_function_arguments", true), ("pg_get_function_identity_arguments", false)] {
+      addDescription(
+        name, { $0.argumentList(withDefaults: withDefaults) }, { try $0.argumentList(withDefaults: withDefaults) })
+    }
+    addDescription("pg_get_function_result", { $0.resultText }, { $0.result })
+    addDescription("pg_get_functiondef", { try $0.definition() }, { try $0.definition() })
     // No built-in function is written in SQL.
-    addDescription("pg_get_function_sqlbody") { _ in nil }
+    addDescription("pg_get_function_sqlbody", { _ in nil }, { try $0.standardBody() })
     add("pg_get_function_arg_default", [.oid, .int4], .text, .stable) { call in
+      if let printer = try RoutinePrinter(call) {
+        return try printer.defaultValue(at: call[1].index - 1).map(Datum.text) ?? .null
+      }
       let parameters = ImplementedBuiltins.function(OID(call[0].int))?.parameters ?? []
       guard parameters.indices.contains(call[1].index - 1) else { return .null }
       return parameters[call[1].index - 1].defaultValue.map(Datum.text) ?? .null
     }
-    // All functions and operators are in `pg_catalog`, which is always searched.
-    add("pg_function_is_visible", [.oid], .bool, .stable) {
-      ImplementedBuiltins.function(OID($0[0].int)) == nil ? .null : .bool(true)
+    // All built-in functions and operators are in `pg_catalog`, which is always searched.
+    add("pg_function_is_visible", [.oid], .bool, .stable) { call in
+      guard ImplementedBuiltins.function(OID(call[0].int)) == nil else { return .bool(true) }
+      let names = try call.session.names()
+      return names.catalog.routine(OID(call[0].int)).map { .bool(names.isVisible($0)) } ?? .null
     }
     add("pg_operator_is_visible", [.oid], .bool, .stable) {
       ImplementedBuiltins.operator(OID($0[0].int)) == nil ? .null : .bool(true)
@@ -32,11 +39,22 @@ extension FunctionTable {
 
   /// Adds a function of a function's OID. Its result is null if there is no such function.
   private mutating func addDescription(
-    _ name: String, _ describe: @escaping @Sendable (PostgresFunction) throws -> String?
+    _ name: String, _ describe: @escaping @Sendable (PostgresFunction) throws -> String?,
+    _ describeRoutine: @escaping @Sendable (RoutinePrinter) throws -> String?
   ) {
-    add(name, [.oid], .text, .stable) {
-      try ImplementedBuiltins.function(OID($0[0].int)).flatMap(describe).map(Datum.text) ?? .null
+    add(name, [.oid], .text, .stable) { call in
+      if let printer = try RoutinePrinter(call) { return try describeRoutine(printer).map(Datum.text) ?? .null }
+      return try ImplementedBuiltins.function(OID(call[0].int)).flatMap(describe).map(Datum.text) ?? .null
     }
+  }
+}
+
+extension RoutinePrinter {
+  /// Returns nil unless the first argument is the OID of a user's routine.
+  fileprivate init?(_ call: Call) throws {
+    let view = SystemView(session: call.session, names: try call.session.names())
+    guard let routine = view.catalog.routine(OID(call[0].int)) else { return nil }
+    self.init(routine, view)
   }
 }
 

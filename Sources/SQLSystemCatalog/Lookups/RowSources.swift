@@ -13,8 +13,16 @@ struct RowSources {
     self.oids = oids?.sorted()
   }
 
+  var builtInAddOns: [AddOnDescriptor] { oids?.compactMap { BuiltInAddOns.find($0) } ?? BuiltInAddOns.all }
+  var addOns: [AddOnDescriptor] { oids?.compactMap { $0 < 16_384 ? nil : catalog.addOn($0) } ?? catalog.stored.addOns }
   var schemas: [SchemaDescriptor] { oids?.compactMap { catalog.schema($0) } ?? catalog.stored.schemas }
-  var enums: [EnumType] { oids?.compactMap { catalog.stored.enumeration($0) } ?? catalog.stored.enums }
+  /// The enum types, composite types and domains.
+  var types: [UserType] { oids?.compactMap { catalog.stored.userType($0) }.filter { !$0.isRowType } ?? catalog.stored.types }
+  var typeDescriptors: [TypeDescriptor] { types.compactMap { catalog.typeDescriptor($0.oid) } }
+  var domains: [TypeDescriptor] { typeDescriptors.filter { $0.kind == .domain } }
+  var compositeTypes: [TypeDescriptor] { typeDescriptors.filter { $0.kind == .composite } }
+  var rowTypes: [UserType] { userRelations.compactMap { catalog.rowType(of: $0).definition } }
+  var routines: [RoutineDescriptor] { oids?.compactMap { catalog.routine($0) } ?? catalog.routines }
 
   var systemTables: [SystemTableDescriptor] {
     oids?.compactMap(SystemTable.descriptors.withOID) ?? SystemTable.descriptors.all

@@ -3,13 +3,15 @@ import FSSQLTypes
 
 /// The meaning of a key column of a system table, by which a value leads to the objects whose rows can have it.
 ///
-/// Every row that is not built in is computed from one *source*: a relation, an enum type or a schema. The source of a row about
+/// Every row that is not built in is computed from one *source*: a relation, a type or a schema. The source of a row about
 /// a constraint or a default is its table. A key may find too many sources, but must never miss one.
 enum SystemKey {
   /// The OID of the source, which has one row.
   case source
   /// The OID of the source, which has a row for each of its columns, indexes or constraints.
   case parent
+  /// Like `parent`, but the rows of other sources have zero.
+  case optionalParent
   /// The OID of the source, or of one of its indexes, constraints or defaults, or of its array type.
   case part
   /// The OID of a table or an index that the source has, or to which a foreign key of the source refers. Zero stands for none.
@@ -21,7 +23,7 @@ enum SystemKey {
   /// The OID or the name of the schema of the source, which is a relation.
   case containingSchema, containingSchemaName
   /// The name of the source.
-  case relationName, schemaName, typeName
+  case relationName, schemaName, typeName, routineName
   /// The name of a part of the source.
   case indexName, constraintName
   /// The name of the source, or of a table to which a foreign key of the source refers.
@@ -30,7 +32,8 @@ enum SystemKey {
   var reach: SystemTableDescriptor.Key.Reach {
     switch self {
     case .source, .part, .schemaName, .typeName: .one
-    case .parent, .referenced, .dependency, .relationName, .indexName, .constraintName, .referencedName: .few
+    case .parent, .optionalParent, .referenced, .dependency, .relationName, .indexName, .constraintName, .referencedName: .few
+    case .routineName: .few
     case .objectClass, .containingSchema, .containingSchemaName: .many
     }
   }
@@ -40,7 +43,8 @@ enum SystemKey {
   func sources(of value: Datum, in catalog: CatalogSnapshot) -> [OID]? {
     var oid: OID { OID(truncatingIfNeeded: value.int) }
     switch self {
-    case .source, .parent: return [oid]
+    case .source, .parent: return [catalog.compositeType(withRelation: oid)?.oid ?? oid]
+    case .optionalParent: return oid == 0 ? nil : [oid]
     case .part: return ColumnDefaults.numberedOIDs.contains(oid) ? nil : catalog.sources(ofPart: oid)
     case .referenced: return oid == 0 ? nil : catalog.withReferencingTables(catalog.sources(ofPart: oid))
     case .dependency: return catalog.sources(dependingOn: oid)
@@ -49,25 +53,30 @@ enum SystemKey {
     case .containingSchemaName:
       return catalog.schema(named: value.string).map { catalog.relationOIDs(in: $0.oid) } ?? []
     case .relationName: return catalog.relationOIDs(named: value.string)
+    case .routineName: return catalog.routines(named: value.string).map { $0.oid }
     case .schemaName: return catalog.schema(named: value.string).map { [$0.oid] } ?? []
-    case .typeName: return catalog.enumOIDs(named: value.string)
+    case .typeName: return catalog.typeSources(named: value.string)
     case .indexName: return catalog.relationOIDs(named: value.string).flatMap(catalog.sources(ofPart:))
     case .constraintName:
       let tables = catalog.tables(withConstraintNamed: value.string).map { $0.oid }
-      return tables + (NotNullName.table(in: value.string).map { [$0] } ?? [])
+      let domains = catalog.types(withConstraintNamed: value.string).map { $0.oid }
+      return tables + domains + (NotNullName.table(in: value.string).map { [$0] } ?? [])
     case .referencedName: return catalog.withReferencingTables(catalog.relationOIDs(named: value.string))
     }
   }
 }
 
 extension CatalogSnapshot {
-  /// Returns the OID itself, and that of the table or the enum type to which the object belongs.
+  /// Returns the OID itself, and that of the table or the type to which the object belongs.
   func sources(ofPart oid: OID) -> [OID] {
+    if oid < 16_384, let provider = ProvidedObject.all.first(where: { $0.oid == oid })?.provider { return [provider.oid] }
+    if let relation = self.owner(ofTrigger: oid) { return [oid, relation.identity.oid] }
     if let relation = relation(oid) {
       guard case .index(_, let table) = relation else { return [oid] }
       return [oid, table.oid]
     }
-    let owner = table(withConstraint: oid)?.oid ?? type(oid)?.enumeration?.descriptor.oid
+    if let type = domain(withConstraint: oid) ?? compositeType(withRelation: oid) { return [oid, type.oid] }
+    let owner = table(withConstraint: oid)?.oid ?? type(oid)?.dependency
     return [oid, owner ?? ColumnDefaults.table(of: oid)].compactMap { $0 }
   }
 
@@ -75,30 +84,35 @@ extension CatalogSnapshot {
     oids + oids.flatMap { table($0)?.referencedBy ?? [] }
   }
 
-  /// Returns nil for a schema or an enum type, on which objects of all kinds depend.
+  /// Returns nil for a schema or a type, on which objects of all kinds depend.
   fileprivate func sources(dependingOn oid: OID) -> [OID]? {
-    guard schema(oid) == nil, type(oid)?.enumeration == nil else { return nil }
+    guard schema(oid) == nil, type(oid)?.dependency == nil, addOn(oid) == nil else { return nil }
     var found = withReferencingTables(sources(ofPart: oid))
     found += tables(using: oid).map { $0.oid }
+    found += types(using: oid).map { $0.oid }
     found += views(using: oid).map { $0.oid }
+    found += relations(withTriggersUsing: oid).map { $0.identity.oid }
+    found += routines(using: oid).map { $0.oid }
     found += sequences(ownedBy: oid).map { $0.oid }
     return found
   }
 
   fileprivate func relationOIDs(in schema: OID) -> [OID] {
-    context.systemTables.all.filter { $0.schema == schema }.map { $0.oid }
-      + relations(in: schema).map { $0.identity.oid }
+    let system: [OID] = context.systemTables.all.filter { $0.schema == schema }.map { $0.oid }
+    let types: [OID] = stored.types(in: schema).map { $0.oid }
+    return system + types + relations(in: schema).map { $0.identity.oid }
   }
 
+  /// Types share their names with relations, and a composite type is listed as one.
   fileprivate func relationOIDs(named name: String) -> [OID] {
-    (context.systemTables.named(name).map { [$0.oid] } ?? []) + relations(named: name).map { $0.identity.oid }
+    let system: [OID] = context.systemTables.named(name).map { [$0.oid] } ?? []
+    let declared: [OID] = types(named: name).map { $0.oid }
+    return system + declared + relations(named: name).map { $0.identity.oid }
   }
 
   /// The name may also be that of the array type.
-  fileprivate func enumOIDs(named name: String) -> [OID] {
-    stored.enums.filter { SQLType($0).name == name || SQLType($0, isArray: true).name == name }.map {
-      $0.descriptor.oid
-    }
+  fileprivate func typeSources(named name: String) -> [OID] {
+    relationOIDs(named: name) + (name.hasPrefix("_") ? relationOIDs(named: String(name.dropFirst())) : [])
   }
 }
 

@@ -1,4 +1,5 @@
 import FSSQLCatalog
+import FSSQLSyntax
 import FSSQLTypes
 
 /// The rows of `pg_depend`: the dependencies among the objects that users have created.
@@ -14,6 +15,8 @@ struct Dependencies {
     case automatic = "a"
     /// The dependent object is part of the referenced one.
     case `internal` = "i"
+    /// The dependent object is a member of the referenced extension.
+    case member = "e"
   }
 
   /// An object, or one of a relation's columns.
@@ -27,14 +30,18 @@ struct Dependencies {
       Address(list: SystemOID.relation, oid: oid, column: column)
     }
     static func type(_ oid: OID) -> Address { Address(list: SystemOID.type, oid: oid) }
+    static func routine(_ oid: OID) -> Address { Address(list: SystemOID.routine, oid: oid) }
     static func constraint(_ oid: OID) -> Address { Address(list: SystemOID.constraint, oid: oid) }
+    static func addOn(_ addOn: AddOnDescriptor) -> Address { Address(list: addOn.kind.list, oid: addOn.oid) }
     static func schema(_ oid: OID) -> Address { Address(list: SystemOID.namespace, oid: oid) }
   }
 
   /// The system tables that list the objects on either side of a dependency.
-  static let classes = [
+  static let classes: [OID] = [
+    AddOnKind.extension.list, AddOnKind.configuration.list, AddOnKind.dictionary.list, SystemOID.operatorClass,
+    SystemOID.operatorFamily, SystemOID.template,
     SystemOID.type, SystemOID.relation, SystemOID.defaultValue, SystemOID.constraint, SystemOID.namespace,
-    SystemOID.rule,
+    SystemOID.rule, SystemOID.trigger, SystemOID.routine,
   ]
 
   private let catalog: CatalogSnapshot
@@ -42,16 +49,22 @@ struct Dependencies {
 
   init(_ view: SystemView) {
     catalog = view.catalog
-    for type in view.sources.enums.map(\.descriptor) {
-      add(.type(type.oid), on: .schema(type.schema))
+    for type in view.sources.types + view.sources.rowTypes {
+      add(.type(type.oid), on: type.isRowType ? .relation(type.object) : .schema(type.schema), type.isRowType ? .internal : .normal)
       add(.type(type.oid + 1), on: .type(type.oid), .internal)
     }
+    for type in view.sources.typeDescriptors { add(type) }
     for sequence in view.sources.sequences { add(sequence) }
     for table in view.sources.tables { add(table) }
     for stored in view.sources.views { add(stored) }
+    for (trigger, relation) in view.triggers { add(trigger, of: relation.identity.oid) }
+    for routine in view.sources.routines { add(routine) }
+    for addOn in view.sources.addOns { add(addOn) }
     for entry in view.defaults {
       let address = Address(list: SystemOID.defaultValue, oid: entry.oid)
-      add(address, on: .relation(entry.table, column: entry.column), .automatic)
+      let isGenerated = catalog.table(entry.table)?.column(entry.column).generation != nil
+      add(address, on: .relation(entry.table, column: entry.column), isGenerated ? .internal : .automatic)
+      for column in entry.value.columns { add(address, on: .relation(entry.table, column: column)) }
       add(address, onObjects: entry.value.objects)
     }
   }
@@ -71,16 +84,53 @@ struct Dependencies {
     }
   }
 
-  /// Each object is a type or a relation.
+  /// Each object is an add-on, a routine, a type or a relation.
   private mutating func add(_ dependent: Address, onObjects objects: [OID]) {
-    for oid in objects { add(dependent, on: catalog.type(oid) == nil ? .relation(oid) : .type(oid)) }
+    for oid in objects {
+      let other: Address = catalog.routine(oid) != nil ? .routine(oid) : catalog.type(oid) != nil ? .type(oid) : .relation(oid)
+      add(dependent, on: catalog.addOn(oid).map(Address.addOn) ?? other)
+    }
+  }
+
+  private mutating func add(_ addOn: AddOnDescriptor) {
+    if addOn.schema != SchemaDescriptor.system.oid { add(.addOn(addOn), on: .schema(addOn.schema)) }
+    add(.addOn(addOn), onObjects: addOn.dependencies.filter { $0 != addOn.extensionOID })
+    add(member: .addOn(addOn), of: addOn.extensionOID)
+    for object in ProvidedObject.all where object.provider?.oid == addOn.oid {
+      add(member: Address(list: object.list, oid: object.oid), of: addOn.oid)
+    }
+  }
+
+  private mutating func add(member: Address, of extensionOID: OID?) {
+    if let extensionOID { add(member, on: Address(list: AddOnKind.extension.list, oid: extensionOID), .member) }
   }
 
   private mutating func addSchemaAndTypes(of relation: Relation) {
     let identity = relation.identity
     add(.relation(identity.oid), on: .schema(identity.schema))
-    for column in relation.columns where column.type.enumeration != nil {
+    for column in relation.columns where column.type.dependency != nil {
       add(.relation(identity.oid, column: column.id), on: .type(column.type.oid))
+    }
+  }
+
+  private mutating func add(_ routine: RoutineDescriptor) {
+    let address = Address.routine(routine.oid)
+    add(address, on: .schema(routine.schema))
+    add(member: address, of: routine.extensionOID)
+    for oid in Set(routine.types.filter { $0.dependency != nil }.map { $0.oid }).sorted() { add(address, on: .type(oid)) }
+    add(address, onObjects: Set(routine.usedObjects).sorted())
+  }
+
+  private mutating func add(_ type: TypeDescriptor) {
+    if type.kind == .composite { add(.relation(type.relationOID), on: .type(type.oid), .internal) }
+    for column in type.columns {
+      let address: Address = type.kind == .domain ? .type(type.oid) : .relation(type.relationOID, column: column.id)
+      if column.type.dependency != nil { add(address, on: .type(column.type.oid)) }
+      add(address, onObjects: column.defaultValue?.objects ?? [])
+    }
+    for check in type.checks {
+      add(.constraint(check.oid), on: .type(type.oid), .automatic)
+      add(.constraint(check.oid), onObjects: check.expression.objects)
     }
   }
 
@@ -97,7 +147,7 @@ struct Dependencies {
       if let constraint = index.constraint { add(.relation(index.oid), on: .constraint(constraint), .internal) }
       let dependent = index.constraint.map(Address.constraint) ?? .relation(index.oid)
       add(dependent, onColumns: index.usedColumns, of: table.oid, .automatic)
-      add(dependent, onObjects: index.expressions.flatMap(\.objects))
+      add(dependent, onObjects: index.usedObjects)
     }
     for check in table.checks {
       add(.constraint(check.oid), onColumns: check.expression.columns, of: table.oid, .automatic)
@@ -109,6 +159,18 @@ struct Dependencies {
       add(.constraint(key.oid), onColumns: key.parentColumns, of: key.parent)
       add(.constraint(key.oid), on: .relation(key.parentIndex))
     }
+  }
+
+  private mutating func add(_ trigger: TriggerDescriptor, of relation: OID) {
+    let address = Address(list: SystemOID.trigger, oid: trigger.oid)
+    let referenced = trigger.constraint?.referencedTable
+    add(address, on: .relation(relation), .automatic)
+    add(address, onObjects: trigger.usedObjects.filter { $0 != referenced })
+    for column in trigger.usedColumns { add(address, on: .relation(relation, column: column)) }
+    if let referenced { add(address, on: .relation(referenced), .automatic) }
+    guard let constraint = trigger.constraint else { return }
+    add(.constraint(constraint.oid), on: address, .internal)
+    add(.constraint(constraint.oid), on: .relation(relation), .automatic)
   }
 
   /// A view depends on what it reads through its rule, which has the view's OID.

@@ -6,15 +6,15 @@ import FSSQLTypes
 
 extension SystemTable {
   static let accessTables: [SystemTable] = [
-    SystemTable("pg_authid") { try $0.policy.roles.map { roleRow($0, password: $0.password?.text) } },
+    SystemTable("pg_authid") { view in try view.policy.roles.map { try roleRow($0, password: $0.password?.text, view) } },
     SystemTable("pg_roles", oid: 12_000) { view in
-      try view.policy.roles.map { roleRow($0, password: $0.password == nil ? nil : hiddenPassword) }
+      try view.policy.roles.map { try roleRow($0, password: $0.password == nil ? nil : hiddenPassword, view) }
     },
-    SystemTable("pg_shadow") {
-      try $0.policy.roles.filter(\.canLogIn).map { userRow($0, password: $0.password?.text) }
+    SystemTable("pg_shadow") { view in
+      try view.policy.roles.filter(\.canLogIn).map { try userRow($0, password: $0.password?.text, view) }
     },
     SystemTable("pg_user", oid: 12_050) { view in
-      try view.policy.roles.filter(\.canLogIn).map { userRow($0, password: hiddenPassword) }
+      try view.policy.roles.filter(\.canLogIn).map { try userRow($0, password: hiddenPassword, view) }
     },
     SystemTable("pg_group", rows: groups),
     SystemTable("pg_auth_members") { view in
@@ -33,7 +33,7 @@ extension SystemTable {
         [
           "oid": .integer(0x5000_0000 + number), "defaclrole": SystemView.roleOID(list.owner),
           "defaclnamespace": .integer(list.defaultsSchema ?? 0),
-          "defaclobjtype": .text(list.kind == .table ? "r" : list.kind == .sequence ? "S" : "n"),
+          "defaclobjtype": .text(list.kind == .table ? "r" : list.kind == .function ? "f" : list.kind == .type ? "T" : list.kind == .sequence ? "S" : "n"),
           "defaclacl": list.datum,
         ]
       }
@@ -43,8 +43,9 @@ extension SystemTable {
 
   private static let hiddenPassword = "********"
 
-  private static func roleRow(_ role: Role, password: String?) -> Row {
+  private static func roleRow(_ role: Role, password: String?, _ view: SystemView) throws -> Row {
     [
+      "rolconfig": SessionDefaults(database: 0, role: role.name, in: try view.policy).datum,
       "oid": SystemView.roleOID(role.name), "rolname": .text(role.name), "rolsuper": .bool(role.isSuperuser),
       "rolinherit": .bool(role.inherits), "rolcreaterole": .bool(role.createsRoles),
       "rolcreatedb": .bool(role.createsDatabases), "rolcanlogin": .bool(role.canLogIn), "rolconnlimit": .int(-1),
@@ -52,8 +53,9 @@ extension SystemTable {
     ]
   }
 
-  private static func userRow(_ role: Role, password: String?) -> Row {
+  private static func userRow(_ role: Role, password: String?, _ view: SystemView) throws -> Row {
     [
+      "useconfig": SessionDefaults(database: 0, role: role.name, in: try view.policy).datum,
       "usename": .text(role.name), "usesysid": SystemView.roleOID(role.name),
       "usecreatedb": .bool(role.createsDatabases), "usesuper": .bool(role.isSuperuser),
       "passwd": password.map(Datum.text) ?? .null, "valuntil": role.validUntil.map(Datum.int) ?? .null,
@@ -106,7 +108,7 @@ extension SystemView {
 
   /// Returns nil unless this is a built-in object that starts with more than the default privileges of its kind.
   static func initialAccessList(of object: Securable) -> Datum? {
-    guard !object.publicPrivileges.isEmpty, let owner = object.owner else { return nil }
+    guard !object.publicPrivileges.isEmpty, object.kind != .function, object.kind != .type, let owner = object.owner else { return nil }
     return AccessList(initialFor: object, owner: owner).datum
   }
 }

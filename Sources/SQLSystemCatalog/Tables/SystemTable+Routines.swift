@@ -1,13 +1,17 @@
 import FSSQLCatalog
 import FSSQLTypes
 
-// The system tables that describe functions, operators, casts and languages. All of these are built in.
+// The system tables that describe functions, operators, casts and languages.
 
 extension SystemTable {
-  private static let internalLanguage: OID = 12
-
   static let routineTables: [SystemTable] = [
-    builtIn("pg_proc") { _ in ImplementedBuiltins.functions.map(functionRow) },
+    SystemTable(
+      "pg_proc", keys: ["oid": .source, "proname": .routineName],
+      builtInRows: { _ in ImplementedBuiltins.functions.map(functionRow) },
+      rows: { view in
+        let routines = view.sources.routines
+        return try routines.isEmpty ? [] : routines.map(RoutineListing(view).row)
+      }),
     builtIn("pg_operator") { _ in ImplementedBuiltins.operators.map(operatorRow) },
     builtIn("pg_cast") { _ in
       ImplementedBuiltins.casts.map { cast -> Row in
@@ -18,10 +22,12 @@ extension SystemTable {
         ]
       }
     },
-    // These are the languages that no PostgreSQL can drop. PL/pgSQL is not listed, because clients take its row as support.
     builtIn("pg_language") { _ in
-      [(internalLanguage, "internal"), (13, "c"), (14, "sql")].map { oid, name -> Row in
-        ["oid": .integer(oid), "lanname": .text(name), "lanowner": owner, "lanpltrusted": .bool(name == "sql")]
+      BuiltInLanguage.allCases.map { language -> Row in
+        [
+          "oid": .integer(language.rawValue), "lanname": .text(language.name), "lanowner": owner,
+          "lanispl": .bool(language == .plpgsql), "lanpltrusted": .bool(language.isTrusted),
+        ]
       }
     },
   ]
@@ -31,13 +37,13 @@ extension SystemTable {
     SystemTable(name, builtInRows: rows) { _ in [] }
   }
 
-  private static func functionRow(_ function: PostgresFunction) -> Row {
+  static func functionRow(_ function: PostgresFunction) -> Row {
     let parameters = function.parameters
     let inputs = function.inputs.map { Datum.integer($0.type) }
     let defaults = parameters.compactMap(\.defaultValue)
     var row: Row = [
       "oid": .integer(function.oid), "proname": .text(function.name),
-      "pronamespace": .integer(SchemaDescriptor.system.oid), "proowner": owner, "prolang": .integer(internalLanguage),
+      "pronamespace": .integer(SchemaDescriptor.system.oid), "proowner": owner, "prolang": .integer(BuiltInLanguage.internal.rawValue),
       "procost": .float(Double(function.cost)), "prorows": .float(Double(function.rows)),
       "provariadic": .integer(function.variadic), "prokind": .text(function.kind),
       "proleakproof": .bool(function.isLeakproof), "proisstrict": .bool(function.isStrict),

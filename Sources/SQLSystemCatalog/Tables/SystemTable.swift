@@ -24,7 +24,7 @@ package final class SystemTable: Sendable {
   private let builtInRows = SessionMutex<BuiltInRows?>(nil)
 
   static let all: [SystemTable] = [
-    relationTables, typeTables, indexingTables, clusterTables, accessTables, emptyTables, views, informationSchema,
+    relationTables, typeTables, indexingTables, addOnTables, clusterTables, accessTables, emptyTables, views, informationSchema,
     usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, routineTables,
     RoutineListing.tables,
   ].flatMap { $0 }
@@ -161,5 +161,8 @@ enum SystemOID {
   static let constraint: OID = 2606
   static let namespace: OID = 2615
   static let rule: OID = 2618
+  static let operatorClass: OID = 2616
+  static let operatorFamily: OID = 2753
+  static let template: OID = 3764
   static let trigger: OID = 2620
 }

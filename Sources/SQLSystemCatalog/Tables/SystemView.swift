@@ -10,6 +10,8 @@ package struct SystemView {
   package let names: NameResolver
   /// The objects that are to be described.
   var sources: RowSources
+  /// The columns that the query uses. A table may leave out others that are expensive.
+  var wantedColumns: [String] = []
 
   package init(session: SessionState, names: NameResolver) {
     self.session = session
@@ -29,11 +31,24 @@ package struct SystemView {
       if let text { comments.append((object, list, column, text)) }
     }
     for schema in sources.schemas { add(schema.comment, schema.oid, SystemOID.namespace) }
-    for type in sources.enums { add(type.descriptor.comment, type.descriptor.oid, SystemOID.type) }
+    for case .enumeration(let type) in sources.types.map({ $0.kind }) {
+      add(type.descriptor.comment, type.descriptor.oid, SystemOID.type)
+    }
+    for type in sources.typeDescriptors {
+      add(type.comment, type.oid, SystemOID.type)
+      for column in type.columns { add(column.comment, type.relationOID, SystemOID.relation, column: column.id) }
+      for check in type.checks { add(check.comment, check.oid, SystemOID.constraint) }
+    }
+    for addOn in sources.builtInAddOns + sources.addOns { add(addOn.comment, addOn.oid, addOn.kind.list) }
+    for routine in sources.routines { add(routine.comment, routine.oid, SystemOID.routine) }
     for relation in sources.userRelations {
       add(relation.comment, relation.identity.oid, SystemOID.relation)
       for column in relation.columns {
         add(column.comment, relation.identity.oid, SystemOID.relation, column: column.id)
+      }
+      for trigger in relation.triggers {
+        add(trigger.comment, trigger.oid, SystemOID.trigger)
+        if let constraint = trigger.constraint { add(constraint.comment, constraint.oid, SystemOID.constraint) }
       }
       guard case .table(let table) = relation else { continue }
       for index in table.allIndexes { add(index.constraintComment, index.constraint ?? 0, SystemOID.constraint) }
@@ -95,7 +110,7 @@ package struct SystemView {
   func definition(_ index: IndexDescriptor, of table: TableDescriptor, isPretty: Bool = false) throws -> String {
     let columns = try zip(printer.keys(of: index, in: table, isPretty: isPretty), index.columns).map { key, column in
       let nulls = column.nullsFirst == column.isDescending ? "" : column.nullsFirst ? " NULLS FIRST" : " NULLS LAST"
-      let options = (column.operatorClass.map { " " + $0 } ?? "") + (column.isDescending ? " DESC" : "") + nulls
+      let options = (column.operatorClass.map { " " + names.qualifier(for: column.extensionOID.flatMap(BuiltInExtension.init(oid:))) + $0 } ?? "") + (column.isDescending ? " DESC" : "") + nulls
       return try key.text + collateClause(of: column, in: table) + options
     }
     let predicate = try index.predicate.map { " WHERE " + (try printer.display($0, in: table, isPretty: isPretty)) }
@@ -103,14 +118,20 @@ package struct SystemView {
       "CREATE \(index.isUnique ? "UNIQUE " : "")INDEX \(Quoting.identifier(index.name))",
       " ON \(names.displayName(.table(table), isQualified: !isPretty))",
       " USING \(index.method.rawValue) (\(columns.joined(separator: ", ")))",
-      includeClause(index, of: table), index.nullsAreDistinct ? "" : " NULLS NOT DISTINCT", predicate ?? "",
+      includeClause(index, of: table), index.nullsAreDistinct ? "" : " NULLS NOT DISTINCT", index.hints?.withClause ?? "", predicate ?? "",
     ].joined()
   }
 
   func constraintDefinition(_ oid: OID, isPretty: Bool) throws -> String? {
+    if let domain = catalog.domain(withConstraint: oid), let check = domain.checks.first(where: { $0.oid == oid }) {
+      return "CHECK (\(try printer.display(check, of: domain, isPretty: isPretty)))" + (check.isValidated ? "" : " NOT VALID")
+    }
     guard let table = catalog.table(withConstraint: oid) else { return nil }
     if let check = table.checks.first(where: { $0.oid == oid }) {
       return try definition(check, of: table, isPretty: isPretty)
+    }
+    if let constraint = table.triggers.first(where: { $0.constraint?.oid == oid })?.constraint {
+      return "TRIGGER\(constraint.isDeferrable ? " DEFERRABLE" : "")\(constraint.isInitiallyDeferred ? " INITIALLY DEFERRED" : "")"
     }
     if let key = table.foreignKeys.first(where: { $0.oid == oid }) { return definition(key, of: table) }
     guard let index = table.allIndexes.first(where: { $0.constraint == oid }) else { return nil }
@@ -141,11 +162,26 @@ package struct SystemView {
   // MARK: - Views
 
   /// Returns the view's query as it was written, except where its names would now mean something else.
-  func definition(_ view: ViewDescriptor) throws -> String {
+  func currentText(of view: ViewDescriptor) throws -> String {
     var text = Array(view.text.utf8)
     let tokens = Tokens(text)
     for var reference in view.references.sorted(by: { $0.location > $1.location }) {
       guard let range = tokens.rangeOfName(at: reference.location) else { continue }
+      if let routine = catalog.routine(reference.oid) {
+        let parts = Quoting.identifiers(in: String(utf8: text[range]), separator: ".") ?? []
+        let row = parts.dropLast().map(Quoting.identifier).joined(separator: ".")
+        let call = names.displayName(routine) + (reference.use == .attribute ? "(\(row).*)" : "")
+        text.replaceSubrange(range, with: call.utf8)
+        continue
+      }
+      if let addOn = catalog.addOn(reference.oid), addOn.kind != .extension {
+        text.replaceSubrange(range, with: Quoting.standardLiteral(names.displayName(addOn)).utf8)
+        continue
+      }
+      if let isArray = reference.isArrayType, let type = catalog.type(definedBy: reference.oid) {
+        text.replaceSubrange(range, with: (names.displayName(type, modifier: -1) + (isArray ? "[]" : "")).utf8)
+        continue
+      }
       if reference.columns == nil, let relation = catalog.relation(reference.oid) {
         text.replaceSubrange(range, with: Quoting.standardLiteral(names.displayName(relation)).utf8)
         continue
@@ -161,9 +197,18 @@ package struct SystemView {
         text.replaceSubrange(range, with: replacement.utf8)
       }
     }
-    let query = String(utf8: text)
+    return String(utf8: text)
+  }
+
+  /// Returns the view's query, with the current names of its columns.
+  func definition(_ view: ViewDescriptor) throws -> String {
+    let query = try currentText(of: view)
+    // A call gives its column the name of the function, which may have changed.
+    let hasRenamedCall = view.references.compactMap { catalog.routine($0.oid) }.contains {
+      !Tokens.identifiers(in: view.text).contains($0.name)
+    }
     let columns = view.columns.map(\.name)
-    guard try Binder(session.statement, names: names).query(of: view, depth: 0).outputs.map(\.name) != columns else {
+    guard try hasRenamedCall || Binder(session.statement, names: names).query(of: view, depth: 0).outputs.map(\.name) != columns else {
       return " \(query);"
     }
     return
@@ -178,7 +223,8 @@ package struct SystemView {
     }
     guard let relation = catalog.relation(reference.oid) else { return nil }
     let current = relation.columns
-    let alias = reference.hasAlias ? "" : " " + Quoting.identifier(name)
+    let isTarget = reference.use == .target
+    let alias = reference.hasAlias ? "" : (isTarget ? " AS " : " ") + Quoting.identifier(name)
     let changed = current.filter { column in !old.contains { $0.id == column.id && $0.name == column.name } }
     // A new or renamed column matters only if the query could refer to it.
     let words = view.text.asciiLowercased
@@ -186,7 +232,7 @@ package struct SystemView {
       reference.usedColumns.contains(column.id)
         || ["*", "natural", column.name.asciiLowercased].contains { words.contains($0) }
     }
-    guard matters else { return names.displayName(relation) + (relation.identity.name == name ? "" : alias) }
+    guard matters, !isTarget else { return names.displayName(relation) + (relation.identity.name == name ? "" : alias) }
     let columns = old.compactMap { column in
       current.first { $0.id == column.id }.map {
         "\(Quoting.identifier($0.name)) AS \(Quoting.identifier(column.name))"

@@ -34,7 +34,7 @@ import FSTables
 
   /// Returns nil unless this is a supported built-in type.
   package init?(oid: OID) {
-    guard oid < Self.byOID.count, Self.byOID[Int(oid)] != nil else { return nil }
+    guard oid < Self.byOID.count, let info = Self.byOID[Int(oid)], info.type.provider == nil else { return nil }
     self.init(oid)
   }
 
@@ -51,14 +51,14 @@ import FSTables
       self.init(UserType(unresolved: oid), isArray: name.first == "_")
       return
     }
-    guard let type = SQLType(name: name) else {
+    guard let type = SQLType(name: name) ?? Self.ofExtensions.first(where: { $0.name == name }) else {
       throw SQLError(.dataCorrupted, "unknown type \"\(name)\" in the catalog")
     }
     self = type
   }
 
   @usableFromInline package func encode(to encoder: any Encoder) throws {
-    try (dependency.map { (isArrayOfDefinition ? "_" : "") + String($0) } ?? name).encode(to: encoder)
+    try (definition.map { (isArrayOfDefinition ? "_" : "") + String($0.object) } ?? name).encode(to: encoder)
   }
 
   @inlinable package static func == (a: SQLType, b: SQLType) -> Bool { a.baseOID == b.baseOID }
@@ -106,6 +106,9 @@ import FSTables
   @inlinable package static var tsvector: SQLType { SQLType(3614) }
   @inlinable package static var tsquery: SQLType { SQLType(3615) }
   @inlinable package static var regconfig: SQLType { SQLType(3734) }
+  @inlinable package static var regdictionary: SQLType { SQLType(3769) }
+  /// Drivers take an OID below 10 000 for that of a type which they must know.
+  @inlinable package static var citext: SQLType { SQLType(15_500) }
   @inlinable package static var textArray: SQLType { SQLType(1009) }
 
   // Pseudo-types, which occur only in the signatures of functions.
@@ -200,7 +203,8 @@ import FSTables
     Info(.regrole, "regrole", nil, 4, .number, array: 4097),
     Info(.tsvector, "tsvector", nil, -1, .user, array: 3643),
     Info(.tsquery, "tsquery", nil, -1, .user, array: 3645),
-    Info(.regconfig, "regconfig", nil, 4, .user, array: 3735),
+    Info(.regconfig, "regconfig", nil, 4, .number, array: 3735),
+    Info(.regdictionary, "regdictionary", nil, 4, .number, array: 3770),
     Info(.anyEnum, "anyenum", nil, 4, .pseudo),
     Info(.any, "any", "\"any\"", 4, .pseudo),
     Info(.anyArray, "anyarray", nil, -1, .pseudo),
@@ -217,7 +221,15 @@ import FSTables
     + base.compactMap { info in
       info.array.map { Info($0, "_" + info.name, info.displayName + "[]", -1, .array, element: info.type) }
     }
-  private static let byOID: [Info?] = all.reduce(into: Array(repeating: nil, count: 5_080)) {
+
+  /// The types that have a `provider`. They are not in `all`, because they are not in `pg_catalog`.
+  package static let ofExtensions: [SQLType] = extensionInfos.map { $0.type }
+  private static let extensionInfos: [Info] = [
+    Info(.citext, "citext", nil, -1, .string, array: 15_501),
+    Info(SQLType(15_501), "_citext", "citext[]", -1, .array, element: .citext),
+  ]
+
+  private static let byOID: [Info?] = (all + extensionInfos).reduce(into: Array(repeating: nil, count: 15_502)) {
     $0[Int($1.type.oid)] = $1
   }
 
@@ -266,21 +278,21 @@ import FSTables
   /// Whether this is `oid` or one of its aliases, which are written as names.
   package var isOID: Bool {
     switch self {
-    case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole: true
+    case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole, .regconfig, .regdictionary: true
     default: false
     }
   }
   /// Whether release 1.0 lacks the type, so that the catalog may name it only from cluster version 2 on.
   package var requiresSecondVersion: Bool {
     if let definition { return if case .enumeration = definition.kind { false } else { true } }
-    return [.refcursor, .regprocedure, .regoper, .regoperator, .regrole].contains(element ?? self)
+    return [.refcursor, .regprocedure, .regoper, .regoperator, .regrole, .regdictionary].contains(element ?? self)
   }
   package var isPolymorphic: Bool { category == .pseudo && self != .record && self != .void && self != .trigger }
   /// Whether values can be sorted and compared for equality.
   package var isComparable: Bool {
     if let definition { return definition.isComparable }
     let base = element ?? self
-    return base != .json && base != .refcursor && base != .void && !base.isTextSearch
+    return base != .json && base != .refcursor && base != .void
   }
   package var isTextSearch: Bool { self == .tsvector || self == .tsquery || self == .regconfig }
 

@@ -1,0 +1,46 @@
+import FSSQLSyntax
+import FSSQLTypes
+
+/// What a user-defined aggregate has in place of a body. It is stored as JSON, within its `RoutineDescriptor`.
+package struct AggregateDescriptor: Codable, Sendable {
+  /// A function that implements a part of the aggregate.
+  package struct Support: Codable, Sendable {
+    package var oid: OID
+    /// Nil for a user's function.
+    package var builtInName: String?
+
+    package init(oid: OID, builtInName: String?) {
+      self.oid = oid
+      self.builtInName = builtInName
+    }
+  }
+
+  package var stateType: SQLType
+  package var transition: Support
+  package var finalFunction: Support?
+  /// FINALFUNC_EXTRA: the final function gets a null for each input, which determines its polymorphic types.
+  package var passesInputsToFinal = false
+  /// Kept for dumps. User-defined aggregates are never computed in parts.
+  package var combineFunction: Support?
+  /// The text form of the first state.
+  package var initialValue: String?
+
+  package init(stateType: SQLType, transition: Support) {
+    self.stateType = stateType
+    self.transition = transition
+  }
+
+  /// The OIDs of the functions that are not built in.
+  package var userFunctions: [OID] {
+    let all: [Support?] = [transition, finalFunction, combineFunction]
+    return all.compactMap { $0?.builtInName == nil ? $0?.oid : nil }
+  }
+
+  /// Throws 42P13 if the first input would have to become the state, but has another type.
+  package func checkInitialValue(inputs: [SQLType], isStrict: Bool) throws {
+    guard isStrict, initialValue == nil, inputs.first != stateType else { return }
+    throw SQLError.invalidRoutine(
+      "an aggregate with a strict transition function needs an initial value, unless its state has the type of its input"
+    )
+  }
+}

@@ -1,0 +1,43 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLTypes
+
+/// A routine as one call uses it. Plans contain it, so the sessions of a lane share it.
+package final class BoundRoutine: Sendable {
+  /// An argument as it was written. The arguments of a variadic parameter count as one.
+  package struct Argument: Sendable {
+    /// The position in the descriptor's `parameters`.
+    package let parameter: Int
+    package let isNamed: Bool
+  }
+
+  /// The routine as the catalog has it.
+  package let declared: RoutineDescriptor
+  /// The routine with the call's actual types in place of polymorphic ones.
+  package let descriptor: RoutineDescriptor
+  /// The fields of a result that is a row: the output parameters, the attributes of a composite type, or the call's column
+  /// definition list. Empty for a scalar, and for a `record` whose fields the caller does not know.
+  package let fields: [Field]
+  package let writtenArguments: [Argument]
+
+  package init(
+    _ descriptor: RoutineDescriptor, declared: RoutineDescriptor? = nil, fields: [Field]? = nil,
+    writtenArguments: [Argument] = []
+  ) {
+    self.declared = declared ?? descriptor
+    self.descriptor = descriptor
+    self.fields = fields ?? descriptor.resultFields
+    self.writtenArguments = writtenArguments
+  }
+}
+
+/// Runs the bodies of user-defined functions. It has no state, because plans outlive sessions: the session is that of the call.
+///
+/// `call.values` has one value for each input parameter. Defaults are filled in, variadic arguments are an array, and a strict
+/// function is not called with a null. A result is null or has the type `descriptor.result`. A row is a `Datum.record`, with
+/// exactly the types of `fields` if there are any. The invoker checks that the current role may execute the function.
+package protocol RoutineInvoker: Sendable {
+  func value(of routine: BoundRoutine, _ call: Call) throws -> Datum
+  /// Calls a set-returning function. The iterator returns one result at a time, and nil after the last.
+  func values(of routine: BoundRoutine, _ call: Call) throws -> () throws -> Datum?
+}
