@@ -1,0 +1,82 @@
+"""Functions as objects of a cluster: on other nodes, in the row API, in dumps and in restores.
+
+Tests/SQLTests/Scripts/routine-*.sql have their statements.
+"""
+
+import psycopg
+
+import marks
+import postgres
+from client import Problem
+from test_restore import RestoreCase
+
+PRICES = """
+    create function rounded(n int, step int default 10) returns int immutable return n / step * step;
+    create function rounded(text) returns text language plpgsql set search_path = public, pg_temp as 'begin return $1; end';
+    create table prices (id int primary key, v int default rounded(42) check (rounded(v, step => 100) < 1000));
+    create unique index on prices (rounded(v));
+    insert into prices values (1, 15)"""
+
+
+@marks.full
+class RoutineObjects(RestoreCase):
+    def test_other_nodes_call_the_current_definition(self):
+        first, second = self.new_database("nodes", "select"), self.connect("nodes", node=2)
+        for value in range(3):
+            first.execute(f"create or replace function lower(int) returns int immutable return {value}")
+            self.assertEqual(second.execute("select lower(1)", prepare=True).fetchone(), (value,))
+        first.execute("drop function lower(int)")
+        self.assertRaises(psycopg.errors.UndefinedFunction, second.execute, "select lower(1)", prepare=True)
+
+    def test_an_old_snapshot_cannot_duplicate_a_signature_or_orphan_a_view(self):
+        first, second = self.new_database("races", "create table t ()"), self.connect("races", node=2)
+        create = "create function f() returns int return 1"
+        for earlier, later in (create, create), ("create view v as select f()", "drop function f"):
+            first.execute("begin isolation level repeatable read; table t")
+            second.execute(earlier)
+            self.assertRaises(psycopg.errors.SerializationFailure, first.execute, later + "; commit")
+            first.execute("rollback")
+
+    def test_the_row_api_evaluates_functions(self):
+        session = self.new_database("rows", PRICES)
+        prices = self.client.using({"fs-database": "rows"}).on("prices").via(2)
+        prices.row("PUT", 2, {})
+        self.assertEqual(prices.get(2), 40)
+        self.assertRaisesRegex(Problem, "prices_rounded_idx", prices.put, 3, 19)
+        self.assertRaisesRegex(Problem, "prices_v_check", prices.put, 3, 1000)
+        session.execute("""create table calls (n serial);
+            create function counted() returns int language sql as 'insert into calls default values returning 100 * n';
+            alter table prices alter v set default counted()""")
+        prices.row("PUT", 3, {})
+        session.execute("create or replace function counted() returns int stable return (select 500 + count(*) from calls)")
+        prices.row("PUT", 4, {})
+        self.assertEqual([prices.get(3), prices.get(4)], [100, 501])
+
+    def test_an_index_is_built_with_its_owners_rights(self):
+        session = self.new_database("owners", """create role tenant; create table t as select 1 as a; alter table t owner to tenant;
+            create function builder(int) returns int immutable return 1 / (current_user = 'tenant')::int""")
+        for statement in "create index on t (builder(a))", "create index concurrently on t (builder(a))", "reindex table t", "analyze t":
+            session.execute(statement)
+        self.assertRaises(psycopg.errors.DivisionByZero, session.execute, "insert into t values (2)")
+
+    def test_dumps_and_restores_keep_the_definitions(self):
+        session = self.new_database("kept", PRICES + """;
+            create procedure raise_by(amount int) begin atomic update prices set v = rounded(v + amount); end;
+            create function cheap(variadic int[]) returns setof prices language sql as 'select * from public.prices';
+            create aggregate coarse(int) (sfunc = int4pl, stype = int, initcond = 0);
+            create view report as select coarse(rounded(v)) from cheap(1);
+            comment on procedure raise_by is 'rounds'; revoke execute on procedure raise_by from public""")
+        definitions = self.definitions("kept")
+        self.new_database("loaded", "\n".join(definitions))
+        self.create()
+        self.restore("--database kept --as restored")
+        for name in "loaded", "restored":
+            self.assertEqual(self.definitions(name), definitions)
+        restored = self.connect("restored")
+        restored.execute("call raise_by(20)")
+        self.assertEqual(restored.execute("table report").fetchone(), (30,))
+
+        self.assertEqual(self.restore("--database kept --table prices --as same"), "")
+        session.execute("create or replace function rounded(n int, step int default 10) returns int immutable return n")
+        self.assertIn("restored as rounded1", self.restore("--database kept --table prices --as older"))
+        self.assertRaises(psycopg.errors.UniqueViolation, session.execute, "insert into older values (2, 19)")
