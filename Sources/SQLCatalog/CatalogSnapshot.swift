@@ -84,7 +84,9 @@ package struct CatalogSnapshot {
   }
 
   package func schema(_ oid: OID) -> SchemaDescriptor? { stored.index[oid]?.schema }
-  package func schema(named name: String) -> SchemaDescriptor? { stored.schema(named: name) }
+  package func schema(named name: String) -> SchemaDescriptor? {
+    stored.schema(named: name) ?? (name == SchemaDescriptor.temporaryAlias ? schema(.temporarySchema) : nil)
+  }
 
   private func isVisible(_ native: Table) -> Bool {
     !StorageName.isStored(native.name) && !Name(native.name).isReserved
@@ -153,7 +155,9 @@ package struct CatalogSnapshot {
 
   /// Returns the views that use a relation, an enum type or a primary key constraint.
   package func views(using oid: OID) -> [ViewDescriptor] {
-    stored.index.members(of: .dependents(of: oid)).compactMap(\.view)
+    let dependents: [ViewDescriptor] = stored.index.members(of: .dependents(of: oid)).compactMap(\.view)
+    // What only a trigger uses is not used by the view itself.
+    return dependents.filter { $0.triggers.isEmpty || $0.dependencies.contains(oid) || $0.primaryKeys.contains(oid) }
   }
 
   /// Returns the tables whose column types, expressions or foreign keys refer to an object.
@@ -172,13 +176,6 @@ package struct CatalogSnapshot {
 
   package func table(_ oid: OID) -> TableDescriptor? {
     if case .table(let table)? = relation(oid) { table } else { nil }
-  }
-
-  package func type(_ oid: OID) -> SQLType? {
-    SQLType(oid: oid)
-      ?? (stored.enumeration(oid) ?? stored.enumeration(oid &- 1)).map {
-        SQLType($0, isArray: $0.descriptor.oid != oid)
-      }
   }
 
   package func enumeration(named name: String, in schema: OID) -> EnumType? {

@@ -33,7 +33,7 @@
 //
 // The executor reaches its statement only through `ExecutionEnvironment`, and the node only through SQLStorage. It knows
 // nothing of roles, settings or cursors. Foreign keys run further statements, so the executor only reports the rows that it has
-// changed, and calls `checkForeignKeys` after the last one.
+// changed, and calls `finishWrites` after the last one.
 //
 // - Execution/: the life of a compiled plan. Start with CompiledPlan.swift.
 // - Operators/: Operator.swift has the protocol between operators, and each folder a family of them.
@@ -42,6 +42,7 @@
 // - Vectors/: sets of vectors, and batches of rows.
 // - Writes/: checks the constraints of rows, and computes their index entries, one by one or for a load.
 //   LargeValues/ stores values outside their rows (Docs/Decisions/0104).
+// - Triggers/: decides which triggers fire, and queues the AFTER triggers (Docs/Decisions/0127).
 // - Pushdown/: scans that run a program on the shards (Docs/Decisions/0057).
 // - Spill/: partitions by hash, and stores of rows that move to disk.
 //

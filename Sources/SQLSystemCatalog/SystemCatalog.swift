@@ -33,10 +33,16 @@ extension FunctionTable {
     var table = FunctionTable.standard
     table.addSessionFunctions()
     table.addCatalogFunctions()
+    table.addConfiguredSearchFunctions()
+    table.addQueryingSearchFunctions()
+    table.addObjectDescriptions()
+    table.addExtensions()
+    table.addTriggerFunctions()
     table.addRoutineFunctions()
     table.addAccessFunctions()
     table.addAdvisoryLockFunctions()
     table.addMonitoringFunctions()
+    table.addSizeFunctions()
     return table
   }()
 }

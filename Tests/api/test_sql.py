@@ -133,7 +133,7 @@ class Clients(SQLCase):
         self.assertEqual(self.fails("42703", self.a.execute, "select 'é', nothing from accounts").diag.statement_position, "13")
         self.assertEqual(self.fails("23505", self.b.execute, "insert into accounts values (3, 0, 'one')").diag.constraint_name,
                          "accounts_name_key")
-        self.assertIn("TRIGGER", str(self.fails("0A000", self.a.execute, "create trigger t after insert on accounts execute function f()")))
+        self.assertIn("TRIGGER", str(self.fails("0A000", self.a.execute, "create event trigger t on sql_drop execute function f()")))
 
     def test_a_connection_needs_tls_and_credentials(self):
         for changes, text in (({"sslmode": "disable"}, "only connections with TLS"), ({"password": "wrong"}, "authentication failed"),

@@ -141,7 +141,7 @@ class Names(unittest.TestCase):
 
     def test_startup_options(self):
         self.assertEqual(Connection(self.settings + " options='-c array_nulls=on'").require("show array_nulls").rows, (("on",),))
-        for option, message in (("geqo_threshold=5", "is not supported"), ("wal_level=logical", "cannot be changed"), ("nothing=1", "unrecognized")):
+        for option, message in (("trace_sort=on", "is not supported"), ("wal_level=logical", "cannot be changed"), ("nothing=1", "unrecognized")):
             with self.assertRaisesRegex(ConnectionError, message):
                 Connection(f"{self.settings} options='-c {option}'")
 
@@ -155,14 +155,14 @@ class Names(unittest.TestCase):
     def test_missing_features_give_0a000(self):
         self.check_state([
             "set session authorization admin", "select set_config('session_authorization', 'admin', false)", "set default_with_oids = true",
-            "set enable_seqscan = off", "set temp_tablespaces = a, b", "select null::author", "select null::author[]", "select inet('::1')",
-            "select daterange('2024-01-01', '2024-02-01')", "select get_bit('01', 1)", "select 1::regconfig",
-            "select length(to_tsvector('simple', 'a'))", "select to_tsvector('simple', 'a') order by 1", "select 'hashtext'::regproc",
+            "set array_nulls = off", "set temp_tablespaces = a, b", "select null::author", "select null::author[]", "select inet('::1')",
+            "select daterange('2024-01-01', '2024-02-01')", "select get_bit('01', 1)",
+            "create text search dictionary d (template = ispell)", "select 'hashtext'::regproc",
             "select a.to_json from author a", "select row('a') ~<~ row('b')", "grant pg_read_all_stats to admin"], UNSUPPORTED)
 
     def test_messages_use_the_words_of_sql(self):
         for statement, words in {
-                "alter table author disable trigger all": "DISABLE TRIGGER ALL", "alter table author set unlogged": "SET UNLOGGED",
+                "alter table author disable rule r": "DISABLE RULE", "alter table author set tablespace other": "SET TABLESPACE",
                 "alter table author enable row level security": "ENABLE ROW LEVEL SECURITY", "checkpoint": "CHECKPOINT",
                 "drop materialized view m": "DROP MATERIALIZED VIEW", "refresh materialized view m": "REFRESH MATERIALIZED VIEW",
                 "create foreign data wrapper w": "CREATE FOREIGN DATA WRAPPER", "drop text search parser p": "DROP TEXT SEARCH PARSER"}.items():

@@ -29,7 +29,8 @@ final class BlindPut {
   init?(_ table: RowTable, _ session: SessionState) throws {
     let descriptor = table.descriptor
     guard descriptor.indexes.isEmpty, descriptor.checks.isEmpty, descriptor.foreignKeys.isEmpty,
-      descriptor.referencedBy.isEmpty, descriptor.conversion == nil,
+      descriptor.referencedBy.isEmpty, descriptor.conversion == nil, !descriptor.columns.contains(where: { $0.type.hasDomains }), descriptor.triggers.isEmpty,
+      descriptor.generatedPositions.isEmpty,
       let catalog = session.directory.table(named: session.database.catalogName)
     else { return nil }
     let key = try session.transaction.catalogTable().key(.object(descriptor.oid))
@@ -67,7 +68,7 @@ final class BlindPut {
   func countRow(_ session: SessionState) {
     uncountedRows += 1
     guard uncountedRows == Self.uncountedRowsMax else { return }
-    session.transaction.noteCommitted(rows: [oid: uncountedRows])
+    session.transaction.noteCommitted(rows: [(oid, uncountedRows)])
     uncountedRows = 0
   }
 

@@ -4,12 +4,15 @@ import FSSQLPlanner
 import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
+import FSTables
 
 /// The compiled defaults, checks and indexes of one table, which the row API keeps from call to call.
 final class RowTableWriter {
   let context: ExecutionContext
   let writer: TableWriter
   let checker: ConstraintChecker
+  /// Nil if the table has neither triggers nor generated columns.
+  let interceptor: RowInterceptor?
   let largeValues = LargeValueReader()
   private let columns: [ColumnDescriptor]
   /// The positions of the columns that have a default.
@@ -25,8 +28,9 @@ final class RowTableWriter {
     self.context = context
     writer = try TableWriter(rules, context)
     checker = ConstraintChecker(rules, Evaluator(context))
+    interceptor = try RowInterceptor(rules, writer, context, session)
     columns = table.columns
-    defaulted = table.columns.indices.filter { table.columns[$0].defaultValue != nil }
+    defaulted = table.columns.indices.filter { table.columns[$0].defaultValue != nil || table.columns[$0].type.isDomain }
     defaults = defaulted.map { _ in nil }
   }
 
@@ -51,6 +55,16 @@ final class RowTableWriter {
       row[position] = try value.value()
     }
     return row
+  }
+
+  /// Returns a change with all large values of its locked row. It must be called within `run`.
+  func withLargeValues(_ original: TableWriter.Change, _ session: SessionState) throws -> TableWriter.Change {
+    func read(_ pointers: [ValuePointer]) throws -> [Datum] {
+      try largeValues.values(pointers, of: writer.primary, from: .lockedRow, session.statement)
+    }
+    var change = original
+    try original.largeValues?.load(into: &change, with: read) { _, _ in true }
+    return change
   }
 
   private func compileDefault(at position: Int, _ session: SessionState) throws -> ScalarExpression {

@@ -191,6 +191,9 @@ struct RowWrites {
       let first = run.startIndex
       var current: Int?
       try attributing(to: run.count == 1 ? first : current, orTable: items[first].table) {
+        guard first == 0 || !session.transaction.hasPrivateCatalog else {
+          throw SQLError.unsupported("continuing a batch after a trigger has changed the schema")
+        }
         let writer = try steps[first].table.writer()
         try writer.run(session) { try apply(run, with: writer, adding: &outcomes) { current = $0 } }
       }
@@ -202,6 +205,7 @@ struct RowWrites {
   /// Returns the first steps that concern different rows of one table.
   private static func firstRun(of steps: ArraySlice<Step>) -> ArraySlice<Step> {
     guard steps.count > 1, let table = steps.first?.table.descriptor.oid else { return steps }
+    guard steps[steps.startIndex].table.descriptor.triggers.isEmpty else { return steps.prefix(1) }
     var keys: Set<[UInt8]> = []
     return steps.prefix(Batch.sizeMax).prefix { $0.table.descriptor.oid == table && keys.insert($0.key).inserted }
   }
@@ -245,6 +249,11 @@ struct RowWrites {
       change.largeValues = try stored.flatMap {
         try ReplacedValues.of($0, in: table.writer.primary, unchanged: step.unassignedPositions)
       }
+      if let interceptor = table.interceptor {
+        change = try interceptor.intercept(
+          table.withLargeValues(change, session), key: step.key, stored: stored, given: step.assignments,
+          isPatch: step.kind == .patch)
+      }
       changes.append(try table.writer.prepare(change, checking: table.checker, table.largeValues))
     }
     // A check has no change.
@@ -252,7 +261,8 @@ struct RowWrites {
     try table.writer.apply(changes) { progress($0.map { positions?[$0] ?? steps.startIndex + $0 }) }
     progress(nil)
     try table.context.flushWrites()
-    try session.transaction.foreignKeys.finishStatement()
+    try table.interceptor?.record(changes)
+    try table.context.finishWrites()
   }
 
   /// A version of zero stands for the commit's.

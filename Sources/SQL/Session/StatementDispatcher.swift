@@ -208,7 +208,6 @@ final class StatementDispatcher {
     case .notification(let command):
       try withCatalog { try SessionNotifications.run(command, in: session) }
       return StatementResult(tag: command.tag)
-    case .withoutEffect(let tag): return StatementResult(tag: tag)
     case .unsupported(let error): throw error
     }
   }
@@ -216,7 +215,7 @@ final class StatementDispatcher {
   private func define(_ definition: Syntax.Definition, of statement: PreparedStatement) throws -> CommandTag {
     let access: RoutineAccess =
       switch definition {
-      case .createTableAs, .createWithHints(.createTableAs, _, _): .rows
+      case .createTableAs, .createWithHints(.createTableAs, _, _), .truncate: .rows
       default: .nothing
       }
     let outer = exchange(&session.statement.routineAccess, with: access)
@@ -448,7 +447,7 @@ extension Syntax.Statement {
   fileprivate var isBounded: Bool {
     switch self {
     case .call, .anonymousBlock: true
-    case .set, .show, .prepare, .execute, .deallocate(.some), .notification, .withoutEffect, .unsupported: true
+    case .set, .show, .prepare, .execute, .deallocate(.some), .notification, .unsupported: true
     default: false
     }
   }

@@ -20,12 +20,16 @@ package struct TableDescriptor: Codable, Sendable {
     var comment: String?
     var revision: UInt32
     var conversion: ConversionDescriptor?
+    var triggerList: [TriggerDescriptor]? = nil
+    var disabledForeignKeys: [OID]? = nil
     var native: Table? = nil
+    var hints: StorageHints?
 
     private enum CodingKeys: CodingKey {
+      case triggerList, disabledForeignKeys
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
         referencedBy,
-        comment, revision, conversion
+        comment, revision, conversion, hints
     }
   }
 
@@ -79,16 +83,30 @@ package struct TableDescriptor: Codable, Sendable {
     get { fields.value.foreignKeys }
     set { fields.value.foreignKeys = newValue }
   }
+  /// Sorted by name, which is the order in which they fire. They need cluster version 2.
+  package var triggers: [TriggerDescriptor] {
+    get { fields.value.triggerList ?? [] }
+    set { fields.value.triggerList = newValue.isEmpty ? nil : newValue }
+  }
+  /// The foreign keys, from or to this table, that ignore its changes after DISABLE TRIGGER ALL. Needs cluster version 2.
+  package var disabledForeignKeys: [OID]? {
+    get { fields.value.disabledForeignKeys }
+    set { fields.value.disabledForeignKeys = newValue }
+  }
   /// The tables that have a foreign key to this one.
   package var referencedBy: [OID] {
     get { fields.value.referencedBy }
     set { fields.value.referencedBy = newValue }
   }
+  package var hints: StorageHints? {
+    get { fields.value.hints }
+    set { fields.value.hints = newValue }
+  }
   package var comment: String? {
     get { fields.value.comment }
     set { fields.value.comment = newValue }
   }
-  /// Increases when writers must notice a change elsewhere: a new foreign key to the table, or a change of a column's enum type.
+  /// Increases when writers must notice a change elsewhere: a new foreign key to the table, or a change of a column's type.
   package var revision: UInt32 {
     get { fields.value.revision }
     set { fields.value.revision = newValue }
@@ -122,11 +140,16 @@ package struct TableDescriptor: Codable, Sendable {
 
   package var allIndexes: [IndexDescriptor] { (primaryKey.map { [$0] } ?? []) + indexes }
   package var constraintNames: [String] {
-    allIndexes.filter { $0.constraint != nil }.map(\.name) + checks.map(\.name) + foreignKeys.map(\.name)
+    let names = allIndexes.filter { $0.constraint != nil }.map(\.name) + checks.map(\.name) + foreignKeys.map(\.name)
+    return names + triggers.compactMap { $0.constraint?.name }
   }
-  var constraintOIDs: [OID] { allIndexes.compactMap(\.constraint) + checks.map(\.oid) + foreignKeys.map(\.oid) }
+  var constraintOIDs: [OID] {
+    let oids: [OID] = allIndexes.compactMap(\.constraint) + checks.map(\.oid) + foreignKeys.map(\.oid)
+    return oids + triggers.compactMap { $0.constraint?.oid }
+  }
   package var storedExpressions: [StoredExpression] {
-    columns.compactMap(\.defaultValue) + checks.map(\.expression) + indexes.flatMap(\.expressions)
+    let values: [StoredExpression] = columns.compactMap { $0.defaultValue ?? $0.generation }
+    return values + checks.map(\.expression) + indexes.flatMap(\.expressions)
   }
 
   package func position(ofColumn id: UInt16) -> Int {
@@ -135,6 +158,8 @@ package struct TableDescriptor: Codable, Sendable {
     }
     return position
   }
+
+  package var generatedPositions: [Int] { columns.indices.filter { columns[$0].generation != nil } }
 
   package func column(_ id: UInt16) -> ColumnDescriptor { columns[position(ofColumn: id)] }
 
@@ -167,6 +192,7 @@ package struct TableDescriptor: Codable, Sendable {
   /// Whether a decoded descriptor has the properties on which the executor relies.
   var isConsistent: Bool {
     let ids = columns.map(\.id)
+    guard triggers.allSatisfy({ $0.usedColumns.allSatisfy(ids.contains) }) else { return false }
     return zip([0] + ids, ids).allSatisfy(<) && ids.last ?? 0 <= lastColumn && columns.allSatisfy(\.type.isStorable)
       && allIndexes.allSatisfy { index in
         !index.columns.isEmpty && index.usedColumns.allSatisfy(ids.contains)
@@ -177,8 +203,8 @@ package struct TableDescriptor: Codable, Sendable {
       && foreignKeys.allSatisfy { $0.columns.count == $0.parentColumns.count && $0.columns.allSatisfy(ids.contains) }
   }
 
-  /// Returns the descriptor with the current definitions of its enum types.
-  package func resolvingTypes(_ find: (OID) -> EnumType?) -> TableDescriptor {
+  /// Returns the descriptor with the current definitions of its types.
+  package func resolvingTypes(_ find: (OID) -> UserType?) -> TableDescriptor {
     var table = self
     table.columns = columns.map { $0.resolvingType(find) }
     return table

@@ -31,7 +31,7 @@ struct ConstraintEditor {
           && $0.included == index.included
       }
       guard !isEmpty || constraint.name != nil || !isRedundant else { return }
-      index.constraint = try editor.allocateOID()
+      index.constraint = try editor.allocateOID(in: table.oid)
       try IndexEditor(editor).add(index, to: &table, fills: !isEmpty)
     case .primaryKey(let syntax): try addPrimaryKey(syntax, to: &table, isEmpty: isEmpty, at: constraint.location)
     case .foreignKey(let syntax):
@@ -78,7 +78,7 @@ struct ConstraintEditor {
     let name = try name(given, in: table, used.count == 1 ? used : [], "check")
     table.checks.append(
       CheckDescriptor(
-        oid: try editor.allocateOID(), name: name, expression: stored, isValidated: isValidated,
+        oid: try editor.allocateOID(in: table.oid), name: name, expression: stored, isValidated: isValidated,
         isNoInherit: isNoInherit ? true : nil))
     table.sortChecks()
     try editor.depend(on: stored.objects)
@@ -94,7 +94,7 @@ struct ConstraintEditor {
     try Self.checkHasNoPrimaryKey(table, at: location)
     let old = table
     var index = try IndexEditor(editor).define(syntax, on: table, label: "pkey")
-    index.constraint = try editor.allocateOID()
+    index.constraint = try editor.allocateOID(in: table.oid)
     table.setPrimaryKey(index)
     if !isEmpty { try TableEditor(editor).rewrite(old, as: &table) }
   }
@@ -109,9 +109,20 @@ struct ConstraintEditor {
       preconditionFailure("a missing table is an error")
     }
     let child = try editor.lockTable(oid)
+    guard oid.isTemporary == parent.oid.isTemporary else {
+      let kind = oid.isTemporary ? "temporary" : "permanent"
+      throw SQLError(.invalidTableDefinition, "constraints on \(kind) tables may reference only \(kind) tables")
+    }
     for column in syntax.columns { try child.checkIsNoSystemColumn(column.name) }
     for column in syntax.parentColumns { try parent.checkIsNoSystemColumn(column.name) }
     let columns = try syntax.columns.map { child.columns[try child.position(of: $0)].id }
+    let assigning: [ForeignKeyAction] = [.setNull, .setDefault]
+    let options = syntax.options
+    if options.onUpdate == .cascade || assigning.contains(options.onUpdate) || assigning.contains(options.onDelete),
+      columns.contains(where: { child.column($0).generation != nil })
+    {
+      throw SQLError(.syntaxError, "the action of a foreign key cannot assign to a generated column")
+    }
     guard !syntax.parentColumns.isEmpty || parent.primaryKey != nil else {
       throw SQLError(.undefinedObject, "there is no primary key for referenced table \"\(parent.name)\"")
     }
@@ -125,8 +136,9 @@ struct ConstraintEditor {
     guard columns.count == parentColumns.count else {
       throw SQLError(.invalidForeignKey, "number of referencing and referenced columns for foreign key disagree")
     }
+    try HintEditor(editor).checkReference(from: child, to: parent)
     let key = ForeignKeyDescriptor(
-      oid: try editor.allocateOID(), name: try name(given, in: child, syntax.columns.map(\.name), "fkey"),
+      oid: try editor.allocateOID(in: oid), name: try name(given, in: child, syntax.columns.map(\.name), "fkey"),
       columns: columns,
       parent: parent.oid, parentColumns: parentColumns, parentIndex: index.oid, options: syntax.options,
       isValidated: isValidated)

@@ -31,6 +31,10 @@ enum SchemaLock {
     self = hasOldSnapshot ? .againstWriters : .besideWriters(removesStorage: false)
     for change in changes {
       if case .validateConstraint = change { continue }
+      if case .setTriggerMode = change {
+        self = .againstWriters
+        continue
+      }
       guard case .addConstraint(let constraint) = change, case .foreignKey = constraint.kind else {
         self = .exclusive
         return

@@ -27,7 +27,7 @@ package final class ExecutionContext: WriteContext {
   private var isWriting = false
   private var largeValueWriter: LargeValueWriter?
   /// Nil until a trigger fires.
-  private(set) var triggerQueue: TriggerQueue?
+  private var triggerQueue: TriggerQueue?
 
   /// The columns that subqueries and lateral items take from enclosing queries. Iterated only to clear them.
   private var outerValues: [ColumnID: OuterValue] = [:]

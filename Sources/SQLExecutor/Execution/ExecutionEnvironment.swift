@@ -12,6 +12,8 @@ import FSTables
 package protocol ExecutionEnvironment: StorageEnvironment {
   /// Whether typed vectors and their kernels may be used. Results are the same either way.
   var usesKernels: Bool { get }
+  /// The setting of pg_trgm from which two texts count as similar.
+  func similarityThreshold(_ measure: Trigrams.Measure) throws -> Double
   /// The most helpers that one parallel scan, and all those of the lane together, may have.
   var parallelWorkers: (perScan: Int, perLane: Int) { get }
   /// The cluster's version as of the last request, so it may be too low.
@@ -48,8 +50,18 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   func noteInserted(count: Int, into table: TableDescriptor)
   /// Returns what the checks of foreign keys will need for rows that are about to be written.
   func prefetch(for changes: [TableWriter.Change], of table: TableDescriptor) -> Prefetch
-  /// Runs the actions and the checks of foreign keys, after the statement has written all its rows.
-  func checkForeignKeys() throws
+  /// Runs the actions and the checks of foreign keys, and then the AFTER triggers, once the statement has written all its rows.
+  func finishWrites(firing queue: TriggerQueue?) throws
+
+  // MARK: Triggers
+
+  /// Whether `session_replication_role` is `replica`.
+  var isReplica: Bool { get }
+
+  /// Returns a new queue, or for the action of a foreign key that of the statement which has caused it.
+  func makeTriggerQueue() -> TriggerQueue
+  /// Calls the function of a BEFORE or INSTEAD OF trigger. Returns a value for each column of its relation, or nil.
+  func fire(_ call: TriggerCall) throws -> [Datum]?
 
   // MARK: Errors
 
@@ -64,6 +76,8 @@ package protocol ExecutionEnvironment: StorageEnvironment {
 
   // MARK: Measurements
 
+  /// Finding the counters of a table or an index takes a lock, so the caller keeps them.
+  func usage(of relation: OID) -> UsageCounters
   var now: Instant { get }
   /// The shards that have been read. They are noted only while this is not nil.
   var shardsRead: Set<ShardID>? { get set }

@@ -29,6 +29,37 @@ final class ExpressionList {
       columns.map { compiler.compile(column: $0) }, columns.map(compiler.position), isImmutable: true, compiler.context)
   }
 
+  /// Creates the list of a modification's new values for the columns at `positions`. `all` has an expression for each of the
+  /// table's columns. The generated columns are evaluated last, and read the vectors of the others.
+  static func newValues(
+    _ all: [Expression], at positions: [Int]? = nil, _ rules: TableRules, over input: VectorSet, _ plans: PlanCompiler
+  ) throws -> ExpressionList {
+    let compiler = plans.expressions(for: input)
+    guard !rules.generated.isEmpty else { return try ExpressionList(positions?.map { all[$0] } ?? all, compiler) }
+    let listed = positions ?? Array(all.indices)
+    let isGenerated: [Bool] = listed.map { rules.table.columns[$0].generation != nil }
+    let given: [Int] = zip(listed, isGenerated).compactMap { $1 ? nil : $0 }
+    let generated: [Expression] = zip(listed, isGenerated).compactMap { $1 ? all[$0] : nil }
+    let first = try ExpressionList(given.map { all[$0] }, compiler)
+    let rows = input.adding(given.map { rules.columns[$0] }, from: first, replaces: true)
+    let second = try ExpressionList(generated, copiesColumns: true, plans.expressions(for: rows))
+    return ExpressionList(first, second, isFromSecond: isGenerated)
+  }
+
+  /// Interleaves the vectors of two lists, of which the first is evaluated first.
+  private init(_ first: ExpressionList, _ second: ExpressionList, isFromSecond: [Bool]) {
+    func interleaved<Element>(_ one: [Element], _ other: [Element]) -> [Element] {
+      var rest = (one: one[...], other: other[...])
+      return isFromSecond.map { $0 ? rest.other.removeFirst() : rest.one.removeFirst() }
+    }
+    vectors = interleaved(first.vectors, second.vectors)
+    inputPositions = interleaved(first.inputPositions, second.inputPositions)
+    computed = first.computed + second.computed
+    // COPY evaluates the list row by row in order to find the line of an error.
+    isImmutable = false
+    context = first.context
+  }
+
   private init(
     _ expressions: [CompiledExpression], _ inputPositions: [Int?], isImmutable: Bool, _ context: ExecutionContext
   ) {

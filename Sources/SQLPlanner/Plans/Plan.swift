@@ -284,8 +284,8 @@ package struct Access {
   /// The bounds on the next column.
   package var lower: Bound?
   package var upper: Bound?
-  /// For an inverted index: an operator and its right operand.
-  package var search: (symbol: String, operand: Expression)?
+  /// For an inverted index: its columns with their types, each with an operator and its right operand.
+  package var search: [(column: Int, type: SQLType, symbol: String, operand: Expression)]?
   /// For WHERE CURRENT OF: the stored key of the only row.
   package var storedKey: Expression?
   package var isBackward = false

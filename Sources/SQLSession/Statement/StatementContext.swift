@@ -202,7 +202,6 @@ extension StatementContext: ExecutionEnvironment {
     counters.deletes.wrappingAdd(deletes, ordering: .relaxed)
     counters.updates.wrappingAdd(changes.count - inserts - deletes, ordering: .relaxed)
     try transaction.foreignKeys.note(changes, of: table)
-    if transaction.triggers.depth > 0 { try transaction.triggers.note(changes, of: table.oid) }
   }
 
   package func prefetch(for changes: [TableWriter.Change], of table: TableDescriptor) -> Prefetch {
@@ -226,8 +225,8 @@ extension StatementContext: ExecutionEnvironment {
     return queue
   }
 
-  package func fire(_ call: TriggerCall, for queue: TriggerQueue) throws -> [Datum]? {
-    try session.transaction.triggers.fire(call, for: queue)
+  package func fire(_ call: TriggerCall) throws -> [Datum]? {
+    try session.transaction.triggers.fire(call, for: nil)
   }
 
   package func clientCanRead(_ table: TableDescriptor) throws -> Bool {

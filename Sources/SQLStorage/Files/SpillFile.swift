@@ -91,6 +91,8 @@ package final class SpillFile {
 
   package var blockCount: Int { ends.count - 1 }
 
+  package func rowCount(ofBlock number: Int) -> Int { ends[number + 1].row - ends[number].row }
+
   /// Returns the number of the block that has a row, counted from the first row of the file.
   package func block(containing row: Int) -> Int {
     precondition(row >= 0 && row < ends[blockCount].row, "the row has been written")

@@ -4,38 +4,18 @@ import FSSQLTypes
 // CREATE TABLE, ALTER TABLE and CREATE INDEX.
 
 extension Parser {
-  /// Accepts the parameters that only tune PostgreSQL's storage, which have no effect here.
-  private static func checkStorageParameters(_ count: Int, _ items: NodeList, tablespace: UnsafeMutablePointer<CChar>?)
-    throws
-  {
-    guard string(tablespace) ?? "pg_default" == "pg_default" else { throw unsupported("a tablespace") }
-    for option in try options(count, items) {
-      guard option.name == "fillfactor" || autovacuumParameters.contains(option.name) else {
-        throw SQLError.unsupported("the storage parameter \"\(option.name)\"", at: option.location)
-      }
-      let percent = option.values.first.flatMap(Double.init)?.rounded(.toNearestOrEven) ?? 0
-      guard option.name != "fillfactor" || (10...100).contains(percent) else {
-        throw SQLError.invalidParameter("fillfactor must be a number between 10 and 100")
-      }
-    }
-  }
-
-  private static let autovacuumParameters = [
-    "enabled", "vacuum_threshold", "vacuum_scale_factor", "vacuum_insert_threshold", "vacuum_insert_scale_factor",
-    "analyze_threshold", "analyze_scale_factor", "vacuum_cost_delay", "vacuum_cost_limit", "freeze_min_age",
-    "freeze_max_age", "freeze_table_age", "multixact_freeze_min_age", "multixact_freeze_max_age",
-    "multixact_freeze_table_age",
-  ].map { "autovacuum_" + $0 }
-
-  /// Returns the name of a new table. Throws 0A000 for a temporary one, and 42P16 for ON COMMIT on any other.
+  /// Returns the name of a new table, with its ON COMMIT clause.
   private static func newTableName(
     _ relation: UnsafeMutablePointer<PgQuery__RangeVar>, onCommit: PgQuery__OnCommitAction
   )
     throws -> Syntax.Name
   {
-    let name = try name(relation)
-    guard onCommit == PG_QUERY__ON_COMMIT_ACTION__ONCOMMIT_NOOP || name.schema == "pg_temp" else {
-      throw SQLError(.invalidTableDefinition, "ON COMMIT can only be used on temporary tables", at: name.location)
+    var name = try name(relation)
+    switch onCommit {
+    case PG_QUERY__ON_COMMIT_ACTION__ONCOMMIT_PRESERVE_ROWS: name.commitAction = .preserveRows
+    case PG_QUERY__ON_COMMIT_ACTION__ONCOMMIT_DELETE_ROWS: name.commitAction = .deleteRows
+    case PG_QUERY__ON_COMMIT_ACTION__ONCOMMIT_DROP: name.commitAction = .drop
+    default: break
     }
     return name
   }
@@ -43,12 +23,13 @@ extension Parser {
   static func createTable(_ into: PgQuery__IntoClause, as query: Syntax.Query, ifNotExists: Bool) throws
     -> Syntax.Definition
   {
-    try checkStorageParameters(into.n_options, into.options, tablespace: into.table_space_name)
+    try checkTablespace(into.table_space_name)
     guard string(into.access_method) ?? "heap" == "heap" else { throw unsupported("a table access method") }
-    return .createTableAs(
+    let creation = Syntax.Definition.createTableAs(
       try newTableName(into.rel, onCommit: into.on_commit), columns: try words(into.n_col_names, into.col_names), query,
       hasData: into.skip_data == 0,
       ifNotExists: ifNotExists)
+    return try hinted(creation, into.rel, nodes(into.n_options, into.options))
   }
 
   static func createTable(_ create: PgQuery__CreateStmt) throws -> Syntax.Definition {
@@ -57,8 +38,9 @@ extension Parser {
     }
     guard string(create.access_method) ?? "heap" == "heap" else { throw unsupported("a table access method") }
     let name = try newTableName(create.relation, onCommit: create.oncommit)
-    try checkStorageParameters(create.n_options, create.options, tablespace: create.tablespacename)
+    try checkTablespace(create.tablespacename)
     var columns = [Syntax.Column]()
+    var likes = [Syntax.Like]()
     var constraints = [Syntax.Constraint]()
     for element in nodes(create.n_table_elts, create.table_elts) {
       switch element.pointee.node_case {
@@ -66,18 +48,21 @@ extension Parser {
         columns.append(try column(element.pointee.column_def.pointee, adding: &constraints))
       case PG_QUERY__NODE__NODE_CONSTRAINT:
         constraints.append(try constraint(element.pointee.constraint.pointee, on: nil))
+      case PG_QUERY__NODE__NODE_TABLE_LIKE_CLAUSE:
+        let like = element.pointee.table_like_clause.pointee
+        likes.append(Syntax.Like(source: try Self.name(like.relation), position: columns.count, parts: like.options))
       default: throw unsupported(element)
       }
     }
-    return .createTable(name, columns, constraints, ifNotExists: create.if_not_exists != 0)
+    return .createTable(name, columns, likes, constraints, ifNotExists: create.if_not_exists != 0)
   }
 
-  private static func column(_ definition: PgQuery__ColumnDef, adding constraints: inout [Syntax.Constraint]) throws
+  static func column(_ definition: PgQuery__ColumnDef, adding constraints: inout [Syntax.Constraint]) throws
     -> Syntax.Column
   {
     let name = Syntax.Name(name: string(definition.colname) ?? "", location: Int(definition.location))
     var column = Syntax.Column(name: name, type: try collatedType(definition))
-    guard string(definition.compression) == nil else { throw unsupported("COMPRESSION", definition.location) }
+    column.compression = string(definition.compression)
     guard definition.n_fdwoptions == 0 else { throw unsupported("OPTIONS for a column", definition.location) }
     for item in try columnConstraints(definition) {
       func conflict(_ message: String) -> SQLError {
@@ -91,11 +76,16 @@ extension Parser {
         }
         column.isNotNull = isNotNull
       case PG_QUERY__CONSTR_TYPE__CONSTR_DEFAULT, PG_QUERY__CONSTR_TYPE__CONSTR_IDENTITY:
-        guard column.defaultValue == nil, column.identity == nil else {
+        guard column.defaultValue == nil, column.identity == nil, column.generation == nil else {
           throw conflict("multiple default values specified")
         }
         column.defaultValue = try optionalExpression(item.raw_expr)
         if column.defaultValue == nil { column.identity = try identity(item) }
+      case PG_QUERY__CONSTR_TYPE__CONSTR_GENERATED:
+        guard column.defaultValue == nil, column.identity == nil, column.generation == nil else {
+          throw conflict("a generation expression and another source of values specified")
+        }
+        column.generation = try expression(item.raw_expr)
       default: constraints.append(try constraint(item, on: name))
       }
     }
@@ -117,12 +107,12 @@ extension Parser {
         location: Int(item.location)))
   }
 
-  private static func constraint(_ item: PgQuery__Constraint, on column: Syntax.Name?) throws -> Syntax.Constraint {
+  static func constraint(_ item: PgQuery__Constraint, on column: Syntax.Name?) throws -> Syntax.Constraint {
     try checkTiming(of: item)
     guard string(item.indexname) == nil else {
       throw SQLError(.featureNotSupported, "cannot use an existing index in CREATE TABLE", at: Int(item.location))
     }
-    try checkStorageParameters(item.n_options, item.options, tablespace: item.indexspace)
+    try checkTablespace(item.indexspace)
     func names(_ count: Int, _ items: NodeList) throws -> [Syntax.Name] {
       try words(count, items).map { Syntax.Name(name: $0, location: Int(item.location)) }
     }
@@ -131,7 +121,7 @@ extension Parser {
     }
     let index = Syntax.Index(
       name: string(item.conname), columns: columns, isUnique: true, nullsAreDistinct: item.nulls_not_distinct == 0,
-      included: try names(item.n_including, item.including))
+      included: try names(item.n_including, item.including), parameters: try storageParameters(nodes(item.n_options, item.options)))
     let kind: Syntax.Constraint.Kind =
       switch item.contype {
       case PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY: .primaryKey(index)
@@ -143,7 +133,6 @@ extension Parser {
           Syntax.ForeignKey(
             columns: try column.map { [$0] } ?? names(item.n_fk_attrs, item.fk_attrs), parent: try name(item.pktable),
             parentColumns: try names(item.n_pk_attrs, item.pk_attrs), options: try foreignKeyOptions(item)))
-      case PG_QUERY__CONSTR_TYPE__CONSTR_GENERATED: throw unsupported("a generated column", item.location)
       default: throw unsupported("an exclusion constraint", item.location)
       }
     return Syntax.Constraint(
@@ -205,7 +194,9 @@ extension Parser {
   }
 
   static func tableChange(_ change: PgQuery__AlterTableCmd) throws -> Syntax.TableChange {
+    if let modeChange = triggerModeChange(change) { return modeChange }
     let name = string(change.name) ?? ""
+    if let hint = try hintChange(change) { return .hint(hint) }
     let isOptional = change.missing_ok != 0
     let cascades = change.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE
     switch change.subtype {
@@ -241,6 +232,7 @@ extension Parser {
     case PG_QUERY__ALTER_TABLE_TYPE__AT_SetIdentity:
       let list = change.def.pointee.list.pointee
       return .setIdentity(try options(list.n_items, list.items))
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_DropExpression: return .dropExpression(ifExists: change.missing_ok != 0)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropIdentity: return .dropIdentity(ifExists: change.missing_ok != 0)
     default: throw unsupported("ALTER TABLE … " + FeatureNames.name(of: change.subtype))
     }
@@ -256,7 +248,11 @@ extension Parser {
 
   static func indexColumns(_ count: Int, _ items: NodeList) throws -> [Syntax.IndexColumn] {
     try nodes(count, items).map(\.pointee.index_elem.pointee).map { element in
-      guard element.n_opclassopts == 0 else { throw unsupported("an operator class with parameters") }
+      // The length of a signature only tunes PostgreSQL's GiST.
+      for option in try options(element.n_opclassopts, element.opclassopts)
+      where option.name != "siglen" || element.n_opclassopts > 1 || !(1...2_024).contains(Int(option.values.joined()) ?? 0) {
+        throw SQLError(.invalidParameterValue, "invalid operator class parameter \"\(option.name)\"")
+      }
       let collation =
         element.n_collation == 0 ? nil : try Collation(name(words(element.n_collation, element.collation)))
       let order = try sortOrder(element.ordering, element.nulls_ordering)
@@ -271,7 +267,7 @@ extension Parser {
     guard let method = IndexMethod(rawValue: string(create.access_method) ?? "btree") else {
       throw unsupported("the index method \(string(create.access_method) ?? "")")
     }
-    try checkStorageParameters(create.n_options, create.options, tablespace: create.table_space)
+    try checkTablespace(create.table_space)
     for element in nodes(create.n_index_including_params, create.index_including_params).map(
       \.pointee.index_elem.pointee)
     {
@@ -290,7 +286,7 @@ extension Parser {
       name: string(create.idxname), columns: try indexColumns(create.n_index_params, create.index_params),
       method: method,
       isUnique: create.unique != 0, nullsAreDistinct: create.nulls_not_distinct == 0, included: included,
-      predicate: try optionalExpression(create.where_clause))
+      predicate: try optionalExpression(create.where_clause), parameters: try storageParameters(nodes(create.n_options, create.options)))
     return .createIndex(
       index, table: try name(create.relation), isConcurrent: create.concurrent != 0,
       ifNotExists: create.if_not_exists != 0)

@@ -261,8 +261,6 @@ package enum Syntax {
     case setConstraints([Name], isDeferred: Bool)
     case lock([Name], TableLockMode, waits: Bool)
     case notification(NotificationCommand)
-    /// A statement that has nothing to act on.
-    case withoutEffect(tag: String)
     /// A statement that parses but is not supported. The error is raised only when it is reached.
     case unsupported(SQLError)
   }

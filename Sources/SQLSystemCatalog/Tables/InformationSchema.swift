@@ -10,7 +10,7 @@ extension SystemTable {
   static let informationSchema: [SystemTable] = [
     standard("information_schema_catalog_name") { [["catalog_name": .text($0.view.names.database)]] },
     standard("schemata", oid: 13_004, keys: ["schema_name": .schemaName]) { $0.schemata() },
-    standard("tables", oid: 13_001, keys: tableKeys) { $0.tables() },
+    standard("tables", oid: 13_001, keys: tableKeys) { try $0.tables() },
     SystemTable(
       "columns", oid: 13_002, keys: tableKeys, builtInRows: { try InformationSchema($0).systemColumns() },
       rows: { try InformationSchema($0).columns() }),
@@ -26,7 +26,7 @@ extension SystemTable {
     standard("collations") { $0.collations() },
     standard("collation_character_set_applicability") { $0.collations() },
     standard("table_constraints", oid: 13_006, keys: tableConstraintKeys) { $0.tableConstraints() },
-    standard("check_constraints", keys: constraintKeys) { try $0.checkConstraints() },
+    standard("check_constraints", keys: constraintKeys) { try $0.checkConstraints() + $0.domainConstraints(areOwned: true) },
     standard("key_column_usage", oid: 13_007, keys: tableConstraintKeys) { $0.keyColumns() },
     standard("constraint_column_usage", oid: 13_008, keys: usageKeys) { $0.constraintColumns() },
     standard("constraint_table_usage", keys: usageKeys) { $0.constraintTables() },
@@ -35,6 +35,19 @@ extension SystemTable {
     standard("role_table_grants", oid: 13_051, keys: tableKeys) { $0.tablePrivileges(includesPublic: false) },
     standard("column_privileges", keys: tableKeys) { $0.columnPrivileges(includesPublic: true) },
     standard("role_column_grants", keys: tableKeys) { $0.columnPrivileges(includesPublic: false) },
+    standard("domains") { try $0.domains(areOwned: false) },
+    standard("domain_udt_usage") { try $0.domains(areOwned: true) },
+    standard("domain_constraints") { try $0.domainConstraints(areOwned: false) },
+    standard("column_domain_usage", keys: tableKeys) { $0.columnDomains() },
+    standard("user_defined_types") { $0.compositeTypes() },
+    standard("attributes") { $0.attributes() },
+    standard("usage_privileges") { $0.usagePrivileges(includesPublic: true) },
+    standard("role_usage_grants") { $0.usagePrivileges(includesPublic: false) },
+    standard("udt_privileges") { $0.rowTypePrivileges(includesPublic: true) },
+    standard("role_udt_grants") { $0.rowTypePrivileges(includesPublic: false) },
+    standard("view_column_usage") { $0.viewColumns() },
+    standard("data_type_privileges") { $0.typeUses(onlyArrays: false) },
+    standard("element_types") { $0.typeUses(onlyArrays: true) },
     standard("enabled_roles") { $0.enabledRoles() },
     standard("applicable_roles") { $0.memberships(onlyGrantable: false) },
     standard("administrable_role_authorizations") { $0.memberships(onlyGrantable: true) },
@@ -61,11 +74,11 @@ extension SystemTable {
 }
 
 /// Computes the rows of `information_schema` for one user.
-private struct InformationSchema {
+struct InformationSchema {
   typealias Row = SystemTable.Row
 
   let view: SystemView
-  private let principal: Principal
+  let principal: Principal
   private var catalog: CatalogSnapshot { view.catalog }
   private var sources: RowSources { view.sources }
 
@@ -74,16 +87,16 @@ private struct InformationSchema {
     principal = try view.principal
   }
 
-  private func answer(_ isTrue: Bool) -> Datum { .text(isTrue ? "YES" : "NO") }
+  func answer(_ isTrue: Bool) -> Datum { .text(isTrue ? "YES" : "NO") }
 
   /// Returns the columns that name an object.
-  private func naming(_ prefix: String, _ schema: OID, _ name: String) -> Row {
+  func naming(_ prefix: String, _ schema: OID, _ name: String) -> Row {
     [prefix + "_schema": view.schemaName(schema), prefix + "_name": .text(name)]
   }
 
   private func naming(_ relation: Relation) -> Row { naming("table", relation.identity.schema, relation.identity.name) }
 
-  private func merged(_ parts: Row...) -> Row { parts.reduce(into: [:]) { $0.merge($1) { _, later in later } } }
+  func merged(_ parts: Row...) -> Row { parts.reduce(into: [:]) { $0.merge($1) { _, later in later } } }
 
   private func owns(_ relation: Relation) -> Bool { principal.owns(view.session.securable(relation)) }
 
@@ -96,7 +109,7 @@ private struct InformationSchema {
   private static let columnPrivileges: Privileges = [.select, .insert, .update, .references]
 
   private var userRelations: [Relation] { sources.tables.map(Relation.table) + sources.views.map(Relation.view) }
-  private var allRelations: [Relation] { sources.systemTables.map(Relation.system) + userRelations }
+  var allRelations: [Relation] { sources.systemTables.map(Relation.system) + userRelations }
 
   // MARK: - Schemas and relations
 
@@ -109,11 +122,11 @@ private struct InformationSchema {
     }
   }
 
-  func tables() -> [Row] {
-    allRelations.filter { sees($0) }.map { relation in
+  func tables() throws -> [Row] {
+    try allRelations.filter { sees($0) }.map { relation in
       let own: Row = [
-        "table_type": .text(relation.isView ? "VIEW" : "BASE TABLE"),
-        "is_insertable_into": answer(relation.isWritable), "is_typed": answer(false),
+        "table_type": .text(relation.identity.oid.isTemporary ? "LOCAL TEMPORARY" : relation.isView ? "VIEW" : "BASE TABLE"),
+        "is_insertable_into": answer(try view.updatableColumns(of: relation, for: .insert) != nil), "is_typed": answer(false),
       ]
       return merged(naming(relation), own)
     }
@@ -126,11 +139,22 @@ private struct InformationSchema {
     }
     return try allRelations.filter { $0.isView && sees($0) }.map { relation in
       var row = merged(naming(relation), fixed)
+      if case .view(let stored) = relation { row = merged(row, try updatability(of: stored)) }
       if case .view(let stored) = relation, owns(relation) {
         row["view_definition"] = .text(try view.definition(stored))
       }
       return row
     }
+  }
+
+  private func updatability(of stored: ViewDescriptor) throws -> Row {
+    let isAutomatic = answer(try view.updatableColumns(of: .view(stored), for: .update) != nil)
+    return [
+      "check_option": .text(stored.checkOption?.rawValue.uppercased() ?? "NONE"), "is_updatable": isAutomatic,
+      "is_insertable_into": isAutomatic, "is_trigger_updatable": answer(stored.hasInsteadOfTrigger(for: .update)),
+      "is_trigger_deletable": answer(stored.hasInsteadOfTrigger(for: .delete)),
+      "is_trigger_insertable_into": answer(stored.hasInsteadOfTrigger(for: .insert)),
+    ]
   }
 
   func viewTables() -> [Row] {
@@ -190,23 +214,26 @@ private struct InformationSchema {
     try relations.flatMap { relation in
       try view.session.checkInterrupt()
       let table = naming(relation)
-      return try relation.columns.map { column in
-        merged(try row(of: column, in: relation), table, dimensions(column.type, column.modifier), identity(of: column))
+      let updatable = try view.updatableColumns(of: relation, for: .update)
+      return try relation.columns.enumerated().map { position, column in
+        merged(try row(of: column, in: relation, isUpdatable: updatable?[position] == true), table, typeColumns(of: column), identity(of: column))
       }
     }
   }
 
-  private func row(of column: ColumnDescriptor, in relation: Relation) throws -> Row {
+  private func row(of column: ColumnDescriptor, in relation: Relation, isUpdatable: Bool) throws -> Row {
     let type = column.type
     var row: Row = [
       "column_name": .text(column.name), "ordinal_position": .integer(column.id),
       "is_nullable": answer(!column.isNotNull),
-      "data_type": .text(type.element != nil ? "ARRAY" : type.isEnum ? "USER-DEFINED" : type.displayName),
-      "udt_schema": .text(type.enumeration?.schemaName ?? SchemaDescriptor.system.name), "udt_name": .text(type.name),
-      "dtd_identifier": .text(String(column.id)), "is_self_referencing": answer(false), "is_generated": .text("NEVER"),
-      "is_updatable": answer(relation.isWritable),
+      "dtd_identifier": .text(String(column.id)), "is_self_referencing": answer(false), "is_generated": .text(column.generation == nil ? "NEVER" : "ALWAYS"),
+      "is_updatable": answer(isUpdatable),
     ]
-    row["column_default"] = try column.shownDefault.map { .text(try view.printer.display($0, in: nil)) }
+    if let generation = column.generation {
+      row["generation_expression"] = .text(try view.printer.display(generation, in: relation.asTable))
+    } else {
+      row["column_default"] = try column.shownDefault.map { .text(try view.printer.display($0, in: nil)) }
+    }
     if let collation = column.collation ?? Collation(of: type), collation != .default {
       row["collation_schema"] = .text(SchemaDescriptor.system.name)
       row["collation_name"] = .text(collation.rawValue)
@@ -215,7 +242,7 @@ private struct InformationSchema {
   }
 
   /// Returns the columns that give a type's length, precision and scale.
-  private func dimensions(_ type: SQLType, _ modifier: Int32) -> Row {
+  func dimensions(_ type: SQLType, _ modifier: Int32) -> Row {
     func binary(_ bits: Int) -> Row { ["numeric_precision": .integer(bits), "numeric_precision_radix": .int(2)] }
     switch type {
     case .int2, .int4, .int8: return merged(binary(8 * Int(type.length)), ["numeric_scale": .int(0)])
@@ -430,7 +457,11 @@ private struct InformationSchema {
 
   /// Returns a row for each of these privileges that one of the user's roles has granted or has been granted.
   private func grants(of privileges: Privileges, on relation: Relation, includesPublic: Bool) -> [Row] {
-    let list = principal.policy.list(of: view.session.securable(relation))
+    grants(of: privileges, on: view.session.securable(relation), named: naming(relation), includesPublic: includesPublic)
+  }
+
+  func grants(of privileges: Privileges, on object: Securable, named name: Row, includesPublic: Bool) -> [Row] {
+    let list = principal.policy.list(of: object)
     return list.items.flatMap { item -> [Row] in
       let isPublic = item.grantee == AccessList.Item.everyone
       guard principal.inherits(item.grantor) || (isPublic ? includesPublic : principal.inherits(item.grantee)) else {
@@ -443,7 +474,7 @@ private struct InformationSchema {
           "is_grantable": answer(item.grantee == list.owner || item.grantable.contains(granted.privilege)),
           "with_hierarchy": answer(granted.privilege == .select),
         ]
-        return merged(naming(relation), own)
+        return merged(name, own)
       }
     }
   }
@@ -451,5 +482,4 @@ private struct InformationSchema {
 
 extension Relation {
   fileprivate var isView: Bool { if case .system(let table) = self { table.isView } else { kind == .view } }
-  fileprivate var isWritable: Bool { if case .table = self { true } else { false } }
 }

@@ -19,13 +19,15 @@ extension SystemTable {
       builtInRows: { view in try descriptors.all.map { try classRow(.system($0), view) } }
     ) {
       view in
-      try view.sources.userRelations.map { try classRow($0, view) }
+      try view.sources.userRelations.map { try classRow($0, view) } + view.sources.compositeTypes.map(classRow(ofComposite:))
     },
     SystemTable(
       "pg_attribute", keys: ["attrelid": .parent],
       builtInRows: { view in try descriptors.all.flatMap { try attributeRows(.system($0), view) } }
     ) {
-      view in try view.sources.userRelations.flatMap { try attributeRows($0, view) }
+      view in
+      let composites: [Relation] = view.sources.compositeTypes.map { .table($0.asTable) }
+      return try (view.sources.userRelations + composites).flatMap { try attributeRows($0, view) }
     },
     SystemTable("pg_attrdef", keys: ["oid": .part, "adrelid": .parent]) { view in
       view.defaults.map { entry -> Row in
@@ -41,10 +43,13 @@ extension SystemTable {
     SystemTable(
       "pg_constraint",
       keys: [
-        "oid": .part, "conname": .constraintName, "connamespace": .containingSchema, "conrelid": .parent,
+        "oid": .part, "conname": .constraintName, "connamespace": .containingSchema, "conrelid": .optionalParent, "contypid": .optionalParent,
         "conindid": .referenced, "confrelid": .referenced,
       ]
-    ) { view in view.sources.tables.flatMap { constraintRows($0, view) } },
+    ) { view in
+      let domains: [Row] = try view.sources.domains.flatMap { try constraintRows(ofDomain: $0, view) }
+      return view.sources.tables.flatMap { constraintRows($0, view) } + domains
+    },
     SystemTable("pg_sequence", keys: ["seqrelid": .source]) { view in
       view.sources.sequences.map { sequence -> Row in
         [
@@ -85,28 +90,32 @@ extension SystemTable {
       "relacl": try relation.kind == .index ? .null : view.accessList(of: view.session.securable(relation)),
       "relfilenode": .integer(oid),
       "reltuples": .float(Double(Float(view.catalog.stored.statistics(of: oid)?.rows ?? -1))),
-      "relpersistence": .text("p"), "relnatts": .integer(relation.columns.count), "relispopulated": .bool(true),
+      "relpersistence": .text(oid.isTemporary ? "t" : "p"), "relnatts": .integer(relation.columns.count), "relispopulated": .bool(true),
       "relreplident": .text("n"),
     ]
+    if relation.kind == .table || relation.kind == .view { row["reltype"] = .integer(RowTypeOID.of(oid) ?? 0) }
     switch relation {
     case .table(let table):
       (row["relkind"], row["relam"], row["relreplident"], row["relnatts"]) = (
         .text("r"), .int(2), .text("d"), .integer(table.lastColumn)
       )
       (row["relhasindex"], row["relchecks"]) = (.bool(!table.allIndexes.isEmpty), .integer(table.checks.count))
-      row["relhastriggers"] = .bool(table.takesPartInForeignKey)
+      row["relhastriggers"] = .bool(table.showsTriggers)
     case .index(let index, _):
       (row["relkind"], row["relam"]) = (.text("i"), .integer(index.method.oid))
       row["relnatts"] = .integer(index.columns.count + index.included.count)
     case .sequence: row["relkind"] = .text("S")
-    case .view:
+    case .view(let stored):
       row["relkind"] = .text("v")
+      row["relhastriggers"] = .bool(!stored.triggers.isEmpty)
+      if let option = stored.checkOption { row["reloptions"] = .list([.text("check_option=" + option.rawValue)], of: .text) }
       row["relhasrules"] = .bool(true)
       row["relfilenode"] = .int(0)
     case .system(let table):
       row["relkind"] = .text(table.isView ? "v" : "r")
       row["relfilenode"] = .int(0)
     }
+    relation.addHints(to: &row)
     return row
   }
 
@@ -122,6 +131,7 @@ extension SystemTable {
           return droppedAttributeRow(id, of: oid)
         }
         var row = attributeRow(column, of: oid)
+        column.addHints(to: &row)
         if let cell = column.missingValue {
           row["atthasmissing"] = .bool(true)
           row["attmissingval"] = try missingValueText(cell, of: column.type, view)
@@ -138,13 +148,13 @@ extension SystemTable {
     return [
       "attrelid": .integer(oid), "attname": .text(column.name), "atttypid": .integer(type.oid),
       "attstattarget": .int(-1), "attlen": .integer(type.length), "attnum": .integer(column.id),
-      "attndims": .int(type.element == nil ? 0 : 1), "attcacheoff": .int(-1), "atttypmod": .integer(column.modifier),
+      "attndims": .int(type.isPlainArray ? 1 : 0), "attcacheoff": .int(-1), "atttypmod": .integer(column.modifier),
       "attbyval": .bool((1...8).contains(type.length)), "attalign": .text(layout.alignment),
       "attstorage": .text(layout.storage),
       "attcompression": .text(""), "attnotnull": .bool(column.isNotNull),
       "atthasdef": .bool(column.shownDefault != nil),
       "attidentity": .text(column.identity == nil ? "" : column.identity == .always ? "a" : "d"),
-      "attgenerated": .text(""), "attislocal": .bool(true), "attcollation": .integer(column.collationOID),
+      "attgenerated": .text(column.generation == nil ? "" : "s"), "attislocal": .bool(true), "attcollation": .integer(column.collationOID),
     ]
   }
 
@@ -177,7 +187,8 @@ extension SystemTable {
       "indnkeyatts": .integer(types.count), "indisunique": .bool(index.isUnique),
       "indnullsnotdistinct": .bool(!index.nullsAreDistinct),
       "indisprimary": .bool(index.storage == nil), "indimmediate": .bool(true), "indisvalid": .bool(index.isValid),
-      "indisready": .bool(true), "indislive": .bool(true),
+      "indisready": .bool(true), "indislive": .bool(true), "indisclustered": .bool(index.hints?[.clustered] != nil),
+      "indisreplident": .bool(index.hints?[.replicaIdentity] != nil),
       "indkey": vector((index.columns.map(\.id) + index.included).map(Int.init), of: .int2),
       "indcollation": vector(keys.map { Int($0.collationOID) }, of: .oid),
       "indclass": vector(classes.map(Int.init), of: .oid),
@@ -187,7 +198,7 @@ extension SystemTable {
     ]
   }
 
-  private static func constraintRows(_ table: TableDescriptor, _ view: SystemView) -> [Row] {
+  static func constraintRows(_ table: TableDescriptor, _ view: SystemView) -> [Row] {
     func list(_ ids: [UInt16]) -> Datum { ids.isEmpty ? .null : .list(ids.map(Datum.integer), of: .int2) }
     func equalities(_ left: [SQLType], _ right: [SQLType]) -> Datum {
       .list(zip(left, right).map { .integer($0.equalityOperator(with: $1)) }, of: .oid)
@@ -229,18 +240,23 @@ extension SystemTable {
       ]
       return row(key.oid, key.name, "f", key.columns, isValidated: key.isValidated, own)
     }
-    return keys + checks + references
+    let triggers: [Row] = table.triggers.compactMap { trigger in
+      guard let constraint = trigger.constraint else { return nil }
+      let own: Row = ["condeferrable": .bool(constraint.isDeferrable), "condeferred": .bool(constraint.isInitiallyDeferred)]
+      return row(constraint.oid, constraint.name, "t", [], own)
+    }
+    return keys + checks + references + triggers
   }
 }
 
 extension TableDescriptor {
   /// PostgreSQL implements foreign keys as triggers, so clients look for them only in tables that claim to have some.
-  var takesPartInForeignKey: Bool { !foreignKeys.isEmpty || !referencedBy.isEmpty }
+  var showsTriggers: Bool { !triggers.isEmpty || !foreignKeys.isEmpty || !referencedBy.isEmpty }
 }
 
 extension ColumnDescriptor {
   /// An identity column has a default internally, but not for clients.
-  var shownDefault: StoredExpression? { identity == nil ? defaultValue : nil }
+  var shownDefault: StoredExpression? { identity == nil ? defaultValue ?? generation : nil }
 
   /// Zero if the type is not collatable.
   fileprivate var collationOID: OID { (collation ?? Collation(of: type))?.oid ?? 0 }

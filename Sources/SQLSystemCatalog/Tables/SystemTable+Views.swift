@@ -40,7 +40,7 @@ extension SystemTable {
         [
           "schemaname": view.schemaName(table.schema), "tablename": .text(table.name),
           "tableowner": .text(try view.owner(of: .table(table))), "hasindexes": .bool(!table.allIndexes.isEmpty),
-          "hastriggers": .bool(table.takesPartInForeignKey),
+          "hastriggers": .bool(table.showsTriggers),
         ]
       }
   }

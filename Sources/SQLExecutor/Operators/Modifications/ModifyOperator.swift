@@ -53,6 +53,14 @@ class ModifyOperator: UnaryOperator {
     try triggers?.record(changes)
   }
 
+  /// Throws 27000 if a locked row differs from the scan's version because of a function or a trigger that the statement has called.
+  @inline(never) final func checkUnchangedByRoutines(_ key: [UInt8], scanned: [UInt8], locked: [UInt8]?) throws {
+    let storage = context.environment.storage
+    guard storage.hasCommand, locked != scanned, !context.changedKeys.contains(key) else { return }
+    // The snapshot excludes the changes of other transactions.
+    if try storage.seeingAllWrites({ try storage.get([key]) })[0] != scanned { throw SQLError.changedByNestedStatement }
+  }
+
   /// Notes a row as changed, and returns false if the statement has already changed it.
   final func claim(_ key: [UInt8]) throws -> Bool {
     guard claimsRows else { return true }

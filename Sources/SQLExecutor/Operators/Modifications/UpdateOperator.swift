@@ -79,20 +79,12 @@ final class UpdateOperator: ModifyOperator {
     for key in keys {
       latest.append(!context.changedKeys.isEmpty && context.changedKeys.contains(key) ? nil : writes[key])
     }
-    if context.callsVolatileRoutine { try checkUnchangedByRoutines() }
-    return try refresher.refresh(with: latest, writer.primary)
-  }
-
-  /// Throws 27000 if a row differs from the scan's version because of a function that the statement has called.
-  @inline(never) private func checkUnchangedByRoutines() throws {
-    let storage = context.environment.storage
-    for row in keys.indices where storage.hasCommand && !context.changedKeys.contains(keys[row]) {
-      let seen = refresher.storedRows[row].bytes
-      // The snapshot excludes the changes of other transactions.
-      if latest[row] != seen, try storage.seeingAllWrites({ try storage.get([keys[row]]) })[0] != seen {
-        throw SQLError.changedByNestedStatement
+    if context.callsVolatileRoutine {
+      for row in 0..<count {
+        try checkUnchangedByRoutines(keys[row], scanned: refresher.storedRows[row].bytes, locked: latest[row])
       }
     }
+    return try refresher.refresh(with: latest, writer.primary)
   }
 
   private func keepUnclaimedRows(count: Int) throws -> Int {

@@ -35,6 +35,9 @@ final class UpsertOperator: ModifyOperator {
   /// One expression for each of the table's columns.
   private let values: ExpressionList
   private let arbiters: [OID]
+  /// Whether rows pass through BEFORE triggers. A batch then has one row.
+  private let isIntercepted: Bool
+  private let generator: RowGenerator?
   /// Nil for DO NOTHING.
   private let update: Update?
   private let largeValues = LargeValueReader()
@@ -46,7 +49,9 @@ final class UpsertOperator: ModifyOperator {
   init(_ input: Operator, _ modification: Modification, _ conflict: Modification.OnConflict, _ plans: PlanCompiler)
     throws
   {
-    values = try ExpressionList(modification.values ?? [], plans.expressions(for: input.output))
+    values = try ExpressionList.newValues(modification.values ?? [], modification.rules, over: input.output, plans)
+    isIntercepted = modification.isIntercepted
+    generator = try modification.isIntercepted ? RowGenerator(modification.rules, plans.context) : nil
     arbiters = conflict.arbiters
     update = try conflict.values.map { values in
       let rows = VectorSet(modification.columns + conflict.excluded)
@@ -55,24 +60,39 @@ final class UpsertOperator: ModifyOperator {
       let keepsKeys = modification.table.keyColumnPositions.allSatisfy { unchanged.contains($0) }
       return Update(
         rows: rows, condition: try Conjunction(conflict.condition.map { [$0] } ?? [], compiler),
-        values: try ExpressionList(values, compiler), unchanged: unchanged,
+        values: try ExpressionList.newValues(values, modification.rules, over: rows, plans), unchanged: unchanged,
         used: TupleDecoder(modification.table, positions: conflict.usedPositions ?? Array(values.indices)),
         mode: keepsKeys ? .noKeyUpdate : .update)
     }
     try super.init(input, modification, output: VectorSet(modification.columns))
   }
 
+  override func readInput(wanted: Int) throws -> Int? { try input.next(isIntercepted ? 1 : wanted) }
+
+  /// Returns the row as the BEFORE triggers leave it, or nil if one cancels the change.
+  private func intercept(old: [Datum]?, new: [Datum]) throws -> [Datum]? {
+    guard var row = try triggers?.intercept(old: old, new: new) else { return nil }
+    try generator?.complete(&row)
+    return row
+  }
+
   override func apply(count: Int) throws -> Int {
     output.vectors.removeValues()
     largeValues.release()
     try values.evaluate(count: count)
-    let rows = (0..<count).map(values.vectors.row)
+    var rows = (0..<count).map(values.vectors.row)
+    if isIntercepted {
+      guard let row = try intercept(old: nil, new: rows[0]) else { return 0 }
+      rows[0] = row
+    }
     try constraints.check(rows)
     var candidates = try rows.map(candidate)
     if update == nil {
       // DO NOTHING must not lock the rows that already exist.
       let keys = candidates.flatMap { $0.keys.map { $0.key } }
-      let existing = Set(zip(keys, try context.environment.storage.get(keys)).compactMap { $1 == nil ? nil : $0 })
+      let storage = context.environment.storage
+      let existing = Set(
+        zip(keys, try storage.seeingAllWrites { try storage.get(keys) }).compactMap { $1 == nil ? nil : $0 })
       // That read misses the changes that a query of WITH has made.
       let writes = context.writes
       candidates.removeAll { $0.keys.contains { existing.contains($0.key) && !writes.hasRemoved($0.key) } }
@@ -178,9 +198,14 @@ final class UpsertOperator: ModifyOperator {
     update.rows.append(row: old + excluded)
     guard try update.condition.select(Rows(count: 1)).count == 1 else { return nil }
     try update.values.evaluate(count: 1)
-    let new = update.values.vectors.row(0)
+    var new = update.values.vectors.row(0)
     var change = TableWriter.Change(old: (key, old), new: new)
     change.largeValues = replaced
+    if isIntercepted {
+      guard let result = try intercept(old: old, new: new) else { return nil }
+      new = result
+      change = try writer.change(key: key, stored: stored, from: old, to: new, context.writes)
+    }
     change = try writer.prepare(change, checking: constraints, largeValues)
     // The condition or the new values have run a query of WITH that changed this row.
     guard !context.changedKeys.contains(key) else { return nil }
@@ -202,6 +227,7 @@ final class UpsertOperator: ModifyOperator {
       if !pendingKeys.isEmpty { pendingKeys = [] }
     }
     try writer.apply(changes, noteKey: { _ = try claim($0) })
+    try triggers?.record(changes)
   }
 
   override func release() {

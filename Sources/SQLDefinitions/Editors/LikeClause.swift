@@ -1,0 +1,147 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// One LIKE of CREATE TABLE. It provides columns before the table exists, and adds their other properties afterwards.
+struct LikeClause {
+  private let editor: SchemaEditor
+  private let syntax: Syntax.Like
+  private let source: TableDescriptor
+  /// The positions of the source's columns in the new table.
+  private let positions: Range<Int>
+
+  /// `start` is the position of the clause's first column. Throws 42P01, 42809 or 42501.
+  init(_ syntax: Syntax.Like, at start: Int, _ editor: SchemaEditor) throws {
+    self.editor = editor
+    self.syntax = syntax
+    source = try Self.source(named: syntax.source, editor)
+    positions = start..<start + source.columns.count
+  }
+
+  private static func source(named name: Syntax.Name, _ editor: SchemaEditor) throws -> TableDescriptor {
+    func table(_ columns: [ColumnDescriptor]) -> TableDescriptor {
+      TableDescriptor(oid: 0, schema: 0, name: name.name, owner: "", columns: columns, lastColumn: 0, storage: "")
+    }
+    if try editor.names.find(name) == nil, let type = try editor.names.findType(name), !type.isDomain,
+      let fields = type.fields
+    {
+      try editor.requireUsage(of: [type])
+      return table(
+        fields.enumerated().map {
+          ColumnDescriptor(id: UInt16($0 + 1), name: $1.name, type: $1.type, modifier: $1.modifier)
+        })
+    }
+    let relation = try editor.names.relation(name)
+    if case .system = relation { return table(relation.columns) }
+    guard relation.asTable != nil else {
+      throw SQLError(.wrongObjectType, "relation \"\(name.name)\" is invalid in LIKE clause", at: name.location)
+    }
+    try editor.require(.privilege(.select), to: relation)
+    try editor.depend(on: [relation.identity.oid])
+    guard let current = editor.names.catalog.relation(relation.identity.oid)?.asTable else {
+      throw SQLError.droppedConcurrently
+    }
+    return current
+  }
+
+  var columns: [ColumnDescriptor] {
+    zip(positions, source.columns).map { position, column in
+      var copy = ColumnDescriptor(
+        id: UInt16(clamping: position + 1), name: column.name, type: column.type, modifier: column.modifier,
+        isNotNull: column.isNotNull, collation: column.collation, comment: comment(column.comment))
+      if syntax.includes(.storage) { StorageHints.set(.storage, to: column.hints?[.storage], in: &copy.hints) }
+      if syntax.includes(.compression) {
+        StorageHints.set(.compression, to: column.hints?[.compression], in: &copy.hints)
+      }
+      return copy
+    }
+  }
+
+  private func comment(_ text: String?) -> String? { syntax.includes(.comments) ? text : nil }
+
+  private func copy(_ original: StoredExpression, to table: TableDescriptor) throws -> StoredExpression {
+    try editor.depend(on: original.objects)
+    guard !original.columns.isEmpty else { return original }
+    return try Binder(editor.session.statement, names: editor.names).copy(
+      original, of: source, to: table, positions: positions)
+  }
+
+  /// Adds defaults, generation expressions and identities. A `serial` column shares its sequence, and an identity gets a new one.
+  func addDefaults(to table: inout TableDescriptor) throws {
+    for (position, column) in zip(positions, source.columns) {
+      if let generation = column.generation, syntax.includes(.generated) {
+        table.columns[position].generation = try copy(generation, to: table)
+      }
+      guard let value = column.defaultValue else { continue }
+      if column.identity == nil {
+        if syntax.includes(.defaults) { table.columns[position].defaultValue = try copy(value, to: table) }
+      } else if syntax.includes(.identity), let oid = value.objects.first,
+        case .sequence(let sequence)? = editor.names.catalog.relation(oid)
+      {
+        let identity = Syntax.Identity(isAlways: column.identity == .always, options: Self.options(of: sequence))
+        try ColumnEditor(editor).addSequence(to: position, of: &table, identity: identity)
+      }
+    }
+  }
+
+  private static func options(of sequence: SequenceDescriptor) -> [Syntax.Option] {
+    let values: [(String, any CustomStringConvertible)] = [
+      ("increment", sequence.increment), ("minvalue", sequence.minimum), ("maxvalue", sequence.maximum),
+      ("start", sequence.start), ("cache", sequence.cache), ("cycle", sequence.cycles),
+    ]
+    return values.map { Syntax.Option(name: $0, values: [$1.description], location: -1) }
+  }
+
+  /// Adds checks and indexes. Foreign keys and triggers are never copied.
+  func addConstraints(to oid: OID) throws {
+    for var check in source.checks where syntax.includes(.constraints) {
+      try editor.updateTable(oid) { table in
+        guard !table.constraintNames.contains(check.name) else { throw ConstraintEditor.exists(check.name, in: table) }
+        check.oid = try editor.allocateOID(in: table.oid)
+        check.expression = try copy(check.expression, to: table)
+        check.isValidated = true
+        check.comment = comment(check.comment)
+        table.checks.append(check)
+        table.sortChecks()
+      }
+    }
+    for index in source.allIndexes where syntax.includes(.indexes) {
+      try editor.updateTable(oid) { try add(index, to: &$0) }
+    }
+  }
+
+  private func add(_ original: IndexDescriptor, to table: inout TableDescriptor) throws {
+    let target = table
+    func id(_ old: UInt16) -> UInt16 { target.columns[positions.lowerBound + source.position(ofColumn: old)].id }
+    let isPrimary = original.storage == nil
+    var index = original
+    var parts: [String] = []
+    for (position, key) in original.columns.enumerated() {
+      if let expression = key.expression {
+        index.columns[position].expression = try copy(expression, to: target)
+        let text = try DefinitionPrinter(editor.session.statement, names: editor.names).display(expression, in: source)
+        parts.append(try Parser.expression(text: text).columnName?.name ?? "expr")
+      } else {
+        index.columns[position].id = id(key.id)
+        parts.append(source.column(key.id).name)
+      }
+    }
+    parts += original.included.map { source.column($0).name }
+    index.included = original.included.map(id)
+    index.predicate = try original.predicate.map { try copy($0, to: target) }
+    let label: String = isPrimary ? "pkey" : original.constraint == nil ? "idx" : "key"
+    index.name = try editor.claimName(nil, of: target, isPrimary ? [] : parts, label)
+    index.oid = try editor.allocateOID(in: table.oid)
+    if original.constraint != nil { index.constraint = try editor.allocateOID(in: table.oid) }
+    index.isValid = true
+    StorageHints.set(.clustered, to: nil, in: &index.hints)
+    StorageHints.set(.replicaIdentity, to: nil, in: &index.hints)
+    index.comment = comment(original.comment)
+    index.constraintComment = comment(original.constraintComment)
+    guard isPrimary else { return try IndexEditor(editor).add(index, to: &table, fills: false) }
+    try ConstraintEditor.checkHasNoPrimaryKey(table, at: syntax.source.location)
+    table.setPrimaryKey(index)
+  }
+}

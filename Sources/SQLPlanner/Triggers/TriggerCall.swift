@@ -1,0 +1,71 @@
+import FSSQLCatalog
+import FSSQLSyntax
+import FSSQLTypes
+
+/// The arguments of a trigger function: why it is called, and for which row.
+package struct TriggerCall {
+  /// What stays the same between the calls of one trigger for one kind of event, in one version of the catalog.
+  package final class Site {
+    package let trigger: TriggerDescriptor
+    package let event: TriggerEvent
+    /// The table or the view.
+    package let relation: OID
+    package let relationName: String
+    package let schemaName: String
+    /// The ids of the columns that an update assigns, if they are known.
+    var updatedColumns: [UInt16]?
+    package let columns: [ColumnDescriptor]
+
+    package init(
+      _ trigger: TriggerDescriptor, event: TriggerEvent, relation: OID, relationName: String, schemaName: String,
+      columns: [ColumnDescriptor]
+    ) {
+      self.trigger = trigger
+      self.event = event
+      self.relation = relation
+      self.relationName = relationName
+      self.schemaName = schemaName
+      self.columns = columns
+    }
+
+    package func assignsAny(of ids: [UInt16]) -> Bool { updatedColumns?.contains(where: ids.contains) ?? true }
+
+    package func isSame(as other: Site) -> Bool { trigger.oid == other.trigger.oid && event == other.event }
+
+    /// The relations that the function's own statements can name.
+    package var transitionTables: [TransitionTable] {
+      let old = trigger.oldTable.map {
+        [TransitionTable(name: $0, isNew: false, trigger: trigger.oid, columns: columns)]
+      }
+      let new = trigger.newTable.map {
+        [TransitionTable(name: $0, isNew: true, trigger: trigger.oid, columns: columns)]
+      }
+      return (old ?? []) + (new ?? [])
+    }
+  }
+
+  package let site: Site
+  /// One value for each of the site's columns. Nil if the event has no such row, and for a statement's trigger.
+  package let old: [Datum]?
+  package let new: [Datum]?
+
+  package init(_ site: Site, old: [Datum]?, new: [Datum]?) {
+    self.site = site
+    self.old = old
+    self.new = new
+  }
+}
+
+/// A relation with the old or the new versions of the rows that a statement has changed.
+package struct TransitionTable: Sendable {
+  package let name: String
+  package let isNew: Bool
+  package let trigger: OID
+  package let columns: [ColumnDescriptor]
+}
+
+/// The context of a statement that may run inside a trigger.
+package protocol TransitionTableSource {
+  /// Returns an iterator over the table's rows. Throws 55000 if its trigger has returned.
+  func rows(of table: TransitionTable) throws -> () throws -> [Datum]?
+}
