@@ -16,10 +16,10 @@ enum BoundedFunctions {
     age clock_timestamp date_part extract isfinite make_date make_interval make_time make_timestamp now
     statement_timestamp to_timestamp transaction_timestamp
     array_append array_cat array_length array_lower array_position array_prepend array_upper cardinality
-    generate_series unnest jsonb_array_length jsonb_typeof
+    generate_series unnest jsonb_array_length jsonb_typeof row_to_json to_json to_jsonb
     avg bool_and bool_or count every max min sum dense_rank rank row_number
     current_database current_schema current_setting current_user pg_backend_pid pg_is_in_recovery session_user version
-    currval lastval nextval pg_sleep
+    currval lastval nextval pg_notify pg_sleep pg_trigger_depth
     """)
 
   /// The names that are bounded if no argument is a text, a name or a `numeric`. Never iterated.
@@ -33,10 +33,12 @@ enum BoundedFunctions {
     switch name {
     // The other signatures take a regular expression.
     case "substring": parameters.contains(.int4)
+    // The operator of pg_trgm.
+    case "%": !parameters.contains(.text)
     // The third argument is a time zone, which may have to be read from a file.
     case "date_trunc": parameters.count == 2
     case _ where namesForSmallValues.contains(name):
-      !parameters.contains { [.text, .bpchar, .name, .numeric].contains($0) }
+      !parameters.contains { [.text, .bpchar, .name, .citext, .numeric].contains($0) }
     default: names.contains(name) || name.hasPrefix("pg_advisory_") || name.hasPrefix("pg_try_advisory_")
     }
   }

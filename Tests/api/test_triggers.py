@@ -6,8 +6,7 @@ import unittest
 import psycopg
 
 import postgres
-from client import Client, Connections, Problem
-from cluster import Cluster
+from client import Database, Problem
 
 FUNCTIONS = """
     create table journal (n serial primary key, line text);
@@ -27,15 +26,14 @@ FUNCTIONS = """
 class Triggers(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster())
-        cls.connections = Connections(cls.cluster)
-        cls.addClassCleanup(cls.connections.close)
+        cls.database = Database(cls.addClassCleanup)
+        cls.cluster = cls.database.cluster
         cls.sql = cls.enterClassContext(postgres.connect(cls.cluster))
         cls.sql.execute(FUNCTIONS)
 
     def table(self, name, more=""):
         self.sql.execute(f"delete from journal; create table {name} (k int primary key, v int{more})")
-        return Client(self.connections, name)
+        return self.database.client.on(name)
 
     def audit(self, name):
         self.sql.execute(f"create trigger noting after insert or update or delete on {name} for each row execute function note()")
