@@ -22,15 +22,17 @@
 // - AdvisoryLocks/: the advisory locks of a session and of its transaction.
 // - Catalog/: loading a catalog, committing changes of it, and what they leave for the sweeper.
 // - Statement/: prepared statements, portals, contexts and the timer.
+// - Routines/: the invocation of functions and procedures, the statements inside them, and bodies in SQL.
 // - PlanCache/: the plans that the sessions of a lane share, and the scopes in which they are valid.
 // - Access/: the access policy, and the checks of privileges.
 // - Audit/: the audit log.
 // - ForeignKeys/: the checks and actions of foreign keys.
 // - Sequences/: `nextval` and its relatives.
 // - ResultCache/: the results of recent queries, and their validation.
+// - TextSearch/: the dictionaries that a session has loaded.
 // - Monitoring/: statement statistics, slow statements, sessions' activity and spans.
 //
-// `SessionHost` is the only way to the node. `BuiltInCatalog` is the only way to the modules above.
+// `SessionHost` is the only way to the node. `BuiltInCatalog` and `RoutineHost` are the only ways to the modules above.
 //
 // # Invariants
 //

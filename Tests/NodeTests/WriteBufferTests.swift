@@ -68,6 +68,24 @@ extension WriteBuffer {
     #expect(areDiscarded == [false, true, false])
   }
 
+  @Test func aCommandSeesOnlyEarlierWritesAndEndedOnesKeepNoVersions() {
+    let buffer = WriteBuffer(seed: 1)
+    func values(seenBy command: UInt32) -> [UInt8] {
+      let all = KeyRange(lower: [0], upper: [9])
+      return buffer.overlay([], in: all, limit: 9, before: buffer.generation(of: command)).rows.map { $0.row[0] }
+    }
+    buffer.put(1, 1)
+    buffer.setCommands([1])
+    for command: UInt32 in 2...50 {
+      buffer.setCommands([1, command])
+      buffer.put(1, UInt8(command))
+    }
+    buffer.put(2, 7)
+    let seen: [[UInt8]] = [values(seenBy: 1), values(seenBy: 50), values(seenBy: 0)]
+    #expect(seen == [[1], [49], [50, 7]])
+    #expect(buffer.takeWrites().count == 3)
+  }
+
   /// The model copies all writes at each savepoint. Every third key has a stored row.
   @Test(arguments: 1...4 as ClosedRange<UInt64>) func theBufferAgreesWithADictionary(seed: UInt64) {
     let buffer = WriteBuffer(seed: seed)

@@ -144,6 +144,8 @@ extension NestedStatements {
       try session.routines.run(block: source, language: language, controlsTransaction: passesControl(frame))
       return StatementResult(tag: "DO")
     case .cursor(.declare(let name, let query, let scrolling, let isHeld, let isBinary))?:
+      // The next call of that session may come from another user.
+      guard !isHeld || session.hasClient else { throw SQLError.unsupported("WITH HOLD in a call of the row API") }
       try session.cursors.checkIsFree(name)
       let result = try start(prepared.nestedCursor(query), in: frame)
       try add(
