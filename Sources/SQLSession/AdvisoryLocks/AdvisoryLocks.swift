@@ -44,6 +44,9 @@ package final class AdvisoryLocks {
 
   /// Returns false if the lock is taken and `waits` is not set. Throws 53200 if the node has no memory for another lock.
   package func acquire(_ name: String, _ mode: LockMode, waits: Bool, isForSession: Bool) throws -> Bool {
+    guard !isForSession || session.hasClient else {
+      throw SQLError.unsupported("a session lock in a call of the row API", hint: "Use pg_advisory_xact_lock.")
+    }
     // The cluster may have been promoted since the last request.
     if session.isStandby { try session.perform(.refreshDirectory) }
     guard !session.isStandby else {
