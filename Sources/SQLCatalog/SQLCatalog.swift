@@ -14,6 +14,7 @@
 // - Versions/: `StoredCatalog` and its indexes, the log from which a version is brought up to date, and conflicts between
 //   versions (Docs/Decisions/0106).
 // - Access/: roles, password verifiers, and the privileges on one object.
+// - AddOns/: installed extensions, and the configurations and dictionaries of text search.
 // - Builtins/: everything that PostgreSQL 15 has built in, generated from a real server. It lets an error distinguish a name that
 //   FileStore does not implement from one that does not exist (Docs/Decisions/0075).
 //

@@ -16,6 +16,7 @@
 // - Editors/: one editor for each kind of object, and LOCK TABLE.
 // - Access/: roles and privileges.
 // - Conversion/: turns a table of the row API into a table of SQL.
+// - AddOns/: extensions, and the configurations and dictionaries of text search.
 // - Statistics/: ANALYZE.
 //
 // # Invariants

@@ -15,6 +15,7 @@
 // - Families/: one file for each family of functions.
 // - Kernels/: versions of the most common functions and casts that compute a whole batch of typed values.
 // - Patterns/: LIKE, SIMILAR TO, and regular expressions, which are translated for PCRE2.
+// - TextSearch/: the parser, dictionaries, matching, ranking and headlines. Extensions/: the code of the built-in extensions.
 // - Templates/: the templates of `to_char`, `to_date`, `to_timestamp` and `to_number`.
 //
 // # Invariants

@@ -16,6 +16,7 @@
 // - DateTime/: the calendar, time zones, and the input and output of dates, times and intervals.
 // - JSON/: `JSONDocument` keeps the text of a `json` value, and `JSONB` is the normalized tree of a `jsonb` value.
 // - Text/: UTF-8, collations and quoting.
+// - TextSearch/, Extensions/: `tsvector` and `tsquery`, and the list of built-in extensions.
 // - Limits/: the accounting of memory, and the guard against deep recursion.
 //
 // # Inlining

@@ -36,6 +36,8 @@ import Testing
     ("(name) where size > 5", "size where name = 'a' and size > 5", "Index Scan"),
     ("(name) include (size)", "id, size where name = 'a'", "Index Only Scan"),
     ("using gin (tags)", "id where tags @> array['a']", "Index Scan"),
+    ("using gin (name gin_trgm_ops)", "id where name ilike '%abc%'", "Index Scan"),
+    ("using gist (name gist_trgm_ops)", "id where 'abc' <% name", "Index Scan"),
     ("using gin (doc)", "id where doc @> '{\"a\": 1}'", "Index Scan"),
     (
       "using gin (to_tsvector('simple', name))",
@@ -43,6 +45,7 @@ import Testing
     ),
   ])
   func eachKindOfIndexIsChosen(index: String, query: String, scan: String) {
+    node.run("create extension pg_trgm")
     node.run(
       "create table v (id integer primary key, name text, size integer, tags text[], doc jsonb); create index i on v "
         + index)
@@ -115,8 +118,8 @@ import Testing
   }
 
   @Test(arguments: [
-    "create materialized view v as select 1", "alter table t set unlogged", "listen x",
-    "select * from t tablesample system (1)", "create index on t using gist (b)", "select array[[1]]",
+    "create materialized view v as select 1", "alter table t set tablespace other",
+    "select * from t tablesample system (1)", "create index on t using gist (b)",
   ])
   func unsupportedSyntaxIsRejected(statement: String) { #expect(node.run(statement) == ["ERROR 0A000"]) }
 

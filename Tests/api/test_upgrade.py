@@ -309,6 +309,26 @@ class UpgradeFromPreviousRelease(Case):
         self.assertEqual(self.execute(site, 2, "select count(*) from shelf"), [(9,)])
         site.cluster.wait_equal(1)
 
+    def test_a_text_search_index_keeps_its_parser(self):
+        with self.previous_release():
+            site = self.site()
+        self.execute(site, 1, """create table page (id int primary key, body text); insert into page values (1, 'a.org');
+                                 create index on page using gin (to_tsvector('simple', body))""")
+
+        def search(node, words):
+            return self.execute(site, node, f"select id from page where to_tsvector('simple', body) @@ plainto_tsquery('simple', '{words}') order by 1")
+
+        self.restart(site, OLD, 1)
+        self.execute(site, 1, "insert into page values (2, 'b.org'); create index on page using gin (to_tsvector('simple', body || ''))")
+        self.execute(site, 2, "insert into page values (3, 'c.org')")
+        self.assertEqual([search(node, "org") for node in (1, 2)], [[(1,), (2,), (3,)]] * 2)
+        for gated in ("create extension citext", "alter table page add v tsvector", "create index on page using gin (to_tsvector('english', body))"):
+            self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, self.execute, site, 1, gated)
+        self.restart(site, OLD)
+        self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD)
+        self.execute(site, 1, "create extension citext")
+        self.assertEqual((search(1, "a.org"), search(1, "org")), ([(1,)], []))
+
     def test_an_advisory_lock_from_before_the_finalization_excludes_later_ones(self):
         with self.previous_release():
             site = self.site()

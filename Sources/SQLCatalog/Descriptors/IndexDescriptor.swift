@@ -9,10 +9,14 @@ package struct IndexDescriptor: Codable, Sendable {
     package var isDescending = false
     package var nullsFirst = false
     package var expression: StoredExpression?
-    /// The name of an operator class other than the default one. It does not change the entries.
+    /// The name of an operator class other than the default one. Only those of extensions change the entries.
     package var operatorClass: String?
-    /// The collation that was named for the key. It does not change the entries either. Needs cluster version 2.
+    /// The collation that was named for the key. It does not change the entries. Needs cluster version 2.
     package var collation: Collation?
+    /// The extension that provides the operator class.
+    package var extensionOID: OID?
+    /// True if the terms of a `tsvector` start with their lexemes, so that a prefix can be found. Needs cluster version 2.
+    package var hasOrderedTerms: Bool?
 
     package init(
       id: UInt16, isDescending: Bool = false, nullsFirst: Bool = false, expression: StoredExpression? = nil,
@@ -41,6 +45,7 @@ package struct IndexDescriptor: Codable, Sendable {
     var isValid: Bool
     var comment: String?
     var constraintComment: String?
+    var hints: StorageHints?
   }
 
   private var fields: CopyOnWrite<Fields>
@@ -94,6 +99,10 @@ package struct IndexDescriptor: Codable, Sendable {
     get { fields.value.isValid }
     set { fields.value.isValid = newValue }
   }
+  package var hints: StorageHints? {
+    get { fields.value.hints }
+    set { fields.value.hints = newValue }
+  }
   package var comment: String? {
     get { fields.value.comment }
     set { fields.value.comment = newValue }
@@ -119,6 +128,8 @@ package struct IndexDescriptor: Codable, Sendable {
   package func encode(to encoder: any Encoder) throws { try fields.value.encode(to: encoder) }
 
   package var expressions: [StoredExpression] { columns.compactMap(\.expression) + (predicate.map { [$0] } ?? []) }
+  package var extensionOIDs: [OID] { columns.compactMap { $0.extensionOID } }
+  package var usedObjects: [OID] { expressions.flatMap { $0.objects } + extensionOIDs }
   package var usedColumns: [UInt16] { columns.map(\.id).filter { $0 != 0 } + included + expressions.flatMap(\.columns) }
 }
 

@@ -1,7 +1,7 @@
 import FSSQLSyntax
 import FSSQLTypes
 
-/// An operator class that can be named in an index. All classes of a method have the same entries, because text sorts by code point.
+/// An operator class that can be named in an index. All classes of B-trees have the same entries, because text sorts by code point.
 package struct OperatorClass {
   package let oid: OID
   package let name: String
@@ -23,6 +23,9 @@ package struct OperatorClass {
     (4219, "bpchar_pattern_ops", .btree, false, .bpchar), (3126, "text_ops", .btree, true, .text),
     (10_064, "array_ops", .gin, true, nil), (10_073, "tsvector_ops", .gin, true, .tsvector),
     (10_090, "jsonb_ops", .gin, true, .jsonb), (10_091, "jsonb_path_ops", .gin, false, .jsonb),
+    (10_074, "tsvector_ops", .gist, true, .tsvector),
+    (15_520, "gin_trgm_ops", .gin, false, .text), (15_521, "gist_trgm_ops", .gist, false, .text),
+    (15_522, "citext_ops", .btree, true, .citext), (15_523, "citext_ops", .hash, true, .citext),
   ].map(OperatorClass.init)
 
   package static func named(_ name: String, _ method: IndexMethod) throws -> OperatorClass {
@@ -32,13 +35,15 @@ package struct OperatorClass {
     return found
   }
 
+  package var provider: BuiltInExtension? { name.hasSuffix("_trgm_ops") ? .trigrams : type?.provider }
   package var storedName: String? { isDefault ? nil : name }
   package func accepts(_ other: SQLType) -> Bool {
-    type.map { Cast.preservesValues(from: other, to: $0) } ?? (other.element != nil)
+    if provider == .trigrams, other == .citext { return true }
+    return type.map { Cast.preservesValues(from: other, to: $0) } ?? (other.element != nil)
   }
 }
 
 extension IndexMethod {
-  /// The operators whose left operand can be a value in an inverted index.
-  package static let invertedOperators = ["@>", "&&", "?", "?|", "?&", "@@"]
+  /// The operators that are typically used with an inverted index, and hold for few rows.
+  package static let invertedOperators = ["@>", "&&", "?", "?|", "?&", "@@", "@@@", "%", "<%", "%>", "<<%", "%>>"]
 }

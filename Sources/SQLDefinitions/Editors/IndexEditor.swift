@@ -46,11 +46,12 @@ struct IndexEditor {
         try editor.session.require(.second, for: "COLLATE in an index")
       }
       let id = value.column.flatMap(ids.firstIndex).map { table.columns[$0].id }
-      return IndexDescriptor.Column(
+      var column = IndexDescriptor.Column(
         id: id ?? 0, isDescending: key.isDescending, nullsFirst: key.nullsFirst,
         expression: id == nil ? try binder.stored(value) : nil,
-        operatorClass: try key.operatorClass.flatMap { try OperatorClass.named($0, syntax.method).storedName },
         collation: collation)
+      try chooseOperatorClass(key.operatorClass, for: &column, of: value.type, in: syntax.method)
+      return column
     }
     guard label == "idx" || Set(keys.map(\.id)).count == keys.count else {
       throw SQLError(.duplicateColumn, "a column appears twice in a constraint")
@@ -62,13 +63,40 @@ struct IndexEditor {
       predicate: try syntax.predicate.map {
         try binder.stored(.all(binder.bindCondition($0, in: scope, clause: .index, construct: "WHERE")))
       })
+    index.hints = try HintEditor(editor).hints(of: syntax)
     try Self.check(binder.rule(for: index, of: table, columns: ids))
-    try editor.depend(on: index.expressions.flatMap(\.objects))
+    if syntax.method == .gist || syntax.method == .gin && keys.count > 1 {
+      try editor.session.require(.second, for: "a gist index, or a gin index with several columns")
+    }
+    try editor.depend(on: index.usedObjects)
     let parts = syntax.columns.map { $0.value.columnName?.name ?? "expr" } + syntax.included.map(\.name)
     (index.name, index.oid) = (
-      try editor.claimName(syntax.name, of: table, label == "pkey" ? [] : parts, label), try editor.allocateOID()
+      try editor.claimName(syntax.name, of: table, label == "pkey" ? [] : parts, label), try editor.allocateOID(in: table.oid)
     )
     return index
+  }
+
+  private func chooseOperatorClass(
+    _ name: String?, for column: inout IndexDescriptor.Column, of type: SQLType, in method: IndexMethod
+  ) throws {
+    let catalog = editor.names.catalog
+    if let name {
+      let named = try OperatorClass.named(name, method)
+      guard catalog.schema(providedBy: named.provider) != nil else {
+        throw SQLError(
+          .undefinedObject, "operator class \"\(name)\" does not exist for access method \"\(method.rawValue)\"",
+          hint: "Install the extension \(named.provider?.rawValue ?? "").")
+      }
+      column.operatorClass = named.storedName
+      if !named.isDefault { column.extensionOID = named.provider?.oid }
+    } else if method == .gin, TermScheme(column, of: type, in: method) == nil {
+      column.extensionOID = catalog.addOn(BuiltInExtension.btreeGin.oid)?.oid
+    }
+    if type == .tsvector, method.isInverted {
+      if editor.session.statement.clusterVersion >= .second { column.hasOrderedTerms = true }
+    } else if (type.element ?? type).isTextSearch {
+      try editor.session.require(.second, for: "an index on type \(type.displayName)")
+    }
   }
 
   /// Throws unless the index's method supports its columns and options.
@@ -80,14 +108,16 @@ struct IndexEditor {
     }
     guard
       index.method == .btree
-        || index.columns.count == 1 && !index.isUnique && index.included.isEmpty && !index.columns[0].isDescending
-          && !index.columns[0].nullsFirst
+        || (index.columns.count == 1 || index.method.isInverted) && !index.isUnique && index.included.isEmpty
+          && !index.columns.contains(where: { $0.isDescending || $0.nullsFirst })
     else { throw SQLError.unsupported("a \(method) index that is unique, is ordered or has several columns") }
     for (key, column) in zip(rule.keys, index.columns) {
       guard key.type != .record else {
         throw SQLError(.invalidTableDefinition, "an index expression cannot have the pseudo-type record")
       }
-      guard index.method == .gin ? InvertedTerms.canIndex(key.type) : key.type.isComparable && key.type.isStorable
+      let scheme = TermScheme(column, of: key.type, in: index.method)
+      if index.method == .gist, scheme == nil { throw SQLError.unsupported("a gist index on type \(key.type.displayName)") }
+      guard index.method.isInverted ? scheme != nil : key.type.isComparable && key.type.isStorable
       else {
         throw SQLError(
           .undefinedObject,
@@ -102,7 +132,7 @@ struct IndexEditor {
 
   func add(_ definition: IndexDescriptor, to table: inout TableDescriptor, fills: Bool) throws {
     var index = definition
-    index.storage = try editor.createStorage(for: index.name)
+    index.storage = try editor.createStorage(for: index.name, in: table.oid)
     table.indexes.append(index)
     if fills { try TableRebuilder(editor.session).fill(index, of: table) }
   }
@@ -127,7 +157,7 @@ struct IndexEditor {
     try editor.updateTable(table) { table in
       guard let position = table.indexes.firstIndex(where: { $0.oid == oid }) else { return }
       try editor.releaseStorage(table.indexes[position].storage)
-      table.indexes[position].storage = try editor.createStorage(for: table.indexes[position].name)
+      table.indexes[position].storage = try editor.createStorage(for: table.indexes[position].name, in: table.oid)
       try TableRebuilder(editor.session).fill(table.indexes[position], of: table)
     }
   }

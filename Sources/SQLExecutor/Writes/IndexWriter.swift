@@ -23,7 +23,8 @@ package final class IndexWriter {
   let descriptor: IndexDescriptor
   /// False while the index is being built.
   let isValid: Bool
-  private let isInverted: Bool
+  /// One for each column of an inverted index.
+  private let terms: [InvertedTerms]?
   /// Nil if the keys are columns and every row has an entry.
   private let expressions: Expressions?
   private var resolved: ResolvedLayout
@@ -40,7 +41,9 @@ package final class IndexWriter {
   init(unopened rule: IndexRule, of rules: TableRules, _ context: ExecutionContext) throws {
     descriptor = rule.index
     isValid = rule.index.isValid
-    isInverted = rule.index.method == .gin
+    terms =
+      try rule.index.method.isInverted
+      ? rule.keys.enumerated().map { try InvertedTerms(rule.index, column: $0, type: $1.type) } : nil
     resolved = ResolvedLayout(rules.table, index: rule.index)
     self.context = context
     guard rule.isComputed else {
@@ -93,15 +96,16 @@ package final class IndexWriter {
     guard try computeValues(of: row) else { return }
     let layout = layout
     let value = try layout.entry(for: row, rowKey: rowKey, buffer: &buffer)
-    guard isInverted else {
+    guard let terms else {
       let key = try layout.key(values, rowKey: rowKey)
       return entries.append(Entry(key: key, value: value, uniqueValues: layout.isUnique(values) ? values : nil))
     }
-    context.environment.charge(work: values[0].byteCount)
     var seen: Set<[UInt8]> = []
-    for term in InvertedTerms.terms(of: values[0]) {
-      let key = try layout.key(term: term, rowKey: rowKey)
-      if seen.insert(key).inserted { entries.append(Entry(key: key, value: value, uniqueValues: nil)) }
+    for (column, indexed) in zip(terms, values) {
+      context.environment.charge(work: indexed.byteCount)
+      for code in try column.codes(of: indexed, context.environment) where seen.insert(code).inserted {
+        entries.append(Entry(key: try layout.key(code: code, rowKey: rowKey), value: value, uniqueValues: nil))
+      }
     }
   }
 }

@@ -129,7 +129,7 @@ extension FunctionTable {
     }
     let ordered: [SQLType] = [
       .int2, .int4, .int8, .oid, .float4, .float8, .numeric, .text, .bpchar, .date, .time, .timestamp, .timestamptz,
-      .interval, .anyArray, .anyEnum,
+      .interval, .anyArray, .anyEnum, .citext,
     ]
     for type in ordered {
       // Of equal values, PostgreSQL returns the later one, except for these types.
@@ -211,7 +211,12 @@ extension FunctionTable {
   }
 
   private mutating func addCollections() {
-    addCollection("array_agg", [.anyElement], .anyArray) { try SQLArray([], of: $1.types[0]).with($0.map { $0[0] }) }
+    for item in [SQLType.anyNonArray, .anyArray] {
+      addCollection("array_agg", [item], .anyArray) { rows, call in
+        let type = item == .anyArray ? call.types[0].base : call.types[0]
+        return try SQLArray.collecting(rows.map { $0[0] }, of: type, call.context)
+      }
+    }
     for type in [SQLType.text, .bytea] {
       addCollection("string_agg", [type, type], type) { rows, _ in
         let parts = rows.filter { !$0[0].isNull }.flatMap { [$0[1].isNull ? [] : $0[1].bytes, $0[0].bytes] }
@@ -221,7 +226,7 @@ extension FunctionTable {
     for type in [SQLType.json, .jsonb] {
       addCollection(type.name + "_agg", [.anyElement], type) { rows, call in
         var writer = JSONWriter(call.context, isBinary: type == .jsonb)
-        let isStructured = call.types[0] == .record || call.types[0].element != nil
+        let isStructured = call.types[0].isRow || call.types[0].element != nil
         try writer.list("[", "", "]", rows.indices) { writer, position in
           let separator = position == 0 ? "" : isStructured && !rows[position][0].isNull ? ", \n " : ", "
           try writer.list(separator, "", "", rows[position]) { try $0.append($1, of: call.types[0]) }

@@ -11,21 +11,32 @@ extension FunctionTable {
     addSeries()
     addRows("unnest", [.anyArray], .anyElement) { $0[0].array.elements.map { [$0] } }
     addRows("generate_subscripts", [.anyArray, .int4, .bool], .int4, optional: 1) { call in
-      let array = call[0].array
-      let rows = call[1].int == 1 ? array.elements.indices.map { [Datum.integer($0 + array.lowerBound)] } : []
+      guard let dimension = Self.dimension(call) else { return [] }
+      let rows = (dimension.lowerBound...dimension.upperBound).map { [Datum.integer($0)] }
       return call.optional(2)?.isTrue == true ? rows.reversed() : rows
     }
   }
 
+  /// Returns the dimension of the first argument that the second one numbers.
+  private static func dimension(_ call: Call) -> SQLArray.Dimension? {
+    call[1].int < 1 ? nil : call[0].array.dimensions.element(wrapping: call[1].index - 1)
+  }
+
+  /// Throws unless the array has at most one dimension.
+  private static func flat(_ array: SQLArray, _ state: SQLState) throws -> SQLArray {
+    guard array.inner.isEmpty else { throw SQLError(state, "argument must be empty or one-dimensional array") }
+    return array
+  }
+
   private mutating func addDimensions() {
-    @Sendable func dimension(_ call: Call, _ value: (SQLArray) -> Datum) -> Datum {
-      call[0].array.elements.isEmpty || call.optional(1)?.int ?? 1 != 1 ? .null : value(call[0].array)
+    add("array_length", [.anyArray, .int4], .int4) { Self.dimension($0).map { Datum.integer($0.count) } ?? .null }
+    add("array_lower", [.anyArray, .int4], .int4) { Self.dimension($0).map { Datum.integer($0.lowerBound) } ?? .null }
+    add("array_upper", [.anyArray, .int4], .int4) { Self.dimension($0).map { Datum.integer($0.upperBound) } ?? .null }
+    add("array_ndims", [.anyArray], .int4) { $0[0].array.elements.isEmpty ? .null : .integer($0[0].array.dimensions.count) }
+    add("array_dims", [.anyArray], .text) { call in
+      let dimensions = call[0].array.dimensions
+      return dimensions.isEmpty ? .null : .text(dimensions.map { $0.text }.joined())
     }
-    add("array_length", [.anyArray, .int4], .int4) { dimension($0) { .integer($0.elements.count) } }
-    add("array_lower", [.anyArray, .int4], .int4) { dimension($0) { .integer($0.lowerBound) } }
-    add("array_upper", [.anyArray, .int4], .int4) { dimension($0) { .integer($0.upperBound) } }
-    add("array_ndims", [.anyArray], .int4) { dimension($0) { _ in .int(1) } }
-    add("array_dims", [.anyArray], .text) { dimension($0) { .text("[\($0.lowerBound):\($0.upperBound)]") } }
     add("cardinality", [.anyArray], .int4) { .integer($0[0].array.elements.count) }
   }
 
@@ -36,20 +47,18 @@ extension FunctionTable {
       call[position].isNull ? SQLArray([], of: call.resultType.element ?? .text) : call[position].array
     }
     add("|| array_append", [array, element], array, .acceptsNull) {
-      try existing($0, 0).with(existing($0, 0).elements + [$0[1]])
+      try Self.flat(existing($0, 0), SQLState("22000")).with(existing($0, 0).elements + [$0[1]])
     }
     add("|| array_prepend", [element, array], array, .acceptsNull) {
-      try existing($0, 1).with([$0[0]] + existing($0, 1).elements)
+      try Self.flat(existing($0, 1), SQLState("22000")).with([$0[0]] + existing($0, 1).elements)
     }
     add("|| array_cat", [array, array], array, .acceptsNull) { call in
-      let first = existing(call, 0)
-      let second = existing(call, 1)
-      return first.elements.isEmpty && !call[1].isNull
-        ? call[1] : call[0].isNull ? .null : try first.with(first.elements + second.elements)
+      call[0].isNull && call[1].isNull ? .null : try existing(call, 0).concatenated(with: existing(call, 1))
     }
     add("array_remove", [array, element], array, .acceptsNull) { call in
       guard !call[0].isNull else { return .null }
-      return try call[0].array.with(zip(call[0].array.elements, Self.matches(call)).filter { !$0.1 }.map(\.0))
+      let array = try Self.flat(call[0].array, .featureNotSupported)
+      return try array.with(zip(array.elements, Self.matches(call)).filter { !$0.1 }.map(\.0))
     }
     add("array_replace", [array, element, element], array, .acceptsNull) { call in
       guard !call[0].isNull else { return .null }
@@ -59,21 +68,29 @@ extension FunctionTable {
     }
     add("trim_array", [.anyArray, .int4], .anyArray) { call in
       let array = call[0].array
-      guard (0...array.elements.count).contains(call[1].index) else {
-        throw SQLError(.arraySubscriptError, "number of elements to trim must be between 0 and \(array.elements.count)")
+      let count = array.dimensions.first?.count ?? 0
+      guard (0...count).contains(call[1].index) else {
+        throw SQLError(.arraySubscriptError, "number of elements to trim must be between 0 and \(count)")
       }
-      return .list(array.elements.dropLast(call[1].index), of: array.elementType)
+      return .array(try array.slice([(lower: nil, upper: array.upperBound - call[1].index)]))
     }
-    add("array_fill", [.anyElement, SQLType.int4.array ?? .anyArray], .anyArray, .acceptsNull) { call in
-      guard !call[1].isNull, case let sizes = call[1].array.elements, !sizes.contains(where: \.isNull) else {
+    let integers = SQLType.int4.array ?? .anyArray
+    add("array_fill", [.anyElement, integers, integers], .anyArray, .acceptsNull, optional: 1) { try Self.fill($0) }
+  }
+
+  private static func fill(_ call: Call) throws -> Datum {
+    let lists = try call.values.dropFirst().map { (list: Datum) -> [Int] in
+      guard !list.isNull, try !flat(list.array, .arraySubscriptError).elements.contains(where: { $0.isNull }) else {
         throw SQLError(.nullValueNotAllowed, "dimension values cannot be null")
       }
-      guard sizes.count <= 1 else { throw SQLError.multidimensionalArray }
-      let count = sizes.first?.index ?? 0
-      try SQLLimits.checkArrayLength(count < 0 ? .max : count)
-      try Self.checkSize(of: call[0], repeated: count)
-      return .list(Array(repeating: call[0], count: count), of: call.types[0])
+      return list.array.elements.map { $0.index }
     }
+    let lowerBounds = lists.count > 1 ? lists[1] : lists[0].map { _ in 1 }
+    guard lowerBounds.count == lists[0].count else { throw SQLError(.arraySubscriptError, "wrong number of array subscripts") }
+    let dimensions = zip(lists[0], lowerBounds).map { SQLArray.Dimension(count: $0, lowerBound: $1) }
+    let count = try SQLArray.elementCount(dimensions)
+    try checkSize(of: call[0], repeated: count)
+    return try SQLArray(Array(repeating: call[0], count: count), of: call.types[0], dimensions: dimensions).admitted(call.context)
   }
 
   /// Throws 54000 if an array with these copies is too large. They share their storage, so even measuring the array would take
@@ -102,7 +119,8 @@ extension FunctionTable {
       Set(try Self.comparable(array).filter { !$0.isNull })
     }
     @Sendable func positions(_ call: Call) throws -> [Int] {
-      zip(call[0].array.lowerBound..., try Self.matches(call)).filter(\.1).map(\.0)
+      let first = try Self.flat(call[0].array, .featureNotSupported).lowerBound
+      return zip(first..., try Self.matches(call)).filter(\.1).map(\.0)
     }
     add("@>", [.anyArray, .anyArray], .bool) { .bool(try present($0[0]).isSuperset(of: $0[1].array.elements)) }
     add("<@", [.anyArray, .anyArray], .bool) { .bool(try present($0[1]).isSuperset(of: $0[0].array.elements)) }
@@ -115,6 +133,7 @@ extension FunctionTable {
       return try positions(call).first { $0 >= call.optional(2)?.index ?? .min }.map(Datum.integer) ?? .null
     }
     add("width_bucket", [.anyCompatible, .anyCompatibleArray], .int4) { call in
+      _ = try Self.flat(call[1].array, .arraySubscriptError)
       let thresholds = try Self.comparable(call[1])
       guard !thresholds.contains(where: \.isNull) else {
         throw SQLError(.nullValueNotAllowed, "thresholds array must not contain NULLs")
@@ -195,11 +214,7 @@ extension FunctionTable {
 extension SQLError {
   /// `kind` is "an equality" or "an ordering".
   package static func noOperator(_ kind: String, for type: SQLType, at location: Int? = nil) -> SQLError {
-    // PostgreSQL can compare the values of text search.
-    guard !(type.element ?? type).isTextSearch else {
-      return .unsupported("\(kind) operator for type \(type.displayName)", at: location)
-    }
-    return SQLError(
+    SQLError(
       .undefinedFunction, "could not identify \(kind) operator for type \(type.displayName)", at: location)
   }
 }

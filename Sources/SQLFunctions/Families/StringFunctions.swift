@@ -222,23 +222,12 @@ extension FunctionTable {
     add("to_hex", [.int8], .text) { .text(String(UInt64(truncatingIfNeeded: $0[0].int), radix: 16)) }
     add("encode", [.bytea, .text], .text) { try .checked(Self.encode($0[0].bytes, as: $0[1].string)) }
     add("decode", [.text, .text], .bytea) { .bytes(try Self.decode($0[0].bytes, as: $0[1].string)) }
-    @Sendable func checkEncoding(_ name: Datum) throws {
-      guard EncodingName.isUTF8(name.string) else { throw SQLError.unsupported("the encoding \"\(name.string)\"") }
-    }
-    add("convert_to", [.text, .name], .bytea, .stable) { call in
-      try checkEncoding(call[1])
-      return call[0]
-    }
-    add("convert_from", [.bytea, .name], .text, .stable) { call in
-      try checkEncoding(call[1])
-      return .bytes(try call[0].bytes.validatedText())
-    }
+    addEncodingFunctions()
     add("unistr", [.text], .text) { .bytes(try UnicodeEscapes.expand($0[0].bytes)) }
     add("gen_random_uuid", [], .uuid, .volatile) { call in
       var bytes: [UInt8] = []
       for _ in 0..<2 { bytes.appendBigEndian(call.context.random()) }
-      (bytes[6], bytes[8]) = (bytes[6] & 0x0F | 0x40, bytes[8] & 0x3F | 0x80)
-      return .bytes(bytes)
+      return .uuid(bytes, version: 4)
     }
   }
 

@@ -158,6 +158,10 @@ extension Binder {
         "column \"\(column.name)\" is of type \(column.type.displayName) but expression is of type \(value.type.displayName)",
         hint: "You will need to rewrite or cast the expression.", at: value.location)
     }
+    // The value of a parameter may be older than the constraints for which the plan is made.
+    if column.type.hasDomains, case .parameter = converted.operation {
+      return try checkingDomains(of: converted, as: column.type)
+    }
     return converted
   }
 

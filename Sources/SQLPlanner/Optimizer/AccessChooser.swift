@@ -65,7 +65,9 @@ struct AccessChooser {
   func choose(order: [SortColumn], isLimited: Bool) -> (scan: Scan, cost: Double) {
     var best = (scan: scan, cost: Double.infinity)
     let matching = max(1, estimator.rows(of: scan) * estimator.selectivity(of: conditions))
-    let rules: [IndexRule?] = (scan.table.primaryKey == nil ? [nil] : []) + scan.indexes.map { $0 }
+    let disabled = estimator.disabled
+    let triesWholeTable = scan.table.primaryKey == nil || disabled.contains(.indexScan)
+    let rules: [IndexRule?] = (triesWholeTable ? [nil] : []) + scan.indexes.map { $0 }
     var candidates = 0
     var contenders = 0
     for rule in rules {
@@ -77,9 +79,13 @@ struct AccessChooser {
       let covered = candidate.access.index.map { $0.coveredPositions(in: scan.table) } ?? []
       candidate.access.isBackward = direction == .backward
       candidate.isIndexOnly = !covered.isEmpty && !scan.returnsStoredRow && scan.positions.allSatisfy(covered.contains)
+      if disabled.contains(.indexOnlyScan) { candidate.isIndexOnly = false }
       var cost = self.cost(of: candidate, predicate: rule?.predicate ?? [])
       if direction != nil, isLimited { cost = min(cost, Cost.request + cost * 20 / matching) }
-      if direction == nil, !order.isEmpty { cost += matching * Cost.sortedRow }
+      if direction == nil, !order.isEmpty { cost += matching * Cost.sortedRow + disabled.penalty(for: .sort) }
+      if !disabled.isEmpty {
+        cost += disabled.penalty(for: Self.method(of: candidate.access, rule, isOrdered: direction != nil))
+      }
       if cost < best.cost { best = (candidate, cost) }
       candidates += 1
       // Reading a whole secondary index in no particular order never costs less than one range of the table.
@@ -93,6 +99,12 @@ struct AccessChooser {
     let readsOneRow = best.scan.access.isPoint && !best.scan.access.prefix.contains(where: \.isList)
     if !readsOneRow, (hasList ? candidates : contenders) > 1 { estimator.literals?.noteChoice() }
     return best
+  }
+
+  /// Reading all rows in no particular order counts as a sequential scan, whichever index has them.
+  private static func method(of access: Access, _ rule: IndexRule?, isOrdered: Bool) -> PlanMethods {
+    guard let rule, !access.isWhole || isOrdered || !rule.predicate.isEmpty else { return .sequentialScan }
+    return access.search == nil ? .indexScan : .invertedScan
   }
 
   private func cost(of scan: Scan, predicate: [Expression]) -> Double {
@@ -109,11 +121,8 @@ struct AccessChooser {
 
   private func access(_ rule: IndexRule) -> Access {
     var access = Access(index: rule.index.storage == nil ? nil : rule.index)
-    guard rule.index.method != .gin else {
-      for condition in conditions where access.search == nil {
-        guard let (symbol, operand) = search(for: rule.keys[0], in: condition) else { continue }
-        (access.search, access.conditions) = ((symbol, operand), [condition])
-      }
+    guard !rule.index.method.isInverted else {
+      addSearches(in: rule, to: &access)
       return access
     }
     for key in rule.keys.map(\.withoutCasts) {
@@ -181,12 +190,34 @@ struct AccessChooser {
 
   // MARK: - Inverted indexes
 
-  private func search(for key: Expression, in condition: Expression) -> (String, Expression)? {
+  /// The conditions on scalars come last, because they tend to match the most rows.
+  private func addSearches(in rule: IndexRule, to access: inout Access) {
+    for (column, key) in rule.keys.enumerated() {
+      guard let scheme = TermScheme(rule.index.columns[column], of: key.type, in: rule.index.method) else { continue }
+      for condition in conditions {
+        guard let (symbol, operand) = search(for: key, scheme, in: condition), scheme.operators.contains(symbol) else {
+          continue
+        }
+        var searches = access.search ?? []
+        searches.insert((column, key.type, symbol, operand), at: scheme == .scalar ? searches.count : 0)
+        access.search = searches
+        access.conditions.append(condition)
+      }
+    }
+  }
+
+  private func search(for key: Expression, _ scheme: TermScheme, in condition: Expression) -> (String, Expression)? {
     guard let symbol = condition.function?.name, condition.arguments.count == 2 else { return nil }
+    func isKey(_ value: Expression) -> Bool {
+      if case .cast = value.operation, scheme == .trigrams, value.type == .text, value.arguments[0] == key {
+        return true
+      }
+      return value.withoutCasts == key.withoutCasts
+    }
     let left = condition.arguments[0]
     let right = condition.arguments[1]
-    if left == key, IndexMethod.invertedOperators.contains(symbol), isFixed(right) { return (symbol, right) }
-    guard right == key, let commuted = ["<@": "@>", "&&": "&&", "@@": "@@"][symbol], isFixed(left) else { return nil }
+    if isKey(left), isFixed(right) { return (symbol, right) }
+    guard let commuted = TermScheme.commuted(symbol), isKey(right), isFixed(left) else { return nil }
     return (commuted, left)
   }
 }

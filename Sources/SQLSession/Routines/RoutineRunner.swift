@@ -131,6 +131,15 @@ package final class RoutineRunner {
     }
   }
 
+  /// Runs a query for a built-in function, with the snapshot and the restrictions of a stable routine.
+  package func query(_ text: [UInt8], row: ([Datum], [ResultColumn]) throws -> Bool) throws -> NestedResult {
+    try inFrame(.stable) { _ in
+      let statements = try nested.parse(text)
+      guard statements.count == 1 else { throw SQLError(SQLState("42P11"), "the argument must be exactly one query") }
+      return try nested.run(statements[0], PositionalArguments([], types: []), row: row)
+    }
+  }
+
   /// Checks the body of a routine that has just been written to the catalog.
   package func validate(_ routine: RoutineDescriptor) throws {
     guard try routine.bodyForm != .string || session.show("check_function_bodies").value == "on" else { return }

@@ -262,6 +262,7 @@ package final class SessionState: CatalogContext, StorageSession {
 
   package var local: (any LocalSession)? { needsRequests ? nil : host.local }
   package var lane: (any SessionLane)? { needsRequests ? nil : host.lane }
+  package var hasTemporaryRows: Bool { temporary != nil }
 
   @inline(__always) private var needsRequests: Bool { statement.needsRequests || tracer?.isRecording == true }
 

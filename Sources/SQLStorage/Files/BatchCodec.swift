@@ -62,11 +62,17 @@ struct BatchCodec {
     case .float(let value): write(4, value.bitPattern)
     case .bytes(let bytes): write(5, bytes)
     case .padded(let bytes): write(6, bytes)
+    case .caseless(let bytes): write(12, bytes)
     case .numeric: write(7, try cell(.numeric))
     case .interval: write(8, try cell(.interval))
     case .jsonb: write(9, try cell(.jsonb))
     case .array(let array):
-      write(10, UInt64(truncatingIfNeeded: array.lowerBound))
+      writer.write(UInt8(10))
+      writer.write(UInt8(array.dimensions.count))
+      for dimension in array.dimensions {
+        writer.write(UInt32(dimension.count))
+        writer.write(UInt32(truncatingIfNeeded: dimension.lowerBound))
+      }
       try append(array.elements, shape: [Field("", array.elementType)], to: &writer)
     case .record(let record):
       writer.write(UInt8(11))
@@ -128,12 +134,18 @@ struct BatchCodec {
     case 4: return .float(Double(bitPattern: try reader.read()))
     case 5: return .bytes(Array(try reader.readSized(limit: .max)))
     case 6: return .padded(Array(try reader.readSized(limit: .max)))
+    case 12: return .caseless(Array(try reader.readSized(limit: .max)))
     case 7: return try RowCodec.value(reader.readSized(limit: .max), .numeric)
     case 8: return try RowCodec.value(reader.readSized(limit: .max), .interval)
     case 9: return try RowCodec.value(reader.readSized(limit: .max), .jsonb)
     case 10:
-      let (lowerBound, (shape, elements)) = (Int(truncatingIfNeeded: try reader.read(UInt64.self)), try list(&reader))
-      return .array(SQLArray(elements, of: shape.first?.type ?? .text, lowerBound: lowerBound))
+      var dimensions: [SQLArray.Dimension] = []
+      for _ in 0..<(try reader.read(UInt8.self)) {
+        let count = Int(try reader.read(UInt32.self))
+        dimensions.append(SQLArray.Dimension(count: count, lowerBound: Int(Int32(bitPattern: try reader.read()))))
+      }
+      let (shape, elements) = try list(&reader)
+      return .array(try SQLArray(elements, of: shape.first?.type ?? .text, dimensions: dimensions))
     default:
       let (shape, values) = try list(&reader)
       return .record(try Record(shape, values))

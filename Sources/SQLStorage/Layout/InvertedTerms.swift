@@ -1,47 +1,131 @@
+import FSSQLCatalog
 import FSSQLFunctions
 import FSSQLTypes
 
-/// The terms by which an inverted index finds a value. Terms may collide, so every match is checked against its row.
+/// The terms by which one column of an inverted index finds a value.
 ///
 ///     array     each element
-///     tsvector  each word
+///     tsvector  each lexeme
 ///     jsonb     each scalar with the keys on its path, and each key or string at the top level
-package enum InvertedTerms {
-  /// The terms that a row must have.
+///     text      each trigram
+///
+/// A key starts with the *code* of a term, which has a fixed length. Codes may collide, so every match is checked against its row.
+package struct InvertedTerms {
+  /// The terms that a row must have. Nil stands for a search that any row can match.
   package enum Search {
-    case all([[UInt8]])
-    case any([[UInt8]])
-    /// Any row can match.
-    case unrestricted
+    /// A term whose code starts with these bytes.
+    case code([UInt8])
+    /// The list is not empty.
+    case all([Search])
+    /// The number is positive.
+    case atLeast(Int, of: [Search])
+
+    package static func every(_ parts: [Search]) -> Search? { parts.isEmpty ? nil : .all(parts) }
   }
 
-  package static func canIndex(_ type: SQLType) -> Bool {
-    type == .jsonb || type == .tsvector || type.element != nil && type.isComparable && type.element != .record
+  private let scheme: TermScheme
+  private let isOrdered: Bool
+  /// The position of the column, if the index has several.
+  private let start: [UInt8]
+
+  /// The bytes of a lexeme that an ordered code has before its hash.
+  private static let orderedBytes = 8
+
+  package init(_ index: IndexDescriptor, column: Int, type: SQLType) throws {
+    guard let scheme = TermScheme(index.columns[column], of: type, in: index.method) else {
+      throw SQLError.invalidCatalog
+    }
+    self.scheme = scheme
+    isOrdered = index.columns[column].hasOrderedTerms == true
+    start = index.columns.count > 1 ? [UInt8(truncatingIfNeeded: column + 1)] : []
   }
 
-  package static func terms(of value: Datum) -> [[UInt8]] {
-    switch value {
-    case .array(let array): return array.elements.filter { !$0.isNull }.map(KeyCodec.encode)
-    case .bytes: return TextSearch.lexemes(value).map(Array.init)
-    case .jsonb(let json): return scalars(in: json) + names(in: json).map(term(forName:))
-    default: return []
+  /// Some codes may be repeated.
+  package func codes(of value: Datum, _ context: any FunctionContext) throws -> [[UInt8]] {
+    try value.isNull ? [] : terms(of: value, context).map(code)
+  }
+
+  private func terms(of value: Datum, _ context: any FunctionContext) throws -> [[UInt8]] {
+    switch scheme {
+    case .elements: value.array.elements.filter { !$0.isNull }.map(KeyCodec.encode)
+    case .json: Self.scalars(in: value.jsonb) + Self.names(in: value.jsonb).map(Self.term(forName:))
+    case .lexemes: TSVector(value).entries.map { $0.lexeme }
+    case .trigrams: try Trigrams(value.bytes, context).distinct
+    case .scalar: [KeyCodec.encode(value)]
     }
   }
 
-  package static func search(_ symbol: String, _ operand: Datum) -> Search {
-    guard !operand.isNull else { return .any([]) }
-    func all(_ terms: [[UInt8]]) -> Search { terms.isEmpty ? .unrestricted : .all(terms) }
-    func names() -> [[UInt8]] { operand.array.elements.filter { !$0.isNull }.map { term(forName: $0.bytes) } }
-    switch (symbol, operand) {
-    case ("@>", .jsonb(let json)): return all(scalars(in: json))
-    case ("@>", _): return all(terms(of: operand))
-    case ("&&", _): return .any(terms(of: operand))
-    case ("?", _): return .all([term(forName: operand.bytes)])
-    case ("?|", _): return .any(names())
-    case ("?&", _): return all(names())
-    default: return operand.bytes.isEmpty ? .any([]) : .all(terms(of: operand))
+  private func code(of term: [UInt8]) -> [UInt8] {
+    guard isOrdered else { return start.isEmpty ? KeyCodec.hash(term) : start + KeyCodec.hash(term) }
+    var code = start
+    code += term.prefix(Self.orderedBytes)
+    code += repeatElement(1, count: max(0, Self.orderedBytes - term.count))
+    code += KeyCodec.hash(term).prefix(4)
+    return code
+  }
+
+  // MARK: - Searches
+
+  /// The symbol is one of the scheme's operators, whose left operand is the indexed value.
+  package func search(
+    _ symbol: String, _ operand: Datum, _ context: any FunctionContext, threshold: (Trigrams.Measure) throws -> Double
+  ) throws -> Search? {
+    let nothing = Search.atLeast(1, of: [])
+    guard !operand.isNull else { return nothing }
+    func each(_ terms: [[UInt8]]) -> [Search] { terms.map { .code(code(of: $0)) } }
+    func names() -> [[UInt8]] { operand.array.elements.filter { !$0.isNull }.map { Self.term(forName: $0.bytes) } }
+    func like(_ pattern: [UInt8]) throws -> Search? {
+      .every(each(try Trigrams(pattern, isPattern: true, context).distinct))
+    }
+    switch symbol {
+    case "@>" where scheme == .json: return .every(each(Self.scalars(in: operand.jsonb)))
+    case "@>", "=": return .every(each(try terms(of: operand, context)))
+    case "&&": return .atLeast(1, of: each(try terms(of: operand, context)))
+    case "?": return .code(code(of: Self.term(forName: operand.bytes)))
+    case "?|": return .atLeast(1, of: each(names()))
+    case "?&": return .every(each(names()))
+    case "@@", "@@@":
+      guard let query = try TSQuery.decode(operand) else { return nothing }
+      return try search(for: query)
+    case "~~", "~~*": return try like(operand.bytes)
+    case "~", "~*": return try like(Self.likePattern(covering: operand.bytes))
+    default:
+      let wanted = each(try terms(of: operand, context))
+      let share = try threshold(symbol == "%" ? .whole : symbol == "%>" ? .word : .strictWord)
+      // A similarity is a `real`, which may have been rounded up to the threshold.
+      let count = (share * 0.999_999 * Double(wanted.count)).rounded(.up)
+      return share > 0 ? .atLeast(max(1, Int(count)), of: wanted) : nil
     }
   }
+
+  private func search(for query: TSQuery) throws -> Search? {
+    try StackGuard.check()
+    switch query.kind {
+    case .term(let term) where term.isPrefix:
+      return isOrdered ? .code(start + term.lexeme.prefix(Self.orderedBytes)) : nil
+    case .term(let term): return .code(code(of: term.lexeme))
+    case .not: return nil
+    case .and, .phrase: return .every(try query.operands.compactMap(search(for:)))
+    case .or:
+      let parts = try query.operands.compactMap(search(for:))
+      return parts.count == 2 ? .atLeast(1, of: parts) : nil
+    }
+  }
+
+  /// Returns a pattern of LIKE that matches whatever a regular expression does. It keeps only the ASCII letters and digits of an
+  /// expression without groups, classes, escapes or alternatives.
+  private static func likePattern(covering expression: [UInt8]) -> [UInt8] {
+    let anything = UInt8(ascii: "%")
+    var pattern = [anything]
+    guard !expression.contains(where: "([{\\|".utf8.contains) else { return pattern }
+    for byte in expression {
+      if byte.is("*") || byte.is("?") { pattern.removeLast() }
+      pattern.append(byte.isLetter || byte.isDigit ? byte : anything)
+    }
+    return pattern + [anything]
+  }
+
+  // MARK: - JSON
 
   private static func term(forName name: [UInt8]) -> [UInt8] { [0] + name }
 

@@ -18,9 +18,7 @@ package enum RowCodec {
       guard let (coefficient, scale) = number.small else { return try BinaryFormat.append(value, as: type, to: &cell) }
       cell += [StoredCell.smallDecimalTag, scale]
       return append(coefficient, to: &cell)
-    case .array(var array) where type.enumeration != nil:
-      array.elementType = .int8
-      return try BinaryFormat.append(.array(array), as: .int8.arrayType(), to: &cell)
+    case .array, .record: try StoredFormat.append(value, as: type, to: &cell)
     default: try BinaryFormat.append(value, as: type, to: &cell)
     }
     // Functions can compute values that input would reject, such as JSON that is nested too deeply.
@@ -101,13 +99,9 @@ package enum RowCodec {
       guard !time.isInfiniteTime else { return .int(time) }
       return .int(type == .date ? try DateTimeValue.date(time) : try DateTimeValue.timestamp(Int128(time)))
     case .time: return .int(max(0, min(try integer(cell), Microseconds.day)))
-    case .oid: return .integer(OID(truncatingIfNeeded: try integer(cell)))
+    case .oid, .regconfig: return .integer(OID(truncatingIfNeeded: try integer(cell)))
     default:
-      guard type.enumeration != nil else { return try BinaryFormat.parse([UInt8](copying: cell), as: type) }
-      guard let element = type.element else { return .int(try integer(cell)) }
-      var array = try BinaryFormat.parse(Array(cell), as: .int8.arrayType()).array
-      array.elementType = element
-      return .array(array)
+      return type.isEnum ? .int(try integer(cell)) : try StoredFormat.parse([UInt8](copying: cell), as: type)
     }
   }
 }

@@ -151,9 +151,9 @@ package final class TableLayout: Sendable {
   }
 
   /// Returns the bytes with which the keys of a term start in an inverted index.
-  package func keyPrefix(term: [UInt8]) -> [UInt8] {
+  package func keyPrefix(code: [UInt8]) -> [UInt8] {
     var key = prefix
-    KeyValueTable.appendKeyPart(KeyCodec.hash(term), to: &key)
+    KeyValueTable.appendKeyPart(code, to: &key)
     return key
   }
 
@@ -187,8 +187,8 @@ package final class TableLayout: Sendable {
     return key
   }
 
-  package func key(term: [UInt8], rowKey: [UInt8]) throws -> [UInt8] {
-    var key = keyPrefix(term: term)
+  package func key(code: [UInt8], rowKey: [UInt8]) throws -> [UInt8] {
+    var key = keyPrefix(code: code)
     Self.append(rowKey: rowKey, to: &key)
     guard key.count <= StateKey.bytesMax else { throw keyTooLong }
     return key

@@ -2,54 +2,43 @@ import FSSQLCatalog
 import FSSQLSyntax
 import FSSQLTypes
 
-// The system tables that describe how values are compared and indexed: access methods, operator classes, collations
-// and text search.
+// The system tables that describe how values are compared and indexed: access methods, operator classes and collations.
 
 extension SystemTable {
   static let indexingTables: [SystemTable] = [
     // Access methods are built in, so they have no handler function.
     SystemTable("pg_am") { _ in
-      let indexes = [IndexMethod.btree, .hash, .gin].map { method -> Row in
+      let indexes = [IndexMethod.btree, .hash, .gin, .gist].map { method -> Row in
         ["oid": .integer(method.oid), "amname": .text(method.rawValue), "amtype": .text("i")]
       }
       return [["oid": .int(2), "amname": .text("heap"), "amtype": .text("t")]] + indexes
     },
-    SystemTable("pg_opclass") { _ in
-      OperatorClass.listed.map { listed in
+    SystemTable("pg_opclass") { view in
+      OperatorClass.listed.compactMap { listed -> Row? in
+        guard let schema = view.catalog.schema(providedBy: listed.provider) else { return nil }
         let own: Row = [
           "opcmethod": .integer(listed.method.oid), "opcowner": owner, "opcfamily": .integer(listed.oid),
           "opcintype": .integer((listed.type ?? .anyArray).oid), "opcdefault": .bool(listed.isDefault),
         ]
-        return builtIn("opc", listed.oid, listed.name, own)
+        return builtIn("opc", listed.oid, listed.name, in: schema, own)
       }
     },
     // Each operator class is a family of its own, with the same OID.
-    SystemTable("pg_opfamily") { _ in
-      OperatorClass.listed.map {
-        builtIn("opf", $0.oid, $0.name, ["opfmethod": .integer($0.method.oid), "opfowner": owner])
+    SystemTable("pg_opfamily") { view in
+      OperatorClass.listed.compactMap { listed -> Row? in
+        guard let schema = view.catalog.schema(providedBy: listed.provider) else { return nil }
+        return builtIn(
+          "opf", listed.oid, listed.name, in: schema, ["opfmethod": .integer(listed.method.oid), "opfowner": owner])
       }
     },
     SystemTable("pg_amop") { _ in familyOperators },
     SystemTable("pg_collation") { _ in Collation.allCases.map(collationRow) },
-    SystemTable("pg_ts_config") { _ in
-      [
-        builtIn(
-          "cfg", TextSearchOID.configuration, "simple",
-          ["cfgowner": owner, "cfgparser": .integer(TextSearchOID.parser)])
-      ]
-    },
-    SystemTable("pg_ts_dict") { _ in
-      let own: Row = ["dictowner": owner, "dicttemplate": .integer(TextSearchOID.template)]
-      return [builtIn("dict", TextSearchOID.dictionary, "simple", own)]
-    },
-    SystemTable("pg_ts_parser") { _ in [builtIn("prs", TextSearchOID.parser, "default", [:])] },
-    SystemTable("pg_ts_template") { _ in [builtIn("tmpl", TextSearchOID.template, "simple", [:])] },
   ]
 
   /// The operators that an index of each class can search with. They have no stored OID, so they are numbered.
   private static let familyOperators: [Row] = {
     var rows: [Row] = []
-    for family in OperatorClass.listed {
+    for family in OperatorClass.listed where family.provider == nil {
       let type = (family.type ?? .anyArray).operandOID
       for (symbol, strategy) in family.strategies {
         guard
@@ -68,12 +57,14 @@ extension SystemTable {
     return rows
   }()
 
-  /// Adds the columns that name an object of `pg_catalog`, which start with the table's prefix.
-  private static func builtIn(_ prefix: String, _ oid: OID, _ name: String, _ others: Row) -> Row {
+  /// Adds the columns that name an object, which start with the table's prefix.
+  static func builtIn(
+    _ prefix: String, _ oid: OID, _ name: String, in schema: OID = SchemaDescriptor.system.oid, _ others: Row
+  ) -> Row {
     var row = others
     row["oid"] = .integer(oid)
     row[prefix + "name"] = .text(name)
-    row[prefix + "namespace"] = .integer(SchemaDescriptor.system.oid)
+    row[prefix + "namespace"] = .integer(schema)
     return row
   }
 
@@ -88,16 +79,8 @@ extension SystemTable {
   }
 }
 
-/// PostgreSQL's OIDs for the parts of the text search configuration `simple`.
-enum TextSearchOID {
-  static let parser: OID = 3722
-  static let template: OID = 3727
-  static let configuration: OID = 3748
-  static let dictionary: OID = 3765
-}
-
 extension IndexMethod {
-  var oid: OID { self == .btree ? 403 : self == .hash ? 405 : 2742 }
+  var oid: OID { self == .btree ? 403 : self == .hash ? 405 : self == .gin ? 2742 : 783 }
 }
 
 extension OperatorClass {
@@ -105,7 +88,7 @@ extension OperatorClass {
   static let listed: [OperatorClass] = {
     let types =
       SQLType.all.map(\.type).filter { $0.isStorable && $0.isComparable && $0.element == nil && $0 != .varchar } + [
-        .anyArray, .anyEnum,
+        .anyArray, .anyEnum, .record,
       ]
     let pairs = [IndexMethod.btree, .hash].flatMap { method in types.map { (method, $0) } }
     let defaults = pairs.enumerated().map { number, pair in
@@ -122,18 +105,18 @@ extension OperatorClass {
     case .btree: [("<", 1), ("<=", 2), ("=", 3), (">=", 4), (">", 5)]
     case .hash: [("=", 1)]
     case .gin where type == .jsonb: [("@>", 7), ("?", 9), ("?|", 10), ("?&", 11)]
-    case .gin where type == .tsvector: [("@@", 1)]
+    case .gin where type == .tsvector, .gist: [("@@", 1)]
     case .gin: [("&&", 1), ("@>", 2)]
     }
   }
 
   /// Only an inverted index searches with values of another type.
   fileprivate func searches(with operation: PostgresOperator) -> Bool {
-    method == .gin || operation.left == operation.right
+    method.isInverted || operation.left == operation.right
   }
 
   static func oid(named name: String?, for type: SQLType, _ method: IndexMethod) -> OID {
-    let indexed = type == .varchar ? .text : type
+    let indexed: SQLType = type == .varchar ? .text : type.isComposite ? .record : type.base
     let name = name ?? (indexed.element != nil ? "array" : indexed.isEnum ? "enum" : indexed.name) + "_ops"
     return listed.first { $0.name == name && $0.method == method }?.oid ?? 0
   }
@@ -141,7 +124,9 @@ extension OperatorClass {
 
 extension SQLType {
   /// The type of the operands of PostgreSQL's operators that compare values of this type.
-  var operandOID: OID { (element != nil ? .anyArray : isEnum ? .anyEnum : self == .varchar ? .text : self).oid }
+  var operandOID: OID {
+    (element != nil ? .anyArray : isEnum ? .anyEnum : self == .varchar ? .text : isComposite ? .record : self).baseOID
+  }
 
   /// Returns the OID of PostgreSQL's `=` for the two types. If it has none, the other type is converted to this one.
   func equalityOperator(with other: SQLType) -> OID {

@@ -1,12 +1,19 @@
 import FSSQLCatalog
+import FSSQLPlanner
 import FSSQLTypes
 
 // The system tables that describe types.
 
 extension SystemTable {
-  /// An enum type is laid out like `integer`, and its array like an array of integers.
-  static func layout(of type: SQLType) -> PostgresType {
-    let model = type.enumeration == nil ? type : type.isEnum ? SQLType.int4 : SQLType.int4.array
+  /// Returns the built-in type whose storage and functions a type shares.
+  static func layout(of declared: SQLType) -> PostgresType {
+    let type = declared.base
+    var model: SQLType? = type.provider == nil ? type : type.element == nil ? .text : .textArray
+    if type.definition != nil, let element = type.element {
+      model = (layout(of: element).alignment == "d" ? SQLType.int8 : SQLType.int4).array
+    } else if type.definition != nil {
+      model = type.isComposite ? .record : .int4
+    }
     guard let definition = model.flatMap({ PostgresBuiltins.type($0.oid) }) else {
       preconditionFailure("every built-in type is one of PostgreSQL's")
     }
@@ -31,20 +38,69 @@ extension SystemTable {
   private static func typeRow(_ type: SQLType) -> Row {
     var row = typeRow(layout(of: type))
     row["typcollation"] = .integer(Collation(of: type)?.oid ?? 0)
-    guard let enumeration = type.enumeration?.descriptor else { return row }
-    row["oid"] = .integer(type.oid)
-    row["typname"] = .text(type.name)
-    row["typnamespace"] = .integer(enumeration.schema)
-    row["typowner"] = SystemView.roleOID(enumeration.owner)
-    row["typelem"] = .integer(type.element?.oid ?? 0)
-    row["typarray"] = .integer(type.array?.oid ?? 0)
-    guard type.isEnum else { return row }
-    row["typtype"] = .text("e")
-    row["typcategory"] = .text(type.category.rawValue)
-    for (column, function) in zip(PostgresType.functionColumns, ImplementedBuiltins.enumFunctions) {
+    return row
+  }
+
+  /// Returns the rows of a type and of its array type.
+  private static func typeRows(_ definition: UserType, _ view: SystemView) throws -> [Row] {
+    let relation = definition.isRowType ? view.catalog.relation(definition.object) : nil
+    let owner = SystemView.roleOID(try relation.map(view.owner(of:)) ?? definition.owner)
+    var rows = [SQLType(definition), SQLType(definition, isArray: true)].map { (type: SQLType) -> Row in
+      var row = typeRow(type)
+      row["oid"] = .integer(type.oid)
+      row["typname"] = .text(type.name)
+      row["typnamespace"] = .integer(definition.schema)
+      row["typowner"] = owner
+      row["typcategory"] = .text(type.category.rawValue)
+      row["typispreferred"] = .bool(false)
+      row["typelem"] = .integer(type.isArrayOfDefinition ? definition.oid : 0)
+      row["typarray"] = .integer(type.array?.oid ?? 0)
+      if let collation = SQLType(definition).underlying?.collation { row["typcollation"] = .integer(collation.oid) }
+      return row
+    }
+    if relation == nil { rows[0]["typacl"] = try view.accessList(of: Securable(definition, in: view.session.database)) }
+    let descriptor = view.catalog.typeDescriptor(definition.object)
+    if case .composite = definition.kind {
+      rows[0]["typtype"] = .text("c")
+      rows[0]["typrelid"] = .integer(descriptor?.relationOID ?? definition.object)
+    } else if let descriptor {
+      try describe(domain: descriptor.columns[0], in: &rows[0], view)
+    } else {
+      rows[0]["typtype"] = .text("e")
+      for (column, function) in zip(PostgresType.functionColumns, ImplementedBuiltins.enumFunctions) {
+        rows[0][column] = .integer(function)
+      }
+    }
+    return rows
+  }
+
+  /// The types of the installed extensions. They are too few for a lookup to matter.
+  private static func extensionTypeRows(_ view: SystemView) -> [Row] {
+    SQLType.ofExtensions.compactMap { (type: SQLType) -> Row? in
+      guard let schema = view.catalog.schema(providedBy: type.provider) else { return nil }
+      var row = builtIn("typ", type.oid, type.name, in: schema, typeRow(type))
+      row["typispreferred"] = .bool(false)
+      row["typelem"] = .integer(type.element?.oid ?? 0)
+      row["typarray"] = .integer(type.array?.oid ?? 0)
+      return row
+    }
+  }
+
+  private static func describe(domain value: ColumnDescriptor, in row: inout Row, _ view: SystemView) throws {
+    row["typtype"] = .text("d")
+    row["typbasetype"] = .integer(value.type.oid)
+    row["typtypmod"] = .integer(value.modifier)
+    row["typnotnull"] = .bool(value.isNotNull)
+    row["typndims"] = .int(value.type.isPlainArray ? 1 : 0)
+    row["typdefault"] = try value.defaultValue.map { .text(try view.printer.display($0, in: nil)) }
+    row["typdefaultbin"] = row["typdefault"]
+    for (column, function) in zip(PostgresType.functionColumns, ImplementedBuiltins.enumFunctions) where value.type.isEnum {
       row[column] = .integer(function)
     }
-    return row
+    for (column, function) in zip(["typinput", "typreceive"], ImplementedBuiltins.domainFunctions) {
+      row[column] = .integer(function)
+    }
+    for column in ["typmodin", "typmodout", "typsubscript"] { row[column] = nil }
   }
 
   static let typeTables: [SystemTable] = [
@@ -57,11 +113,36 @@ extension SystemTable {
       typbasetype typtypmod:int4 typndims:int4 typcollation typdefaultbin:text typdefault:text typacl:_text
       """,
       keys: ["oid": .part, "typname": .typeName],
-      builtInRows: { _ in ImplementedBuiltins.nameOnlyTypes.map { typeRow($0) } + SQLType.all.map { typeRow($0.type) }
+      builtInRows: { view in
+        let rowTypes: [UserType] = descriptors.all.compactMap { view.catalog.rowType(of: .system($0)).definition }
+        let builtIn: [Row] = ImplementedBuiltins.nameOnlyTypes.map { typeRow($0) } + SQLType.all.map { typeRow($0.type) }
+        return try builtIn + rowTypes.flatMap { try typeRows($0, view) }
       },
-      rows: { view in view.sources.enums.flatMap { [typeRow(SQLType($0)), typeRow(SQLType($0, isArray: true))] } }),
+      rows: { view in try (view.sources.types + view.sources.rowTypes).flatMap { try typeRows($0, view) } + extensionTypeRows(view) }),
     SystemTable("pg_enum", rows: enumLabels),
   ]
+
+  /// Returns the row of a composite type in `pg_class`.
+  static func classRow(ofComposite type: TypeDescriptor) -> Row {
+    [
+      "oid": .integer(type.relationOID), "relname": .text(type.name), "relnamespace": .integer(type.schema),
+      "reltype": .integer(type.oid), "relowner": SystemView.roleOID(type.owner), "relkind": .text("c"),
+      "reltuples": .float(-1), "relpersistence": .text(type.oid.isTemporary ? "t" : "p"),
+      "relnatts": .integer(type.lastColumn), "relispopulated": .bool(true), "relreplident": .text("n"),
+    ]
+  }
+
+  /// Returns the rows of a domain in `pg_constraint`. No relation could resolve a stored expression, so `conbin` has the shown text.
+  static func constraintRows(ofDomain domain: TypeDescriptor, _ view: SystemView) throws -> [Row] {
+    try zip(domain.checks, constraintRows(domain.asTable, view)).map { (check: CheckDescriptor, common: Row) -> Row in
+      var row = common
+      row["conrelid"] = nil
+      row["conkey"] = nil
+      row["contypid"] = .integer(domain.oid)
+      row["conbin"] = .text(try view.printer.display(check, of: domain, isPretty: false))
+      return row
+    }
+  }
 
   /// Labels have no stored OID, so they are numbered.
   @Sendable private static func enumLabels(_ view: SystemView) -> [Row] {

@@ -16,11 +16,12 @@ package enum BinaryFormat {
       } else {
         out.appendBigEndian(value)
       }
-    case .bytes where type.isTextSearch: throw SQLError.unsupported("the binary format of type \(type.displayName)")
+    case .bytes where type == .tsvector: TSVector(value).appendBinary(to: &out)
+    case .bytes where type == .tsquery: TSQuery.appendBinary(try TSQuery.decode(value), to: &out)
     case .float(let value) where type == .float4: out.appendBigEndian(Float(value).bitPattern)
     case .float(let value): out.appendBigEndian(value.bitPattern)
     case .bytes(let bytes) where type == .byte: out.append(bytes.first ?? 0)
-    case .bytes(let bytes), .padded(let bytes): out += bytes
+    case .bytes(let bytes), .padded(let bytes), .caseless(let bytes): out += bytes
     case .numeric(let number): append(number, to: &out)
     case .interval(let interval):
       out.appendBigEndian(interval.microseconds)
@@ -91,6 +92,7 @@ package enum BinaryFormat {
     case .name: return .bytes(try bytes.validatedText().truncated(toBytes: 63))
     case .byte where bytes.count == 1: return .bytes(bytes[0] == 0 ? [] : bytes)
     case .bpchar: return .padded(try bytes.validatedText())
+    case .citext: return .caseless(try bytes.validatedText())
     case .bytea: return .bytes(bytes)
     case .uuid where bytes.count == 16: return .bytes(bytes)
     case .json:
@@ -112,8 +114,10 @@ package enum BinaryFormat {
     case .int2: return .integer(try reader.read(Int16.self))
     case .int4: return .integer(try reader.read(Int32.self))
     case .int8: return .int(try reader.read(Int64.self))
-    case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole:
+    case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole, .regconfig, .regdictionary:
       return .integer(try reader.read(UInt32.self))
+    case .tsvector: return try TSVector(from: &reader).datum()
+    case .tsquery: return try TSQuery.datum(TSQuery.readBinary(from: &reader))
     case .float4: return .float(Double(Float(bitPattern: try reader.read(UInt32.self))))
     case .float8: return .float(Double(bitPattern: try reader.read(UInt64.self)))
     case .date:

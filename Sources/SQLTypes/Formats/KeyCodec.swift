@@ -42,6 +42,7 @@ package enum KeyCodec {
       let bits = (value.isNaN ? Double.nan : value + 0).bitPattern
       out.appendBigEndian(bits >> 63 == 0 ? bits | 1 << 63 : ~bits)
     case .bytes(let bytes): append(bytes, to: &out)
+    case .caseless(let bytes): append(bytes.lowercasedText, to: &out)
     case .padded(let bytes): append(bytes.withoutPadding, to: &out)
     case .numeric(let number): append(number, to: &out)
     case .interval(let interval): out.appendBigEndian(UInt128(truncatingIfNeeded: interval.span) ^ 1 << 127)
@@ -49,8 +50,15 @@ package enum KeyCodec {
     case .array(let array):
       for element in array.elements { append(element, to: &out) }
       out.append(0x01)
-      append(Int64(array.lowerBound), to: &out)
-    case .null, .int, .record: preconditionFailure("records are not stored")
+      guard !array.inner.isEmpty else { return append(Int64(array.lowerBound), to: &out) }
+      out.append(0xFD)
+      for number in array.shape { append(Int64(number), to: &out) }
+    case .record(let record):
+      // The end stands for any number of nulls, and so sorts last. Adding a field to the type therefore changes no key.
+      let count = record.values.lastIndex { !$0.isNull }.map { $0 + 1 } ?? 0
+      for field in record.values.prefix(count) { append(field, to: &out) }
+      out.append(0xFF)
+    case .null, .int: preconditionFailure("these values have been handled")
     }
   }
 

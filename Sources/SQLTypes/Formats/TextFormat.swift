@@ -33,12 +33,15 @@ package enum TextFormat {
       context.charge(work: text.count / 4)
       return noted(.jsonb(try JSONB(text: text)), context)
     case .oid: return .int(try integer(text, as: type))
-    case .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole:
+    case .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole, .regconfig, .regdictionary:
       if !text.isEmpty, text.allSatisfy(\.isDigit) { return .int(try integer(text, as: .oid)) }
       if text == [UInt8(ascii: "-")], type != .regoper, type != .regoperator { return .int(0) }
       return .integer(try context.oid(named: String(utf8: text), as: type))
     case .void: return .bytes([])
-    case .regconfig: return try textSearchConfiguration(text)
+    case .citext: return .caseless(text)
+    case .tsvector, .tsquery:
+      context.charge(work: 2 * text.count)
+      return try type == .tsvector ? TSVector(text: text).datum() : TSQuery.datum(TSQueryParser.parse(text))
     case .int2vector, .oidvector:
       let element = type.element ?? .oid
       let values = try text.split(whereSeparator: \.isSpace).map { Datum.int(try integer(Array($0), as: element)) }
@@ -112,10 +115,12 @@ package enum TextFormat {
       var out: [UInt8] = []
       appendHexadecimal(bytes, to: &out)
       return out
+    case .bytes where type == .tsvector: return TSVector(value).text
+    case .bytes where type == .tsquery: return try TSQuery.decode(value)?.text() ?? []
     case .bytes(let bytes) where type == .byte: return SingleByte.text(bytes.first ?? 0)
     case .bytes(let bytes) where type == .uuid:
       return Array([0..<4, 4..<6, 6..<8, 8..<10, 10..<16].map { Hex.encode(bytes[$0]) }.joined(separator: "-").utf8)
-    case .bytes(let bytes), .padded(let bytes): return bytes
+    case .bytes(let bytes), .padded(let bytes), .caseless(let bytes): return bytes
     case .numeric(let number): return number.text
     case .interval(let interval): return IntervalText.format(interval, style: context.dateTimeStyle.intervals)
     case .jsonb(let json): return json.text
@@ -160,7 +165,7 @@ package enum TextFormat {
       var out: [UInt8] = []
       DateTimeText.appendTime(UInt64(value), to: &out)
       return out
-    case .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole:
+    case .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole, .regconfig, .regdictionary:
       // The hyphen is the name of an operator.
       if value == 0 { return Array((type == .regoper || type == .regoperator ? "0" : "-").utf8) }
       return Array((try context.name(of: OID(value), as: type) ?? String(value)).utf8)
@@ -275,13 +280,6 @@ package enum TextFormat {
       bytes.append(digits[0] << 6 | digits[1] << 3 | digits[2])
       scanner.offset += 3
     }
-  }
-
-  private static func textSearchConfiguration(_ name: [UInt8]) throws -> Datum {
-    guard ["simple", "pg_catalog.simple"].contains(String(utf8: name).asciiLowercased) else {
-      throw SQLError.unsupported("the text search configuration \"\(String(utf8: name))\"", hint: "Use 'simple'.")
-    }
-    return .text("simple")
   }
 }
 

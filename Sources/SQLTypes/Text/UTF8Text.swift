@@ -193,7 +193,7 @@ package struct TextScanner {
 }
 
 extension Array where Element == UInt8 {
-  var lowercasedText: [UInt8] {
+  package var lowercasedText: [UInt8] {
     allSatisfy { $0 < 0x80 } ? map(\.lowercased) : [UInt8](scalars: scalars.map(\.lowercased))
   }
 }
@@ -208,9 +208,3 @@ extension Unicode.Scalar {
 }
 
 /// The names of character encodings.
-package enum EncodingName {
-  /// Whether PostgreSQL accepts this name for UTF-8.
-  @Sendable package static func isUTF8(_ name: String) -> Bool {
-    ["utf8", "unicode"].contains(String(utf8: name.utf8.filter { $0.isLetter || $0.isDigit }).asciiLowercased)
-  }
-}

@@ -16,6 +16,7 @@ package enum Cast {
       return from < to ? .implicit : .assignment
     }
     if target.isOID, source.isInteger || source == .oid || source.isOID && target == .oid { return .implicit }
+    if source == .record && target.isComposite || target == .record && source.isComposite { return .implicit }
     if source.isOID, target == .int4 || target == .int8 { return .assignment }
     if let from = source.element, let to = target.element, to.array == target { return context(from: from, to: to) }
     switch (source, target) {
@@ -26,7 +27,7 @@ package enum Cast {
     case (.timestamp, .date), (.timestamp, .time), (.timestamptz, .date), (.timestamptz, .time),
       (.timestamptz, .timestamp),
       (.interval, .time), (.json, .jsonb), (.jsonb, .json), (.text, .byte), (.varchar, .byte), (.bpchar, .byte),
-      (.name, .varchar), (.name, .bpchar):
+      (.name, .varchar), (.name, .bpchar), (_, .citext), (.citext, .bpchar), (.citext, .name):
       return .assignment
     case (.int4, .bool), (.bool, .int4), (.jsonb, .bool), (.byte, .int4), (.int4, .byte): return .explicit
     case (.jsonb, _) where target.isNumber: return .explicit
@@ -40,6 +41,7 @@ package enum Cast {
   /// Whether every value stays the same, so that an index on the source type can serve the target type.
   package static func preservesValues(from source: SQLType, to target: SQLType) -> Bool {
     if source == target || source.isOID && target.isOID { return true }
+    if target == .record, source.isComposite { return true }
     switch (source, target) {
     case (.int2, .int4), (.int2, .int8), (.int4, .int8), (.float4, .float8), (.varchar, .text), (.text, .varchar),
       (.name, .text):
@@ -53,9 +55,11 @@ package enum Cast {
     let source = source.element ?? source
     let target = target.element ?? target
     guard source != target else { return false }
+    if source.element != nil || target.element != nil { return isStable(from: source, to: target) }
+    if source.isComposite || target.isComposite { return target != .record }
     if source.isEnum || target.isEnum || source == .timestamptz || target == .timestamptz { return true }
     guard source.category == .string || target.category == .string else { return false }
-    if [.date, .timestamp, .interval].contains(source) || target == .interval { return true }
+    if [.date, .timestamp, .interval, .bytea].contains(source) || target == .interval { return true }
     return source == .record || source.isFloat || source.isOID || target.isOID || target.category == .dateTime
   }
 
@@ -95,13 +99,26 @@ package enum Cast {
       try array.convertElements { [source = array.elementType] in try convert($0, from: source, to: element, context) }
       array.elementType = element
       if target == .oidvector || target == .int2vector {
-        guard !array.elements.contains(where: \.isNull) else {
+        guard array.inner.isEmpty, !array.elements.contains(where: \.isNull) else {
           throw SQLError(.datatypeMismatch, "array is not a valid \(target.name)")
         }
         return .array(SQLArray(array.elements, of: element, lowerBound: 0))
       }
       return .array(array)
-    case .null, .padded, .record: preconditionFailure("the cast exists")
+    case .record(let record): return .record(try convert(record, to: target, context))
+    case .null, .caseless, .padded: preconditionFailure("the cast exists")
+    }
+  }
+
+  /// Assigns the fields by position. Throws 42846, because the types of an anonymous record are not known in advance.
+  private static func convert(_ record: Record, to target: SQLType, _ context: any TypeContext) throws -> Record {
+    guard let fields = target.fields, fields.count == record.fields.count,
+      zip(record.fields, fields).allSatisfy({ isAllowed(from: $0.type, to: $1.type, in: .assignment) })
+    else { throw SQLError(.cannotCoerce, "cannot cast type record to \(target.displayName)") }
+    return try Record(fitting: fields) { position in
+      let value = record.values[position]
+      guard !value.isNull else { return value }
+      return try convert(value, from: record.fields[position].type, to: fields[position].type, context)
     }
   }
 

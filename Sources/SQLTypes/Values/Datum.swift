@@ -12,10 +12,12 @@ import FSEncoding
   case int(Int64)
   /// A `real` is stored as the double of the same value.
   case float(Double)
-  /// UTF-8 text or `json`, or the bytes of a `bytea` or `uuid`.
+  /// UTF-8 text or `json`, the bytes of a `bytea` or `uuid`, or an encoded `TSVector` or `TSQuery`.
   case bytes([UInt8])
   /// A `character(n)` value, whose trailing spaces are ignored in comparisons.
   case padded([UInt8])
+  /// A `citext` value, which is compared in lower case.
+  case caseless([UInt8])
   indirect case numeric(Numeric)
   indirect case interval(Interval)
   indirect case jsonb(JSONB)
@@ -50,7 +52,7 @@ import FSEncoding
   package var string: String { String(utf8: bytes) }
   @inlinable package var bytes: [UInt8] {
     switch self {
-    case .bytes(let bytes), .padded(let bytes): bytes
+    case .bytes(let bytes), .padded(let bytes), .caseless(let bytes): bytes
     default: mismatch()
     }
   }
@@ -61,7 +63,7 @@ import FSEncoding
   package var byteCount: Int {
     switch self {
     case .null, .bool, .int, .float: 16
-    case .bytes(let bytes), .padded(let bytes): 48 + bytes.count
+    case .bytes(let bytes), .padded(let bytes), .caseless(let bytes): 48 + bytes.count
     case .numeric(let number): 64 + number.magnitude.byteCount
     case .interval: 48
     case .jsonb(let json): 48 + json.byteCount
@@ -82,10 +84,11 @@ import FSEncoding
       a < b ? -1 : a == b ? 0 : (a.isNaN ? 1 : 0) - (b.isNaN ? 1 : 0) + (a > b ? 1 : 0)
     case (.bool(let a), .bool(let b)): (a ? 1 : 0) - (b ? 1 : 0)
     case (.padded(let a), .padded(let b)): a.withoutPadding.compare(b.withoutPadding)
+    case (.caseless(let a), .caseless(let b)): a.lowercasedText.compare(b.lowercasedText)
     case (.numeric(let a), .numeric(let b)): a.compare(b)
     case (.interval(let a), .interval(let b)): a.span < b.span ? -1 : a.span == b.span ? 0 : 1
     case (.jsonb(let a), .jsonb(let b)): a.compareDocuments(b)
-    case (.array(let a), .array(let b)): Datum.compare(a.elements, b.elements).or(a.lowerBound - b.lowerBound)
+    case (.array(let a), .array(let b)): Datum.compare(a.elements, b.elements).or(a.compareDimensions(b))
     case (.record(let a), .record(let b)): Datum.compare(a.values, b.values)
     // Only the fields of anonymous records can differ, because their types are not known in advance.
     default: rank - other.rank
@@ -105,6 +108,7 @@ import FSEncoding
     case .jsonb: 8
     case .array: 9
     case .record: 10
+    case .caseless: 11
     }
   }
 
@@ -120,7 +124,7 @@ import FSEncoding
   package func isIdentical(to other: Datum) -> Bool {
     switch (self, other) {
     case (.float(let a), .float(let b)): a.bitPattern == b.bitPattern
-    case (.padded(let a), .padded(let b)): a == b
+    case (.padded(let a), .padded(let b)), (.caseless(let a), .caseless(let b)): a == b
     case (.numeric(let a), .numeric(let b)): a.compare(b) == 0 && a.scale == b.scale
     case (.interval(let a), .interval(let b)): a == b
     case (.jsonb(let a), .jsonb(let b)): a.text == b.text
@@ -143,6 +147,7 @@ extension Datum: Hashable, Comparable {
     case .int(let value): hasher.combine(value)
     case .float(let value): hasher.combine(value.isNaN ? 1 : value)
     case .bytes(let bytes): bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
+    case .caseless(let bytes): bytes.lowercasedText.withUnsafeBytes { hasher.combine(bytes: $0) }
     case .padded(let bytes): bytes.withoutPadding.withUnsafeBytes { hasher.combine(bytes: $0) }
     case .numeric(let number):
       let normalized = number.normalized
@@ -156,48 +161,21 @@ extension Datum: Hashable, Comparable {
   }
 }
 
-/// An array with one dimension, or none if it is empty.
-@usableFromInline package struct SQLArray: Sendable {
-  package var elementType: SQLType
-  package var elements: [Datum]
-  /// The subscript of the first element.
-  package var lowerBound: Int
-
-  package init(_ elements: [Datum], of elementType: SQLType, lowerBound: Int = 1) {
-    self.elements = elements
-    self.elementType = elementType
-    self.lowerBound = elements.isEmpty ? 1 : lowerBound
-  }
-
-  package var upperBound: Int { lowerBound + elements.count - 1 }
-
-  /// Converts each element that is not null. Throws 54000 as soon as the results are too large.
-  mutating func convertElements(_ convert: (Datum) throws -> Datum) throws {
-    var bytes = 0
-    elements = try elements.map { element in
-      let converted = element.isNull ? element : try convert(element)
-      bytes += converted.byteCount
-      try SQLLimits.checkMemory(bytes)
-      return converted
-    }
-  }
-
-  /// Returns an array with the same type and lower bound. Throws 54000 if it would be too long.
-  package func with(_ elements: [Datum]) throws -> Datum {
-    try SQLLimits.checkArrayLength(elements.count)
-    guard lowerBound + elements.count <= Int32.max else { throw SQLError.outOfRange(.int4) }
-    return .array(SQLArray(elements, of: elementType, lowerBound: lowerBound))
-  }
-}
-
 /// The name and type of a record's field or a function's result column.
 package struct Field: Hashable, Sendable {
   package var name: String
   package var type: SQLType
+  package var modifier: Int32
+  /// In a composite type: the number that the field keeps when others are added or dropped.
+  package var id: UInt16
+  package var collation: Collation?
 
-  package init(_ name: String, _ type: SQLType) {
+  package init(_ name: String, _ type: SQLType, modifier: Int32 = -1, id: UInt16 = 0, collation: Collation? = nil) {
     self.name = name
     self.type = type
+    self.modifier = modifier
+    self.id = id
+    self.collation = collation
   }
 }
 
@@ -224,6 +202,49 @@ package struct Field: Hashable, Sendable {
     guard self.depth <= SQLLimits.depthMax else { throw SQLError.tooComplex }
     try SQLLimits.checkMemory(byteCount)
   }
+
+  /// Builds a record from the value for each position, and applies the fields' modifiers.
+  package init(fitting fields: [Field], _ value: (Int) throws -> Datum) throws {
+    var values: [Datum] = []
+    var bytes = 0
+    for (position, field) in fields.enumerated() {
+      values.append(try TypeModifier.apply(field.modifier, to: value(position), of: field.type, isExplicit: false))
+      bytes += values[position].byteCount
+      try SQLLimits.checkMemory(bytes)
+    }
+    try self.init(fields, values)
+  }
+
+  package init(nullsOf fields: [Field]) {
+    self.fields = fields
+    values = Array(repeating: .null, count: fields.count)
+    byteCount = 96 + 16 * fields.count
+    depth = 1
+  }
+
+  /// Returns the record with another value at a position. The value must have the field's type.
+  package func replacing(field position: Int, with value: Datum) throws -> Record {
+    var values = values
+    values[position] = value
+    return try Record(fields, values)
+  }
+
+  /// Returns the values for the fields of a composite type. The record may have been made before ALTER TYPE added or dropped some.
+  /// Throws 42804 if the type of one has changed.
+  package func values(for wanted: [Field]) throws -> [Datum] {
+    guard fields != wanted else { return values }
+    let isAnonymous = fields.first?.id == 0 || wanted.first?.id == 0
+    guard !isAnonymous || fields.count == wanted.count else { throw Self.mismatch }
+    return try wanted.indices.map { index in
+      guard let position = isAnonymous ? index : fields.firstIndex(where: { $0.id == wanted[index].id }) else {
+        return .null
+      }
+      guard fields[position].type == wanted[index].type || values[position].isNull else { throw Self.mismatch }
+      return values[position]
+    }
+  }
+
+  package static let mismatch = SQLError(.datatypeMismatch, "a record does not have the expected fields")
 }
 
 extension Int {

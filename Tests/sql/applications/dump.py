@@ -22,6 +22,7 @@ QUERIES = (
     "select id from products where tags @> array['group 3']",
     "select id from products where attributes @> '{\"size\": 2}'",
     "select id from products where to_tsvector('simple', description) @@ plainto_tsquery('simple', 'part 17')",
+    "select * from notes where author = 'ANN' and words @@ to_tsquery('plain', 'forêt') and body like '%for%'",
 )
 # These writes show whether sequences, defaults and constraints work after loading. Each has its expected SQLSTATE.
 WRITES = {
@@ -33,6 +34,7 @@ WRITES = {
     "delete from customers where id = 100": "23503",
     "insert into order_lines values (1, 99999)": "23503",
     "update customers set email = 'USER1@example.com' where id = 2": "23505",
+    "update notes set author = 'NOBODY'": "23514",
     "update products set price = 0": "23514",
     "update orders set state = 'lost'": "22P02",
 }

@@ -48,6 +48,20 @@ create index products_tags on products using gin (tags);
 create index products_attributes on products using gin (attributes);
 create index products_search on products using gin (to_tsvector('simple', description));
 
+create extension citext;
+create extension pg_trgm;
+create extension unaccent;
+create extension "uuid-ossp" schema archive;
+create text search dictionary stems (template = snowball, language = french);
+create text search configuration plain (copy = french);
+alter text search configuration plain alter mapping for word with unaccent, stems;
+create table notes (
+  id uuid default archive.uuid_nil(), author citext unique check (author <> 'nobody'), body text, language regconfig default 'plain',
+  words tsvector generated always as (to_tsvector('plain', body)) stored);
+create index notes_words on notes using gist (words);
+create index notes_body on notes using gin (body gin_trgm_ops);
+insert into notes (author, body) values ('Ann', 'Les forêts');
+
 create view order_totals as
   select o.id, c.name, o.state, sum(l.quantity * p.price) as total
   from orders o join customers c on c.id = o.customer_id left join order_lines l on l.order_id = o.id

@@ -53,6 +53,7 @@ final class KeyEncoder {
     case .int(let integer): keys.append(integer: integer)
     case .float(let float): keys.append(float: float)
     case .bytes(let bytes): bytes.withUnsafeBytes { keys.append(bytes: $0) }
+    case .caseless(let bytes): bytes.lowercasedText.withUnsafeBytes { keys.append(bytes: $0) }
     case .padded(let bytes): bytes.withoutPadding.withUnsafeBytes { keys.append(bytes: $0) }
     case .numeric(let number): append(number)
     case .interval(let interval):
@@ -63,6 +64,11 @@ final class KeyEncoder {
     case .array(let array):
       begin(.array)
       keys.append(integer: Int64(array.lowerBound))
+      keys.append(integer: Int64(array.inner.count))
+      for dimension in array.inner {
+        keys.append(integer: Int64(dimension.count))
+        keys.append(integer: Int64(dimension.lowerBound))
+      }
       append(array.elements)
     case .record(let record):
       begin(.record)
@@ -90,7 +96,7 @@ final class KeyEncoder {
       case .bool: begin(.bool)
       case .int: begin(.int)
       case .float: begin(.float)
-      case .bytes: begin(.bytes)
+      case .bytes, .caseless: begin(.bytes)
       case .padded: begin(.padded)
       case .numeric: begin(.numeric)
       case .null, .interval, .jsonb, .array, .record: begin(.nested)

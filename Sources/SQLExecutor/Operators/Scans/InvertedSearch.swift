@@ -6,8 +6,7 @@ import FSTables
 
 /// Finds the keys of the rows that may satisfy a condition, by the terms of an inverted index.
 struct InvertedSearch {
-  private let symbol: String
-  private let operand: ScalarExpression
+  private let conditions: [(terms: InvertedTerms, symbol: String, operand: ScalarExpression)]
   private var index: ResolvedLayout
 
   /// A few candidates are cheaper to check than another term is to read.
@@ -16,9 +15,10 @@ struct InvertedSearch {
 
   /// Returns nil unless the scan uses an inverted index.
   init?(_ scan: Scan, _ compiler: ExpressionCompiler) throws {
-    guard let search = scan.access.search else { return nil }
-    symbol = search.symbol
-    operand = try ScalarExpression(search.operand, compiler)
+    guard let search = scan.access.search, let used = scan.access.index else { return nil }
+    conditions = try search.map {
+      (try InvertedTerms(used, column: $0.column, type: $0.type), $0.symbol, try ScalarExpression($0.operand, compiler))
+    }
     index = ResolvedLayout(scan.table, index: scan.access.index)
   }
 
@@ -27,27 +27,44 @@ struct InvertedSearch {
     throws -> [[UInt8]]?
   {
     environment.leaveLane()
-    let search = InvertedTerms.search(symbol, try operand.value())
+    let searches = try conditions.compactMap {
+      try $0.terms.search($0.symbol, $0.operand.value(), environment, threshold: environment.similarityThreshold)
+    }
+    guard let search = InvertedTerms.Search.every(searches) else { return nil }
     let index = try index.resolve(environment)
-    func rowKeys(of term: [UInt8]) throws -> Set<[UInt8]> {
+    func rowKeys(of code: [UInt8]) throws -> Set<[UInt8]> {
       var keys: Set<[UInt8]> = []
-      let start = index.keyPrefix(term: term)
+      let start = index.keyPrefix(code: code)
       try environment.storage.scan(KeyRange(lower: start, upper: prefixEnd(start)), .ifSerializable) { entries in
         try memory.add(entries.reduce(0) { $0 + 64 + $1.row.count })
         keys.formUnion(try entries.map { try table.rowKey(in: $0.row) })
       }
       return keys
     }
-    var found: Set<[UInt8]> = []
+    return try Self.evaluate(search, read: rowKeys(of:), environment).sorted { $0.compare($1) < 0 }
+  }
+
+  private static func evaluate(
+    _ search: InvertedTerms.Search, read: ([UInt8]) throws -> Set<[UInt8]>, _ environment: any ExecutionEnvironment
+  ) throws -> Set<[UInt8]> {
+    try StackGuard.check()
+    try environment.checkInterrupt()
     switch search {
-    case .unrestricted: return nil
-    case .any(let terms): for term in terms { found.formUnion(try rowKeys(of: term)) }
-    case .all(let terms):
-      found = try rowKeys(of: terms[0])
-      for term in terms.dropFirst().prefix(Self.furtherTermsMax) where found.count > Self.candidatesMin {
-        found.formIntersection(try rowKeys(of: term))
+    case .code(let code): return try read(code)
+    case .all(let parts):
+      var found = try evaluate(parts[0], read: read, environment)
+      for part in parts.dropFirst().prefix(furtherTermsMax) where found.count > candidatesMin {
+        found.formIntersection(try evaluate(part, read: read, environment))
       }
+      return found
+    case .atLeast(let needed, let parts):
+      // The order of iteration does not change the resulting set.
+      var counts: [[UInt8]: Int] = [:]
+      for part in parts {
+        for key in try evaluate(part, read: read, environment) { counts[key, default: 0] += 1 }
+      }
+      try environment.checkInterrupt()
+      return Set(counts.filter { $0.value >= needed }.keys)
     }
-    return found.sorted { $0.compare($1) < 0 }
   }
 }

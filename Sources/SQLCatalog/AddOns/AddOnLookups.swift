@@ -1,0 +1,76 @@
+import FSSQLSyntax
+import FSSQLTypes
+
+// Finds add-ons by OID, by name and by what they use. Lists are sorted by OID, and leave out the built-in ones.
+
+extension StoredCatalog {
+  package var addOns: [AddOnDescriptor] { index.members(of: .addOns).compactMap { $0.addOn } }
+}
+
+extension CatalogSnapshot {
+  package func addOn(_ oid: OID) -> AddOnDescriptor? { BuiltInAddOns.find(oid) ?? stored.index[oid]?.addOn }
+
+  package func addOn(_ kind: AddOnKind, named name: String, in schema: OID) -> AddOnDescriptor? {
+    guard kind != .extension else { return BuiltInExtension(rawValue: name).flatMap { addOn($0.oid) } }
+    if schema == SchemaDescriptor.system.oid, let builtIn = BuiltInAddOns.find(kind, named: name) { return builtIn }
+    let candidates = stored.index.candidates(for: AddOnDescriptor.objectName(name, kind, in: schema))
+    return candidates.compactMap { $0.addOn }.first { $0.kind == kind && $0.schema == schema && $0.name == name }
+  }
+
+  package func addOns(in schema: OID) -> [AddOnDescriptor] {
+    stored.index.members(of: .addOns(in: schema)).compactMap { $0.addOn }
+  }
+
+  package func addOns(using oid: OID) -> [AddOnDescriptor] {
+    stored.index.members(of: .dependents(of: oid)).compactMap { $0.addOn }
+  }
+
+  /// Returns the OIDs of the functions and dictionaries that an extension has created.
+  package func members(ofExtension oid: OID) -> [OID] {
+    stored.index.members(of: .dependents(of: oid)).map { $0.oid }.filter { owningExtension(of: $0) == oid }
+  }
+
+  package func owningExtension(of member: OID) -> OID? { routine(member)?.extensionOID ?? addOn(member)?.extensionOID }
+
+  /// Returns the schema of an extension's members, or nil unless it is installed. Without an extension, it is `pg_catalog`.
+  package func schema(providedBy provider: BuiltInExtension?) -> OID? {
+    guard let provider else { return SchemaDescriptor.system.oid }
+    return addOn(provider.oid)?.schema
+  }
+}
+
+extension NameResolver {
+  /// Throws 42704 or 3F000.
+  package func addOn(_ kind: AddOnKind, _ name: Syntax.Name) throws -> AddOnDescriptor {
+    try checkDatabase(of: name)
+    for schema in routineSchemas(for: name) {
+      if let found = catalog.addOn(kind, named: name.name, in: schema) { return found }
+    }
+    throw missingSchema(of: name)
+      ?? SQLError(.undefinedObject, "\(kind.rawValue) \"\(name.description)\" does not exist")
+  }
+
+  package func isVisible(_ object: AddOnDescriptor) -> Bool {
+    (try? addOn(object.kind, Syntax.Name(name: object.name)))?.oid == object.oid
+  }
+
+  /// Returns the quoted name, with the schema if that is necessary.
+  package func displayName(_ addOn: AddOnDescriptor) -> String {
+    (isVisible(addOn) ? "" : qualifier(of: addOn.schema)) + Quoting.identifier(addOn.name)
+  }
+
+  /// Whether a name can mean an object that this extension provides, or without an extension a built-in one.
+  package func reaches(_ provider: BuiltInExtension?, by name: Syntax.Name = Syntax.Name(name: "")) -> Bool {
+    catalog.schema(providedBy: provider).map(routineSchemas(for: name).contains) ?? false
+  }
+
+  /// Returns the schema and a dot if an extension's members are outside the search path, and otherwise nothing.
+  package func qualifier(for provider: BuiltInExtension?) -> String {
+    guard provider != nil, !reaches(provider), let schema = catalog.schema(providedBy: provider) else { return "" }
+    return qualifier(of: schema)
+  }
+
+  private func qualifier(of schema: OID) -> String {
+    catalog.schema(schema).map { Quoting.identifier($0.name) + "." } ?? ""
+  }
+}

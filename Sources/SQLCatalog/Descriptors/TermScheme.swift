@@ -1,0 +1,45 @@
+import FSSQLSyntax
+import FSSQLTypes
+
+/// How one column of an inverted index splits its values into terms. `InvertedTerms` computes them.
+package enum TermScheme: Sendable {
+  case elements, json, lexemes, trigrams
+  /// The value is its only term.
+  case scalar
+
+  /// Returns nil if the method cannot index the type with the column's operator class.
+  package init?(_ column: IndexDescriptor.Column, of type: SQLType, in method: IndexMethod) {
+    let isEncodable = type.isComparable && (type.element ?? type) != .record
+    switch type {
+    case _ where column.extensionOID == BuiltInExtension.trigrams.oid: self = .trigrams
+    case .tsvector: self = .lexemes
+    case _ where method != .gin || !isEncodable: return nil
+    case .jsonb: self = .json
+    case _ where type.element != nil: self = .elements
+    case _ where column.extensionOID == BuiltInExtension.btreeGin.oid && type.isStorable: self = .scalar
+    default: return nil
+    }
+  }
+
+  /// The operators whose left operand can be the indexed value.
+  package var operators: [String] {
+    switch self {
+    case .elements: ["@>", "&&"]
+    case .json: ["@>", "?", "?|", "?&"]
+    case .lexemes: ["@@", "@@@"]
+    case .trigrams: ["~~", "~~*", "~", "~*", "=", "%", "%>", "%>>"]
+    case .scalar: ["="]
+    }
+  }
+
+  /// Returns the operator that has the same result with the operands exchanged, if an index may support it.
+  package static func commuted(_ symbol: String) -> String? {
+    switch symbol {
+    case "&&", "@@", "@@@", "=", "%": symbol
+    case "<@": "@>"
+    case "<%": "%>"
+    case "<<%": "%>>"
+    default: nil
+    }
+  }
+}

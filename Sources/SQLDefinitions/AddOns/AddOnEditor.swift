@@ -1,0 +1,144 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// What all add-ons share: names, owners, comments and DROP. `ExtensionEditor` and `TextSearchEditor` do the rest.
+struct AddOnEditor {
+  private let editor: SchemaEditor
+  private var session: SessionState { editor.session }
+  private var catalog: CatalogSnapshot { editor.names.catalog }
+
+  init(_ editor: SchemaEditor) { self.editor = editor }
+
+  func run(_ definition: Syntax.AddOnDefinition) throws {
+    switch definition.action {
+    case .create(let name, let options, let ifNotExists):
+      if definition.kind == .extension {
+        try ExtensionEditor(editor).create(name.name, options, ifNotExists: ifNotExists)
+      } else {
+        try TextSearchEditor(editor).create(definition.kind, name, options)
+      }
+    case .alter(let name, let change):
+      // Old dumps set the comment that plpgsql already has.
+      if case .comment(let text) = change,
+        let builtIn = BuiltInAddOns.find(try editor.names.addOn(definition.kind, name).oid),
+        builtIn.comment == text
+      {
+        return
+      }
+      try alter(lock(definition.kind, name), change)
+    case .drop(let names, let ifExists, let cascades):
+      var oids: Set<OID> = []
+      for name in names {
+        do { oids.insert(try lock(definition.kind, name, isDropping: true).oid) } catch let error as SQLError
+          where error.state == .undefinedObject || error.state == .invalidSchemaName
+        {
+          try editor.skip(error, if: ifExists)
+        }
+      }
+      for oid in oids.sorted() { try checkIsNoMember(oid) }
+      try ObjectDropper(editor, cascades: cascades).remove(oids.sorted())
+    }
+  }
+
+  /// Throws 2BP01 if the object can only be dropped with its extension.
+  func checkIsNoMember(_ oid: OID) throws {
+    guard let name = catalog.owningExtension(of: oid).flatMap({ catalog.addOn($0) })?.name else { return }
+    throw SQLError(
+      .dependentObjectsStillExist, "cannot drop this object because extension \(name) requires it",
+      hint: "You can drop extension \(name) instead.")
+  }
+
+  /// Implements REASSIGN OWNED.
+  func reassign(ownedBy roles: [String], to owner: String) throws {
+    for old in catalog.stored.addOns where roles.contains(old.owner) {
+      try editor.lock([.object(old.oid)])
+      guard var addOn = catalog.addOn(old.oid), roles.contains(addOn.owner) else { continue }
+      addOn.owner = owner
+      try editor.save(.addOn(addOn))
+    }
+  }
+
+  /// Reserves the name, and keeps the schema from being dropped. Throws `state` if the name is taken.
+  func claimName(of addOn: AddOnDescriptor, orThrow state: SQLState = .duplicateObject) throws {
+    try lock(addOn.nameKey, in: addOn.schema)
+    guard catalog.addOn(addOn.kind, named: addOn.name, in: addOn.schema) != nil else { return }
+    throw SQLError(state, "\(addOn.kind.rawValue) \"\(addOn.name)\" already exists")
+  }
+
+  func lock(_ name: CatalogKey, in schema: OID) throws {
+    guard !schema.isTemporary else { throw SQLError.unsupported("a temporary extension or text search object") }
+    let transaction = editor.transaction
+    _ = try transaction.storage.lock([transaction.catalogTable().key(.object(schema))], SessionLock(.share))
+    try editor.lock([name])
+    guard catalog.schema(schema) != nil else { throw SQLError.droppedConcurrently }
+  }
+
+  /// Requires ownership of the object, or for dropping one of text search also that of its schema.
+  private func lock(_ kind: AddOnKind, _ name: Syntax.Name, isDropping: Bool = false) throws -> AddOnDescriptor {
+    var locked: OID?
+    while true {
+      let addOn = try editor.names.addOn(kind, name)
+      let schema: Securable? = catalog.schema(addOn.schema).map { session.securable($0) }
+      try session.access.require("must be owner of \(kind.rawValue) \(addOn.name)") {
+        $0.inherits(addOn.owner) || isDropping && kind != .extension && schema.map($0.owns) == true
+      }
+      guard !addOn.oid.isBuiltIn else {
+        throw SQLError.unsupported("changing the built-in \(kind.rawValue) \(addOn.name)")
+      }
+      guard addOn.oid != locked else { return addOn }
+      try editor.lock([.object(addOn.oid)])
+      locked = addOn.oid
+    }
+  }
+
+  private func alter(_ old: AddOnDescriptor, _ change: Syntax.AddOnChange) throws {
+    var addOn = old
+    switch change {
+    case .comment(let text): addOn.comment = text
+    case .rename(let name):
+      addOn.name = name
+      _ = try editor.creationSchema(for: Syntax.Name(schema: catalog.schema(old.schema)?.name, name: name))
+      try claimName(of: addOn)
+    case .setSchema(let name) where old.kind == .extension: try ExtensionEditor(editor).move(&addOn, to: name)
+    case .setSchema(let name):
+      addOn.schema = try editor.creationSchema(for: Syntax.Name(schema: name, name: old.name)).oid
+      if addOn.schema != old.schema { try claimName(of: addOn) }
+    case .setOwner(let role):
+      addOn.owner = role.name(in: session)
+      try session.access.requireMembership(in: addOn.owner)
+      try ObjectEditor(editor).requireCreation(in: old.schema, by: addOn.owner)
+    case .options(let options) where old.kind == .extension:
+      try ExtensionEditor(editor).update(&addOn, to: options.last?.values.first)
+    case .options(let options): try TextSearchEditor(editor).set(options, of: &addOn)
+    case .mapping(let tokenTypes, let change, let dictionaries):
+      try TextSearchEditor(editor).map(tokenTypes, change, to: dictionaries, in: &addOn)
+    }
+    try editor.save(.addOn(addOn))
+    if addOn.mappings != old.mappings || addOn.dictionary != old.dictionary {
+      try TextSearchEditor(editor).rebuildIndexes(using: addOn.oid)
+    }
+  }
+}
+
+extension AddOnDescriptor: RestorableObject {
+  var entry: CatalogEntry { .addOn(self) }
+  var noun: String { kind.rawValue }
+  var asDependency: AddOnDescriptor? { self }
+
+  mutating func mapOIDs(_ map: (OID) -> OID) {
+    oid = map(oid)
+    mappings = mappings?.map { $0.map(map) }
+    if let provider = dictionary?.template.provider { _ = map(provider.oid) }
+  }
+
+  /// Restored indexes contain lexemes, so the definitions must agree.
+  func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)] {
+    guard let other = live.addOn(kind, named: name, in: schema), other.dictionary == dictionary,
+      other.mappings == mappings
+    else { return [] }
+    return [(oid, other.oid)]
+  }
+}

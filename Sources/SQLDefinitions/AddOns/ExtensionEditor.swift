@@ -1,0 +1,120 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Installs, moves and updates extensions.
+///
+/// Functions and dictionaries become ordinary objects of the catalog. They belong to the administrator, so that whoever installs an
+/// extension cannot replace what others call. Types, operators and operator classes are built in, and only become visible.
+struct ExtensionEditor {
+  private let editor: SchemaEditor
+  private var session: SessionState { editor.session }
+  private var catalog: CatalogSnapshot { editor.names.catalog }
+
+  init(_ editor: SchemaEditor) { self.editor = editor }
+
+  func create(_ name: String, _ options: [Syntax.Option], ifNotExists: Bool) throws {
+    guard let provider = BuiltInExtension(rawValue: name) else {
+      throw SQLError(
+        .featureNotSupported, "extension \"\(name)\" is not available",
+        hint: "pg_available_extensions lists the available ones.")
+    }
+    let exists = SQLError(.duplicateObject, "extension \"\(name)\" already exists")
+    guard catalog.addOn(provider.oid) == nil else { return try editor.skip(exists, if: ifNotExists) }
+    guard Set(options.map(\.name)).count == options.count else {
+      throw SQLError(.syntaxError, "conflicting or redundant options")
+    }
+    try session.require(.second, for: "an extension")
+    try session.access.require(anyOf: .create, on: Securable(editor.transaction.database))
+    let schema = try schema(named: options.first { $0.name == "schema" }?.values.first)
+    var installed = AddOnDescriptor(oid: provider.oid, schema: schema, name: name, owner: session.user)
+    installed.comment = provider.summary
+    installed.version = try version(
+      options.first { $0.name == "new_version" }?.values.first, among: provider.versions[...])
+    try AddOnEditor(editor).lock(installed.nameKey, in: schema)
+    guard catalog.addOn(provider.oid) == nil else { return try editor.skip(exists, if: ifNotExists) }
+    try claimTypeNames(of: installed)
+    try editor.save(.addOn(installed))
+    for function in session.statement.functions.members(of: provider) where !function.isOperator {
+      try create(function, of: installed)
+    }
+    guard provider == .unaccent else { return }
+    var dictionary = AddOnDescriptor(oid: try editor.allocateOID(), schema: schema, name: name)
+    dictionary.extensionOID = provider.oid
+    dictionary.dictionary = DictionaryDefinition(.unaccent, [.init("rules", name)])
+    try AddOnEditor(editor).claimName(of: dictionary)
+    try editor.save(.addOn(dictionary))
+  }
+
+  private func create(_ function: Function, of installed: AddOnDescriptor) throws {
+    var routine = RoutineDescriptor(
+      oid: try editor.allocateOID(), schema: installed.schema, name: function.name, owner: Role.administratorName,
+      kind: .function, language: .c, source: function.name)
+    routine.extensionOID = installed.oid
+    routine.parameters = function.parameters.map { RoutineDescriptor.Parameter(name: nil, mode: .input, type: $0) }
+    routine.result = function.result
+    routine.returnsSet = function.returnsSet
+    routine.rows = function.returnsSet ? 1_000 : 0
+    routine.volatility =
+      function.traits.contains(.volatile) ? .volatile : function.traits.contains(.stable) ? .stable : .immutable
+    routine.isStrict = true
+    routine.cost = 1
+    try RoutineEditor(editor).claimName(of: routine)
+    try editor.save(.routine(routine))
+  }
+
+  /// Members that have been moved elsewhere stay there.
+  func move(_ installed: inout AddOnDescriptor, to name: String) throws {
+    let old = installed.schema
+    installed.schema = try schema(named: name)
+    guard installed.schema != old else { return }
+    try AddOnEditor(editor).lock(installed.nameKey, in: installed.schema)
+    try claimTypeNames(of: installed)
+    let members = catalog.members(ofExtension: installed.oid)
+    try editor.lock(members.map { .object($0) })
+    for oid in members {
+      if var routine = catalog.routine(oid), routine.schema == old {
+        routine.schema = installed.schema
+        try RoutineEditor(editor).claimName(of: routine)
+        try editor.save(.routine(routine))
+      } else if var dictionary = catalog.addOn(oid), dictionary.schema == old {
+        dictionary.schema = installed.schema
+        try AddOnEditor(editor).claimName(of: dictionary)
+        try editor.save(.addOn(dictionary))
+      }
+    }
+  }
+
+  func update(_ installed: inout AddOnDescriptor, to wanted: String?) throws {
+    let old = installed.version
+    let new = try version(wanted, among: BuiltInExtension(oid: installed.oid)?.versions.drop { $0 != old } ?? [])
+    if new == old { session.notify("version \"\(new)\" of extension \"\(installed.name)\" is already installed") }
+    installed.version = new
+  }
+
+  /// The default is the latest version.
+  private func version(_ wanted: String?, among versions: ArraySlice<String>) throws -> String {
+    if let version = wanted ?? versions.last, versions.contains(version) { return version }
+    throw SQLError(
+      .invalidParameterValue, "the extension has no installation or update path for version \"\(wanted ?? "")\"",
+      hint: "Use one of \(versions.joined(separator: ", ")).")
+  }
+
+  private func schema(named name: String?) throws -> OID {
+    if name == SchemaDescriptor.system.name, try session.access.allows(\.isSuperuser) {
+      return SchemaDescriptor.system.oid
+    }
+    return try editor.creationSchema(for: Syntax.Name(schema: name, name: "extension")).oid
+  }
+
+  private func claimTypeNames(of installed: AddOnDescriptor) throws {
+    for type in SQLType.ofExtensions where type.provider?.oid == installed.oid && type.element == nil {
+      try editor.lock([.name(schema: installed.schema, type.name)])
+      guard catalog.type(named: type.name, in: installed.schema) == nil else {
+        throw SQLError(.duplicateObject, "type \"\(type.name)\" already exists")
+      }
+    }
+  }
+}

@@ -1,0 +1,116 @@
+import FSEncoding
+import FSSQLTypes
+
+/// The trigrams of a text (PostgreSQL's manual, appendix F.35). Each word is changed to lower case, and gets two spaces before it and
+/// one after it. Every three consecutive characters are a trigram.
+package struct Trigrams {
+  /// The raw values are the names of the functions.
+  package enum Measure: String, CaseIterable, Sendable {
+    case whole = "similarity"
+    /// The similarity to the best run of the other text's trigrams, or of its whole words.
+    case word = "word_similarity"
+    case strictWord = "strict_word_similarity"
+
+    package var thresholdParameter: String { "pg_trgm.\(rawValue)_threshold" }
+
+    /// The operators that test the threshold and that compute the distance. The second pair takes its operands in reverse.
+    package var operators: [(test: String, distance: String)] {
+      switch self {
+      case .whole: [("%", "<->")]
+      case .word: [("<%", "<<->"), ("%>", "<->>")]
+      case .strictWord: [("<<%", "<<<->"), ("%>>", "<->>>")]
+      }
+    }
+  }
+
+  /// In the order of the text. A trigram has 24 bits: three ASCII characters, or else a checksum.
+  private var sequence: [UInt32] = []
+  private var endsWord: [Bool] = []
+
+  /// For a pattern of LIKE, these are the trigrams that every matching text has.
+  package init(_ text: [UInt8], isPattern: Bool = false, _ context: any FunctionContext) throws {
+    try SQLLimits.checkMemory(16 * text.count)
+    let letters = context.letters
+    var word: [Unicode.Scalar] = [" ", " "]
+    var isEscaped = false
+    for scalar in String(utf8: letters.lowercased(text)).unicodeScalars {
+      let isSpecial = isPattern && !isEscaped
+      isEscaped = isSpecial && scalar == "\\"
+      if scalar.isAlphanumeric, scalar.isASCII || letters == .unicode {
+        word.append(scalar)
+      } else if !isEscaped {
+        try context.checkInterruptOccasionally()
+        // The word may continue within a wildcard, so that side gets no spaces.
+        let isWildcard = isSpecial && (scalar == "%" || scalar == "_")
+        add(word, isComplete: !isWildcard)
+        word = isWildcard ? [] : [" ", " "]
+      }
+    }
+    add(word, isComplete: true)
+  }
+
+  private mutating func add(_ word: [Unicode.Scalar], isComplete: Bool) {
+    guard word.last != " " else { return }
+    let padded: [Unicode.Scalar] = isComplete ? word + [" "] : word
+    for start in 0..<max(0, padded.count - 2) {
+      let three = padded[start..<start + 3]
+      if three.allSatisfy(\.isASCII) {
+        sequence.append(three.reduce(0) { $0 << 8 | $1.value })
+      } else {
+        sequence.append([UInt8](scalars: three).searchChecksum.byteSwapped >> 8)
+      }
+      endsWord.append(start + 3 == padded.count)
+    }
+  }
+
+  /// Three bytes for each distinct trigram, sorted as signed bytes.
+  package var distinct: [[UInt8]] {
+    Set(sequence).sorted { $0 ^ 0x80_8080 < $1 ^ 0x80_8080 }.map { (trigram: UInt32) -> [UInt8] in
+      [trigram >> 16, trigram >> 8, trigram].map { UInt8(truncatingIfNeeded: $0) }
+    }
+  }
+
+  /// The result of `show_trgm`.
+  package var shown: [Datum] {
+    distinct.map { bytes in
+      bytes.allSatisfy { $0.isLetter || $0.isDigit || $0.is(" ") } ? .bytes(bytes) : .text("0x" + Hex.encode(bytes))
+    }
+  }
+
+  /// Returns the number of shared trigrams, divided by the number of all. It never exceeds the share of these trigrams that the other
+  /// text has, which is what an index tests.
+  package func similarity(to other: Trigrams, _ measure: Measure, _ context: any FunctionContext) throws -> Float {
+    let own = Set(sequence)
+    guard !own.isEmpty else { return 0 }
+    guard measure == .whole else { return try other.bestRun(for: own, ofWords: measure == .strictWord, context) }
+    return Float(own.intersection(other.sequence).count) / Float(own.union(other.sequence).count)
+  }
+
+  /// A greedy search: for each possible end of the run, its start moves forward to where the similarity is highest.
+  private func bestRun(for wanted: Set<UInt32>, ofWords: Bool, _ context: any FunctionContext) throws -> Float {
+    let isShared = sequence.map(wanted.contains)
+    // Counting only the latest occurrence of each trigram counts the distinct ones of any run that ends here.
+    var isLatest = [Bool](repeating: true, count: sequence.count)
+    var latest: [UInt32: Int] = [:]
+    var best: Float = 0
+    var start = 0
+    for end in sequence.indices {
+      if let previous = latest.updateValue(end, forKey: sequence[end]) { isLatest[previous] = false }
+      guard ofWords ? endsWord[end] : isShared[end] else { continue }
+      try context.checkInterrupt()
+      var shared = 0
+      var all = wanted.count
+      var highest: Float = 0
+      for first in (start...end).reversed() {
+        if isLatest[first], isShared[first] { shared += 1 }
+        if isLatest[first], !isShared[first] { all += 1 }
+        let similarity = Float(shared) / Float(all)
+        guard similarity >= highest, !ofWords || first == 0 || endsWord[first - 1] else { continue }
+        highest = similarity
+        start = first
+      }
+      best = max(best, highest)
+    }
+    return best
+  }
+}

@@ -1,0 +1,100 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLSyntax
+import FSSQLTypes
+
+// The binder's entry points for text search and extensions.
+
+extension Binder {
+  /// Binds an operator of an installed extension, whatever the search path is. Returns nil if none fits.
+  func extensionOperator(_ symbol: String, _ operands: [Expression]) throws -> Expression? {
+    for provider in BuiltInExtension.allCases {
+      guard let members = context.functions.extensions[provider] else { continue }
+      var overloads = Overloads(name: symbol, arguments: operands.map(\.type), in: members)
+      let candidates = overloads.resolve()
+      guard candidates.count == 1, names.catalog.addOn(provider.oid) != nil else { continue }
+      let function = candidates[0].function
+      if !isInDefinition { references.append(.init(location: -1, oid: provider.oid)) }
+      let converted = try zip(operands, function.parameters).map { try coerce($0, to: $1) ?? $0 }
+      return Expression(.call(function), converted, type: function.result)
+    }
+    return nil
+  }
+
+  /// Types a literal of `regconfig` or `regdictionary`. A view keeps the object that the name had when it was created.
+  func addOnConstant(_ text: [UInt8], as type: SQLType, at location: Int, _ naming: any TypeContext) throws
+    -> Expression
+  {
+    if !isBindingStored, let known = view?.references.first(where: { $0.location == location }) {
+      return Expression(.integer(known.oid), type: type)
+    }
+    if isInDefinition, let kind = type.addOnKind, let builtIn = BuiltInAddOns.find(kind, named: String(utf8: text)) {
+      return Expression(.integer(builtIn.oid), type: type)
+    }
+    let oid = OID(try TextFormat.parse(text, as: type, naming).int)
+    if oid != .simpleConfiguration || text.first?.isDigit == true { newFunction = type.name + "in" }
+    if !isInDefinition, oid >= 16_384, names.catalog.addOn(oid) != nil {
+      references.append(.init(location: location, oid: oid))
+    }
+    return Expression(.integer(oid), type: type)
+  }
+
+  /// Returns the extension of an operator, or the stored object that a constant names.
+  func addOn(usedBy node: Expression) -> OID? {
+    switch node.operation {
+    case .call(let function), .arrayComparison(let function, _):
+      return context.functions.provider(ofOperator: function)?.oid
+    default:
+      guard node.type.addOnKind != nil, case .int(let oid)? = node.constant, oid >= 16_384 else { return nil }
+      return OID(oid)
+    }
+  }
+
+  /// Chooses between a function of text search and its `LegacyTextSearch` version.
+  ///
+  /// A stored expression means the current function if the name has a schema, which release 1.0 never wrote. A statement means it
+  /// once the cluster is finalized, so that all nodes agree until then.
+  func choosingVersion(of call: Expression, named name: Syntax.Name) -> Expression {
+    guard let legacy = call.function.flatMap(LegacyTextSearch.version) else { return call }
+    let mayBeSimple = call.arguments[0].constant.map { $0 == .integer(OID.simpleConfiguration) } ?? true
+    guard isBindingStored ? name.schema == nil : mayBeSimple && context.clusterVersion < .second else { return call }
+    if !isBindingStored { hasTransientValues = true }
+    return Expression(.call(legacy), call.arguments, type: call.type)
+  }
+}
+
+extension Deparser {
+  /// Returns the schema and a dot if the stored call would otherwise mean the function of release 1.0.
+  func versionMarker(of function: Function) -> String {
+    isStored && LegacyTextSearch.version(of: function) ?? function != function ? "pg_catalog." : ""
+  }
+
+  /// Returns an operator's symbol, with its schema if PostgreSQL would need that.
+  func symbol(of function: Function) -> String {
+    guard !isStored, let provider = context.functions.provider(ofOperator: function) else { return function.name }
+    let qualifier = context.cachedNames.qualifier(for: provider)
+    return qualifier.isEmpty ? function.name : "OPERATOR(\(qualifier)\(function.name))"
+  }
+}
+
+extension FunctionTable {
+  /// Returns the functions and operators of an extension, sorted by name.
+  package func members(of provider: BuiltInExtension) -> [Function] {
+    extensions[provider].map { $0.functions.keys.sorted().flatMap($0.named) } ?? []
+  }
+
+  func provider(ofOperator function: Function) -> BuiltInExtension? {
+    function.parameters.first?.provider
+      ?? BuiltInExtension.allCases.first { extensions[$0]?.named(function.name).contains(function) == true }
+  }
+
+  /// Returns the code of a routine that an extension has created.
+  func implementation(of routine: RoutineDescriptor) -> Function? {
+    guard routine.language == .c, let provider = routine.extensionOID.flatMap(BuiltInExtension.init(oid:)) else {
+      return nil
+    }
+    return extensions[provider]?.named(routine.source).first {
+      $0.parameters == routine.inputTypes && $0.result == routine.result
+    }
+  }
+}

@@ -1,0 +1,47 @@
+/// The kinds of *add-ons*: the extensions and the objects of text search. The raw values are their keywords.
+package enum AddOnKind: String, Sendable {
+  case `extension`
+  case configuration = "text search configuration"
+  case dictionary = "text search dictionary"
+}
+
+extension Syntax {
+  /// A statement about add-ons. An option whose value is a name has one value for each part of it.
+  package struct AddOnDefinition: Sendable {
+    package enum Action: Sendable {
+      case create(Name, [Option], ifNotExists: Bool)
+      case alter(Name, AddOnChange)
+      case drop([Name], ifExists: Bool, cascades: Bool)
+    }
+
+    package let kind: AddOnKind
+    package let action: Action
+
+    var tag: String {
+      switch action {
+      case .create: "CREATE " + kind.rawValue.uppercased()
+      case .alter(_, .comment): "COMMENT"
+      case .alter: "ALTER " + kind.rawValue.uppercased()
+      case .drop: "DROP " + kind.rawValue.uppercased()
+      }
+    }
+  }
+
+  package enum AddOnChange: Sendable {
+    case rename(String)
+    case setSchema(String)
+    case setOwner(RoleName)
+    case comment(String?)
+    /// The new version of an extension, or options of a dictionary.
+    case options([Option])
+    /// Without token types, the change applies to all.
+    case mapping(tokenTypes: [String], MappingChange, dictionaries: [Name])
+  }
+
+  package enum MappingChange: Sendable {
+    case add, set
+    /// Replaces the first dictionary by the second.
+    case replace
+    case drop(ifExists: Bool)
+  }
+}

@@ -1,0 +1,64 @@
+/// An extension that `CREATE EXTENSION` can install. Its code is part of FileStore (Docs/Decisions/0132).
+///
+/// To add one, append a case, add its functions to `FunctionTable.extensions`, and name it as the `provider` of its types and
+/// operator classes. The OIDs follow the order of the cases, which therefore must not change.
+package enum BuiltInExtension: String, CaseIterable, Sendable {
+  case plpgsql
+  case trigrams = "pg_trgm"
+  case citext
+  case uuid = "uuid-ossp"
+  case unaccent
+  case btreeGin = "btree_gin"
+  case pgcrypto
+
+  package init?(oid: OID) {
+    guard let found = Self.allCases.first(where: { $0.oid == oid }) else { return nil }
+    self = found
+  }
+
+  /// The same in every database, and outside the range of the allocator. `pg_dump` skips an extension with an OID below 16 384.
+  package var oid: OID { self == .plpgsql ? 13_561 : 0x5E00_0000 + OID(Self.allCases.firstIndex(of: self) ?? 0) }
+
+  /// The versions that PostgreSQL 15 can install, with the default last. All have the same members here.
+  package var versions: [String] {
+    switch self {
+    case .plpgsql: ["1.0"]
+    case .trigrams: ["1.3", "1.4", "1.5", "1.6"]
+    case .citext: ["1.4", "1.5", "1.6"]
+    case .uuid, .unaccent: ["1.1"]
+    case .btreeGin: ["1.0", "1.1", "1.2", "1.3"]
+    case .pgcrypto: ["1.3"]
+    }
+  }
+
+  package var defaultVersion: String { versions[versions.count - 1] }
+  package var isRelocatable: Bool { self != .plpgsql }
+
+  /// Whether any extension has an operator with this symbol, which a dump qualifies with the extension's schema.
+  package static func hasOperator(_ symbol: String) -> Bool {
+    "= <> < <= > >= ~ ~* !~ !~* ~~ ~~* !~~ !~~* % <% %> <<% %>> <-> <<-> <->> <<<-> <->>>".split(separator: " ")
+      .contains(symbol[...])
+  }
+
+  package var summary: String {
+    switch self {
+    case .plpgsql: "PL/pgSQL procedural language"
+    case .trigrams: "similarity of texts, and indexes for LIKE, based on trigrams"
+    case .citext: "a string type that ignores case"
+    case .uuid: "functions that generate UUIDs"
+    case .unaccent: "a function and a dictionary that remove accents"
+    case .btreeGin: "scalar columns in GIN indexes"
+    case .pgcrypto: "hashes, password hashes and random bytes"
+    }
+  }
+}
+
+extension SQLType {
+  /// The extension that has to be installed before a statement can name this type.
+  package var provider: BuiltInExtension? { definition == nil && baseOID &- Self.citext.baseOID < 2 ? .citext : nil }
+}
+
+extension OID {
+  /// The text search configuration `simple`.
+  package static let simpleConfiguration: OID = 3_748
+}
