@@ -8,6 +8,8 @@ package struct StartupRequest: Sendable {
   package var database: String?
   /// The initial values of settings.
   package var parameters: [(String, String)] = []
+  /// The node's values, over which those of the database, the role and the client take precedence.
+  package var nodeDefaults: [(String, String)] = []
 }
 
 /// Identifies a session in a cancel request.
@@ -35,6 +37,8 @@ package struct Handshake {
   package var output = MessageWriter()
   private var request: StartupRequest?
   private var expected = Expected.password
+  /// The server's offer, and after the first message of SCRAM the client's choice.
+  package private(set) var binding = ScramExchange.Binding.notOffered
 
   private enum Expected { case password, scramFirst, scramFinal }
 
@@ -66,8 +70,10 @@ package struct Handshake {
     if let request {
       guard expected != .password else { return .password(try reader.terminated(), request) }
       guard expected == .scramFirst else { return .scram(Array(body), request) }
-      guard try reader.string() == ScramExchange.mechanism else {
-        throw SQLError(.protocolViolation, "client selected an invalid SASL authentication mechanism")
+      switch try reader.string() {
+      case ScramExchange.mechanism: if binding != .notOffered { binding = .declined }
+      case ScramExchange.boundMechanism where binding != .notOffered: break
+      default: throw SQLError(.protocolViolation, "client selected an invalid SASL authentication mechanism")
       }
       return .scram(Array(try reader.bytes(Int(reader.number(Int32.self)))), request)
     }
@@ -141,9 +147,16 @@ package struct Handshake {
   /// Asks for the password in clear text, which TLS protects.
   package mutating func requestPassword() { output.message("R") { $0.appendBigEndian(Int32(3)) } }
 
-  package mutating func requestScram() {
+  /// With the hash of the server's certificate, it also offers channel binding.
+  package mutating func requestScram(certificateHash: [UInt8]?) {
     expected = .scramFirst
-    send(10, Array(ScramExchange.mechanism.utf8) + [0, 0])
+    var mechanisms: [UInt8] = []
+    if let certificateHash {
+      binding = .serverEndPoint(certificateHash)
+      mechanisms.append(terminated: ScramExchange.boundMechanism)
+    }
+    mechanisms.append(terminated: ScramExchange.mechanism)
+    send(10, mechanisms + [0])
   }
 
   package mutating func continueScram(_ challenge: [UInt8]) {

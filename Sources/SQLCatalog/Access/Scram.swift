@@ -1,4 +1,4 @@
-// SCRAM-SHA-256 (RFC 5802 and RFC 7677), as PostgreSQL uses it, without channel binding.
+// SCRAM-SHA-256 (RFC 5802 and RFC 7677), as PostgreSQL uses it, with optional channel binding.
 
 import FSCOpenSSL
 import FSEncoding
@@ -102,6 +102,8 @@ package struct ScramVerifier: Codable, Equatable, Sendable {
 /// The server's side of one authentication.
 package struct ScramExchange: Sendable {
   package static let mechanism = "SCRAM-SHA-256"
+  /// With this mechanism, the proof covers the server's certificate, so a man in the middle cannot relay it.
+  package static let boundMechanism = "SCRAM-SHA-256-PLUS"
   private static let malformed = SQLError(.protocolViolation, "malformed SCRAM message")
 
   package let verifier: ScramVerifier
@@ -111,18 +113,39 @@ package struct ScramExchange: Sendable {
   /// The start that the client's final message must have.
   private let expected: [UInt8]
 
-  /// Reads the client's first message. `nonce` must be random. Throws 08P01.
-  package init(_ message: [UInt8], verifier: ScramVerifier, nonce: [UInt8]) throws {
+  /// What the two sides have negotiated about channel binding.
+  package enum Binding: Equatable, Sendable {
+    case notOffered
+    case declined
+    /// The hash of the server's certificate.
+    case serverEndPoint([UInt8])
+  }
+
+  /// Reads the client's first message. `nonce` must be random. Throws 08P01, or 28000 after a downgrade attack.
+  package init(_ message: [UInt8], verifier: ScramVerifier, nonce: [UInt8], binding: Binding = .notOffered) throws {
     // The flag `y` says that the client would have used channel binding if the server had offered it.
-    let fields = message.dropFirst(3).split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
-    guard message.starts(with: "n,,n=".utf8) || message.starts(with: "y,,n=".utf8), fields.count >= 2,
+    let missesOffer = message.starts(with: "y,,".utf8)
+    guard !missesOffer || binding != .declined else {
+      throw SQLError(
+        .invalidAuthorization, "SCRAM channel binding negotiation error",
+        detail: "The server has offered channel binding, but the offer has not reached the client.")
+    }
+    var header = Array((missesOffer ? "y,," : "n,,").utf8)
+    var certificateHash: [UInt8] = []
+    if case .serverEndPoint(let hash) = binding {
+      header = Array("p=tls-server-end-point,,".utf8)
+      certificateHash = hash
+    }
+    let fields = message.dropFirst(header.count).split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
+    guard message.starts(with: header), fields.count >= 2, fields[0].starts(with: "n=".utf8),
       fields[1].starts(with: "r=".utf8), fields[1].count > 2
     else { throw Self.malformed }
     let nonces = Array(fields[1]) + Base64.standard.encode(nonce)
     self.verifier = verifier
-    clientFirst = message.dropFirst(3)
+    clientFirst = message.dropFirst(header.count)
     challenge = nonces + ",\(verifier.challenge)".utf8
-    expected = Array("c=".utf8) + Base64.standard.encode(Array(message.prefix(3))) + ",".utf8 + nonces + ",".utf8
+    let bound: [UInt8] = Base64.standard.encode(header + certificateHash)
+    expected = Array("c=".utf8) + bound + ",".utf8 + nonces + ",".utf8
   }
 
   /// Reads the client's final message. Returns the server's, or nil if the password is wrong. Throws 08P01.

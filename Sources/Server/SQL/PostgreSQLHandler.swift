@@ -159,7 +159,8 @@ final class PostgreSQLHandler {
     case .scram(let message, let request):
       guard case .scram(let exchange) = state.credentials else {
         let verifier = access.passwords.verifier(of: request.user, now: clock.wallSeconds)
-        let exchange = try ScramExchange(message, verifier: verifier, nonce: Entropy.bytes(18))
+        let binding = state.handshake?.binding ?? .notOffered
+        let exchange = try ScramExchange(message, verifier: verifier, nonce: Entropy.bytes(18), binding: binding)
         state.credentials = .scram(exchange)
         state.handshake?.continueScram(exchange.challenge)
         return true
@@ -204,7 +205,7 @@ final class PostgreSQLHandler {
     {
       state.handshake?.requestPassword()
     } else {
-      state.handshake?.requestScram()
+      state.handshake?.requestScram(certificateHash: connection.transport.channelBinding)
     }
     return true
   }
@@ -316,7 +317,6 @@ final class PostgreSQLHandler {
     if availability.quorum == .cutOff { closeSessionsWithoutQuorum() }
   }
 
-  /// Puts the node's defaults before the client's parameters, which then take precedence.
   private func withDefaultParameters(_ request: StartupRequest) -> StartupRequest {
     let timeouts = [
       ("idle_in_transaction_session_timeout", limits.sqlIdleInTransactionTime),
@@ -324,7 +324,7 @@ final class PostgreSQLHandler {
     ]
     var request = request
     for case (let name, let timeout?) in timeouts {
-      request.parameters.insert((name, "\(timeout.wholeMilliseconds)ms"), at: 0)
+      request.nodeDefaults.append((name, "\(timeout.wholeMilliseconds)ms"))
     }
     return request
   }
