@@ -12,6 +12,9 @@ final class CopyInput {
   private var memory = UnsafeMutableRawBufferPointer.allocate(byteCount: CopyInput.capacityMin, alignment: 16)
   /// Mirrors the end of the data, once a field has needed it.
   private var scratch: UnsafeMutableRawBufferPointer?
+  /// Set if the client's data is not UTF-8. A message can end within a character, whose start then waits in `undecoded`.
+  private let transcoder: Transcoder?
+  private var undecoded: [UInt8] = []
   private var start = 0
   private var end = 0
   /// The rest of the client's last message.
@@ -25,7 +28,8 @@ final class CopyInput {
   private static var pieceBytes: Int { 128 << 10 }
   private static var scratchBytesMax: Int { 4 * pieceBytes }
 
-  init(_ client: any SessionClient, memory account: MemoryAccount) {
+  init(_ client: any SessionClient, transcoder: Transcoder? = nil, memory account: MemoryAccount) {
+    self.transcoder = transcoder
     self.client = client
     reservation = MemoryReservation(account)
   }
@@ -72,12 +76,20 @@ final class CopyInput {
       if pending.isEmpty {
         guard let message = try client.receiveCopyData() else {
           isAtEnd = true
+          _ = try transcoder?.convert(undecoded, .decoding)
           return
         }
         pending = message
       }
-      let count = min(pending.count, limit - end)
-      try append(pending.part(0, count))
+      var count = min(pending.count, limit - end)
+      if let transcoder {
+        // A byte becomes up to three, and the last character may exceed the limit.
+        count = min(count, (limit - end + 2) / 3)
+        undecoded += pending.part(0, count)
+        try transcoder.convertStart(of: &undecoded, .decoding).withUnsafeBytes { try append($0) }
+      } else {
+        try append(pending.part(0, count))
+      }
       pending = pending.rest(count)
     } while end < limit && client.hasCopyData
   }

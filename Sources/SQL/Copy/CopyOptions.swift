@@ -15,6 +15,8 @@ struct CopyOptions {
   private(set) var header = Header.absent
   private(set) var quote = UInt8(ascii: "\"")
   private(set) var escape = UInt8(ascii: "\"")
+  /// Set if the data is not UTF-8.
+  private(set) var transcoder: Transcoder?
   private let given: [Syntax.Option]
 
   /// The start of binary data. Flags and the length of a header extension follow, each in four bytes.
@@ -24,7 +26,8 @@ struct CopyOptions {
     "force_null",
   ]
 
-  init(_ options: [Syntax.Option], direction: Syntax.Copy.Direction) throws {
+  init(_ options: [Syntax.Option], direction: Syntax.Copy.Direction, clientEncoding: Transcoder? = nil) throws {
+    transcoder = clientEncoding
     given = options
     let isInput = if case .from = direction { true } else { false }
     try checkNames()
@@ -69,9 +72,12 @@ struct CopyOptions {
       }
       format = known
     }
-    if let name = value(of: "encoding"), !EncodingName.isUTF8(name) {
-      throw SQLError.unsupported("an encoding other than UTF8", at: option("encoding")?.location)
+    guard let name = value(of: "encoding") else { return }
+    guard let encoding = TextEncoding(name: name) else {
+      throw SQLError.invalidParameter("argument to option \"encoding\" must be a valid encoding name")
     }
+    // As in PostgreSQL, binary data always has the client's encoding.
+    if format != .binary { transcoder = try Transcoder(encoding) }
   }
 
   private mutating func readHeader(isInput: Bool) throws {

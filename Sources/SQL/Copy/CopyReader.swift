@@ -33,7 +33,10 @@ final class CopyReader: FieldSource {
     self.progress = progress
     isBinary = options.format == .binary
     locator = CopyLocator(table: table.name, columns: columns.map(\.name))
-    input = CopyInput(client, memory: memory)
+    if isBinary, options.transcoder != nil, columns.contains(where: { Transcoder.affectsBinaryForm(of: $0.type) }) {
+      throw SQLError.unsupported("binary COPY FROM of text in an encoding other than UTF8")
+    }
+    input = CopyInput(client, transcoder: isBinary ? nil : options.transcoder, memory: memory)
     if isBinary {
       decoder = BinaryCopyDecoder(input, locator)
     } else {

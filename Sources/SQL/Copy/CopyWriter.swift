@@ -45,7 +45,11 @@ struct CopyWriter {
       for row in 0..<rows.count {
         if isBinary {
           line.appendBigEndian(Int16(columns.count))
-          try rows.appendSized(row: row, to: &line, bytesMax: SQLLimits.messageBytesMax)
+          if let transcoder = options.transcoder {
+            try rows.appendSized(row: row, to: &line, bytesMax: SQLLimits.messageBytesMax, transcoder)
+          } else {
+            try rows.appendSized(row: row, to: &line, bytesMax: SQLLimits.messageBytesMax)
+          }
         } else {
           try appendLine(row, of: rows, isQuoted: isQuoted)
         }
@@ -63,6 +67,7 @@ struct CopyWriter {
   }
 
   private mutating func send() throws {
+    if let transcoder = options.transcoder, options.format != .binary { line = try transcoder.convert(line, .encoding) }
     try client.sendCopyData(line)
     sentBytes += line.count
     line.removeAll(keepingCapacity: line.count <= Self.retainedBytesMax)

@@ -59,6 +59,20 @@ package struct ResultRows {
     context.charge(work: 4 + columns.count)
   }
 
+  /// Like the other `appendSized`, for a client with another encoding. Also throws 22P05.
+  @inline(never) package func appendSized(row: Int, to out: inout [UInt8], bytesMax: Int, _ transcoder: Transcoder) throws {
+    var original: [UInt8] = []
+    try appendSized(row: row, to: &original, bytesMax: bytesMax)
+    context.charge(work: 16 * columns.count + original.count)
+    var reader = BinaryReader(original)
+    for (position, column) in columns.enumerated() {
+      let type: SQLType = formats.isBinary(position) ? column.type : .text
+      let value = try reader.readSized().map { try transcoder.convert(binary: $0, of: type, .encoding) }
+      out.appendBigEndian(Int32(value?.count ?? -1))
+      out += value ?? []
+    }
+  }
+
   /// Returns a value as `to_json` converts it.
   package func json(row: Int, column: Int) throws -> [UInt8] {
     try JSONWriter.text(self[row, column], of: columns[column].type, context)
