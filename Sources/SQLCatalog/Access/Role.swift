@@ -29,6 +29,8 @@ package struct Role: Codable, Sendable {
   package var validUntil: Int64?
   /// The roles of which this one is a direct member.
   package var memberships: [Membership] = []
+  /// Needs cluster version 2.
+  package var comment: String?
 
   package init(
     name: String, incarnation: UInt64 = 0, isSuperuser: Bool = false, createsRoles: Bool = false,

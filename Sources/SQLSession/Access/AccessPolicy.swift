@@ -25,6 +25,8 @@ package struct AccessPolicy: Sendable {
     package var token: IssuedToken?
     var isAuditing: Bool?
     var auditOptions: AuditOptions?
+    package var defaults: SessionDefaults?
+    package var database: DatabaseProperties?
 
     package init(role: Role? = nil, list: AccessList? = nil, token: IssuedToken? = nil, isAuditing: Bool? = nil) {
       self.role = role
@@ -104,6 +106,7 @@ package struct AccessPolicy: Sendable {
   }
 
   package var lists: [(key: String, value: AccessList)] { sorted(\.list) }
+  package var sessionDefaults: [SessionDefaults] { sorted(\.defaults).map(\.value) }
   package var tokens: [(key: String, value: IssuedToken)] { sorted(\.token) }
 
   package func owner(of object: Securable) -> String {

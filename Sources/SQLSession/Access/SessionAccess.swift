@@ -203,6 +203,7 @@ package final class SessionAccess {
     let catalog = session.transaction.catalog
     func usable(in policy: AccessPolicy) -> [String] {
       let principal = principal(in: policy)
+      guard principal.role != nil, !principal.isSuperuser else { return path }
       return path.filter { name in
         guard let schema = catalog.schema(named: name), !schema.isBuiltIn, !schema.oid.isTemporary else { return true }
         return principal.privileges(on: session.securable(schema)).contains(.usage)

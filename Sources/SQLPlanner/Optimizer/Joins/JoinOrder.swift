@@ -62,6 +62,7 @@ struct JoinOrder {
     var rank: Double { cost + step.rows }
   }
 
+  var disabled: PlanMethods = []
   private let inputs: [Input]
   private let links: [Link]
   /// For each input, the positions of its links.
@@ -174,7 +175,8 @@ struct JoinOrder {
     guard !keys.isEmpty else { return (step, Cost.nestedLoop(left: left, right: input.rows, reading: input.cost)) }
     let hashing = Cost.hashJoin(
       hashed: min(left, input.rows), probing: max(left, input.rows), result: rows, reading: input.cost)
-    return (step, min(hashing, Cost.indexJoin(left: left, result: rows, perKey: cost(ofLookupIn: position, by: keys))))
+    let lookingUp = Cost.indexJoin(left: left, result: rows, perKey: cost(ofLookupIn: position, by: keys))
+    return (step, min(hashing + disabled.penalty(for: .hashJoin), lookingUp + disabled.penalty(for: .indexJoin)))
   }
 
   /// Infinite if no index applies.

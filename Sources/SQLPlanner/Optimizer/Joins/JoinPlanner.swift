@@ -95,6 +95,7 @@ struct JoinPlanner {
       let values = keys.map { graph.links[$0].sides[graph.links[$0].inputs[0] == input ? 0 : 1] }
       return lookup(in: inputs[input], by: values)?.costPerKey
     }
+    order.disabled = estimator.disabled
     return try order.best(context)
   }
 
@@ -138,10 +139,10 @@ struct JoinPlanner {
     let matches = rows * leftRows / max(1, left.rows)
     if kind != .full, !join.isLateral, let lookup = lookup(in: right, by: join.keys.map(\.right)),
       lookup.findsFewCatalogRows && left.plan.readsOnlyCatalog
-        || Cost.indexJoin(left: leftRows, result: matches, perKey: lookup.costPerKey)
+        || Cost.indexJoin(left: leftRows, result: matches, perKey: lookup.costPerKey) + estimator.disabled.penalty(for: .indexJoin)
           <= Cost.hashJoin(
             hashed: exchangesInputs ? leftRows : right.rows, probing: exchangesInputs ? right.rows : leftRows,
-            result: matches, reading: cost(of: right))
+            result: matches, reading: cost(of: right)) + estimator.disabled.penalty(for: .hashJoin)
     {
       join.lookups = lookup.lookups
       inputs = [left.plan, adopt(lookup, batchRows: leftRows)]

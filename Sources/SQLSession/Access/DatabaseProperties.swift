@@ -1,0 +1,18 @@
+import FSSQLCatalog
+import FSSQLTypes
+
+/// The properties of a database that can change, as an entry of the policy. It needs cluster version 2.
+package struct DatabaseProperties: Codable, Equatable, Sendable {
+  package var comment: String?
+  /// Whether roles other than its owner may copy it.
+  package var isTemplate = false
+  package var allowsConnections = true
+
+  package init() {}
+
+  package init(of database: DatabaseDescriptor, in policy: AccessPolicy) {
+    self = policy[Self.key(of: database.oid)]?.database ?? DatabaseProperties()
+  }
+
+  package static func key(of database: OID) -> String { "database/\(database)" }
+}
