@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
 
@@ -41,6 +42,9 @@ extension SchemaEditor {
       return nil
     }
     try session.access.requireOwnership(of: session.securable(schema))
+    guard !schema.oid.isTemporary else {
+      throw SQLError.unsupported("changing the temporary schema", hint: "DISCARD TEMP drops its objects.")
+    }
     guard !schema.isBuiltIn else {
       throw SQLError(
         .dependentObjectsStillExist, "cannot change schema \(name) because it is required by the database system")
@@ -48,12 +52,14 @@ extension SchemaEditor {
     return schema
   }
 
-  private func lockDatabase(_ name: String) throws -> DatabaseDescriptor? {
+  func lockDatabase(_ name: String) throws -> DatabaseDescriptor? {
     try lock([.databaseName(name)])
     return names.catalog.stored.database(named: name)
   }
 
-  func createDatabase(_ name: String, owner: String, locale: DatabaseLocale) throws {
+  func createDatabase(_ new: Syntax.NewDatabase) throws {
+    let name = new.name
+    let owner = new.owner.name(in: session)
     try session.access.require("permission denied to create database") {
       $0.isSuperuser || $0.role?.createsDatabases == true
     }
@@ -61,13 +67,18 @@ extension SchemaEditor {
     guard try lockDatabase(name) == nil else {
       throw SQLError(.duplicateDatabase, "database \"\(name)\" already exists")
     }
+    let template = try new.template.flatMap { try DatabaseTemplate(named: $0, self) }
+    var locale = template?.source.locale ?? DatabaseLocale()
+    locale.collate = new.collate ?? locale.collate
+    locale.ctype = new.ctype ?? locale.ctype
     let customLocale = locale == DatabaseLocale() ? nil : locale
     if customLocale != nil { try session.require(.second, for: "a database with another locale") }
     let database = DatabaseDescriptor(
       oid: try allocateOID(), name: name, token: randomToken(), customLocale: customLocale)
-    try session.createCatalog(of: database)
+    if let template { try template.copy(to: database) } else { try session.createCatalog(of: database) }
     try save(.database(database))
     try ObjectAccess(session).created(Securable(database), owner: owner)
+    try PropertyEditor(session).apply(new.options, to: database)
   }
 
   func dropDatabase(_ name: String, ifExists: Bool, forces: Bool) throws {
@@ -80,6 +91,9 @@ extension SchemaEditor {
     try session.access.requireOwnership(of: Securable(database))
     guard let token = database.token, database != session.database else {
       throw SQLError(.objectInUse, "cannot drop the default or the currently open database")
+    }
+    guard !DatabaseProperties(of: database, in: try session.access.currentPolicy()).isTemplate else {
+      throw SQLError(.wrongObjectType, "cannot drop a template database", hint: "Use ALTER DATABASE … IS_TEMPLATE false.")
     }
     let occupancy = DatabaseOccupancy(session)
     try occupancy.requireNoSessions(of: database, terminates: forces)

@@ -62,18 +62,25 @@ package struct ObjectRestore {
     }
   }
 
-  /// Ends the restore if its marker has been dropped. `record` must have been read before the call.
+  /// Returns the record of a restore that is abandoned as soon as nobody has locked it. The sweeper then removes the storage of
+  /// this database, which must not be listed.
+  static func abandonedRecord(of database: DatabaseDescriptor) -> [UInt8] {
+    Record(marker: "", token: database.token ?? "", nonce: "", database: database).json
+  }
+
+  /// Ends the restore if its marker has been dropped. `record` must have been read before the call. Throws 55P03 if it is
+  /// locked.
   package func endIfAbandoned(record: [UInt8]) throws {
     try session.perform(.refreshDirectory)
     guard try session.directory.table(named: Record(json: record).marker) == nil else { return }
-    try withRecord(freesSpace: true) { record in if let record { try end(record) } }
+    try withRecord(freesSpace: true, waits: false) { record in if let record { try end(record) } }
   }
 
-  private func withRecord<Result>(freesSpace: Bool, _ body: (Record?) throws -> Result) throws -> Result {
+  private func withRecord<Result>(freesSpace: Bool, waits: Bool = true, _ body: (Record?) throws -> Result) throws -> Result {
     try session.statement.freeingSpace(if: freesSpace) {
       try session.inOwnTransaction(on: home) {
         try editor.begin("RESTORE")
-        try editor.lock([key])
+        try editor.lock([key], SessionLock(.update, waits: waits))
         let row = try session.transaction.storage.get([session.transaction.catalogTable().key(key)])[0]
         return try body(row.map { try Record(json: Array(KeyValueTable.value(in: $0))) })
       }
@@ -167,7 +174,7 @@ package struct ObjectRestore {
       restored = try definitions(of: backup, call, record, roles) { $0.lowerBound }
       let allocator = Allocator(token: record.token, next: backup.allocator.next)
       let own: [(CatalogKey, [UInt8])] = [(.allocator, allocator.json), (.version, Array(record.nonce.utf8))]
-      try fillCatalog(of: database, with: own + rows(of: restored, record))
+      try Self.fillCatalog(of: database, with: own + rows(of: restored, record), session)
       try editor.save(.database(database))
     } else {
       restored = try lockedDefinitions(of: backup, call, record, roles)
@@ -222,7 +229,7 @@ package struct ObjectRestore {
   }
 
   /// No session can have read the catalog of a database that is not listed, so it needs no log and has no leases.
-  private func fillCatalog(of database: DatabaseDescriptor, with rows: [(CatalogKey, [UInt8])]) throws {
+  static func fillCatalog(of database: DatabaseDescriptor, with rows: [(CatalogKey, [UInt8])], _ session: SessionState) throws {
     guard let table = CatalogTable(database, in: session.directory) else { throw SQLError.abandonedRestore }
     let storage = session.transaction.storage
     for start in stride(from: 0, to: rows.count, by: Self.rowsPerRequest) {

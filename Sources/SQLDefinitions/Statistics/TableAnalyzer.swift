@@ -65,6 +65,7 @@ package struct TableAnalyzer {
     try editor.lock([.object(oid)], SessionLock(excludesMaintenance ? .shareUpdateExclusive : .accessShare))
     guard editor.names.catalog.table(oid) != nil else { return }
     try editor.write(.statistics(oid), CatalogEntry.statistics(statistics).json, waits: waits)
+    session.statement.usage(of: oid).noteAnalysis(at: session.statement.clockTime, isAutomatic: !waits)
     try editor.refresh()
   }
 

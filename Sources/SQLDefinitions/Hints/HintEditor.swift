@@ -1,0 +1,171 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+import FSTables
+
+/// Checks and stores `StorageHints`. PostgreSQL's rules apply although the hints have no effect, so that a dump loads there.
+struct HintEditor {
+  private let editor: SchemaEditor
+
+  private static let feature = "a storage hint"
+  private static let statisticsMax = 10_000
+
+  init(_ editor: SchemaEditor) { self.editor = editor }
+
+  /// Release 1.0 accepts and forgets the parameters of a new relation, and so does a cluster at its version.
+  private var storesParameters: Bool { editor.session.directory.clusterVersion >= .second }
+
+  func create(_ creation: Syntax.Definition, named name: Syntax.Name, _ changes: [Syntax.HintChange]) throws
+    -> CommandTag
+  {
+    var checked: StorageHints?
+    for case .parameters(let list) in changes { try StorageParameters.table.apply(list, to: &checked) }
+    let qualified = Syntax.Name(schema: try editor.creationSchema(for: name).name, name: name.name)
+    let isNew = try editor.names.find(qualified) == nil
+    var isLogged = true
+    for case .setLogged(false) in changes { isLogged = false }
+    var creator = editor
+    creator.createsUnloggedTable = !isLogged
+    let tag = try creator.run(creation)
+    guard isNew, storesParameters || !isLogged else { return tag }
+    try editor.refresh()
+    try alter(Syntax.Object(kind: .table, name: qualified), changes)
+    return tag
+  }
+
+  func hints(of index: Syntax.Index) throws -> StorageHints? {
+    guard !index.parameters.isEmpty else { return nil }
+    var hints: StorageHints?
+    try StorageParameters.index(index.method).apply(index.parameters, to: &hints)
+    return storesParameters ? hints : nil
+  }
+
+  func alter(_ object: Syntax.Object, _ changes: [Syntax.HintChange]) throws {
+    try editor.session.require(.second, for: Self.feature)
+    for change in changes {
+      guard let relation = try editor.lockRelation(object.name) else {
+        return try editor.skip(editor.names.missingRelation(object.name), if: object.ifExists)
+      }
+      guard object.kind == .table || object.kind == relation.kind else {
+        throw SQLError.wrongKind(object.name, object.kind)
+      }
+      switch (relation, change) {
+      case (.table(let table), _) where table.native != nil, (.index(_, let table), _) where table.native != nil:
+        throw SQLError.unsupported("a storage hint for a table of the row API")
+      case (.table(var table), _):
+        try apply(change, to: &table)
+        try editor.save(.table(table))
+      case (.index(let index, var table), .parameters(let list)):
+        try table.updateIndex(index.oid) { try StorageParameters.index(index.method).apply(list, to: &$0.hints) }
+        try editor.save(.table(table))
+      case (.sequence(let sequence), .setLogged(let isLogged)): try setLogged(isLogged, ofSequence: sequence.oid)
+      case (.view, .parameters): throw SQLError.unsupported("a view with options")
+      case (.index, .columnProperty(_, .statistics, _)): throw SQLError.unsupported("SET STATISTICS for an index")
+      default: throw SQLError.wrongKind(object.name, .table)
+      }
+    }
+  }
+
+  private func apply(_ change: Syntax.HintChange, to table: inout TableDescriptor) throws {
+    switch change {
+    case .parameters(let list): try StorageParameters.table.apply(list, to: &table.hints)
+    case .setLogged(let isLogged): try setLogged(isLogged, of: &table)
+    case .cluster(let name):
+      try mark(name, as: .clustered, in: &table) { index, _ in
+        guard index.method != .hash, index.method != .gin, index.predicate == nil else {
+          throw SQLError(.featureNotSupported, "cannot cluster on index \"\(index.name)\"")
+        }
+      }
+    case .replicaIdentity(let letter, let name):
+      StorageHints.set(.replicaIdentity, to: letter == "d" ? nil : letter, in: &table.hints)
+      try mark(name, as: .replicaIdentity, in: &table) { index, table in
+        guard index.isUnique, index.expressions.isEmpty, index.columns.allSatisfy({ table.column($0.id).isNotNull })
+        else {
+          throw SQLError(
+            index.isUnique && !index.expressions.isEmpty ? .featureNotSupported : .wrongObjectType,
+            "index \"\(index.name)\" cannot be used as replica identity",
+            detail: "It must be unique, must not be partial, and must have only columns that are NOT NULL.")
+        }
+      }
+    case .columnParameters(let name, let list):
+      let position = try table.position(of: Syntax.Name(name: name))
+      try StorageParameters.column.apply(list, to: &table.columns[position].hints)
+    case .columnProperty(let name, let property, let value):
+      let position = try table.position(of: Syntax.Name(name: name))
+      try set(property, to: value, of: &table.columns[position])
+    }
+  }
+
+  /// Gives a property to the named index, and takes it from all others.
+  private func mark(
+    _ name: String?, as property: StorageHints.Property, in table: inout TableDescriptor,
+    check: (IndexDescriptor, TableDescriptor) throws -> Void
+  ) throws {
+    if let name {
+      guard let index = table.allIndexes.first(where: { $0.name == name }) else {
+        let exists = editor.names.catalog.relation(named: name, in: table.schema) != nil
+        throw SQLError(
+          exists ? .wrongObjectType : .undefinedObject, "index \"\(name)\" for table \"\(table.name)\" does not exist")
+      }
+      try check(index, table)
+    }
+    for index in table.allIndexes {
+      table.updateIndex(index.oid) { StorageHints.set(property, to: index.name == name ? "t" : nil, in: &$0.hints) }
+    }
+  }
+
+  /// Implements SET STATISTICS, SET STORAGE and COMPRESSION.
+  func set(_ property: StorageHints.Property, to value: String, of column: inout ColumnDescriptor) throws {
+    try editor.session.require(.second, for: Self.feature)
+    guard property != .statistics else {
+      guard let target = Int(value), target >= -1 else {
+        throw SQLError.invalidParameter("statistics target \(value) is too low")
+      }
+      return StorageHints.set(
+        property, to: target < 0 ? nil : String(min(target, Self.statisticsMax)), in: &column.hints)
+    }
+    let word = value.asciiLowercased
+    let storages: [String: String] = ["plain": "p", "external": "e", "extended": "x", "main": "m"]
+    let compressions: [String: String] = ["default": "", "pglz": "p", "lz4": "l"]
+    guard let letter = (property == .storage ? storages : compressions)[word] else {
+      throw SQLError.invalidParameter(
+        "invalid \(property == .storage ? "storage type" : "compression method") \"\(value)\"")
+    }
+    guard column.type.length < 0 || word == "plain" || word == "default" else {
+      throw SQLError(.featureNotSupported, "column data type \(column.type.displayName) can only have storage PLAIN")
+    }
+    StorageHints.set(property, to: letter, in: &column.hints)
+  }
+
+  // MARK: - UNLOGGED
+
+  /// Throws 42P16 if a foreign key leads from a logged table to an unlogged one.
+  func checkReference(from child: TableDescriptor, to parent: TableDescriptor) throws {
+    guard child.oid != parent.oid, !editor.createsUnloggedTable, child.hints?[.persistence] == nil,
+      parent.hints?[.persistence] != nil
+    else { return }
+    throw SQLError(
+      .invalidTableDefinition, "logged table \"\(child.name)\" cannot reference unlogged table \"\(parent.name)\"")
+  }
+
+  private func setLogged(_ isLogged: Bool, of table: inout TableDescriptor) throws {
+    guard !table.oid.isTemporary else {
+      throw SQLError(.invalidTableDefinition, "cannot change logged status of temporary table \"\(table.name)\"")
+    }
+    StorageHints.set(.persistence, to: isLogged ? nil : "u", in: &table.hints)
+    let catalog = editor.names.catalog
+    for parent in table.foreignKeys.compactMap({ catalog.table($0.parent) }) {
+      try checkReference(from: table, to: parent)
+    }
+    for child in table.referencedBy.compactMap({ catalog.table($0) }) { try checkReference(from: child, to: table) }
+    for sequence in catalog.sequences(ownedBy: table.oid) { try setLogged(isLogged, ofSequence: sequence.oid) }
+  }
+
+  private func setLogged(_ isLogged: Bool, ofSequence oid: OID) throws {
+    try editor.lock([.object(oid)])
+    guard case .sequence(var sequence)? = editor.names.catalog.relation(oid) else { throw SQLError.droppedConcurrently }
+    sequence.isUnlogged = isLogged ? nil : true
+    try editor.save(.sequence(sequence))
+  }
+}

@@ -1,0 +1,161 @@
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// CREATE DATABASE … TEMPLATE (Docs/Decisions/0136).
+///
+/// The copy keeps all OIDs, so only the names of stored tables change. The catalog, the rows and the index entries are read at one
+/// snapshot, and are written by the transaction that lists the new database.
+///
+/// Invariant: until that transaction commits, a committed record leads the sweeper to the new storage.
+struct DatabaseTemplate {
+  let source: DatabaseDescriptor
+  private let editor: SchemaEditor
+  private var session: SessionState { editor.session }
+  private var storage: StorageTransaction { editor.transaction.storage }
+
+  /// Locks the template against new sessions and a drop. Returns nil for `template0` and `template1`, which are empty unless
+  /// someone has created them. Throws 3D000 or 42501.
+  init?(named name: String, _ editor: SchemaEditor) throws {
+    guard let found = editor.names.catalog.stored.database(named: name) else {
+      if name == "template0" || name == "template1" { return nil }
+      throw SQLError(.invalidCatalogName, "template database \"\(name)\" does not exist")
+    }
+    try editor.session.require(.second, for: "CREATE DATABASE with a template")
+    try editor.session.access.require("permission denied to copy database \"\(name)\"") {
+      $0.owns(Securable(found)) || DatabaseProperties(of: found, in: $0.policy).isTemplate
+    }
+    guard try editor.lockDatabase(name) == found else { throw SQLError.droppedConcurrently }
+    source = found
+    self.editor = editor
+  }
+
+  /// Throws 55006 while the template has other sessions.
+  func copy(to target: DatabaseDescriptor) throws {
+    guard target.locale == source.locale else {
+      throw SQLError(
+        .invalidParameterValue, "the locale differs from that of the template database", hint: "Use TEMPLATE template0."
+      )
+    }
+    guard source != .standard || session.directory.nativeTables.isEmpty else {
+      throw SQLError.unsupported("copying a database that has tables of the row API")
+    }
+    try DatabaseOccupancy(session).requireNoSessions(of: source, terminates: false)
+    let record = CatalogKey.restore(target.oid)
+    do {
+      try guardStorage(of: target, by: record)
+      try session.createCatalog(of: target)
+      try copyObjects(to: target)
+    } catch {
+      session.engine.sweeps.add([record], in: .standard)
+      throw error
+    }
+    try copyAccessLists(to: target)
+  }
+
+  /// Commits the record, and then deletes it in the session's transaction, whose lock keeps the sweeper away.
+  private func guardStorage(of target: DatabaseDescriptor, by record: CatalogKey) throws {
+    let key = try editor.transaction.catalogTable().key(record)
+    let row = KeyValueTable.row(ObjectRestore.abandonedRecord(of: target))
+    try session.autonomously { own in
+      if try own.lock([key], SessionLock(.update))[0] == nil { try own.write([(key, row)]) }
+    }
+    guard try storage.lock([key], SessionLock(.update))[0] == row else { throw SQLError.droppedConcurrently }
+    try editor.write(record, nil)
+  }
+
+  private func copyObjects(to target: DatabaseDescriptor) throws {
+    try editor.refresh()
+    try storage.takeSnapshot()
+    try session.perform(.refreshDirectory)
+    guard let catalog = CatalogTable(source, in: session.directory) else { throw SQLError.droppedConcurrently }
+    let memory = MemoryReservation(session.memory)
+    var objects: [(key: CatalogKey, value: [UInt8])] = []
+    try storage.scan(catalog.objects, .never) { page in
+      for row in page { try memory.add(2 * row.row.count) }
+      objects += page.compactMap(catalog.decode)
+    }
+    var rows: [(CatalogKey, [UInt8])] = [(.version, Array(editor.randomToken().utf8))]
+    if let row = try storage.get([catalog.key(.allocator)])[0] {
+      let next = try Allocator(json: Array(KeyValueTable.value(in: row))).next
+      rows.append((.allocator, Allocator(token: target.token ?? "", next: next).json))
+    }
+    for (key, value) in objects {
+      switch try CatalogEntry(json: value) {
+      case .database: break
+      case .table(let table): rows += try copy(table, to: target)
+      case .sequence(let sequence): rows += try [(key, value)] + counter(sequence.counter, in: catalog)
+      default: rows.append((key, value))
+      }
+    }
+    try storage.awaitRuns()
+    try ObjectRestore.fillCatalog(of: target, with: rows, session)
+  }
+
+  /// The stored counter would skip the values that its shard's leader has reserved.
+  private func counter(_ id: OID, in catalog: CatalogTable) throws -> [(CatalogKey, [UInt8])] {
+    guard case .sequence(let values) = try session.perform(.sequence(catalog.key(.counter(id)), .read)),
+      let counter = values.counter
+    else { return [(.claim(id), [])] }
+    return [(.claim(id), []), (.counter(id), Array(KeyValueTable.value(in: counter.row)))]
+  }
+
+  /// Returns the table's rows in the new catalog. An index whose build has not finished is left out.
+  private func copy(_ original: TableDescriptor, to target: DatabaseDescriptor) throws -> [(CatalogKey, [UInt8])] {
+    var rows: [(CatalogKey, [UInt8])] = []
+    func copied(_ stored: String, of name: String) throws -> String {
+      guard let id = StorageName.parse(stored)?.id else { throw SQLError.invalidCatalog }
+      let new = StorageName.make(token: target.token ?? "", id: id, nonce: editor.randomToken(), name: name)
+      try session.perform(.createTable(KeyValueTable.description(name: new, group: target.colocationGroup)))
+      try copyRows(from: stored, to: new)
+      rows.append((.claim(id), []))
+      return new
+    }
+    var table = original
+    table.conversion = nil
+    table.storage = try copied(original.storage, of: original.name)
+    table.indexes.removeAll { !$0.isValid }
+    for (position, index) in table.indexes.enumerated() {
+      table.indexes[position].storage = try copied(index.storage ?? "", of: index.name)
+    }
+    return rows + [(.object(table.oid), CatalogEntry.table(table).json)]
+  }
+
+  private func copyRows(from oldName: String, to newName: String) throws {
+    if session.directory.table(named: newName) == nil { try session.perform(.refreshDirectory) }
+    guard let old = session.directory.table(named: oldName)?.id, let new = session.directory.table(named: newName)?.id
+    else { throw SQLError.droppedConcurrently }
+    let prefix = StateKey.rowPrefix(new)
+    let runBytes = session.statement.loadSettings.runBytes
+    var run = SortedRun()
+    try storage.scan(KeyRange(lower: StateKey.rowPrefix(old), upper: StateKey.rowsEnd(of: old)), .never) { page in
+      for entry in page {
+        let key: [UInt8] = prefix + entry.key.dropFirst(prefix.count)
+        withBytes(key, entry.row) { run.append(.put, key: $0, row: $1) }
+        if run.byteCount >= runBytes { try storage.stage([exchange(&run, with: SortedRun())]) }
+      }
+    }
+    if !run.isEmpty { try storage.stage([run]) }
+  }
+
+  /// As in PostgreSQL, the privileges on the template itself are not copied.
+  private func copyAccessLists(to target: DatabaseDescriptor) throws {
+    let policyEditor = try PolicyEditor(session)
+    for (key, original) in policyEditor.policy.lists where original.database == source.oid && original.kind != .database
+    {
+      guard let start = ["acl/", "acl/default/"].first(where: { key.utf8.starts(with: "\($0)\(source.oid)/".utf8) })
+      else { continue }
+      var list = original
+      list.database = target.oid
+      let rest = String(utf8: key.utf8.dropFirst("\(start)\(source.oid)".utf8.count))
+      // A node with the earlier policy assumes the initial privileges, which may be more than these.
+      try policyEditor.write("\(start)\(target.oid)\(rest)", AccessPolicy.Entry(list: list), isRestrictive: true)
+    }
+  }
+}
