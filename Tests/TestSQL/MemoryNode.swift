@@ -98,6 +98,8 @@ final class MemoryNode {
     case .statementStatistics: json.add("rows", engine.monitor.statisticsRows)
     case .slowStatements: json.add("rows", engine.monitor.slowStatementRows)
     case .activity: json.add("sessions", engine.monitor.sessionRows)
+    case .usage: json.add("rows", engine.monitor.usage.rows(for: request.argument))
+    case .resetUsage: engine.monitor.usage.reset(request.argument)
     case .resetStatementStatistics: engine.monitor.resetStatistics()
     default: break
     }

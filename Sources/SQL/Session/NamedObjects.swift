@@ -5,8 +5,9 @@ struct NamedObjects<Object: AnyObject> {
   private var named: [String: Object] = [:]
 
   var hasNamed: Bool { !named.isEmpty }
+  var byName: [(key: String, value: Object)] { named.sorted { $0.key < $1.key } }
   /// Sorted by name.
-  var all: [Object] { (unnamed.map { [$0] } ?? []) + named.sorted { $0.key < $1.key }.map(\.value) }
+  var all: [Object] { (unnamed.map { [$0] } ?? []) + byName.map(\.value) }
 
   subscript(name: String) -> Object? {
     get { name.isEmpty ? unnamed : named[name] }

@@ -47,8 +47,8 @@ package struct ClusterReport {
   /// An estimate for a report, its parsed form and its rows.
   private static let bytesPerByte = 8
 
-  /// Asks all nodes. The session gets a warning for each node that does not reply.
-  package init(_ kind: DiagnosticRequest.Kind, argument: [UInt8] = [], _ session: SessionState) throws {
+  /// Asks all nodes. If it `warns`, the session gets a warning for each node that does not reply.
+  package init(_ kind: DiagnosticRequest.Kind, argument: [UInt8] = [], warns: Bool = true, _ session: SessionState) throws {
     memory = MemoryReservation(session.memory)
     let body = try Self.send(DiagnosticRequest(kind, of: nil, argument: argument), session).body
     try memory.add(body.count * Self.bytesPerByte)
@@ -60,7 +60,7 @@ package struct ClusterReport {
         case .object(let members)? = answer.reply.body.withUnsafeBytes({ try? JSONValue(parsing: $0) })
       {
         reports.append(Record(node: answer.node, members: members))
-      } else {
+      } else if warns {
         let reason = answer.reply.problem?.detail ?? "Its report is malformed."
         session.notify("node \(answer.node) was skipped. \(reason)", .warning, severity: .warning)
       }

@@ -35,16 +35,24 @@ package final class StatementMonitor: Sendable {
     var lastNumber: UInt64 = 0
   }
 
+  package let usage = UsageStatistics()
   package let normalizer = StatementNormalizer()
   private let statistics = SessionMutex(StatementStatistics())
   private let slowLog = SessionMutex(SlowLog())
   private let registry = SessionMutex(Registry())
   private let slowNanoseconds = Atomic(UInt64.max)
   private let observer: Observer?
+  private let facts = SessionMutex<(startedAt: Int64, connectionsMax: Int)>((0, 0))
 
   static let slowStatementsMax = 500
 
   package init(observer: Observer?) { self.observer = observer }
+
+  /// When the node has started, and its setting `connections`.
+  package var node: (startedAt: Int64, connectionsMax: Int) {
+    get { facts.withLock { $0 } }
+    set { facts.withLock { $0 = newValue } }
+  }
 
   /// Makes every statement that takes at least this long a slow statement. Nil leaves the decision to each session.
   package func setSlowThreshold(_ threshold: Nanoseconds?) {

@@ -45,7 +45,7 @@ package struct DatabaseOccupancy {
     }
   }
 
-  /// Returns once the database has no sessions. The transaction must have locked its name.
+  /// Returns once the database has no other sessions. The transaction must have locked its name.
   ///
   /// Throws 55006 if sessions remain. With `terminates`, they are ended first, or 42501 is thrown if the user may not end one.
   package func requireNoSessions(of database: DatabaseDescriptor, terminates: Bool) throws {
@@ -54,7 +54,7 @@ package struct DatabaseOccupancy {
     while true {
       // Only the last survey's warnings about unreachable nodes are sent.
       session.notices = earlierNotices
-      let sessions = try ClusterActivity(session).sessions.filter { $0.text("datname") == database.name }
+      let sessions = try ClusterActivity(session).sessions.filter { $0.text("datname") == database.name && $0.integer("pid") != Int64(session.processID) }
       guard !sessions.isEmpty else { return }
       guard session.host.now < deadline else { throw Self.inUse(database, sessionCount: sessions.count) }
       if terminates { try terminate(sessions) }
@@ -78,7 +78,7 @@ package struct DatabaseOccupancy {
     let subject = sessionCount == 1 ? "There is 1 other session" : "There are \(sessionCount) other sessions"
     return SQLError(
       .objectInUse, "database \"\(database.name)\" is being accessed by other users",
-      detail: "\(subject) using the database.", hint: "Close them, or use DROP DATABASE … WITH (FORCE).")
+      detail: "\(subject) using the database.", hint: "Close them. DROP DATABASE … WITH (FORCE) does so itself.")
   }
 
   /// Seals a database's catalog as part of the session's transaction.

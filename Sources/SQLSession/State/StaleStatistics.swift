@@ -26,12 +26,12 @@ package final class StaleStatistics: Sendable {
   init(isEnabled: Bool) { self.isEnabled = isEnabled }
 
   /// Returns true if a table has just become stale.
-  func note(_ changes: [OID: Int], in database: DatabaseDescriptor, _ catalog: StoredCatalog) -> Bool {
+  func note(_ changes: [(oid: OID, rows: Int)], in database: DatabaseDescriptor, _ catalog: StoredCatalog) -> Bool {
     guard isEnabled else { return false }
     return state.withLock { state in
       let count = state.stale.count
       if state.changedRows.count > Self.tablesMax { state.changedRows = [:] }
-      for (oid, rows) in changes {
+      for (oid, rows) in changes where rows > 0 && !oid.isTemporary {
         let table = Table(database: database, oid: oid)
         let total = state.changedRows[table, default: 0] + rows
         let threshold = Self.changedRowsMin + Self.changedShare * (catalog.statistics(of: oid)?.rows ?? 0)

@@ -496,7 +496,7 @@ extension Syntax.Statement {
   /// Whether this is a statement without a plan that clients repeat. Those that can contain a password are not.
   fileprivate var isSharedWithoutPlan: Bool {
     switch self {
-    case .transaction, .set, .show, .discard, .deallocate, .setConstraints, .withoutEffect: true
+    case .transaction, .set, .show, .discard, .deallocate, .setConstraints, .notification(.unlisten): true
     default: false
     }
   }

@@ -12,6 +12,10 @@ extension FunctionTable {
     add("pg_blocking_pids", [.int4], SQLType.int4.array ?? .anyArray, .volatile) { call in
       try BlockerCache.blockers(of: call[0].int, call.session)
     }
+    add("pg_stat_reset", [], .void, [.volatile, .acceptsNull]) { try Self.resetUsage($0) }
+    add("pg_stat_reset_single_table_counters", [.oid], .void, .volatile) { try Self.resetUsage($0) }
+    // Counts are visible at once, and a transaction keeps no copy of them.
+    add("pg_stat_clear_snapshot pg_stat_force_next_flush", [], .void, [.volatile, .acceptsNull]) { _ in .bytes([]) }
     add("fs_reset_statement_statistics", [], .void, .volatile) { call in
       guard try call.session.access.allows({ $0.has(.administration) }) else {
         throw SQLError(.insufficientPrivilege, "permission denied for function fs_reset_statement_statistics")
@@ -19,6 +23,13 @@ extension FunctionTable {
       _ = try ClusterReport(.resetStatementStatistics, call.session)
       return .bytes([])
     }
+  }
+
+  private static func resetUsage(_ call: Call) throws -> Datum {
+    try call.session.access.require(.administration, to: "reset statistics")
+    let oids: [OID] = [call.session.database.oid] + call.values.map { OID($0.int) }
+    _ = try ClusterReport(.resetUsage, argument: DiagnosticRequest.argument(listing: oids), call.session)
+    return .bytes([])
   }
 
   /// Returns whether the session was found. Throws 42501 if the caller may not signal it.

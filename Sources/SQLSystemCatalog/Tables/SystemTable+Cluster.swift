@@ -1,4 +1,5 @@
 import FSSQLCatalog
+import FSSQLSession
 import FSSQLTypes
 
 // The system tables that describe the cluster and the session.
@@ -11,11 +12,12 @@ extension SystemTable {
   static let clusterTables: [SystemTable] = [
     SystemTable("pg_database") { view in
       try view.session.databases().map { database -> Row in
-        [
+        let properties = DatabaseProperties(of: database, in: try view.policy)
+        return [
           "oid": .integer(database.oid), "datname": .text(database.name),
           "datdba": SystemView.roleOID(try view.policy.owner(of: Securable(database))),
           "datacl": try view.accessList(of: Securable(database)), "encoding": utf8Encoding,
-          "datlocprovider": .text("c"), "datallowconn": .bool(true), "datconnlimit": .int(-1),
+          "datlocprovider": .text("c"), "datistemplate": .bool(properties.isTemplate), "datallowconn": .bool(properties.allowsConnections), "datconnlimit": .int(-1),
           "dattablespace": .integer(defaultTablespace),
           "datcollate": .text(database.locale.collate), "datctype": .text(database.locale.ctype),
         ]
@@ -25,6 +27,16 @@ extension SystemTable {
       [["oid": .integer(defaultTablespace), "spcname": .text("pg_default"), "spcowner": owner]]
     },
     ParameterListing.table,
+    SystemTable("pg_prepared_statements") { view in
+      view.session.namedStatements().map { name, statement -> Row in
+        let types: [Datum] = (statement.parameterTypes ?? []).map { .integer($0.oid) }
+        return [
+          "name": .text(name), "statement": .bytes(statement.text), "prepare_time": .int(statement.preparedAt),
+          "parameter_types": .list(types, of: .regtype), "from_sql": .bool(statement.isFromSQL), "generic_plans": .null,
+          "custom_plans": .null,
+        ]
+      }
+    },
     SystemTable("pg_stat_progress_create_index", oid: 12_005, rows: indexBuilds),
   ]
 

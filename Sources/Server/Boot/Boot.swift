@@ -175,6 +175,7 @@ package enum Boot {
     (hello.address, hello.laneCount) = (configuration.advertise, laneCount)
     let sessions = SharedSessionState(
       sqlBytes: edge.sqlBytesMax, directory: configuration.data, autoAnalyze: configuration.autoAnalyze)
+    sessions.monitor.node = (Int64(FSRing.wallTime() / 1_000), edge.connectionsMax)
     sessions.monitor.setSlowThreshold(configuration.slowStatement)
     let group = try reading { () throws(SystemError) in
       try LaneGroup(count: laneCount, activeCount: configuration.cores, eventLog: eventLog, sessions: sessions)

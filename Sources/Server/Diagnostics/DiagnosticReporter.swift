@@ -1,8 +1,10 @@
 import FSAPI
 import FSEncoding
 import FSNode
+import FSPrimitives
 import FSSQLSession
 import FSSQLTypes
+import FSSchema
 import FSTables
 import Logging
 
@@ -36,6 +38,13 @@ final class DiagnosticReporter {
         let includesHeld = !query.argument.isEmpty
         try lanes.gather({ $0.reporter.activity(includesHeldLocks: includesHeld) }) {
           finish(Reply(outcome: .result, body: LaneReports.merge($0)))
+        }
+      case .tableSizes:
+        let tables = DiagnosticRequest.numbers(in: query.argument).map { TableID($0) }
+        try lanes.gather({ $0.reporter.node.measure(tables) }) { (reports: [[[UInt8]]]) in
+          var json = JSONObjectWriter()
+          json.add("rows", Array(reports.joined()))
+          finish(Reply(outcome: .result, body: json.finish()))
         }
       case .workload:
         try lanes.gather({ $0.diagnostics.workload(ClientWorkload(of: $0)) }) {
@@ -85,6 +94,8 @@ final class DiagnosticReporter {
     case .statementStatistics: json.add("rows", monitor.statisticsRows)
     case .slowStatements: json.add("rows", monitor.slowStatementRows)
     case .events: json.add("rows", lanes.group.eventLog.rows)
+    case .usage: json.add("rows", monitor.usage.rows(for: query.argument))
+    case .resetUsage: monitor.usage.reset(query.argument)
     case .resetStatementStatistics: monitor.resetStatistics()
     case .cancelStatement, .terminateSession:
       guard let processID = Int32(String(decoding: query.argument, as: UTF8.self)) else {

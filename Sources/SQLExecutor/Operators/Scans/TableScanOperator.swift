@@ -5,6 +5,7 @@ import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
 import FSTables
+import Synchronization
 
 /// Reads the rows of a table through its primary key or a secondary index, a block at a time.
 ///
@@ -41,6 +42,9 @@ final class TableScanOperator: Operator {
   private let isSmall: Bool
   private let rowLock: LockMode?
   private let isIndexOnly: Bool
+  /// The table or the index whose scans are counted, and its counters from the first run on.
+  private let countedRelation: OID
+  private var usage: UsageCounters?
   private var table: ResolvedLayout
   /// Nil if the scan reads the table itself.
   private var index: ResolvedLayout?
@@ -80,6 +84,7 @@ final class TableScanOperator: Operator {
     isSmall = scan.statistics?.rows ?? 0 < Double(Batch.sizeMax)
     rowLock = scan.rowLock.map { LockMode($0) }
     isIndexOnly = scan.isIndexOnly
+    countedRelation = (scan.access.index ?? (scan.access.isWhole ? nil : scan.table.primaryKey))?.oid ?? scan.table.oid
     table = ResolvedLayout(scan.table, index: nil)
     if scan.access.search == nil, let used = scan.access.index { index = ResolvedLayout(scan.table, index: used) }
     super.init(filling: output, compiler.context)
@@ -89,6 +94,8 @@ final class TableScanOperator: Operator {
   override func start() throws {
     let environment = context.environment
     let generation = environment.directoryGeneration
+    if usage == nil { usage = environment.usage(of: countedRelation) }
+    usage?.scans.wrappingAdd(1, ordering: .relaxed)
     try table.resolve(environment, generation: generation)
     try index?.resolve(environment, generation: generation)
   }
