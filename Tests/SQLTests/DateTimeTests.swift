@@ -17,7 +17,7 @@ import Testing
 
   @Test func theStylesAreNotDescribedAsFixed() {
     let fixed = "select name from pg_settings where short_desc like '%only this value%'"
-    #expect(MemoryNode().run("\(fixed) and name in ('bytea_output', 'DateStyle', 'IntervalStyle')") == ["bytea_output"])
+    #expect(MemoryNode().run("\(fixed) and name in ('array_nulls', 'DateStyle', 'IntervalStyle')") == ["array_nulls"])
   }
 
   @Test func theMachinesOwnZoneHasNoName() {

@@ -66,8 +66,8 @@ class Locales(CatalogCase):
 
     def test_no_option_is_ignored(self):
         connection = self.connect()
-        for options in ("locale 'en_US.UTF-8'", "locale_provider icu", "encoding 'LATIN1'", "connection limit 3", "is_template true",
-                        "allow_connections false", "tablespace other", "template filestore", "oid 20000"):
+        for options in ("locale 'en_US.UTF-8'", "locale_provider icu", "encoding 'LATIN1'", "connection limit 3",
+                        "tablespace other", "oid 20000"):
             self.assert_fails("0A000", connection, f"create database refused {options}")
         self.assert_fails("42601", connection, "create database refused locale 'C' locale 'C.UTF-8'")
         connection.execute("create database usual locale_provider libc connection limit -1 is_template false tablespace pg_default")

@@ -7,8 +7,8 @@ import subprocess
 import tempfile
 
 
-def start(add_cleanup):
-    """Starts a server that listens only on a Unix socket, and returns its connection string.
+def start(add_cleanup, port=None):
+    """Starts a server that listens only on a Unix socket, or on a port of the loopback interface, and returns its connection string.
 
     Its superuser has the same name as FileStore's, because results contain that name.
     """
@@ -24,6 +24,7 @@ def start(add_cleanup):
         subprocess.run([f"{programs}/{program}", "-D", "data", *arguments], user=user, cwd=directory, check=True, stdout=subprocess.DEVNULL)
 
     run("initdb", "--locale=C.UTF-8", "--auth=trust", "--username=admin", "--no-sync")
-    run("pg_ctl", "start", "-l", "log", "-o", f"-c listen_addresses= -k {directory} -c timezone=UTC -c fsync=off -c jit=off")
+    address = f"127.0.0.1 -p {port}" if port else ""
+    run("pg_ctl", "start", "-l", "log", "-o", f"-c listen_addresses={address} -k {directory} -c timezone=UTC -c fsync=off -c jit=off")
     add_cleanup(run, "pg_ctl", "stop", "-m", "immediate")
-    return f"host={directory} user=admin dbname=postgres"
+    return (f"host=127.0.0.1 port={port}" if port else f"host={directory}") + " user=admin dbname=postgres"

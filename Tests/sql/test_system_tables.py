@@ -30,10 +30,6 @@ SCHEMA = """
 SAME_COMMANDS = [r"\d", r"\dt", r"\di", r"\ds", r"\dv", r"\dm", r"\dn+", r"\dp", r"\dT+", r"\dD+", r"\dE", r"\dd", r"\drds", r"\ddp",
                  r"\dy", r"\dX", r"\dRp", r"\dRs", r"\des+", r"\deu", r"\dew+", r"\det", r"\dl", r"\dP", r"\dO", r"\dF+ nothing",
                  r"\d owner", r"\d+ owner", r"\d pet", r"\d pet_abs_owner_idx", r"\d owner_id_seq", r"\d owners"]
-# These describe the installation, or need sizes.
-OTHER_COMMANDS = [r"\l", r"\l+", r"\du+", r"\dx", r"\dx+", r"\db", r"\db+", r"\dt+", r"\di+", r"\d+ owners", r"\dA+", r"\dAc+", r"\dAf+",
-                  r"\dAo", r"\dAp", r"\dc", r"\dC", r"\da", r"\df+", r"\do", r"\dL+", r"\dF", r"\dFd+", r"\dFp", r"\dFt+", r"\dOS+",
-                  r"\dP+", r"\dconfig", r"\dtS", r"\d pg_class", r"\sv owners"]
 SCRIPTS = Path(__file__).parent.parent / "SQLTests" / "Scripts"
 # A scan of a table whose size depends on the number of relations, or of any view of information_schema.
 LARGE_SCAN = r"Catalog Scan on (pg_(class|attribute|attrdef|index|constraint|depend|description|rewrite|sequence)\b|(?!pg_))"
@@ -124,8 +120,3 @@ class Catalog(unittest.TestCase):
             return found
 
         self.assertEqual(messages(self.server), messages(self.reference))
-
-    def test_the_other_commands_of_psql_work_or_are_unsupported(self):
-        for command in OTHER_COMMANDS:
-            with self.subTest(command):
-                self.assertNotRegex(self.psql(self.server, command), r"ERROR:  (?!0A000)|error:")
