@@ -33,11 +33,14 @@ package enum CatalogKey: Hashable, Sendable {
   case droppedDatabase(String)
   /// Written whenever a table gets or loses this name by being renamed or moved. The name is empty if the schema was renamed.
   case renamed(schema: String, table: String)
+  /// A page of the queue of notifications, or without a slot its head. Needs cluster version 2.
+  case notifications(slot: Int?)
 
   fileprivate var text: String {
     switch self {
     case .version: "version"
     case .log(let slot): "log/\(slot)"
+    case .notifications(let slot): "notify/" + (slot.map { String($0) } ?? "head")
     case .allocator: "allocator"
     case .object(let oid): "object/\(oid)"
     case .statistics(let oid): "object/\(oid)/statistics"
@@ -98,7 +101,10 @@ package struct CatalogTable: Equatable {
   }
 
   /// Returns the state key. Names contain no zero that would need escaping.
-  package func key(_ key: CatalogKey) -> [UInt8] { prefix + key.text.utf8 + KeyValueTable.keyTerminator }
+  package func key(_ key: CatalogKey) -> [UInt8] {
+    let start = key.isTemporary ? StateKey.rowPrefix(.temporaryCatalog) : prefix
+    return start + key.text.utf8 + KeyValueTable.keyTerminator
+  }
 
   package func decode(_ row: KeyedRow) -> (key: CatalogKey, value: [UInt8])? {
     CatalogKey(encoded: row.key.dropFirst(prefix.count)).map { ($0, Array(KeyValueTable.value(in: row.row))) }

@@ -131,7 +131,7 @@ STATEMENTS = {
     # ANALYZE skips the tables of others with a warning.
     "maintenance": ("analyze t", None), "transaction": ("savepoint s", None), "show": ("show timezone", None),
     "discard": ("discard plans", None), "prepare": ("prepare q as select * from t", None), "deallocate": ("deallocate all", None),
-    "setConstraints": ("set constraints all deferred", None), "withoutEffect": ("unlisten *", None),
+    "setConstraints": ("set constraints all deferred", None), "notification": ("listen x; notify x", None),
     "createTable": ("create table n (id integer)", CREATE), "createTableAs": ("create table n as select 1", CREATE),
     "createSequence": ("create sequence n", CREATE), "createView": ("create view n as select 1", CREATE),
     "createEnum": ("create type n as enum ()", CREATE), "createIndex": ("create index on t (id)", f"{OWN_TABLE}; {CREATE}"),

@@ -14,6 +14,8 @@ package final class StoredCatalog: Sendable {
   package let version: [UInt8]?
   /// Whether it was read during a restore, which writes rows in any order. Its objects may then not be those of `version`.
   package let isProvisional: Bool
+  /// Set if the catalog also has a session's temporary objects: the same version without them.
+  package let shared: StoredCatalog?
   let index: CatalogIndex
   private let statisticsByTable: SortedMap<OID, CatalogObject>
 
@@ -24,8 +26,10 @@ package final class StoredCatalog: Sendable {
   }()
 
   private init(
-    version: [UInt8]?, isProvisional: Bool, _ index: CatalogIndex, _ statistics: SortedMap<OID, CatalogObject>
+    version: [UInt8]?, isProvisional: Bool, _ index: CatalogIndex, _ statistics: SortedMap<OID, CatalogObject>,
+    shared: StoredCatalog? = nil
   ) {
+    self.shared = shared
     self.version = version
     self.isProvisional = isProvisional
     self.index = index
@@ -40,7 +44,7 @@ package final class StoredCatalog: Sendable {
     var index = self.index
     var statistics = statisticsByTable
     var renamedSchemas: [OID] = []
-    var changedEnums: [OID] = []
+    var changed: [OID] = []
     for (key, row) in updates {
       switch key {
       case .statistics(let oid) where statistics[oid]?.row != row:
@@ -51,21 +55,26 @@ package final class StoredCatalog: Sendable {
           try row.map { CatalogObject(row: $0, try Self.decode($0, at: key), among: index) } ?? Self.empty.index[oid]
         index.set(new, for: oid)
         if old?.schema?.name != new?.schema?.name { renamedSchemas.append(oid) }
-        if old?.enumeration != nil || new?.enumeration != nil { changedEnums.append(oid) }
+        changed.append(oid)
       default: break
       }
     }
-    // An enum type includes the name of its schema, and a column includes its enum type. These copies are renewed in that order.
+    // A type includes the name of its schema, and a column includes its type. These copies are renewed in that order.
     func renew(_ objects: [CatalogObject]) {
       for old in objects { index.set(CatalogObject(row: old.row, old.entry, among: index), for: old.oid) }
     }
     for schema in renamedSchemas {
-      let enums = index.members(of: .enums(in: schema))
-      renew(enums)
-      changedEnums += enums.map(\.oid)
+      let types = index.members(of: .types(in: schema))
+      renew(types)
+      changed += (types + index.members(of: .relations(in: schema))).map(\.oid)
     }
-    for type in changedEnums { renew(index.members(of: .dependents(of: type))) }
+    renew(index.containers(of: changed).compactMap { index[$0] })
     return StoredCatalog(version: version, isProvisional: isProvisional, index, statistics)
+  }
+
+  /// Marks a catalog that was derived from `shared` by adding temporary objects.
+  func layered(on shared: StoredCatalog) -> StoredCatalog {
+    StoredCatalog(version: version, isProvisional: isProvisional, index, statisticsByTable, shared: shared)
   }
 
   private static func decode(_ row: [UInt8], at key: CatalogKey) throws -> CatalogEntry {
@@ -88,11 +97,13 @@ package final class StoredCatalog: Sendable {
   package var schemas: [SchemaDescriptor] { index.members(of: .schemas).compactMap(\.schema) }
   /// A table is followed by its indexes.
   package var relations: [Relation] { index.all.flatMap(\.relations) }
-  package var enums: [EnumType] { index.members(of: .enums).compactMap(\.enumeration) }
+  /// The enum types, composite types and domains.
+  package var types: [UserType] { index.members(of: .types).compactMap(\.type) }
+  package var enums: [EnumType] { index.members(of: .types).compactMap(\.enumeration) }
   /// The tables that were created through the row API, and have been converted.
   package var convertedTables: [TableDescriptor] { index.members(of: .convertedTables).compactMap(\.table) }
 
-  package func enums(in schema: OID) -> [EnumType] { index.members(of: .enums(in: schema)).compactMap(\.enumeration) }
+  package func types(in schema: OID) -> [UserType] { index.members(of: .types(in: schema)).compactMap(\.type) }
 
   // MARK: - Lookups
 
@@ -125,7 +136,8 @@ package final class StoredCatalog: Sendable {
     return nil
   }
 
-  package func enumeration(_ oid: OID) -> EnumType? { index[oid]?.enumeration }
+  /// Returns the type that an object defines, which for a table or a view is its row type.
+  package func userType(_ oid: OID) -> UserType? { index.userType(oid) }
 
   package func database(named name: String) -> DatabaseDescriptor? {
     index.candidates(for: ObjectName(database: name)).lazy.compactMap(\.database).first { $0.name == name }

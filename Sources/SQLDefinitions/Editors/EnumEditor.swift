@@ -9,38 +9,19 @@ struct EnumEditor {
   init(_ editor: SchemaEditor) { self.editor = editor }
 
   func create(_ name: Syntax.Name, labels: [String]) throws {
-    let schema = try claim(name)
+    let schema = try TypeEditor(editor).claim(name)
     // The second OID belongs to the array type.
     var type = EnumDescriptor(
-      oid: try editor.allocateOID(count: 2), schema: schema.oid, name: name.name, owner: editor.session.user)
+      oid: try editor.allocateOID(count: 2, in: schema.oid), schema: schema.oid, name: name.name, owner: editor.session.user)
     for label in labels { try insert(label, at: type.labels.count, into: &type) }
-    try editor.save(.enumeration(type))
-  }
-
-  /// Types and relations share their names, as in PostgreSQL.
-  func claim(_ name: Syntax.Name) throws -> SchemaDescriptor {
-    do { if let schema = try editor.claim(name) { return schema } } catch let error as SQLError
-      where error.state == .duplicateTable
-    {}
-    throw SQLError(.duplicateObject, "type \"\(name.name)\" already exists")
-  }
-
-  /// Returns nil if there is no such type and `ifExists` is set.
-  func lock(_ name: Syntax.Name, ifExists: Bool = false) throws -> EnumDescriptor? {
-    var locked: OID?
-    while let type = try editor.names.findEnum(name)?.descriptor {
-      try editor.session.access.require("must be owner of type \(type.name)") { $0.inherits(type.owner) }
-      guard type.oid != locked else { return type }
-      try editor.lock([.object(type.oid)])
-      locked = type.oid
-    }
-    let error = SQLError(.undefinedObject, "type \"\(name.description)\" does not exist")
-    try editor.skip(editor.names.missingSchema(of: name) ?? error, if: ifExists)
-    return nil
+    try TypeEditor(editor).add(.enumeration(type), oid: type.oid)
   }
 
   func alter(_ name: Syntax.Name, _ change: Syntax.EnumChange) throws {
-    guard var type = try lock(name) else { return }
+    guard case .enumeration(let current)? = try TypeEditor(editor).lock(name, kind: .type)?.kind else {
+      throw SQLError(.wrongObjectType, "\(name.name) is not an enum")
+    }
+    var type = current.descriptor
     func position(of label: String) throws -> Int {
       guard let position = type.labels.firstIndex(where: { $0.name.utf8.elementsEqual(label.utf8) }) else {
         throw SQLError.invalidParameter("\"\(label)\" is not an existing enum label")
@@ -54,7 +35,7 @@ struct EnumEditor {
     case .rename(let old, let new):
       let position = try position(of: old)
       try check(new, in: type)
-      if let view = views(near: type.oid).first(where: { $0.text.contains(old) && uses(type.oid, $0) }) {
+      if let view = views(near: type.oid).first(where: { $0.text.contains(old) }) {
         throw SQLError.unsupported(
           "renaming an enum label that view \"\(view.name)\" may use",
           hint: "Drop the view and create it again afterwards.")
@@ -62,11 +43,7 @@ struct EnumEditor {
       type.labels[position].name = new
     }
     try editor.save(.enumeration(type))
-    // A new descriptor makes the writers of these tables notice the change.
-    for table in editor.names.catalog.tables(using: type.oid)
-    where table.columns.contains(where: { $0.type.enumeration?.descriptor.oid == type.oid }) {
-      try editor.updateTable(table.oid) { $0.revision &+= 1 }
-    }
+    _ = try TypeUsers(of: type.oid, editor).excludeWriters()
   }
 
   private static func exists(_ label: String) -> SQLError {
@@ -80,19 +57,10 @@ struct EnumEditor {
     guard !type.labels.contains(where: { $0.name.utf8.elementsEqual(label.utf8) }) else { throw Self.exists(label) }
   }
 
-  /// Returns the views that use a type, or a relation that does.
+  /// Returns the views that use a type, or an object that contains it.
   private func views(near type: OID) -> [ViewDescriptor] {
     let catalog = editor.names.catalog
-    let direct = catalog.views(using: type)
-    let relations = catalog.tables(using: type).map(\.oid) + direct.map(\.oid)
-    return direct + relations.flatMap(catalog.views(using:))
-  }
-
-  private func uses(_ type: OID, _ view: ViewDescriptor) -> Bool {
-    view.dependencies.contains { oid in
-      oid == type
-        || editor.names.catalog.relation(oid)?.columns.contains { $0.type.enumeration?.descriptor.oid == type } == true
-    }
+    return ([type] + catalog.containers(ofType: type)).flatMap(catalog.views(using:))
   }
 
   private func insert(_ label: String, at position: Int, into type: inout EnumDescriptor) throws {

@@ -25,7 +25,7 @@ struct IndexPromotion {
       index.name = name
     }
     guard !old.constraintNames.contains(index.name) else { throw ConstraintEditor.exists(index.name, in: old) }
-    index.constraint = try editor.allocateOID()
+    index.constraint = try editor.allocateOID(in: oid)
 
     var table = old
     if syntax.isPrimaryKey {

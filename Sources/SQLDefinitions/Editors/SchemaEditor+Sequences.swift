@@ -15,7 +15,8 @@ extension SchemaEditor {
 
   func makeSequence(_ name: String, in schema: OID, _ options: [Syntax.Option]) throws -> SequenceDescriptor {
     var sequence = SequenceDescriptor(
-      oid: try allocateOID(), schema: schema, name: name, owner: session.user, counter: try allocateStorageID())
+      oid: try allocateOID(in: schema), schema: schema, name: name, owner: session.user,
+      counter: try allocateStorageID(in: schema))
     try apply(options, to: &sequence, isNew: true)
     return sequence
   }
@@ -30,7 +31,7 @@ extension SchemaEditor {
     try apply(options, to: &sequence, isNew: false)
     if options.contains(where: { $0.name == "restart" }) {
       try write(.claim(sequence.counter), nil)
-      sequence.counter = try allocateStorageID()
+      sequence.counter = try allocateStorageID(in: sequence.schema)
     } else {
       try checkBounds(of: Sequences.read(sequence, releasesReserve: true, session).value, "current", in: sequence)
     }

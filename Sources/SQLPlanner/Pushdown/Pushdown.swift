@@ -1,3 +1,4 @@
+import FSSQLCatalog
 import FSSQLTypes
 import FSTables
 
@@ -111,7 +112,7 @@ struct PushdownPlanner {
 extension Scan {
   /// Whether the scan reads one range, and needs only the values of some columns.
   fileprivate var allowsPushdown: Bool {
-    !returnsStoredRow && !access.isPoint && access.search == nil
+    !returnsStoredRow && !table.oid.isTemporary && !access.isPoint && access.search == nil
       && !access.prefix.contains(where: \.isList) && (access.index?.storage == nil || isIndexOnly)
       && positions.count <= ScanProgram.listMax
       && positions.allSatisfy { table.columns[$0].missingValue?.count ?? 0 <= ScanProgram.cellBytesMax }

@@ -26,7 +26,7 @@ package final class CachedQuery: ResultCollector {
     _ statement: PreparedStatement, _ plan: StatementPlan, parameters: [Datum], _ session: SessionState
   ) -> CachedQuery? {
     guard plan.isCacheable, session.settings.current.usesResultCache, case let transaction = session.transaction,
-      !transaction.storage.hasWritten, transaction.droppedNative.isEmpty,
+      !transaction.storage.hasWritten, transaction.droppedNative.isEmpty, session.temporary == nil,
       transaction.storage.isolation != .serializable,
       case let size = parameters.reduce(512 + statement.text.count, { $0 + $1.byteCount }), size <= keyBytesMax
     else { return nil }

@@ -87,7 +87,7 @@ package final class Sequences {
   }
 
   private func take(from sequence: Resolved, expecting expected: Int, _ session: SessionState) throws -> Int64 {
-    try session.checkWritable("nextval()")
+    if !sequence.descriptor.oid.isTemporary { try session.checkWritable("nextval()") }
     let counter = sequence.descriptor.counter
     var stock = cached.removeValue(forKey: counter) ?? (SequenceValues(after: nil, count: 0), sequence.rule)
     if stock.values.count == 0 {
@@ -168,7 +168,7 @@ package final class Sequences {
 
   /// Implements `setval`. Writing the row also ends the leader's reserve.
   package func set(_ oid: OID, to value: Int64, isUsed: Bool, _ session: SessionState) throws {
-    try session.checkWritable("setval()")
+    if !oid.isTemporary { try session.checkWritable("setval()") }
     let resolved = try resolve(oid, session)
     let sequence = resolved.descriptor
     try session.access.require(anyOf: .update, on: session.securable(.sequence(sequence)))

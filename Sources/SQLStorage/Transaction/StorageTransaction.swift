@@ -20,6 +20,8 @@ package protocol StorageSession: WorkCounter {
   var local: (any LocalSession)? { get }
   /// The way to the lane for a session that is not on it. It is nil under the same further conditions as `local`.
   var lane: (any SessionLane)? { get }
+  /// Whether `send` also serves temporary tables, and so has to see all savepoints and commands.
+  var hasTemporaryRows: Bool { get }
 
   /// Sends a request with the current statement's time limits, and waits for the reply.
   func send(_ request: SessionRequest) -> SessionReply
@@ -250,7 +252,9 @@ package final class StorageTransaction {
   }
 
   /// Executes a call that `LocalWrites.apply` accepts, now or with the next request.
-  func applyOrDefer(_ call: SessionCall) { if directWrites?.apply(call, in: slot) != true { deferred.append(call) } }
+  func applyOrDefer(_ call: SessionCall) {
+    if session.hasTemporaryRows || directWrites?.apply(call, in: slot) != true { deferred.append(call) }
+  }
 
   /// Executes calls after the deferred ones, and returns their results.
   @discardableResult

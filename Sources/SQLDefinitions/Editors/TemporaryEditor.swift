@@ -1,0 +1,73 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Creates and empties the session's temporary schema. The objects in it have the same editors as all others.
+package struct TemporaryEditor {
+  private let editor: SchemaEditor
+  private var session: SessionState { editor.session }
+
+  package init(_ editor: SchemaEditor) { self.editor = editor }
+
+  /// Whether a new object with this name belongs in the temporary schema, which need not exist yet.
+  func isTarget(of name: Syntax.Name) -> Bool {
+    let catalog = editor.names.catalog
+    let alias = SchemaDescriptor.temporaryAlias
+    let schema = name.schema ?? session.usableSearchPath.first { $0 == alias || catalog.schema(named: $0) != nil }
+    return schema == alias || schema.flatMap(catalog.schema(named:))?.oid == .temporarySchema
+  }
+
+  /// Creates the schema unless it exists. Throws 42501 unless the current role may create temporary objects.
+  func prepareSchema() throws {
+    let database = Securable(editor.transaction.database)
+    try session.access.require("permission denied to create temporary tables in database \"\(database.name)\"") {
+      $0.privileges(on: database).contains(.temporary)
+    }
+    guard editor.names.catalog.schema(.temporarySchema) == nil else { return }
+    if session.temporary == nil {
+      session.temporary = TemporarySchema(session) { oids, session in
+        try ObjectDropper(SchemaEditor(session), cascades: true, isSilent: true).remove(oids)
+      }
+    }
+    let name = "\(SchemaDescriptor.temporaryAlias)_\(session.processID)"
+    try editor.save(.schema(SchemaDescriptor(oid: .temporarySchema, name: name)))
+    try editor.refresh()
+  }
+
+  /// Returns the first of `count` consecutive OIDs. Throws 54000.
+  func allocateOID(count: Int) throws -> OID {
+    guard session.temporaryOIDs.count >= count else {
+      throw SQLError(
+        .programLimitExceeded, "the session has created too many temporary objects", hint: "Open a new connection.")
+    }
+    defer { session.temporaryOIDs.removeFirst(count) }
+    return session.temporaryOIDs.lowerBound
+  }
+
+  /// Implements DISCARD TEMP. Nothing outside the schema depends on its objects, so their rows are simply deleted.
+  package func discard() throws {
+    try editor.refresh()
+    for key in session.temporary?.keys() ?? [] { try editor.write(key, nil) }
+    try editor.refresh()
+  }
+
+  /// Whether a CONCURRENTLY clause concerns a temporary table. It is then ignored, since that table has no other writers.
+  package func ignoresConcurrency(of definition: Syntax.Definition) throws -> Bool {
+    guard session.temporary != nil else { return false }
+    switch definition {
+    case .createIndex(_, let table, _, _): return try editor.names.find(table)?.identity.oid.isTemporary == true
+    case .reindex(let object, _): return try editor.names.find(object.name)?.identity.oid.isTemporary == true
+    default: return false
+    }
+  }
+
+  /// Returns the name of a new view, which is temporary if it uses a temporary relation. Throws 42P16.
+  func name(ofView name: Syntax.Name, using dependencies: [OID]) throws -> Syntax.Name {
+    guard dependencies.contains(where: { $0.isTemporary && editor.names.catalog.relation($0) != nil }),
+      !isTarget(of: name)
+    else { return name }
+    session.notify("view \"\(name.name)\" will be a temporary view")
+    return try name.inTemporarySchema()
+  }
+}
