@@ -24,6 +24,8 @@ package enum WireInput {
   case stopping
   /// The session should call `changeLane` when it is next idle.
   case moveProposed
+  /// Notifications have arrived for the session.
+  case notified
   /// The connection is closed, or the session has to end.
   case closed
 }

@@ -12,6 +12,8 @@ package protocol SessionHost: AnyObject {
   func random() -> UInt64
   /// Asks for `StorageSweeper` to run soon. `SweepQueue` says what it examines.
   func requestSweep()
+  /// Asks for the lane's `NotificationRelay` to poll now, and then for as long as there are listeners.
+  func pollNotifications()
   /// Counts units of work, and leaves the lane once the session has done too many without waiting (`WorkCounter`).
   func charge(work: Int)
   /// Continues on a worker thread until the statement ends.
@@ -36,6 +38,8 @@ extension SessionHost {
   /// The default is for a session that never runs on the lane.
   package var local: (any LocalSession)? { nil }
   package var lane: (any SessionLane)? { nil }
+  /// Without a relay, a listener gets its notifications only when it catches up.
+  package func pollNotifications() {}
 }
 
 package enum Interruption: Sendable {

@@ -71,6 +71,7 @@ package final class SQLEngine: Sendable {
   package let staleStatistics: StaleStatistics
   package let sweeps = SweepQueue()
   let policies = PolicyCache()
+  let listeners = ListenerTable()
   let audit: AuditSink
   package let monitor: StatementMonitor
   /// Distinguishes the row ids of different nodes.

@@ -46,6 +46,7 @@ final class SQLSessions {
   /// Never iterated.
   private var sessionsByProcessID: [Int32: SessionID] = [:]
   private var sweeper: SessionFiber?
+  private var relay: SessionFiber?
   private var nextSweep = Instant.zero
 
   /// Storage whose session died before it could ask for a sweep is found within this time.
@@ -142,6 +143,7 @@ final class SQLSessions {
   private func remove(_ id: SessionID) {
     inbox.put(.sessionClosed(id))
     if sweeper?.id == id { sweeper = nil }
+    if relay?.id == id { relay = nil }
     guard let entry = entries.removeValue(forKey: id) else { return }
     counts[entry.kind.rawValue] -= 1
     sessionsByProcessID[entry.key.processID] = nil
@@ -198,6 +200,20 @@ final class SQLSessions {
   func terminate(_ ids: [SessionID]) { for id in ids { entries[id]?.fiber.terminate(isDisconnected: false) } }
 
   func terminateAll() { for entry in entries.values { entry.fiber.terminate(isDisconnected: false) } }
+
+  // MARK: - Notifications
+
+  /// Makes the relay poll, and starts it if necessary.
+  func pollNotifications() {
+    if relay == nil {
+      relay = try? start(.service, deliver: { _ in }) { fiber, engine, _ in
+        fiber.run(NotificationRelay(engine: engine, host: fiber))
+      }
+    }
+    relay?.signal()
+  }
+
+  func wakeListener(processID: Int32) { sessionsByProcessID[processID].flatMap { entries[$0] }?.fiber.signal() }
 
   // MARK: - Sweeping
 

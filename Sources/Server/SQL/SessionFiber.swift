@@ -119,6 +119,22 @@ final class SessionFiber: @unchecked Sendable {
     }
   }
 
+  /// Runs the lane's relay of notifications until the session has to end. A signal makes it poll at once.
+  func run(_ relay: NotificationRelay) {
+    while !isTerminated {
+      isSignalled = false
+      let listeners = relay.poll()
+      endStatement()
+      for processID in listeners { home.sessions.wakeListener(processID: processID) }
+      if let pause = relay.pause {
+        let end = now + pause
+        while !isSignalled, !isTerminated, wait(until: end) {}
+      } else {
+        _ = waitForSignal()
+      }
+    }
+  }
+
   /// Returns to the lane for good, and releases the client's handler, which holds this object.
   func finish() {
     fiber.move(to: .lane)
@@ -233,6 +249,7 @@ extension SessionFiber: SessionHost {
 
   func rollBack(_ slot: SessionRequest.Slot) { fiber.onLane { node.rollBack(slot) } }
   func requestSweep() { fiber.onLane { home.sessions.sweep() } }
+  func pollNotifications() { fiber.onLane { home.sessions.pollNotifications() } }
 
   func sleep(_ duration: Nanoseconds) {
     let end = now + duration
@@ -290,6 +307,7 @@ extension SessionFiber: WireStream {
       while input.isEmpty, !isTerminated {
         if exchange(&hasStopNotice, with: false) { return .stopping }
         if exchange(&hasMoveNotice, with: false) { return .moveProposed }
+        if exchange(&isSignalled, with: false) { return .notified }
         guard let deadline else {
           fiber.wait()
           continue
