@@ -68,7 +68,9 @@ final class SQLConnection {
     do {
       session =
         try session
-        ?? Session(engine: engine, host: self, client: self, user: user, database: nil, parameters: [], processID: 1)
+        ?? Session(
+          engine: engine, host: self, client: self, user: user, database: nil, parameters: [],
+          processID: Int32(id.rawValue))
       rows = []
       try session?.query(Array(text.utf8))
       try session?.sync()
@@ -92,6 +94,19 @@ final class SQLConnection {
 
   /// Runs a query whose last statement returns an integer. The result is 0 if there is no row.
   func number(_ text: String) throws(SQLError) -> Int { try query(text).first.flatMap { Int($0[0]) } ?? 0 }
+
+  /// Returns the notifications that have arrived. Unless the session `catchesUp` itself, it first polls as its lane's relay would.
+  func receiveNotifications(catchesUp: Bool) throws(SQLError) -> [(channel: String, payload: String)] {
+    defer { leaveLane() }
+    if !catchesUp { _ = NotificationRelay(engine: engine, host: self).poll() }
+    var received: [(channel: String, payload: String)] = []
+    do {
+      try session?.deliverNotifications(catchesUp: catchesUp) {
+        received.append((String(decoding: $0.channel, as: UTF8.self), String(decoding: $0.payload, as: UTF8.self)))
+      }
+    } catch { throw SQLError(error) }
+    return received
+  }
 
   /// Disconnects, which rolls back an open transaction.
   func close() {

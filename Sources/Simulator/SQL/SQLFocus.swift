@@ -24,6 +24,8 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case access
   /// Advisory locks whose holders are paused and isolated.
   case advisory
+  /// Triggers that write and notify, and their listeners.
+  case triggers
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
@@ -42,6 +44,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .epochs: [EpochWorkload.table]
     case .runs: [RunWorkload.table]
     case .values: [LargeValueWorkload.table]
+    case .triggers: TriggerWorkload.tables
     case .planned: PlannedChangeWorkload.tables
     case .mixed, .tables, .schema, .sequences, .advisory, .access: []
     }

@@ -35,6 +35,7 @@ final class SQLWorkload {
   private(set) lazy var planned = PlannedChangeWorkload(clients)
   private lazy var locks = LockWorkload(clients)
   private lazy var advisoryLocks = AdvisoryLockWorkload(clients)
+  private lazy var triggers = TriggerWorkload(clients)
   private lazy var epochs = EpochWorkload(clients)
   private lazy var runs = RunWorkload(clients, log: log.runs)
   private lazy var largeValues = LargeValueWorkload(clients)
@@ -70,6 +71,7 @@ final class SQLWorkload {
       insert into accounts select id, 0 from generate_series(0, \(Self.accounts - 1)) id on conflict do nothing
       """)
     try snapshots.createSchema(connection)
+    if clients.focus == .triggers { try triggers.createSchema(connection) }
     if clients.focus == .planned { try planned.createSchema(connection) }
   }
 
@@ -89,6 +91,7 @@ final class SQLWorkload {
     case .values: try largeValues.act(connection)
     case .access: try conversions.act(connection)
     case .advisory: try advisoryLocks.act(connection)
+    case .triggers: try triggers.act(connection)
     case .planned: planned.act(connection)
     }
   }
@@ -349,12 +352,14 @@ final class SQLWorkload {
     try conversions.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     log.finalConversions = try conversions.convertedTables(connection)
     try advisoryLocks.checkAtTheEnd(connection)
+    if clients.focus == .triggers { try triggers.checkTables(connection) }
     if clients.focus == .planned { try planned.checkAtTheEnd(connection) }
     let plannedTables = clients.focus == .planned ? PlannedChangeWorkload.tables.count : 0
+    let triggerTables = clients.focus == .triggers ? TriggerWorkload.tables.count : 0
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
     let expected =
       try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + EpochWorkload.storedTables
-      + LargeValueWorkload.storedTables + plannedTables
+      + LargeValueWorkload.storedTables + plannedTables + triggerTables
       + log.finalConversions.count
       + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
