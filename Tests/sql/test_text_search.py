@@ -3,7 +3,6 @@
 import random
 import unittest
 
-import marks
 import postgres
 import reference
 from client import Database
@@ -43,7 +42,6 @@ class TextSearch(unittest.TestCase):
     def setUpClass(cls):
         cls.server = Connection(postgres.connection_string(Database(cls.addClassCleanup).cluster))
 
-    @marks.full
     def test_random_input_gives_the_results_of_postgres(self):
         expected = Connection(reference.start(self.addCleanup))
         for connection in (self.server, expected):
