@@ -11,7 +11,8 @@ extension FunctionTable {
       let methods: [IndexMethod] = [.btree, .hash, .gin, .gist]
       guard let method = methods.first(where: { $0.oid == call[0].int }) else { return .null }
       switch call[1].string.asciiLowercased {
-      case "can_order", "can_unique", "can_multi_col", "can_include": return .bool(method == .btree)
+      case "can_order", "can_unique", "can_include": return .bool(method == .btree)
+      case "can_multi_col": return .bool(method != .hash)
       case "can_exclude": return .bool(false)
       default: return .null
       }

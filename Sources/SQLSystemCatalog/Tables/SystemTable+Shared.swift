@@ -31,8 +31,10 @@ extension SystemTable {
     let policy = try view.policy
     var rows: [Row] = []
     func add(_ object: Securable, _ oid: OID, in list: OID) {
-      let owner = policy.owner(of: object)
       let mentioned: [String] = policy[object.key]?.list?.items.flatMap { [$0.grantee, $0.grantor] } ?? []
+      add(oid, in: list, owner: policy.owner(of: object), mentioned: mentioned)
+    }
+    func add(_ oid: OID, in list: OID, owner: String, mentioned: [String]) {
       for name in Set(mentioned + [owner]).sorted() where name != Role.administratorName {
         guard policy.role(named: name)?.isPredefined == false else { continue }
         rows.append([
@@ -56,6 +58,7 @@ extension SystemTable {
       add(Securable(relation, in: database), relation.identity.oid, in: SystemOID.relation)
     }
     for type in catalog.types { add(Securable(type, in: database), type.oid, in: SystemOID.type) }
+    for addOn in catalog.addOns { add(addOn.oid, in: addOn.kind.list, owner: addOn.owner, mentioned: []) }
     for routine in catalog.routines { add(Securable(routine, in: database), routine.oid, in: SystemOID.routine) }
     return rows
   }
