@@ -45,7 +45,8 @@ package struct MessageWriter {
       for case (let code, let text?) in fields {
         out.append(UInt8(ascii: code))
         // A message can quote a long value.
-        out.append(terminated: text.utf8.count > 8_192 ? String(text.unicodeScalars.prefix(2_048)) + "..." : text, transcoder)
+        out.append(
+          terminated: text.utf8.count > 8_192 ? String(text.unicodeScalars.prefix(2_048)) + "..." : text, transcoder)
       }
       out.append(0)
     }
@@ -61,7 +62,8 @@ package struct MessageWriter {
         out.appendBigEndian(column.column)
         out.appendBigEndian(column.type.baseOID)
         out.appendBigEndian(column.type.length)
-        out.appendBigEndian(column.type.definition == nil ? column.modifier : max(column.modifier, column.type.baseModifier))
+        out.appendBigEndian(
+          column.type.definition == nil ? column.modifier : max(column.modifier, column.type.baseModifier))
         out.appendBigEndian(Int16(formats.isBinary(position) ? 1 : 0))
       }
     }

@@ -56,7 +56,9 @@ package struct NameResolver {
 
   /// Returns the name of a type, with the schema if that is necessary.
   package func displayName(_ type: SQLType, modifier: Int32) -> String {
-    guard let definition = type.definition else { return qualifier(for: type.provider) + type.displayName(modifier: modifier) }
+    guard let definition = type.definition else {
+      return qualifier(for: type.provider) + type.displayName(modifier: modifier)
+    }
     let name = isVisible(definition) ? Quoting.identifier(definition.name) : definition.qualifiedName
     return name + (type.isArrayOfDefinition ? "[]" : "")
   }
@@ -143,8 +145,9 @@ package struct NameResolver {
     case .regnamespace: catalog.schema(oid).map { Quoting.identifier($0.name) }
     case .regconfig, .regdictionary: catalog.addOn(oid).flatMap { $0.kind == type.addOnKind ? displayName($0) : nil }
     case .regtype: catalog.type(oid).map { displayName($0, modifier: -1) }
-    default: catalog.relation(oid).map { displayName($0) }
-      ?? catalog.compositeType(withRelation: oid).flatMap { name(of: $0.oid, as: .regtype) }
+    default:
+      catalog.relation(oid).map { displayName($0) }
+        ?? catalog.compositeType(withRelation: oid).flatMap { name(of: $0.oid, as: .regtype) }
     }
   }
 

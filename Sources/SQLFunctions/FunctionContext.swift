@@ -14,9 +14,42 @@ package protocol FunctionContext: TypeContext {
   var memory: MemoryAccount { get }
   var regularExpressions: RegularExpressionCache { get }
 
+  /// Throws 23502 or 23514 if a value violates the constraints of a domain, not counting those of its underlying type.
+  func check(_ value: Datum, against domain: UserType) throws
+
   func random() -> UInt64
   /// Throws 57014 or 57P01 if the statement has to stop. It counts as work, so it may switch threads (`WorkCounter`).
   func checkInterrupt() throws
   /// Like `checkInterrupt`, for loops whose steps are short. Most calls check nothing.
   func checkInterruptOccasionally() throws
+}
+
+extension FunctionContext {
+  /// Makes a value that has the representation of a type into a value of that type, which may be null. Applies the modifiers and
+  /// constraints of all domains in the type, from the inside out. Throws 23502 or 23514.
+  package func conform(_ value: Datum, to type: SQLType) throws -> Datum {
+    guard type.hasDomains, let definition = type.definition else { return value }
+    try StackGuard.check()
+    try checkInterruptOccasionally()
+    if let underlying = type.underlying {
+      let fitted = try TypeModifier.apply(
+        underlying.modifier, to: conform(value, to: underlying.type), of: underlying.type, isExplicit: false)
+      try check(fitted, against: definition)
+      return fitted
+    }
+    guard !value.isNull else { return value }
+    if let fields = type.fields {
+      let values = try value.record.values(for: fields)
+      return .record(try Record(fitting: fields) { try conform(values[$0], to: fields[$0].type) })
+    }
+    var array = value.array
+    var bytes = 0
+    for position in array.elements.indices {
+      array.elements[position] = try conform(array.elements[position], to: SQLType(definition))
+      bytes += array.elements[position].byteCount
+      try SQLLimits.checkMemory(bytes)
+    }
+    return .array(array)
+  }
+
 }

@@ -29,7 +29,8 @@ final class BlindPut {
   init?(_ table: RowTable, _ session: SessionState) throws {
     let descriptor = table.descriptor
     guard descriptor.indexes.isEmpty, descriptor.checks.isEmpty, descriptor.foreignKeys.isEmpty,
-      descriptor.referencedBy.isEmpty, descriptor.conversion == nil, !descriptor.columns.contains(where: { $0.type.hasDomains }), descriptor.triggers.isEmpty,
+      descriptor.referencedBy.isEmpty, descriptor.conversion == nil,
+      !descriptor.columns.contains(where: { $0.type.hasDomains }), descriptor.triggers.isEmpty,
       descriptor.generatedPositions.isEmpty,
       let catalog = session.directory.table(named: session.database.catalogName)
     else { return nil }

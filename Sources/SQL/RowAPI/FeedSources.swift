@@ -129,9 +129,7 @@ final class FeedSources {
     guard let row = state.row, let retiredAt = state.version else { return nil }
     let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
     guard retired.table.storage == storage, !retired.table.columns.isEmpty else { return nil }
-    let table = retired.table.resolvingTypes { oid in
-      retired.enums.first { $0.oid == oid }.map { EnumType($0, schemaName: "") }
-    }
+    let table = retired.resolvedTable
     // The table may have got another owner or schema since.
     let current = transaction.catalog.table(table.oid)
     return FeedSource(

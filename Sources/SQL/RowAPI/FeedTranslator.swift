@@ -215,7 +215,7 @@ final class FeedTranslator {
       let view = SystemView(session: session, names: session.cachedNames)
       let described = versions.map { version in
         version.map { stored -> (table: TableDescriptor, scope: TableScope, json: [UInt8]) in
-          let table = stored.resolvingTypes(transaction.stored.enumeration)
+          let table = stored.resolvingTypes(transaction.stored.userType)
           return (
             table, TableScope(database, schema: transaction.catalog.schema(table.schema)?.name ?? ""),
             TableDefinitions.describe(table, view)

@@ -2,6 +2,7 @@ import FSAPI
 import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLFunctions
 import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
@@ -217,8 +218,9 @@ final class RowTable {
     }
   }
 
-  /// Makes a value fit the length or the precision of a column, as an assignment does.
+  /// Makes a value fit the length, the precision or the domains of a column, as an assignment does.
   private func fitted(_ value: Datum, for position: Int) throws -> Datum {
+    if columns[position].type.hasDomains { return try session.statement.conform(value, to: columns[position].type) }
     let modifier = columns[position].modifier
     guard modifier >= 0, !value.isNull else { return value }
     return try TypeModifier.apply(modifier, to: value, of: columns[position].type, isExplicit: false)
@@ -341,7 +343,7 @@ extension SQLType {
     case .timestamp, .timestamptz: .timestamp
     case .uuid: .uuid
     case .json, .jsonb: .json
-    default: element == nil ? .text : .json
+    default: element == nil && !isComposite ? .text : .json
     }
   }
 }

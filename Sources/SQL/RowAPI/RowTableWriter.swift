@@ -30,7 +30,9 @@ final class RowTableWriter {
     checker = ConstraintChecker(rules, Evaluator(context))
     interceptor = try RowInterceptor(rules, writer, context, session)
     columns = table.columns
-    defaulted = table.columns.indices.filter { table.columns[$0].defaultValue != nil || table.columns[$0].type.isDomain }
+    defaulted = table.columns.indices.filter {
+      table.columns[$0].defaultValue != nil || table.columns[$0].type.isDomain
+    }
     defaults = defaulted.map { _ in nil }
   }
 

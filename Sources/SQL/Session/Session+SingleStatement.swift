@@ -6,8 +6,8 @@ package enum UntypedParameter: Equatable, Sendable {
   case null
   /// The text form of a value.
   case text([UInt8])
-  /// A JSON value. It is passed unchanged to a `json` or `jsonb` parameter. Otherwise a string stands for its contents, and an
-  /// array for an SQL array.
+  /// A JSON value. It is passed unchanged to a `json` or `jsonb` parameter. Otherwise a string stands for its contents, an
+  /// array for an SQL array, and an object for a composite value.
   case json([UInt8])
 
   func text(as type: SQLType) throws -> [UInt8]? {
@@ -16,18 +16,49 @@ package enum UntypedParameter: Equatable, Sendable {
     case .text(let text): return text
     case .json(let text):
       guard type != .json, type != .jsonb else { return text }
-      let document = try JSONDocument(text)
-      guard let element = type.element, case .array(let elements) = document.content else {
-        return document.unquoted.isNull ? nil : document.unquoted.bytes
-      }
-      let values = elements.map { element == .json || element == .jsonb ? .bytes(Array($0.text)) : $0.unquoted }
-      let quoted = values.map { value -> [UInt8] in
-        value.isNull
-          ? Array("NULL".utf8)
-          : [0x22] + value.bytes.flatMap { $0.is("\"") || $0.is("\\") ? [0x5C, $0] : [$0] } + [0x22]
-      }
-      return Array("{".utf8) + quoted.joined(separator: ",".utf8) + "}".utf8
+      return try Self.text(of: JSONDocument(text), as: type)
     }
+  }
+
+  private static func text(of document: JSONDocument, as type: SQLType) throws -> [UInt8]? {
+    try StackGuard.check()
+    guard type != .json, type != .jsonb else { return Array(document.text) }
+    var out: [UInt8] = []
+    if let element = type.element, case .array(let items) = document.content {
+      for item in items {
+        if !out.isEmpty { out.append(",") }
+        if case .array = item.content, element != .json, element != .jsonb, element.element == nil {
+          out += try text(of: item, as: type) ?? []
+        } else {
+          try append(text(of: item, as: element), null: "NULL", to: &out)
+        }
+      }
+      return [UInt8(ascii: "{")] + out + [UInt8(ascii: "}")]
+    }
+    guard let fields = type.fields, case .object(let members) = document.content else {
+      return document.unquoted.isNull ? nil : document.unquoted.bytes
+    }
+    for member in members where !fields.contains(where: { $0.name.utf8.elementsEqual(member.key) }) {
+      throw SQLError(
+        .invalidTextRepresentation, "type \(type.displayName) has no field \"\(String(utf8: member.key))\"")
+    }
+    for (position, field) in fields.enumerated() {
+      if position > 0 { out.append(",") }
+      guard let member = document[key: Array(field.name.utf8)], !member.unquoted.isNull else { continue }
+      try append(text(of: member, as: field.type), null: "", to: &out)
+    }
+    return [UInt8(ascii: "(")] + out + [UInt8(ascii: ")")]
+  }
+
+  private static func append(_ item: [UInt8]?, null: String, to out: inout [UInt8]) throws {
+    guard let item else { return out.append(null) }
+    out.append("\"")
+    for byte in item {
+      if byte.is("\"") || byte.is("\\") { out.append("\\") }
+      out.append(byte)
+    }
+    out.append("\"")
+    try SQLLimits.checkLength(out.count)
   }
 }
 

@@ -160,7 +160,9 @@ package struct AccessList: Codable, Equatable, Sendable {
     // The default privileges of one schema are only additions to those of all schemas.
     let own = Item(grantee: owner, grantor: owner, privileges: defaultsSchema ?? 0 == 0 ? kind.privileges : [])
     let everyone = Item(grantee: Item.everyone, grantor: owner, privileges: object.publicPrivileges)
-    items = (kind == .database || kind == .type || kind == .function ? [everyone, own] : [own, everyone]).filter { !$0.privileges.isEmpty }
+    items = (kind == .database || kind == .type || kind == .function ? [everyone, own] : [own, everyone]).filter {
+      !$0.privileges.isEmpty
+    }
   }
 
   package mutating func add(_ item: Item) {

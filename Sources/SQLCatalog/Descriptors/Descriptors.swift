@@ -340,7 +340,9 @@ package indirect enum CatalogEntry: Sendable {
 }
 
 extension CatalogEntry: Codable {
-  private enum Kind: CodingKey { case database, schema, table, sequence, view, routine, enumeration, type, addOn, statistics }
+  private enum Kind: CodingKey {
+    case database, schema, table, sequence, view, routine, enumeration, type, addOn, statistics
+  }
 
   /// Throws XX001 unless the entry has the properties on which the executor relies.
   package init(from decoder: any Decoder) throws {

@@ -62,7 +62,9 @@ package struct CatalogConflicts {
   }
 
   private func checkIsEmpty(_ schema: SchemaDescriptor) throws {
-    let groups: [ObjectGroup] = [.relations(in: schema.oid), .routines(in: schema.oid), .addOns(in: schema.oid), .types(in: schema.oid)]
+    let groups: [ObjectGroup] = [
+      .relations(in: schema.oid), .routines(in: schema.oid), .addOns(in: schema.oid), .types(in: schema.oid),
+    ]
     guard let added = remaining(groups.flatMap(latest.stored.index.members)).first else { return }
     throw Self.conflict("Another transaction has added \(Self.describe(added)) to schema \"\(schema.name)\".")
   }
@@ -79,7 +81,9 @@ package struct CatalogConflicts {
             "Another transaction has created or changed \(Self.describe(dependent)), which depends on a changed object."
           )
         }
-        if dependent.view != nil || dependent.usedTypes.contains(where: { $0.dependency == oid }) { waiting.append(dependent.oid) }
+        if dependent.view != nil || dependent.usedTypes.contains(where: { $0.dependency == oid }) {
+          waiting.append(dependent.oid)
+        }
       }
     }
   }

@@ -39,7 +39,8 @@ final class CatalogObject: Sendable {
       view.columns = view.columns.map { column in column.resolvingType(others.userType) }
       relations = [.view(view)]
     case .sequence(let sequence): relations = [.sequence(sequence)]
-    case .enumeration(let stored): type = UserType(EnumType(stored, schemaName: others[stored.schema]?.schema?.name ?? ""))
+    case .enumeration(let stored):
+      type = UserType(EnumType(stored, schemaName: others[stored.schema]?.schema?.name ?? ""))
     case .type(let stored):
       let resolved = stored.resolvingTypes(others.userType)
       type = UserType(resolved, schemaName: others[stored.schema]?.schema?.name ?? "")
@@ -76,7 +77,8 @@ final class CatalogObject: Sendable {
 
   /// The OIDs of a table's indexes and constraints, or of a domain's constraints.
   var parts: [OID] {
-    let own: [OID] = table.map { $0.allIndexes.map(\.oid) + $0.constraintOIDs } ?? typeDescriptor?.checks.map(\.oid) ?? []
+    let own: [OID] =
+      table.map { $0.allIndexes.map(\.oid) + $0.constraintOIDs } ?? typeDescriptor?.checks.map(\.oid) ?? []
     return own + triggers.map { $0.oid }
   }
 

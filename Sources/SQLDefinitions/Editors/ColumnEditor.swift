@@ -52,7 +52,8 @@ struct ColumnEditor {
 
   func descriptor(named name: String, _ syntax: Syntax.TypeName, id: UInt16) throws -> ColumnDescriptor {
     let (type, modifier) = try Binder(session.statement, names: editor.names).resolve(syntax)
-    return ColumnDescriptor(id: id, name: name, type: type, modifier: modifier, collation: try collation(syntax.collation, for: type))
+    return ColumnDescriptor(
+      id: id, name: name, type: type, modifier: modifier, collation: try collation(syntax.collation, for: type))
   }
 
   /// Returns what is stored for a column's COLLATE clause. Throws 42804 if the type is not text.
@@ -104,7 +105,9 @@ struct ColumnEditor {
     for (position, column) in added {
       let isSerial = Self.serialType(column.type) != nil
       guard isSerial || column.identity != nil else { continue }
-      guard column.defaultValue == nil, column.generation == nil, column.isNotNull != false, !isSerial || column.identity == nil else {
+      guard column.defaultValue == nil, column.generation == nil, column.isNotNull != false,
+        !isSerial || column.identity == nil
+      else {
         throw SQLError(
           .syntaxError, "conflicting declarations for column \"\(column.name.name)\" of table \"\(table.name)\"")
       }
@@ -221,7 +224,8 @@ struct ColumnEditor {
         editor.qualifiedName(sequence), options.filter { $0.name != "generated" }, ifExists: false)
     case .dropExpression(let ifExists):
       guard column.generation != nil else {
-        return try editor.skip(SQLError(.objectNotInPrerequisiteState, "\(place) is not a stored generated column"), if: ifExists)
+        return try editor.skip(
+          SQLError(.objectNotInPrerequisiteState, "\(place) is not a stored generated column"), if: ifExists)
       }
       table.columns[position].generation = nil
     case .dropIdentity(let ifExists):
@@ -299,7 +303,8 @@ struct ColumnEditor {
     }
   }
 
-  private static func checkTypeCanChange(of column: ColumnDescriptor, in table: TableDescriptor, hasUsing: Bool) throws {
+  private static func checkTypeCanChange(of column: ColumnDescriptor, in table: TableDescriptor, hasUsing: Bool) throws
+  {
     if hasUsing, column.generation != nil {
       throw SQLError(.invalidColumnDefinition, "cannot specify USING when altering type of generated column")
     }
@@ -395,10 +400,13 @@ struct ColumnEditor {
     _ = try binder.assign(value, to: column)
     if value.type == .unknown || value.type == .record && column.type.isComposite {
       value =
-        try binder.coerce(value, to: column.type.base, modifier: column.type == .interval ? column.modifier : -1, in: .assignment) ?? value
+        try binder.coerce(
+          value, to: column.type.base, modifier: column.type == .interval ? column.modifier : -1, in: .assignment)
+        ?? value
     }
     // PostgreSQL stores a null default only if it still has to be converted to the column's type or length.
-    let isConverted = column.type.isDomain || value.type != column.type || column.modifier >= 0 && value.modifier != column.modifier
+    let isConverted =
+      column.type.isDomain || value.type != column.type || column.modifier >= 0 && value.modifier != column.modifier
     guard value.constant?.isNull != true || isConverted else { return }
     column.defaultValue = try binder.stored(value)
     try editor.depend(on: column.defaultValue?.objects ?? [])

@@ -12,7 +12,8 @@ struct EnumEditor {
     let schema = try TypeEditor(editor).claim(name)
     // The second OID belongs to the array type.
     var type = EnumDescriptor(
-      oid: try editor.allocateOID(count: 2, in: schema.oid), schema: schema.oid, name: name.name, owner: editor.session.user)
+      oid: try editor.allocateOID(count: 2, in: schema.oid), schema: schema.oid, name: name.name,
+      owner: editor.session.user)
     for label in labels { try insert(label, at: type.labels.count, into: &type) }
     try TypeEditor(editor).add(.enumeration(type), oid: type.oid)
   }

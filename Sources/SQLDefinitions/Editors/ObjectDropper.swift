@@ -25,7 +25,9 @@ struct ObjectDropper {
       if kind == .schema {
         try editor.lockSchema(name.name, ifExists: ifExists).map(dropSchema)
       } else if kind.isType {
-        if let type = try TypeEditor(editor).lock(name, kind: kind, toDrop: true, ifExists: ifExists) { oids.append(type.oid) }
+        if let type = try TypeEditor(editor).lock(name, kind: kind, toDrop: true, ifExists: ifExists) {
+          oids.append(type.oid)
+        }
       } else if let relation = try editor.lockRelation(name, for: .drop) {
         guard relation.kind == kind else { throw SQLError.wrongKind(name, kind) }
         if case .index(let index, let table) = relation {
@@ -94,7 +96,9 @@ struct ObjectDropper {
     for oid in oids {
       try catalog.relation(oid).map { try ObjectAccess(editor.session).dropped(editor.session.securable($0)) }
       try catalog.routine(oid).map { try ObjectAccess(editor.session).dropped(RoutineEditor(editor).securable($0)) }
-      try catalog.type(oid)?.definition.map { try ObjectAccess(editor.session).dropped(TypeEditor(editor).securable($0)) }
+      try catalog.type(oid)?.definition.map {
+        try ObjectAccess(editor.session).dropped(TypeEditor(editor).securable($0))
+      }
       switch catalog.relation(oid) {
       case .table(let table)? where table.native != nil:
         editor.transaction.droppedNative.append(table.name)
@@ -122,7 +126,9 @@ struct ObjectDropper {
     for type in catalog.types(using: oid) where !dropped.contains(type.oid) {
       try TypeEditor(editor).removeUses(of: oid, from: type) { try cascade(to: $0, from: object) }
     }
-    if let relation = catalog.relation(oid) { try editor.transaction.triggers.checkHasNoEvents(relation, command: "DROP") }
+    if let relation = catalog.relation(oid) {
+      try editor.transaction.triggers.checkHasNoEvents(relation, command: "DROP")
+    }
     for relation in catalog.relations(withTriggersUsing: oid) where !dropped.contains(relation.identity.oid) {
       try TriggerEditor(editor).removeTriggers(of: relation.identity.oid) { trigger in
         guard trigger.usedObjects.contains(oid) else { return false }
@@ -137,7 +143,8 @@ struct ObjectDropper {
         try cascade(to: "constraint \(key.name) on table \(table.name)", from: object)
         try dropForeignKey(key.oid, of: table.oid)
       }
-      for column in table.columns where column.generation?.objects.contains(oid) == true || column.type.dependency == oid {
+      for column in table.columns
+      where column.generation?.objects.contains(oid) == true || column.type.dependency == oid {
         try cascade(to: "column \(column.name) of table \(table.name)", from: object)
         try dropColumn(column.name, of: table.oid, ifExists: true)
       }

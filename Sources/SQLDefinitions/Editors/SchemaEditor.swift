@@ -52,7 +52,8 @@ package struct SchemaEditor {
     case .alterTable(let name, let changes, let ifExists):
       let lock = SchemaLock(for: changes, hasOldSnapshot: transaction.storage.isolation != .readCommitted)
       try TableEditor(locking(lock)).alter(name, changes, ifExists: ifExists)
-    case .createWithHints(let creation, let name, let hints): return try HintEditor(self).create(creation, named: name, hints)
+    case .createWithHints(let creation, let name, let hints):
+      return try HintEditor(self).create(creation, named: name, hints)
     case .alterHints(let object, let hints):
       try HintEditor(locking(.besideWriters(removesStorage: false))).alter(object, hints)
     case .truncate(let names, let restartsIdentity, let cascades):
@@ -171,7 +172,11 @@ package struct SchemaEditor {
     guard !objects.isEmpty else { return }
     try lock(objects.map { .object($0) }, SessionLock(.accessShare))
     let others = objects.filter { names.catalog.addOn($0) == nil }
-    guard others.allSatisfy({ names.catalog.relation($0) != nil || names.catalog.routine($0) != nil || names.catalog.type($0) != nil }) else {
+    guard
+      others.allSatisfy({
+        names.catalog.relation($0) != nil || names.catalog.routine($0) != nil || names.catalog.type($0) != nil
+      })
+    else {
       throw SQLError.droppedConcurrently
     }
   }

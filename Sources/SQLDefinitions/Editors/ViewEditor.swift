@@ -9,7 +9,8 @@ struct ViewEditor {
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
-  func create(_ name: Syntax.Name, columns: [String], text: String, _ checkOption: CheckOption?, replaces: Bool) throws {
+  func create(_ name: Syntax.Name, columns: [String], text: String, _ checkOption: CheckOption?, replaces: Bool) throws
+  {
     // The query is bound again once nothing that it uses can change.
     let dependencies = try define(columns: columns, text: text).references.map(\.oid)
     let name = try TemporaryEditor(editor).name(ofView: name, using: dependencies)
@@ -101,7 +102,8 @@ struct ViewEditor {
 
   private func checkReplacement(of old: [ColumnDescriptor], by new: [ColumnDescriptor]) throws {
     guard new.count >= old.count else { throw SQLError(.invalidTableDefinition, "cannot drop columns from view") }
-    for (old, new) in zip(old, new) where old.name != new.name || old.type.oid != new.type.oid || old.modifier != new.modifier {
+    for (old, new) in zip(old, new)
+    where old.name != new.name || old.type.oid != new.type.oid || old.modifier != new.modifier {
       throw SQLError(
         .invalidTableDefinition,
         "cannot change \(old.name == new.name ? "data type" : "name") of view column \"\(old.name)\"")

@@ -172,7 +172,9 @@ extension EnumDescriptor: RestorableObject {
 extension TypeDescriptor: RestorableObject {
   var entry: CatalogEntry { .type(self) }
   var noun: String { kind == .domain ? "domain" : "type" }
-  var definedOIDs: [Range<OID>] { [oid..<oid + Self.oidCount] + checks.map { (check: CheckDescriptor) -> Range<OID> in check.oid..<check.oid + 1 } }
+  var definedOIDs: [Range<OID>] {
+    [oid..<oid + Self.oidCount] + checks.map { (check: CheckDescriptor) -> Range<OID> in check.oid..<check.oid + 1 }
+  }
   var asDependency: TypeDescriptor? { self }
 
   mutating func mapOIDs(_ map: (OID) -> OID) {
@@ -186,7 +188,8 @@ extension TypeDescriptor: RestorableObject {
 
   /// The restored rows are neither converted nor checked. So the live type may only have gained attributes or lost constraints.
   func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)] {
-    guard let other = live.declaredType(named: name, in: schema).flatMap({ live.typeDescriptor($0.oid) }), other.kind == kind,
+    guard let other = live.declaredType(named: name, in: schema).flatMap({ live.typeDescriptor($0.oid) }),
+      other.kind == kind,
       columns.exist(in: other.columns, isSame), other.columns.count(where: { $0.id <= lastColumn }) == columns.count,
       other.lastColumn >= lastColumn, zip(columns, other.columns).allSatisfy({ $0.isNotNull || !$1.isNotNull })
     else { return [] }
@@ -254,7 +257,8 @@ extension StoredExpression {
       guard byte.is("\"") || byte.is("'") else { continue }
       let quoted = rest.prefix { $0 != byte }
       rest = rest.dropFirst(quoted.count + 1)
-      let isReference = byte.is("\"") || ["::regclass", "::regconfig", "::regdictionary"].contains { rest.starts(with: $0.utf8) }
+      let isReference =
+        byte.is("\"") || ["::regclass", "::regconfig", "::regdictionary"].contains { rest.starts(with: $0.utf8) }
       if isReference, let oid = OID(String(utf8: quoted)), objects.contains(oid) {
         mapped += String(map(oid)).utf8
       } else {

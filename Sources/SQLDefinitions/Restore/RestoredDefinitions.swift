@@ -91,7 +91,8 @@ final class RestoredDefinitions {
     if let existing = live.schema(named: name) {
       if destination.name.table == nil {
         let relations = live.relations(in: existing.oid).filter { $0.identity.oid < TableDescriptor.firstNativeOID }
-        guard relations.isEmpty, live.routines(in: existing.oid).isEmpty, live.stored.types(in: existing.oid).isEmpty else {
+        guard relations.isEmpty, live.routines(in: existing.oid).isEmpty, live.stored.types(in: existing.oid).isEmpty
+        else {
           throw SQLError.taken("schema", name)
         }
         warnings.append("the empty schema \(name) exists, and keeps its owner and its privileges")
@@ -138,7 +139,9 @@ final class RestoredDefinitions {
       try allocateOIDs(of: dependency)
       added.append(dependency)
       waiting += dependency.mentionedOIDs
-      if BuiltInExtension(oid: oid) != nil { waiting += backup.objects.values.filter { $0.extensionOID == oid }.map { $0.oid } }
+      if BuiltInExtension(oid: oid) != nil {
+        waiting += backup.objects.values.filter { $0.extensionOID == oid }.map { $0.oid }
+      }
     }
     return added
   }
@@ -241,11 +244,15 @@ final class RestoredDefinitions {
   private func claimFreeName(of source: AddOnDescriptor) -> String {
     var addOn = source
     var number = 0
-    while live.addOn(addOn.kind, named: addOn.name, in: addOn.schema) != nil || !claimedNames.insert(addOn.nameKey).inserted {
+    while live.addOn(addOn.kind, named: addOn.name, in: addOn.schema) != nil
+      || !claimedNames.insert(addOn.nameKey).inserted
+    {
       number += 1
       addOn.name = source.name.truncated(toBytes: 63 - String(number).count) + String(number)
     }
-    if number > 0 { warnings.append("\(source.noun) \(source.name) was restored as \(addOn.name), because its name is taken") }
+    if number > 0 {
+      warnings.append("\(source.noun) \(source.name) was restored as \(addOn.name), because its name is taken")
+    }
     if live.schema(addOn.schema) != nil { sharedLocks.append(.object(addOn.schema)) }
     exclusiveLocks.append(addOn.nameKey)
     return addOn.name

@@ -1,3 +1,4 @@
+import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
@@ -17,58 +18,93 @@ final class CompositeNode: ExpressionNode {
     context.environment.charge(work: rows.count * operands.count)
     try evaluateOperands(rows, into: &arguments)
     for row in 0..<rows.count {
-      let value = try combine(arguments.map { $0[row] })
+      let value = try Composites.value(of: expression, operands: arguments.map { $0[row] }, context.environment)
       try context.count(value)
       result.append(value)
     }
   }
+}
 
-  private func combine(_ values: [Datum]) throws -> Datum {
+/// The operations of a `CompositeNode` for one row.
+package enum Composites {
+  package static func value(of expression: Expression, operands values: [Datum], _ context: any FunctionContext) throws
+    -> Datum
+  {
     switch expression.operation {
     case .extremum(let isGreatest):
       return values.reduce(.null) { $0.isNull || !$1.isNull && (isGreatest ? $1 > $0 : $1 < $0) ? $1 : $0 }
-    case .array: return .list(values, of: expression.type.element ?? .text)
+    case .array:
+      let element = expression.type.element ?? .text
+      return expression.stacksArrays
+        ? try SQLArray(stacking: values, of: element).admitted(context) : .list(values, of: element)
     case .row: return .record(try Record(expression.fields, values))
     case .wholeRow: return values[0].isNull ? .null : .record(try Record(expression.fields, Array(values.dropFirst())))
-    case .replaceElement:
-      return try replaceElement(in: values[0], at: values[1], with: values[2], type: expression.type)
+    case .domainCheck: return try context.conform(values[0], to: expression.type)
+    case .replacePart(let steps):
+      guard !values.dropFirst(2).contains(where: { $0.isNull }) else {
+        throw SQLError(.nullValueNotAllowed, "subscript in assignment must not be null")
+      }
+      let assignment = Assignment(part: values[1], anonymousFields: expression.fields, context: context)
+      return try assignment.apply(steps[...], values.dropFirst(2), to: values[0], of: expression.type)
     case _ where values.contains(where: \.isNull): return .null
     case .field(let position):
-      guard values[0].record.fields.element(wrapping: position)?.type == expression.type else {
-        throw SQLError(.datatypeMismatch, "a record does not have the expected fields")
+      let record = values[0].record
+      if let fields = expression.arguments[0].type.fields, fields.element(wrapping: position)?.type == expression.type {
+        return try record.values(for: fields)[position]
       }
-      return values[0].record.values[position]
-    case .element:
-      let array = values[0].array
-      let index = values[1].index
-      return index >= array.lowerBound && index <= array.upperBound ? array.elements[index - array.lowerBound] : .null
-    default:
-      let array = values[0].array
-      let lower = max(values[1].index, array.lowerBound)
-      let upper = min(values[2].index, array.upperBound)
-      return .list(
-        lower > upper ? [] : Array(array.elements[(lower - array.lowerBound)...(upper - array.lowerBound)]),
-        of: array.elementType)
+      guard record.fields.element(wrapping: position)?.type == expression.type else { throw Record.mismatch }
+      return record.values[position]
+    case .element: return values[0].array.element(at: values.dropFirst().map { $0.index })
+    default: return .array(try values[0].array.slice(bounds(values.dropFirst())))
     }
   }
 
-  /// Extends the array with nulls if the subscript lies outside it.
-  private func replaceElement(in value: Datum, at position: Datum, with element: Datum, type: SQLType) throws -> Datum {
-    guard !position.isNull else {
-      throw SQLError(.nullValueNotAllowed, "array subscript in assignment must not be null")
+  private static func bounds(_ values: ArraySlice<Datum>) -> [SQLArray.Bounds] {
+    stride(from: values.startIndex, to: values.endIndex, by: 2).map { (start: Int) -> SQLArray.Bounds in
+      let lower = values[start].index
+      let upper = values[start + 1].index
+      return (lower == Int32.min ? nil : lower, upper == Int32.max ? nil : upper)
     }
-    let index = position.index
-    guard abs(index) < Int32.max else { throw SQLError(.programLimitExceeded, "array subscript is out of range") }
-    guard !value.isNull, !value.array.elements.isEmpty else {
-      return .array(SQLArray([element], of: type.element ?? .text, lowerBound: index))
+  }
+
+  /// Descends to a part of a value, and rebuilds each container on the way back. A null container counts as an empty one.
+  private struct Assignment {
+    let part: Datum
+    /// The fields of the outermost value, if its type is `record`.
+    let anonymousFields: [Field]
+    let context: any FunctionContext
+
+    func apply(_ steps: ArraySlice<Expression.Step>, _ operands: ArraySlice<Datum>, to old: Datum, of type: SQLType)
+      throws
+      -> Datum
+    {
+      guard let step = steps.first else { return part }
+      let element = type.element ?? .text
+      let new: Datum
+      switch step {
+      case .field(let position):
+        let fields = type.fields ?? anonymousFields
+        var values = try (old.isNull ? Record(nullsOf: fields) : old.record).values(for: fields)
+        values[position] = try apply(steps.dropFirst(), operands, to: values[position], of: fields[position].type)
+        new = .record(try Record(fields, values))
+      case .element(let count) where type == .jsonb:
+        new = try JSONB.assigning(
+          part.isNull ? .null : part.jsonb, at: operands.prefix(count), in: old.isNull ? nil : old.jsonb
+        )
+        .checked()
+      case .element(let count):
+        var array = old.isNull ? SQLArray([], of: element) : old.array
+        let subscripts = operands.prefix(count).map { $0.index }
+        let inner = try apply(
+          steps.dropFirst(), operands.dropFirst(count), to: array.element(at: subscripts), of: element)
+        try array.setElement(at: subscripts, to: inner)
+        new = try array.admitted(context)
+      case .slice(let count):
+        var array = old.isNull ? SQLArray([], of: element) : old.array
+        if !part.isNull { try array.setSlice(Composites.bounds(operands.prefix(count)), to: part.array.elements) }
+        new = try array.admitted(context)
+      }
+      return type.isDomain ? try context.conform(new, to: type) : new
     }
-    var array = value.array
-    let before = max(array.lowerBound - index, 0)
-    let after = max(index - array.upperBound, 0)
-    try SQLLimits.checkArrayLength(before + array.elements.count + after)
-    array.elements = Array(repeating: .null, count: before) + array.elements + Array(repeating: .null, count: after)
-    array.lowerBound -= before
-    array.elements[index - array.lowerBound] = element
-    return .array(array)
   }
 }

@@ -105,7 +105,7 @@ final class ExpressionCompiler {
     case .arrayComparison(let function, let isAll):
       let types = [arguments[0].type, arguments[1].type.element ?? .text]
       return ArrayComparisonNode(ListComparison(function, isAll: isAll, types: types), operands, context)
-    case .extremum, .array, .row, .wholeRow, .field, .element, .slice, .replaceElement:
+    case .extremum, .array, .row, .wholeRow, .field, .element, .slice, .replacePart, .domainCheck:
       return CompositeNode(expression, operands, context)
     case .constant, .parameter, .column, .keyword, .rowComparison, .subquery:
       preconditionFailure("the caller compiles these operations")
@@ -119,7 +119,7 @@ final class ExpressionCompiler {
     let query = try plans.compile(subquery)
     guard let test = expression.arguments.first else {
       return SubqueryNode(
-        try SubqueryCall(query, from: input, plans), elementType: expression.type.element ?? .text, context)
+        try SubqueryCall(query, from: input, plans), itemType: subquery.itemType, context)
     }
     let rows = VectorSet(subquery.columns)
     let inner = ExpressionCompiler(for: rows, context, plans: plans)

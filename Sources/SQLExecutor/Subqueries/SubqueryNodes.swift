@@ -6,13 +6,13 @@ import FSVectors
 /// EXISTS, a scalar subquery, or ARRAY of a subquery.
 final class SubqueryNode: ExpressionNode {
   private let call: SubqueryCall
-  private let elementType: SQLType
+  private let itemType: SQLType
   /// For a scalar subquery that only returns a column of its hash table: that column.
   private let tableColumn: Vector?
 
-  init(_ call: SubqueryCall, elementType: SQLType, _ context: ExecutionContext) {
+  init(_ call: SubqueryCall, itemType: SQLType, _ context: ExecutionContext) {
     self.call = call
-    self.elementType = elementType
+    self.itemType = itemType
     tableColumn = call.query.root.output.columnVectors.first.flatMap { call.wholeTable?.tableVector(for: $0) }
     super.init([], context)
   }
@@ -25,7 +25,7 @@ final class SubqueryNode: ExpressionNode {
       case .exists: result.append(.bool(found.rows.count > 0))
       case .scalar: result.append(found.rows.vectors.first?.first ?? .null)
       case .array:
-        let array = try SQLArray([], of: elementType).with(found.rows.vectors.first ?? [])
+        let array = try SQLArray.collecting(found.rows.vectors.first ?? [], of: itemType, context.environment)
         try context.count(array)
         result.append(array)
       case .any, .all: preconditionFailure("a subquery with a test has a node of another class")

@@ -32,7 +32,9 @@ extension FunctionTable {
     add("array_length", [.anyArray, .int4], .int4) { Self.dimension($0).map { Datum.integer($0.count) } ?? .null }
     add("array_lower", [.anyArray, .int4], .int4) { Self.dimension($0).map { Datum.integer($0.lowerBound) } ?? .null }
     add("array_upper", [.anyArray, .int4], .int4) { Self.dimension($0).map { Datum.integer($0.upperBound) } ?? .null }
-    add("array_ndims", [.anyArray], .int4) { $0[0].array.elements.isEmpty ? .null : .integer($0[0].array.dimensions.count) }
+    add("array_ndims", [.anyArray], .int4) {
+      $0[0].array.elements.isEmpty ? .null : .integer($0[0].array.dimensions.count)
+    }
     add("array_dims", [.anyArray], .text) { call in
       let dimensions = call[0].array.dimensions
       return dimensions.isEmpty ? .null : .text(dimensions.map { $0.text }.joined())
@@ -86,11 +88,14 @@ extension FunctionTable {
       return list.array.elements.map { $0.index }
     }
     let lowerBounds = lists.count > 1 ? lists[1] : lists[0].map { _ in 1 }
-    guard lowerBounds.count == lists[0].count else { throw SQLError(.arraySubscriptError, "wrong number of array subscripts") }
+    guard lowerBounds.count == lists[0].count else {
+      throw SQLError(.arraySubscriptError, "wrong number of array subscripts")
+    }
     let dimensions = zip(lists[0], lowerBounds).map { SQLArray.Dimension(count: $0, lowerBound: $1) }
     let count = try SQLArray.elementCount(dimensions)
     try checkSize(of: call[0], repeated: count)
-    return try SQLArray(Array(repeating: call[0], count: count), of: call.types[0], dimensions: dimensions).admitted(call.context)
+    return try SQLArray(Array(repeating: call[0], count: count), of: call.types[0], dimensions: dimensions).admitted(
+      call.context)
   }
 
   /// Throws 54000 if an array with these copies is too large. They share their storage, so even measuring the array would take

@@ -76,10 +76,14 @@ extension FunctionTable {
     addNavigation(JSONDocument.self)
     addNavigation(JSONB.self)
     for type in [SQLType.json, .jsonb] { addBuilders(type) }
-    add("row_to_json", [.record], .json, .stable) { try .checked(JSONWriter.text($0[0], of: .record, $0.context)) }
-    add("array_to_json", [.anyArray], .json, .stable) {
-      try .checked(JSONWriter.text($0[0], of: $0.types[0], $0.context))
+    for (name, type) in [("row_to_json", SQLType.record), ("array_to_json", SQLType.anyArray)] {
+      add(name, [type, .bool], .json, .stable, optional: 1) { call in
+        var writer = JSONWriter(call.context)
+        try writer.append(call[0], of: call.types[0], separator: call.optional(1)?.isTrue == true ? ",\n " : ",")
+        return try writer.finish()
+      }
     }
+    addJSONRecordFunctions()
     addContainment()
     addModification()
   }
@@ -130,6 +134,11 @@ extension FunctionTable {
       add(type.name + "_build_object", parameters, type, traits, object)
     }
     add(type.name + "_object", [.textArray, .textArray], type, optional: 1) { call in
+      for list in call.values where !list.array.inner.isEmpty {
+        guard call.values.count == 1, list.array.inner.map({ $0.count }) == [2] else {
+          throw SQLError(.arraySubscriptError, "wrong number of array subscripts")
+        }
+      }
       var items = call[0].array.elements
       if let values = call.optional(1)?.array.elements {
         guard values.count == items.count else { throw SQLError(.arraySubscriptError, "mismatched array dimensions") }
@@ -190,6 +199,9 @@ extension FunctionTable {
       return .jsonb(.array(elements))
     }
     @Sendable func edit(_ call: Call, _ edit: JSONB.Edit) throws -> Datum {
+      guard call[1].array.inner.isEmpty else {
+        throw SQLError(.arraySubscriptError, "wrong number of array subscripts")
+      }
       guard !call[0].jsonb.isScalar else { throw SQLError.invalidParameter("cannot change a path in a scalar") }
       // PostgreSQL does not check the path if the document is empty and nothing can be created.
       if edit.addition == nil, call[0].jsonb.isEmptyContainer { return call[0] }

@@ -123,7 +123,9 @@ extension Binder {
 
   package func defaultValue(of column: ColumnDescriptor) throws -> Expression {
     if column.generation != nil { return Expression(.null, type: column.type, modifier: column.modifier) }
-    var value = try (column.defaultValue ?? domainDefault(of: column.type)).map { try bind($0) } ?? Expression(.null, type: .unknown)
+    var value =
+      try (column.defaultValue ?? domainDefault(of: column.type)).map { try bind($0) }
+      ?? Expression(.null, type: .unknown)
     if column.identity != nil { value = Expression(.call(context.nextIdentity), value.arguments, type: .int8) }
     return try assign(value, to: column)
   }
@@ -188,7 +190,10 @@ extension Binder {
   func expand(_ expanded: ViewDescriptor, as alias: String, depth: Int) throws -> (plan: Plan, columns: [ColumnID]) {
     var query = try query(of: expanded, depth: depth)
     guard query.outputs.count == expanded.columns.count else { throw SQLError.invalidCatalog }
-    guard !expanded.oid.isTemporary || zip(expanded.columns, query.outputs).allSatisfy({ $0.type == $1.value.type || $1.value.type == .unknown }) else {
+    guard
+      !expanded.oid.isTemporary
+        || zip(expanded.columns, query.outputs).allSatisfy({ $0.type == $1.value.type || $1.value.type == .unknown })
+    else {
       throw SQLError(
         .objectNotInPrerequisiteState, "another session has changed a column that view \"\(expanded.name)\" uses",
         hint: "Drop the view, and create it again.")

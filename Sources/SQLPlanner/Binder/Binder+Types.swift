@@ -40,7 +40,9 @@ extension Binder {
   }
 
   /// Like `coerce`, but checks no domain.
-  func convert(_ value: Expression, to type: SQLType, modifier: Int32, in castContext: Cast.Context) throws -> Expression? {
+  func convert(_ value: Expression, to type: SQLType, modifier: Int32, in castContext: Cast.Context) throws
+    -> Expression?
+  {
     let value = value.type == .unknown ? try typing(value, as: type, modifier: modifier) : value
     // An explicit cast without a modifier removes the old one.
     if value.type == type, value.modifier == modifier || modifier < 0 && castContext != .explicit { return value }
@@ -74,7 +76,9 @@ extension Binder {
           hasTransientValues || ["now", "today", "tomorrow", "yesterday"].contains { text.contains($0) }
       }
       // The session resolves these names, and a plan has no means to notice that the object is gone.
-      if base == .regrole || base == .regtype || base == .regproc || base == .regprocedure, !literal.isNull { hasTransientValues = true }
+      if base == .regrole || base == .regtype || base == .regproc || base == .regprocedure, !literal.isNull {
+        hasTransientValues = true
+      }
       if isBindingStored, type.hasStoredLiterals, !literal.isNull {
         return Expression(try StoredFormat.parse(TextFormat.hexadecimal(literal.bytes[...]), as: type), type: type)
       }
@@ -83,7 +87,8 @@ extension Binder {
         return Expression(.integer(known.oid), type: type)
       }
       if type.addOnKind != nil, !literal.isNull {
-        return try addOnConstant(literal.bytes, as: type, at: value.location, NamingContext(context: context, names: names))
+        return try addOnConstant(
+          literal.bytes, as: type, at: value.location, NamingContext(context: context, names: names))
       }
       if base.isTextSearch, !literal.isNull { newFunction = base.name + "in" }
       // A name must be resolved in the catalog for which the plan is made.
@@ -113,7 +118,9 @@ extension Binder {
   /// A view is stored as it was written, so every session reads its literals in the standard style.
   private func styleContext(for literal: Datum, as type: SQLType, modifier: Int32) -> any TypeContext {
     let category = (type.element ?? type).category
-    guard category == .dateTime || category == .timespan || type.hasStoredLiterals, context.dateTimeStyle != .standard, !literal.isNull else {
+    guard category == .dateTime || category == .timespan || type.hasStoredLiterals, context.dateTimeStyle != .standard,
+      !literal.isNull
+    else {
       return context
     }
     let standard = StandardStyleContext(context)

@@ -17,6 +17,8 @@ package struct CollationDerivation {
         if !explicit.contains(collation) { explicit.append(collation) }
       } else if let column = input.column ?? input.subquery?.columns.first {
         if let collation = columns[column].collation, !implicit.contains(collation) { implicit.append(collation) }
+      } else if let collation = input.declaredCollation {
+        if !implicit.contains(collation) { implicit.append(collation) }
       } else {
         waiting += input.arguments
       }

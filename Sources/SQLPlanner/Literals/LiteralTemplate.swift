@@ -105,7 +105,8 @@ package final class LiteralTemplate {
       let argument = operation.arguments[0]
       let converted = try Cast.convert(value(of: argument), from: argument.type, to: operation.type, context)
       return try TypeModifier.apply(operation.modifier, to: converted, of: operation.type, isExplicit: isExplicit)
-    case .array: return .list(operation.arguments.map(value), of: operation.type.element ?? .text)
+    case .array where !operation.stacksArrays:
+      return .list(operation.arguments.map(value), of: operation.type.element ?? .text)
     default: return try context.makeConstantEvaluator()(operation.substituting(values))
     }
   }

@@ -15,7 +15,15 @@ package struct DefinitionPrinter {
   package func display(_ stored: StoredExpression, in table: TableDescriptor?, isPretty: Bool = false) throws -> String
   {
     let (expression, deparser) = try bind(stored, in: table, isPretty: isPretty)
-    return try deparser.list(expression.operation == .row ? expression.arguments : [expression])
+    return try deparser.list(expression.isAnonymousRow ? expression.arguments : [expression])
+  }
+
+  /// Returns the condition of a domain's constraint.
+  package func display(_ check: CheckDescriptor, of domain: TypeDescriptor, isPretty: Bool) throws -> String {
+    let (expression, bound) = try bind(check.expression, in: domain.asTable, isPretty: isPretty)
+    var deparser = bound
+    deparser.definitions[0] = "VALUE"
+    return try deparser.text(expression)
   }
 
   /// The key columns and expressions of an index.

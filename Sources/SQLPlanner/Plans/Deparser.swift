@@ -123,7 +123,8 @@ package struct Deparser {
     case .coalesce: return "COALESCE(\(try list(arguments)))"
     case .extremum(let isGreatest): return "\(isGreatest ? "GREATEST" : "LEAST")(\(try list(arguments)))"
     case .array: return "ARRAY[\(try list(arguments))]" + (arguments.isEmpty ? "::" + name(ofType: expression) : "")
-    case .row: return "ROW(\(try list(arguments)))" + (expression.type == .record ? "" : "::" + name(ofType: expression))
+    case .row:
+      return "ROW(\(try list(arguments)))" + (expression.type == .record ? "" : "::" + name(ofType: expression))
     case .wholeRow: return "ROW(\(try list(arguments.dropFirst())))"
     case .field(let position):
       let field = arguments[0].recordFields.element(wrapping: position) ?? Field("f\(position + 1)", .unknown)
@@ -134,7 +135,8 @@ package struct Deparser {
       return array + (try subscripts(of: expression))
     case .replacePart: return "\(try operand(0))[…] := \(try text(arguments[1]))"
     case .arrayComparison(let function, let isAll):
-      return wrapped(5, "\(try operand(0)) \(symbol(of: function)) \(isAll ? "ALL" : "ANY") (\(try text(arguments[1])))")
+      return wrapped(
+        5, "\(try operand(0)) \(symbol(of: function)) \(isAll ? "ALL" : "ANY") (\(try text(arguments[1])))")
     case .subquery: return "(SubPlan)"
     }
   }

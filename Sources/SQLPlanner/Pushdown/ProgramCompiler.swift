@@ -85,7 +85,7 @@ struct ProgramCompiler {
     case .and, .or: return combine(arguments, with: expression.operation == .and ? .and : .or)
     case .not: return compile(arguments[0]).map { emit(.not, $0) }
     case .isNull(let isNegated):
-      guard let test = compile(arguments[0]).map({ emit(.isNull, $0) }) else { return nil }
+      guard !arguments[0].type.isRow, let test = compile(arguments[0]).map({ emit(.isNull, $0) }) else { return nil }
       return isNegated ? emit(.not, test) : test
     case .cast where expression.type == .numeric && expression.modifier < 0 && arguments[0].type.isWholeNumber:
       return compile(arguments[0])
@@ -152,7 +152,7 @@ struct ProgramCompiler {
 extension Expression {
   /// The elements of an array, if their number is known before the statement runs.
   fileprivate var listElements: [Expression]? {
-    if operation == .array { return arguments }
+    if operation == .array { return stacksArrays ? nil : arguments }
     if let literals { return literals.elements(of: self, countMax: ScanProgram.listMax) }
     guard case .array(let array)? = constant else { return nil }
     return array.elements.map { Expression($0, type: array.elementType) }

@@ -128,7 +128,8 @@ struct TableFunctionBinder {
       return Field(column.name, type, modifier: modifier)
     }
     guard let routine else {
-      var result = call
+      // A constructor labels its values with its own fields, so it must keep them.
+      var result = call.fieldValues == nil ? call : Expression(.coalesce, [call], type: .record)
       result.fields = fields
       return binder.populating(result, fields)
     }

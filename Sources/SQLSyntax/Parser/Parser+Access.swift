@@ -138,7 +138,8 @@ extension Parser {
     }
     let areDomains = grant.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_DOMAIN
     if areDomains || grant.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TYPE {
-      return .types(try nodes(grant.n_objects, grant.objects).map { try name(items($0).map(word)) }, areDomains: areDomains)
+      return .types(
+        try nodes(grant.n_objects, grant.objects).map { try name(items($0).map(word)) }, areDomains: areDomains)
     }
     let kind = try securableKind(grant)
     if kind == .database { return .databases(try words(grant.n_objects, grant.objects)) }

@@ -21,7 +21,8 @@ extension Parser {
     case PG_QUERY__NODE__NODE_CREATE_SEQ_STMT:
       let create = node.create_seq_stmt.pointee
       let creation = Syntax.Definition.createSequence(
-        try name(create.sequence), try options(create.n_options, create.options), ifNotExists: create.if_not_exists != 0)
+        try name(create.sequence), try options(create.n_options, create.options), ifNotExists: create.if_not_exists != 0
+      )
       return try hinted(creation, create.sequence)
     case PG_QUERY__NODE__NODE_ALTER_SEQ_STMT:
       let alter = node.alter_seq_stmt.pointee
@@ -159,7 +160,9 @@ extension Parser {
   }
 
   private static func comment(_ comment: PgQuery__CommentStmt) throws -> Syntax.Definition {
-    if comment.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_DOMCONSTRAINT, case let pair = items(comment.object), pair.count == 2 {
+    if comment.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_DOMCONSTRAINT, case let pair = items(comment.object),
+      pair.count == 2
+    {
       let object = try Syntax.Object(kind: .domain, name: name(Self.parts(pair[0])), part: .constraint(word(pair[1])))
       return .comment(object, string(comment.comment))
     }
@@ -209,7 +212,8 @@ extension Parser {
     }
     let hasClause = view.with_check_option != PG_QUERY__VIEW_CHECK_OPTION__NO_CHECK_OPTION
     let clauseStart = hasClause ? tokens.list.lastIndex(where: { $0.kind == PG_QUERY__TOKEN__WITH }) : nil
-    guard let keyword = tokens.first(PG_QUERY__TOKEN__VIEW), tokens.list[keyword - 1].kind != PG_QUERY__TOKEN__RECURSIVE,
+    guard let keyword = tokens.first(PG_QUERY__TOKEN__VIEW),
+      tokens.list[keyword - 1].kind != PG_QUERY__TOKEN__RECURSIVE,
       let start = tokens.first(PG_QUERY__TOKEN__AS, from: tokens.end(ofNameAt: keyword + 1)),
       let last = tokens.list.prefix(clauseStart ?? .max).last
     else { throw unsupported("a recursive view") }
@@ -248,7 +252,8 @@ package struct Tokens {
   /// Returns the names that the tokens of a text would be if they were identifiers. Never iterated.
   package static func identifiers(in source: String) -> Set<String> {
     let text = Array(source.utf8)
-    return Set(Tokens(text).list.flatMap { Quoting.identifiers(in: String(utf8: text[$0.range]), separator: ".") ?? [] })
+    return Set(
+      Tokens(text).list.flatMap { Quoting.identifiers(in: String(utf8: text[$0.range]), separator: ".") ?? [] })
   }
 
   func first(_ kind: PgQuery__Token, from start: Int = 0) -> Int? { list[start...].firstIndex { $0.kind == kind } }

@@ -121,7 +121,8 @@ extension Parser {
     }
     let index = Syntax.Index(
       name: string(item.conname), columns: columns, isUnique: true, nullsAreDistinct: item.nulls_not_distinct == 0,
-      included: try names(item.n_including, item.including), parameters: try storageParameters(nodes(item.n_options, item.options)))
+      included: try names(item.n_including, item.including),
+      parameters: try storageParameters(nodes(item.n_options, item.options)))
     let kind: Syntax.Constraint.Kind =
       switch item.contype {
       case PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY: .primaryKey(index)
@@ -250,7 +251,9 @@ extension Parser {
     try nodes(count, items).map(\.pointee.index_elem.pointee).map { element in
       // The length of a signature only tunes PostgreSQL's GiST.
       for option in try options(element.n_opclassopts, element.opclassopts)
-      where option.name != "siglen" || element.n_opclassopts > 1 || !(1...2_024).contains(Int(option.values.joined()) ?? 0) {
+      where option.name != "siglen" || element.n_opclassopts > 1
+        || !(1...2_024).contains(Int(option.values.joined()) ?? 0)
+      {
         throw SQLError(.invalidParameterValue, "invalid operator class parameter \"\(option.name)\"")
       }
       let collation =
@@ -286,7 +289,8 @@ extension Parser {
       name: string(create.idxname), columns: try indexColumns(create.n_index_params, create.index_params),
       method: method,
       isUnique: create.unique != 0, nullsAreDistinct: create.nulls_not_distinct == 0, included: included,
-      predicate: try optionalExpression(create.where_clause), parameters: try storageParameters(nodes(create.n_options, create.options)))
+      predicate: try optionalExpression(create.where_clause),
+      parameters: try storageParameters(nodes(create.n_options, create.options)))
     return .createIndex(
       index, table: try name(create.relation), isConcurrent: create.concurrent != 0,
       ifNotExists: create.if_not_exists != 0)

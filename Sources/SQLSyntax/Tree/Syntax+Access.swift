@@ -137,7 +137,7 @@ package struct Privileges: OptionSet, Hashable, Codable, Sendable {
   /// Each privilege with its keyword and its letter in an access list, in PostgreSQL's order.
   package static let all: [(privilege: Privileges, name: String, letter: Character)] = [
     (.insert, "INSERT", "a"), (.select, "SELECT", "r"), (.update, "UPDATE", "w"), (.delete, "DELETE", "d"),
-    (.truncate, "TRUNCATE", "D"), (.references, "REFERENCES", "x"), (.trigger, "TRIGGER", "t"), 
+    (.truncate, "TRUNCATE", "D"), (.references, "REFERENCES", "x"), (.trigger, "TRIGGER", "t"),
     (.execute, "EXECUTE", "X"), (.usage, "USAGE", "U"),
     (.create, "CREATE", "C"), (.temporary, "TEMPORARY", "T"), (.connect, "CONNECT", "c"),
   ]

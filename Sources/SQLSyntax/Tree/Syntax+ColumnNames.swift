@@ -5,7 +5,7 @@ extension Syntax.Expression {
     case .column(let parts): return (parts[parts.count - 1], false)
     case .call(let call): return (call.name.name, false)
     case .keyword(let name, _), .field(_, let name?): return (name, false)
-    case .element(let inner, _), .slice(let inner, _, _), .collate(let inner, _): return inner.columnName
+    case .subscripts(let inner, _), .collate(let inner, _): return inner.columnName
     case .cast(let inner, let type): return inner.columnName.flatMap { $0.isWeak ? nil : $0 } ?? (type.name.name, true)
     case .conditional(_, _, let otherwise):
       return otherwise?.columnName.flatMap { $0.isWeak ? nil : $0 } ?? ("case", true)

@@ -26,7 +26,8 @@ enum ImplementedBuiltins {
     let types = SQLType.all.compactMap { PostgresBuiltins.type($0.type.oid) } + nameOnlyTypes
     let referenced = Set(types.flatMap(\.functions) + enumFunctions + operators.map(\.function) + casts.map(\.function))
     let shared = PostgresBuiltins.functions.filter {
-      referenced.contains($0.oid) || FunctionTable.builtIn.implements($0.name, $0.signature)
+      referenced.contains($0.oid) || domainFunctions.contains($0.oid)
+        || FunctionTable.builtIn.implements($0.name, $0.signature)
     }
     return shared.map(representing) + ownFunctions
   }()
@@ -36,6 +37,11 @@ enum ImplementedBuiltins {
     let name = ["typinput": "enum_in", "typoutput": "enum_out", "typreceive": "enum_recv", "typsend": "enum_send"][
       column]
     return name.flatMap { PostgresBuiltins.functions(named: $0).first?.oid } ?? 0
+  }
+
+  /// The input functions of a domain, for text and for the binary format.
+  static let domainFunctions: [OID] = ["domain_in", "domain_recv"].compactMap {
+    PostgresBuiltins.functions(named: $0).first?.oid
   }
 
   /// The functions that only FileStore has. Their OIDs follow PostgreSQL's, and can change between releases.

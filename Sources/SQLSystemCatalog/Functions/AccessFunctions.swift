@@ -8,7 +8,9 @@ import FSSQLTypes
 
 extension FunctionTable {
   mutating func addAccessFunctions() {
-    let grant = [Field("grantor", .oid), Field("grantee", .oid), Field("privilege_type", .text), Field("is_grantable", .bool)]
+    let grant = [
+      Field("grantor", .oid), Field("grantee", .oid), Field("privilege_type", .text), Field("is_grantable", .bool),
+    ]
     addRows("aclexplode", [.textArray], .record, fields: grant) { try $0[0].array.elements.flatMap(Self.explode) }
     for kind in [SecurableKind.table, .sequence, .schema, .database, .type, .function] {
       addInquiry("has_\(kind.rawValue)_privilege") { principal, value, type, request, session in
@@ -31,7 +33,9 @@ extension FunctionTable {
       }
     }
     addInquiry("has_language_privilege") { principal, value, type, request, _ in
-      let language = BuiltInLanguage.allCases.first { type == .oid ? $0.rawValue == value.int : $0.name == value.string }
+      let language = BuiltInLanguage.allCases.first {
+        type == .oid ? $0.rawValue == value.int : $0.name == value.string
+      }
       guard language != nil || type == .oid else {
         throw SQLError(.undefinedObject, "language \"\(value.string)\" does not exist")
       }

@@ -38,7 +38,9 @@ extension FunctionTable {
     }
     add("pg_table_is_visible", [.oid], .bool, .stable) { call in
       let names = try call.session.names()
-      if let type = names.catalog.compositeType(withRelation: call.oid).flatMap({ names.catalog.stored.userType($0.oid) }) {
+      if let type = names.catalog.compositeType(withRelation: call.oid).flatMap({
+        names.catalog.stored.userType($0.oid)
+      }) {
         return .bool(names.isVisible(type))
       }
       return names.catalog.relation(call.oid).map { .bool(names.isVisible($0)) } ?? .null
@@ -88,7 +90,8 @@ extension FunctionTable {
       let owner = try call.view().roleName(call[1]) ?? String(call[1].int)
       let held = Privileges(Privileges.all.filter { privileges.contains($0.letter) }.map(\.privilege))
       let grantees = ["f", "l", "T"].contains(call[0].string) ? [AccessList.Item.everyone, owner] : [owner]
-      return .list(grantees.map { .text(AccessList.Item(grantee: $0, grantor: owner, privileges: held).text) }, of: .text)
+      return .list(
+        grantees.map { .text(AccessList.Item(grantee: $0, grantor: owner, privileges: held).text) }, of: .text)
     }
     addRows(
       "pg_options_to_table", [.textArray], .record, fields: [Field("option_name", .text), Field("option_value", .text)]
@@ -100,10 +103,13 @@ extension FunctionTable {
     }
     // There are no partitions, publications or extended statistics.
     addRows("pg_partition_ancestors", [.regclass], .regclass, fields: [Field("relid", .regclass)]) { _ in [] }
-    let tree = [Field("relid", .regclass), Field("parentrelid", .regclass), Field("isleaf", .bool), Field("level", .int4)]
+    let tree = [
+      Field("relid", .regclass), Field("parentrelid", .regclass), Field("isleaf", .bool), Field("level", .int4),
+    ]
     addRows("pg_partition_tree", [.regclass], .record, fields: tree) { _ in [] }
     add("pg_partition_root", [.regclass], .regclass) { _ in .null }
-    add("pg_get_partkeydef pg_get_partition_constraintdef pg_get_statisticsobjdef", [.oid], .text, .stable) { _ in .null }
+    add("pg_get_partkeydef pg_get_partition_constraintdef pg_get_statisticsobjdef", [.oid], .text, .stable) { _ in .null
+    }
     add("pg_get_statisticsobjdef_columns", [.oid], .text, .stable) { _ in .null }
     add("pg_relation_is_publishable", [.regclass], .bool, .stable) { _ in .bool(false) }
   }
@@ -113,7 +119,8 @@ extension FunctionTable {
     let kinds: [(name: String, oids: @Sendable () -> [OID])] = [
       ("collation", { Collation.allCases.map(\.oid) }), ("opclass", { OperatorClass.listed.map(\.oid) }),
       ("opfamily", { OperatorClass.listed.map(\.oid) }), ("ts_parser", { [BuiltInAddOns.parser] }),
-      ("ts_template", { DictionaryDefinition.Template.allCases.map(\.oid) }), ("conversion", { [] }), ("statistics_obj", { [] }),
+      ("ts_template", { DictionaryDefinition.Template.allCases.map(\.oid) }), ("conversion", { [] }),
+      ("statistics_obj", { [] }),
     ]
     for kind in kinds {
       add("pg_\(kind.name)_is_visible", [.oid], .bool, .stable) { kind.oids().contains($0.oid) ? .bool(true) : .null }
@@ -142,7 +149,8 @@ extension FunctionTable {
 
   private mutating func addInformationSchemaFunctions() {
     let measures = [
-      "character_maximum_length", "character_octet_length", "numeric_precision", "numeric_precision_radix", "numeric_scale",
+      "character_maximum_length", "character_octet_length", "numeric_precision", "numeric_precision_radix",
+      "numeric_scale",
       "datetime_precision",
     ]
     for (name, column) in zip(Self.informationSchemaNames.dropFirst(), measures) {

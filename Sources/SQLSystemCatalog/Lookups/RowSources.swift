@@ -17,7 +17,9 @@ struct RowSources {
   var addOns: [AddOnDescriptor] { oids?.compactMap { $0 < 16_384 ? nil : catalog.addOn($0) } ?? catalog.stored.addOns }
   var schemas: [SchemaDescriptor] { oids?.compactMap { catalog.schema($0) } ?? catalog.stored.schemas }
   /// The enum types, composite types and domains.
-  var types: [UserType] { oids?.compactMap { catalog.stored.userType($0) }.filter { !$0.isRowType } ?? catalog.stored.types }
+  var types: [UserType] {
+    oids?.compactMap { catalog.stored.userType($0) }.filter { !$0.isRowType } ?? catalog.stored.types
+  }
   var typeDescriptors: [TypeDescriptor] { types.compactMap { catalog.typeDescriptor($0.oid) } }
   var domains: [TypeDescriptor] { typeDescriptors.filter { $0.kind == .domain } }
   var compositeTypes: [TypeDescriptor] { typeDescriptors.filter { $0.kind == .composite } }

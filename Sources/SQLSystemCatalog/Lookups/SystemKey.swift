@@ -32,7 +32,9 @@ enum SystemKey {
   var reach: SystemTableDescriptor.Key.Reach {
     switch self {
     case .source, .part, .schemaName, .typeName: .one
-    case .parent, .optionalParent, .referenced, .dependency, .relationName, .indexName, .constraintName, .referencedName: .few
+    case .parent, .optionalParent, .referenced, .dependency, .relationName, .indexName, .constraintName,
+      .referencedName:
+      .few
     case .routineName: .few
     case .objectClass, .containingSchema, .containingSchemaName: .many
     }
@@ -69,7 +71,9 @@ enum SystemKey {
 extension CatalogSnapshot {
   /// Returns the OID itself, and that of the table or the type to which the object belongs.
   func sources(ofPart oid: OID) -> [OID] {
-    if oid < 16_384, let provider = ProvidedObject.all.first(where: { $0.oid == oid })?.provider { return [provider.oid] }
+    if oid < 16_384, let provider = ProvidedObject.all.first(where: { $0.oid == oid })?.provider {
+      return [provider.oid]
+    }
     if let relation = self.owner(ofTrigger: oid) { return [oid, relation.identity.oid] }
     if let relation = relation(oid) {
       guard case .index(_, let table) = relation else { return [oid] }

@@ -50,7 +50,9 @@ struct Dependencies {
   init(_ view: SystemView) {
     catalog = view.catalog
     for type in view.sources.types + view.sources.rowTypes {
-      add(.type(type.oid), on: type.isRowType ? .relation(type.object) : .schema(type.schema), type.isRowType ? .internal : .normal)
+      add(
+        .type(type.oid), on: type.isRowType ? .relation(type.object) : .schema(type.schema),
+        type.isRowType ? .internal : .normal)
       add(.type(type.oid + 1), on: .type(type.oid), .internal)
     }
     for type in view.sources.typeDescriptors { add(type) }
@@ -87,7 +89,8 @@ struct Dependencies {
   /// Each object is an add-on, a routine, a type or a relation.
   private mutating func add(_ dependent: Address, onObjects objects: [OID]) {
     for oid in objects {
-      let other: Address = catalog.routine(oid) != nil ? .routine(oid) : catalog.type(oid) != nil ? .type(oid) : .relation(oid)
+      let other: Address =
+        catalog.routine(oid) != nil ? .routine(oid) : catalog.type(oid) != nil ? .type(oid) : .relation(oid)
       add(dependent, on: catalog.addOn(oid).map(Address.addOn) ?? other)
     }
   }
@@ -117,7 +120,9 @@ struct Dependencies {
     let address = Address.routine(routine.oid)
     add(address, on: .schema(routine.schema))
     add(member: address, of: routine.extensionOID)
-    for oid in Set(routine.types.filter { $0.dependency != nil }.map { $0.oid }).sorted() { add(address, on: .type(oid)) }
+    for oid in Set(routine.types.filter { $0.dependency != nil }.map { $0.oid }).sorted() {
+      add(address, on: .type(oid))
+    }
     add(address, onObjects: Set(routine.usedObjects).sorted())
   }
 

@@ -26,7 +26,9 @@ extension SystemTable {
     standard("collations") { $0.collations() },
     standard("collation_character_set_applicability") { $0.collations() },
     standard("table_constraints", oid: 13_006, keys: tableConstraintKeys) { $0.tableConstraints() },
-    standard("check_constraints", keys: constraintKeys) { try $0.checkConstraints() + $0.domainConstraints(areOwned: true) },
+    standard("check_constraints", keys: constraintKeys) {
+      try $0.checkConstraints() + $0.domainConstraints(areOwned: true)
+    },
     standard("key_column_usage", oid: 13_007, keys: tableConstraintKeys) { $0.keyColumns() },
     standard("constraint_column_usage", oid: 13_008, keys: usageKeys) { $0.constraintColumns() },
     standard("constraint_table_usage", keys: usageKeys) { $0.constraintTables() },
@@ -125,8 +127,10 @@ struct InformationSchema {
   func tables() throws -> [Row] {
     try allRelations.filter { sees($0) }.map { relation in
       let own: Row = [
-        "table_type": .text(relation.identity.oid.isTemporary ? "LOCAL TEMPORARY" : relation.isView ? "VIEW" : "BASE TABLE"),
-        "is_insertable_into": answer(try view.updatableColumns(of: relation, for: .insert) != nil), "is_typed": answer(false),
+        "table_type": .text(
+          relation.identity.oid.isTemporary ? "LOCAL TEMPORARY" : relation.isView ? "VIEW" : "BASE TABLE"),
+        "is_insertable_into": answer(try view.updatableColumns(of: relation, for: .insert) != nil),
+        "is_typed": answer(false),
       ]
       return merged(naming(relation), own)
     }
@@ -216,7 +220,9 @@ struct InformationSchema {
       let table = naming(relation)
       let updatable = try view.updatableColumns(of: relation, for: .update)
       return try relation.columns.enumerated().map { position, column in
-        merged(try row(of: column, in: relation, isUpdatable: updatable?[position] == true), table, typeColumns(of: column), identity(of: column))
+        merged(
+          try row(of: column, in: relation, isUpdatable: updatable?[position] == true), table, typeColumns(of: column),
+          identity(of: column))
       }
     }
   }
@@ -226,7 +232,8 @@ struct InformationSchema {
     var row: Row = [
       "column_name": .text(column.name), "ordinal_position": .integer(column.id),
       "is_nullable": answer(!column.isNotNull),
-      "dtd_identifier": .text(String(column.id)), "is_self_referencing": answer(false), "is_generated": .text(column.generation == nil ? "NEVER" : "ALWAYS"),
+      "dtd_identifier": .text(String(column.id)), "is_self_referencing": answer(false),
+      "is_generated": .text(column.generation == nil ? "NEVER" : "ALWAYS"),
       "is_updatable": answer(isUpdatable),
     ]
     if let generation = column.generation {
@@ -457,7 +464,8 @@ struct InformationSchema {
 
   /// Returns a row for each of these privileges that one of the user's roles has granted or has been granted.
   private func grants(of privileges: Privileges, on relation: Relation, includesPublic: Bool) -> [Row] {
-    grants(of: privileges, on: view.session.securable(relation), named: naming(relation), includesPublic: includesPublic)
+    grants(
+      of: privileges, on: view.session.securable(relation), named: naming(relation), includesPublic: includesPublic)
   }
 
   func grants(of privileges: Privileges, on object: Securable, named name: Row, includesPublic: Bool) -> [Row] {

@@ -97,7 +97,7 @@ struct LockListing {
   /// Returns the system table that describes an object, unless the object is a relation or has not been committed.
   private static func systemCatalog(of oid: OID, in catalog: StoredCatalog) -> OID? {
     if catalog.schemaName(oid) != nil { return SystemOID.namespace }
-    return catalog.enumeration(oid) == nil ? nil : SystemOID.type
+    return catalog.userType(oid) == nil ? nil : SystemOID.type
   }
 
   /// `waited` is in microseconds, and nil for a granted lock.

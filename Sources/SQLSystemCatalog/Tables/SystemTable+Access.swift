@@ -6,7 +6,8 @@ import FSSQLTypes
 
 extension SystemTable {
   static let accessTables: [SystemTable] = [
-    SystemTable("pg_authid") { view in try view.policy.roles.map { try roleRow($0, password: $0.password?.text, view) } },
+    SystemTable("pg_authid") { view in try view.policy.roles.map { try roleRow($0, password: $0.password?.text, view) }
+    },
     SystemTable("pg_roles", oid: 12_000) { view in
       try view.policy.roles.map { try roleRow($0, password: $0.password == nil ? nil : hiddenPassword, view) }
     },
@@ -33,7 +34,9 @@ extension SystemTable {
         [
           "oid": .integer(0x5000_0000 + number), "defaclrole": SystemView.roleOID(list.owner),
           "defaclnamespace": .integer(list.defaultsSchema ?? 0),
-          "defaclobjtype": .text(list.kind == .table ? "r" : list.kind == .function ? "f" : list.kind == .type ? "T" : list.kind == .sequence ? "S" : "n"),
+          "defaclobjtype": .text(
+            list.kind == .table
+              ? "r" : list.kind == .function ? "f" : list.kind == .type ? "T" : list.kind == .sequence ? "S" : "n"),
           "defaclacl": list.datum,
         ]
       }
@@ -108,7 +111,8 @@ extension SystemView {
 
   /// Returns nil unless this is a built-in object that starts with more than the default privileges of its kind.
   static func initialAccessList(of object: Securable) -> Datum? {
-    guard !object.publicPrivileges.isEmpty, object.kind != .function, object.kind != .type, let owner = object.owner else { return nil }
+    guard !object.publicPrivileges.isEmpty, object.kind != .function, object.kind != .type, let owner = object.owner
+    else { return nil }
     return AccessList(initialFor: object, owner: owner).datum
   }
 }

@@ -19,7 +19,8 @@ extension SystemTable {
       builtInRows: { view in try descriptors.all.map { try classRow(.system($0), view) } }
     ) {
       view in
-      try view.sources.userRelations.map { try classRow($0, view) } + view.sources.compositeTypes.map(classRow(ofComposite:))
+      try view.sources.userRelations.map { try classRow($0, view) }
+        + view.sources.compositeTypes.map(classRow(ofComposite:))
     },
     SystemTable(
       "pg_attribute", keys: ["attrelid": .parent],
@@ -43,7 +44,8 @@ extension SystemTable {
     SystemTable(
       "pg_constraint",
       keys: [
-        "oid": .part, "conname": .constraintName, "connamespace": .containingSchema, "conrelid": .optionalParent, "contypid": .optionalParent,
+        "oid": .part, "conname": .constraintName, "connamespace": .containingSchema, "conrelid": .optionalParent,
+        "contypid": .optionalParent,
         "conindid": .referenced, "confrelid": .referenced,
       ]
     ) { view in
@@ -90,7 +92,8 @@ extension SystemTable {
       "relacl": try relation.kind == .index ? .null : view.accessList(of: view.session.securable(relation)),
       "relfilenode": .integer(oid),
       "reltuples": .float(Double(Float(view.catalog.stored.statistics(of: oid)?.rows ?? -1))),
-      "relpersistence": .text(oid.isTemporary ? "t" : "p"), "relnatts": .integer(relation.columns.count), "relispopulated": .bool(true),
+      "relpersistence": .text(oid.isTemporary ? "t" : "p"), "relnatts": .integer(relation.columns.count),
+      "relispopulated": .bool(true),
       "relreplident": .text("n"),
     ]
     if relation.kind == .table || relation.kind == .view { row["reltype"] = .integer(RowTypeOID.of(oid) ?? 0) }
@@ -108,7 +111,9 @@ extension SystemTable {
     case .view(let stored):
       row["relkind"] = .text("v")
       row["relhastriggers"] = .bool(!stored.triggers.isEmpty)
-      if let option = stored.checkOption { row["reloptions"] = .list([.text("check_option=" + option.rawValue)], of: .text) }
+      if let option = stored.checkOption {
+        row["reloptions"] = .list([.text("check_option=" + option.rawValue)], of: .text)
+      }
       row["relhasrules"] = .bool(true)
       row["relfilenode"] = .int(0)
     case .system(let table):
@@ -154,7 +159,8 @@ extension SystemTable {
       "attcompression": .text(""), "attnotnull": .bool(column.isNotNull),
       "atthasdef": .bool(column.shownDefault != nil),
       "attidentity": .text(column.identity == nil ? "" : column.identity == .always ? "a" : "d"),
-      "attgenerated": .text(column.generation == nil ? "" : "s"), "attislocal": .bool(true), "attcollation": .integer(column.collationOID),
+      "attgenerated": .text(column.generation == nil ? "" : "s"), "attislocal": .bool(true),
+      "attcollation": .integer(column.collationOID),
     ]
   }
 
@@ -242,7 +248,9 @@ extension SystemTable {
     }
     let triggers: [Row] = table.triggers.compactMap { trigger in
       guard let constraint = trigger.constraint else { return nil }
-      let own: Row = ["condeferrable": .bool(constraint.isDeferrable), "condeferred": .bool(constraint.isInitiallyDeferred)]
+      let own: Row = [
+        "condeferrable": .bool(constraint.isDeferrable), "condeferred": .bool(constraint.isInitiallyDeferred),
+      ]
       return row(constraint.oid, constraint.name, "t", [], own)
     }
     return keys + checks + references + triggers

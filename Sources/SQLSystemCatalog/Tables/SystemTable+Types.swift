@@ -94,7 +94,8 @@ extension SystemTable {
     row["typndims"] = .int(value.type.isPlainArray ? 1 : 0)
     row["typdefault"] = try value.defaultValue.map { .text(try view.printer.display($0, in: nil)) }
     row["typdefaultbin"] = row["typdefault"]
-    for (column, function) in zip(PostgresType.functionColumns, ImplementedBuiltins.enumFunctions) where value.type.isEnum {
+    for (column, function) in zip(PostgresType.functionColumns, ImplementedBuiltins.enumFunctions)
+    where value.type.isEnum {
       row[column] = .integer(function)
     }
     for (column, function) in zip(["typinput", "typreceive"], ImplementedBuiltins.domainFunctions) {
@@ -115,10 +116,13 @@ extension SystemTable {
       keys: ["oid": .part, "typname": .typeName],
       builtInRows: { view in
         let rowTypes: [UserType] = descriptors.all.compactMap { view.catalog.rowType(of: .system($0)).definition }
-        let builtIn: [Row] = ImplementedBuiltins.nameOnlyTypes.map { typeRow($0) } + SQLType.all.map { typeRow($0.type) }
+        let builtIn: [Row] =
+          ImplementedBuiltins.nameOnlyTypes.map { typeRow($0) } + SQLType.all.map { typeRow($0.type) }
         return try builtIn + rowTypes.flatMap { try typeRows($0, view) }
       },
-      rows: { view in try (view.sources.types + view.sources.rowTypes).flatMap { try typeRows($0, view) } + extensionTypeRows(view) }),
+      rows: { view in
+        try (view.sources.types + view.sources.rowTypes).flatMap { try typeRows($0, view) } + extensionTypeRows(view)
+      }),
     SystemTable("pg_enum", rows: enumLabels),
   ]
 

@@ -110,7 +110,10 @@ package struct SystemView {
   func definition(_ index: IndexDescriptor, of table: TableDescriptor, isPretty: Bool = false) throws -> String {
     let columns = try zip(printer.keys(of: index, in: table, isPretty: isPretty), index.columns).map { key, column in
       let nulls = column.nullsFirst == column.isDescending ? "" : column.nullsFirst ? " NULLS FIRST" : " NULLS LAST"
-      let options = (column.operatorClass.map { " " + names.qualifier(for: column.extensionOID.flatMap(BuiltInExtension.init(oid:))) + $0 } ?? "") + (column.isDescending ? " DESC" : "") + nulls
+      let options =
+        (column.operatorClass.map {
+          " " + names.qualifier(for: column.extensionOID.flatMap(BuiltInExtension.init(oid:))) + $0
+        } ?? "") + (column.isDescending ? " DESC" : "") + nulls
       return try key.text + collateClause(of: column, in: table) + options
     }
     let predicate = try index.predicate.map { " WHERE " + (try printer.display($0, in: table, isPretty: isPretty)) }
@@ -118,20 +121,23 @@ package struct SystemView {
       "CREATE \(index.isUnique ? "UNIQUE " : "")INDEX \(Quoting.identifier(index.name))",
       " ON \(names.displayName(.table(table), isQualified: !isPretty))",
       " USING \(index.method.rawValue) (\(columns.joined(separator: ", ")))",
-      includeClause(index, of: table), index.nullsAreDistinct ? "" : " NULLS NOT DISTINCT", index.hints?.withClause ?? "", predicate ?? "",
+      includeClause(index, of: table), index.nullsAreDistinct ? "" : " NULLS NOT DISTINCT",
+      index.hints?.withClause ?? "", predicate ?? "",
     ].joined()
   }
 
   func constraintDefinition(_ oid: OID, isPretty: Bool) throws -> String? {
     if let domain = catalog.domain(withConstraint: oid), let check = domain.checks.first(where: { $0.oid == oid }) {
-      return "CHECK (\(try printer.display(check, of: domain, isPretty: isPretty)))" + (check.isValidated ? "" : " NOT VALID")
+      return "CHECK (\(try printer.display(check, of: domain, isPretty: isPretty)))"
+        + (check.isValidated ? "" : " NOT VALID")
     }
     guard let table = catalog.table(withConstraint: oid) else { return nil }
     if let check = table.checks.first(where: { $0.oid == oid }) {
       return try definition(check, of: table, isPretty: isPretty)
     }
     if let constraint = table.triggers.first(where: { $0.constraint?.oid == oid })?.constraint {
-      return "TRIGGER\(constraint.isDeferrable ? " DEFERRABLE" : "")\(constraint.isInitiallyDeferred ? " INITIALLY DEFERRED" : "")"
+      return
+        "TRIGGER\(constraint.isDeferrable ? " DEFERRABLE" : "")\(constraint.isInitiallyDeferred ? " INITIALLY DEFERRED" : "")"
     }
     if let key = table.foreignKeys.first(where: { $0.oid == oid }) { return definition(key, of: table) }
     guard let index = table.allIndexes.first(where: { $0.constraint == oid }) else { return nil }
@@ -208,7 +214,10 @@ package struct SystemView {
       !Tokens.identifiers(in: view.text).contains($0.name)
     }
     let columns = view.columns.map(\.name)
-    guard try hasRenamedCall || Binder(session.statement, names: names).query(of: view, depth: 0).outputs.map(\.name) != columns else {
+    guard
+      try hasRenamedCall
+        || Binder(session.statement, names: names).query(of: view, depth: 0).outputs.map(\.name) != columns
+    else {
       return " \(query);"
     }
     return

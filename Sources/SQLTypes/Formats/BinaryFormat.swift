@@ -114,7 +114,8 @@ package enum BinaryFormat {
     case .int2: return .integer(try reader.read(Int16.self))
     case .int4: return .integer(try reader.read(Int32.self))
     case .int8: return .int(try reader.read(Int64.self))
-    case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole, .regconfig, .regdictionary:
+    case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole,
+      .regconfig, .regdictionary:
       return .integer(try reader.read(UInt32.self))
     case .tsvector: return try TSVector(from: &reader).datum()
     case .tsquery: return try TSQuery.datum(TSQuery.readBinary(from: &reader))

@@ -33,7 +33,8 @@ package enum TextFormat {
       context.charge(work: text.count / 4)
       return noted(.jsonb(try JSONB(text: text)), context)
     case .oid: return .int(try integer(text, as: type))
-    case .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole, .regconfig, .regdictionary:
+    case .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole, .regconfig,
+      .regdictionary:
       if !text.isEmpty, text.allSatisfy(\.isDigit) { return .int(try integer(text, as: .oid)) }
       if text == [UInt8(ascii: "-")], type != .regoper, type != .regoperator { return .int(0) }
       return .integer(try context.oid(named: String(utf8: text), as: type))
@@ -165,7 +166,8 @@ package enum TextFormat {
       var out: [UInt8] = []
       DateTimeText.appendTime(UInt64(value), to: &out)
       return out
-    case .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole, .regconfig, .regdictionary:
+    case .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole, .regconfig,
+      .regdictionary:
       // The hyphen is the name of an operator.
       if value == 0 { return Array((type == .regoper || type == .regoperator ? "0" : "-").utf8) }
       return Array((try context.name(of: OID(value), as: type) ?? String(value)).utf8)

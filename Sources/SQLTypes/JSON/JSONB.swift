@@ -115,7 +115,7 @@
 
   // MARK: Output
 
-  var text: [UInt8] {
+  package var text: [UInt8] {
     var out: [UInt8] = []
     append(to: &out, indent: nil)
     return out

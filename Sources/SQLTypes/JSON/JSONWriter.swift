@@ -31,13 +31,25 @@ package struct JSONWriter {
     out.append(close)
   }
 
-  package mutating func append(_ value: Datum, of type: SQLType) throws {
+  private mutating func append(
+    _ elements: ArraySlice<Datum>, of type: SQLType, inner: ArraySlice<SQLArray.Dimension>, separator: String
+  ) throws {
+    guard !inner.isEmpty else { return try list("[", separator, "]", elements) { try $0.append($1, of: type) } }
+    let size = inner.reduce(1) { $0 * $1.count }
+    try list("[", separator, "]", stride(from: elements.startIndex, to: elements.endIndex, by: size)) { writer, start in
+      try writer.append(elements[start..<start + size], of: type, inner: inner.dropFirst(), separator: ",")
+    }
+  }
+
+  /// The separator applies to the outermost items of an array or a record.
+  package mutating func append(_ value: Datum, of type: SQLType, separator: String = ",") throws {
     switch value {
     case .null: out.append("null")
     case .bool(let value): out.append(value ? "true" : "false")
-    case .array(let array): try list("[", ",", "]", array.elements) { try $0.append($1, of: array.elementType) }
+    case .array(let array):
+      try append(array.elements[...], of: array.elementType, inner: array.inner[...], separator: separator)
     case .record(let record):
-      try list("{", ",", "}", zip(record.fields, record.values)) { writer, member in
+      try list("{", separator, "}", zip(record.fields, record.values)) { writer, member in
         writer.out.append(jsonString: Array(member.0.name.utf8))
         writer.out.append(":")
         try writer.append(member.1, of: member.0.type)
@@ -55,7 +67,7 @@ package struct JSONWriter {
     guard !key.isNull else {
       throw SQLError(.invalidParameterValue, "null value not allowed for object key")
     }
-    guard type.element == nil, ![.record, .json, .jsonb].contains(type) else {
+    guard type.element == nil, !type.isRow, ![.json, .jsonb].contains(type) else {
       throw SQLError.invalidParameter("key value must be scalar, not array, composite, or json")
     }
     out.append(jsonString: type == .bool ? Array((key.isTrue ? "true" : "false").utf8) : try scalarText(key, type))

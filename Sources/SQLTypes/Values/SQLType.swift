@@ -278,7 +278,9 @@ import FSTables
   /// Whether this is `oid` or one of its aliases, which are written as names.
   package var isOID: Bool {
     switch self {
-    case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole, .regconfig, .regdictionary: true
+    case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole,
+      .regconfig, .regdictionary:
+      true
     default: false
     }
   }

@@ -4,7 +4,7 @@ package enum TypeModifier {
   package static func encode(_ numbers: [Int], for type: SQLType) throws -> Int32 {
     guard let first = numbers.first else { return -1 }
     func invalid(_ message: String) -> SQLError { SQLError(.invalidParameterValue, message) }
-    switch type {
+    switch type.definition == nil ? type : .unknown {
     case .bpchar, .varchar:
       let name = type == .bpchar ? "char" : "varchar"
       guard numbers.count == 1 else { throw invalid("invalid type modifier") }

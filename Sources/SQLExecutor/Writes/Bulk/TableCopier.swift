@@ -51,15 +51,15 @@ package struct TableCopier {
     }
   }
 
-  /// Visits batches of rows in which only some columns are filled. A row that equals the one before it in these may be left out.
-  package func forEachBatch(positions: [Int], visit: ([[Datum]]) throws -> Void) throws {
+  /// Visits batches of rows in which only some columns are filled. A repeat is a row that equals the one before it in these.
+  package func forEachBatch(positions: [Int], skipsRepeats: Bool = true, visit: ([[Datum]]) throws -> Void) throws {
     let sorted = Set(positions).sorted()
     let reader = try makeReader(positions: sorted)
     let vectors = reader.vectors
     while let count = try reader.next() {
       var rows: [[Datum]] = []
       for row in 0..<count {
-        if row > 0, vectors.allSatisfy({ $0.compare(at: row, with: $0, at: row - 1) == 0 }) { continue }
+        if skipsRepeats, row > 0, vectors.allSatisfy({ $0.compare(at: row, with: $0, at: row - 1) == 0 }) { continue }
         var values = [Datum](repeating: .null, count: layout.table.columns.count)
         for (position, vector) in zip(sorted, vectors) { values[position] = vector[row] }
         rows.append(values)

@@ -1,0 +1,128 @@
+import FSSQLTypes
+
+/// The definition of a composite type or a domain. It needs cluster version 2. Both are described like a table without rows.
+package struct TypeDescriptor: Codable, Sendable {
+  package enum Kind: String, Codable, Sendable { case composite, domain }
+
+  /// The next OID belongs to the array type, and the one after that is `relationOID`.
+  package var oid: OID
+  package var schema: OID
+  package var name: String
+  package var owner: String
+  package var kind: Kind
+  /// The attributes of a composite type. A domain has the one column `value`, with its underlying type, default and NOT NULL.
+  package var columns: [ColumnDescriptor]
+  /// The highest id that an attribute has ever had.
+  package var lastColumn: UInt16
+  /// The constraints of a domain, sorted by name.
+  package var checks: [CheckDescriptor] = []
+  package var comment: String?
+
+  package static let oidCount: OID = 3
+
+  package init(oid: OID, schema: OID, name: String, owner: String, kind: Kind, columns: [ColumnDescriptor]) {
+    self.oid = oid
+    self.schema = schema
+    self.name = name
+    self.owner = owner
+    self.kind = kind
+    self.columns = columns
+    lastColumn = columns.last?.id ?? 0
+  }
+
+  /// Describes a type only as far as is needed to decode its values. Returns nil for an enum type.
+  package init?(layoutOf type: UserType) {
+    if case .enumeration = type.kind { return nil }
+    self.init(
+      oid: type.object, schema: type.schema, name: type.name, owner: type.owner,
+      kind: SQLType(type).isDomain ? .domain : .composite,
+      columns: type.kind.parts.map { ColumnDescriptor(id: $0.id, name: $0.name, type: $0.type, modifier: $0.modifier) })
+  }
+
+  /// The OID of a composite type's row in `pg_class`.
+  package var relationOID: OID { oid + 2 }
+  package var storedExpressions: [StoredExpression] { columns.compactMap(\.defaultValue) + checks.map(\.expression) }
+  /// The OIDs of the objects that the definition uses. Some may be repeated.
+  package var dependencies: [OID] { columns.compactMap(\.type.dependency) + storedExpressions.flatMap(\.objects) }
+
+  /// The table in whose scope the stored expressions are bound.
+  package var asTable: TableDescriptor {
+    TableDescriptor(
+      oid: relationOID, schema: schema, name: name, owner: owner, columns: columns, lastColumn: lastColumn, storage: "",
+      checks: checks)
+  }
+
+  var isConsistent: Bool {
+    let ids = columns.map(\.id)
+    return oid < OID.max - Self.oidCount && (kind == .composite ? zip([0] + ids, ids).allSatisfy(<) : ids == [1])
+  }
+
+  func resolvingTypes(_ find: (OID) -> UserType?) -> TypeDescriptor {
+    var type = self
+    type.columns = columns.map { $0.resolvingType(find) }
+    return type
+  }
+}
+
+extension ColumnDescriptor {
+  package var field: Field { Field(name, type, modifier: modifier, id: id, collation: collation) }
+}
+
+extension UserType {
+  /// The types of the descriptor's columns must be resolved.
+  convenience init(_ type: TypeDescriptor, schemaName: String) {
+    let fields = type.columns.map(\.field)
+    self.init(
+      oid: type.oid, object: type.oid, schema: type.schema, schemaName: schemaName, name: type.name, owner: type.owner,
+      kind: type.kind == .domain ? .domain(fields[0]) : .composite(fields),
+      isStorable: fields.allSatisfy { $0.type.isStorable })
+  }
+
+  /// Returns nil unless the relation is a table or a view.
+  convenience init?(rowOf relation: Relation, schemaName: String) {
+    let (object, schema, name) = relation.identity
+    guard relation.kind == .table || relation.kind == .view, let oid = RowTypeOID.of(object) else { return nil }
+    let fields = relation.columns.map(\.field)
+    // System tables and the tables of the row API are not in the stored catalog, which could therefore not resolve the type.
+    let isStored = (16_384..<TableDescriptor.firstNativeOID).contains(object)
+    self.init(
+      oid: oid, object: object, schema: schema, schemaName: schemaName, name: name, owner: relation.owner,
+      kind: .composite(fields), isStorable: isStored && fields.allSatisfy { $0.type.isStorable })
+  }
+}
+
+/// The OIDs of a row type and of its array type are computed from that of the relation, so nothing is stored for them.
+package enum RowTypeOID {
+  /// The OIDs that a database's allocator may hand out.
+  package static let allocatable: Range<OID> = 0..<0x1000_0000
+
+  /// Each range of relations with the OID of its first row type: stored and system relations, temporary ones, and native tables.
+  private static let ranges: [(relations: Range<OID>, first: OID)] = [
+    (allocatable, 0x2000_0000), (0x6800_0000..<0x6C00_0000, 0x4000_0000), (0x7000_0000..<0x7400_0000, 0x4800_0000),
+  ]
+
+  package static func of(_ relation: OID) -> OID? {
+    guard let range = ranges.first(where: { $0.relations.contains(relation) }) else { return nil }
+    return range.first + 2 * (relation - range.relations.lowerBound)
+  }
+
+  /// Returns the relation for the OID of a row type or of its array type.
+  package static func relation(of type: OID) -> OID? {
+    guard let range = ranges.last(where: { $0.first <= type }) else { return nil }
+    let relation = range.relations.lowerBound + (type - range.first) / 2
+    return range.relations.contains(relation) ? relation : nil
+  }
+}
+
+extension RetiredTable {
+  /// The table with the types that it had when its storage was retired.
+  package var resolvedTable: TableDescriptor {
+    var known: [OID: UserType] = [:]
+    for type in enums { known[type.oid] = UserType(EnumType(type, schemaName: "")) }
+    for type in types ?? [] where type.isConsistent {
+      let resolved = type.resolvingTypes { known[$0] }
+      known[type.oid] = UserType(resolved, schemaName: "")
+    }
+    return table.resolvingTypes { known[$0] }
+  }
+}

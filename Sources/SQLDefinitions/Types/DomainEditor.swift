@@ -1,0 +1,116 @@
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// CREATE DOMAIN and ALTER DOMAIN.
+struct DomainEditor {
+  private let editor: SchemaEditor
+  private var session: SessionState { editor.session }
+
+  init(_ editor: SchemaEditor) { self.editor = editor }
+
+  func create(_ name: Syntax.Name, value: Syntax.Column, checks: [Syntax.Constraint]) throws {
+    let types = TypeEditor(editor)
+    var domain = try types.makeDescriptor(name, .domain)
+    try types.append(value, to: &domain)
+    let underlying = domain.columns[0].type
+    guard !underlying.isPseudoType else {
+      throw SQLError(.datatypeMismatch, "\"\(underlying.displayName)\" is not a valid base type for a domain")
+    }
+    try types.check(domain.columns)
+    domain.columns[0].isNotNull = value.isNotNull == true
+    try ColumnEditor(editor).setDefault(value.defaultValue, of: &domain.columns[0])
+    if value.defaultValue == nil, underlying.isDomain {
+      domain.columns[0].defaultValue = editor.names.catalog.typeDescriptor(underlying.oid)?.columns[0].defaultValue
+    }
+    for check in checks { _ = try add(check, to: &domain) }
+    try types.add(.type(domain), oid: domain.oid)
+  }
+
+  func alter(_ name: Syntax.Name, _ change: Syntax.DomainChange) throws {
+    guard let oid = try TypeEditor(editor).lock(name, kind: .domain)?.oid else { return }
+    let tables = try TypeUsers(of: oid, editor).excludeWriters()
+    var domain = try TypeEditor(editor).lock(oid)
+    switch change {
+    case .setDefault(let value): try ColumnEditor(editor).setDefault(value, of: &domain.columns[0])
+    case .setNotNull(let isNotNull):
+      if isNotNull, !domain.columns[0].isNotNull { try validate(nil, of: domain, in: tables) }
+      domain.columns[0].isNotNull = isNotNull
+    case .addCheck(let constraint):
+      let check = try add(constraint, to: &domain)
+      if check.isValidated { try validate(check, of: domain, in: tables) }
+    case .dropCheck(let name, let ifExists):
+      guard let position = domain.checks.firstIndex(where: { $0.name == name }) else {
+        return try editor.skip(Self.missing(name, in: domain), if: ifExists)
+      }
+      domain.checks.remove(at: position)
+    case .validateCheck(let name):
+      guard let position = domain.checks.firstIndex(where: { $0.name == name }) else {
+        throw Self.missing(name, in: domain)
+      }
+      try validate(domain.checks[position], of: domain, in: tables)
+      domain.checks[position].isValidated = true
+    }
+    try editor.save(.type(domain))
+  }
+
+  private static func missing(_ name: String, in domain: TypeDescriptor) -> SQLError {
+    SQLError(.undefinedObject, "constraint \"\(name)\" of domain \"\(domain.name)\" does not exist")
+  }
+
+  private func add(_ constraint: Syntax.Constraint, to domain: inout TypeDescriptor) throws -> CheckDescriptor {
+    guard case .check(let syntax, isNoInherit: false) = constraint.kind else {
+      throw SQLError(.invalidObjectDefinition, "check constraints for domains cannot be marked NO INHERIT")
+    }
+    var table = domain.asTable
+    let name = constraint.name ?? editor.chooseName(domain.name, [], "check", isTaken: table.constraintNames.contains)
+    guard !table.constraintNames.contains(name) else {
+      throw SQLError(.duplicateObject, "constraint \"\(name)\" for domain \"\(domain.name)\" already exists")
+    }
+    let binder = Binder(session.statement, names: editor.names)
+    let condition = try binder.require(
+      binder.bind(syntax, in: binder.scope(for: table).scope, clause: .check), toBe: .bool, in: "CHECK")
+    let check = CheckDescriptor(
+      oid: try editor.allocateOID(in: domain.schema), name: name, expression: try binder.stored(condition),
+      isValidated: constraint.checksExistingRows)
+    table.checks.append(check)
+    table.sortChecks()
+    domain.checks = table.checks
+    try editor.depend(on: check.expression.objects)
+    // A stored expression must be readable again.
+    _ = try Binder(session.statement, names: editor.names).conditions(of: domain)
+    return check
+  }
+
+  /// Tests all stored values with one check, or for nil with NOT NULL. Throws 23514 or 23502.
+  private func validate(_ constraint: CheckDescriptor?, of domain: TypeDescriptor, in tables: [TableDescriptor]) throws
+  {
+    var tested = domain
+    tested.checks = constraint.map { [$0] } ?? []
+    tested.columns[0].isNotNull = constraint == nil
+    let check = try DomainCheck(tested, Binder(session.statement, names: editor.names), session.statement)
+    for table in tables {
+      for (position, column) in table.columns.enumerated() where column.type.contains(typeOf: domain.oid) {
+        // Like PostgreSQL, this does not look into arrays and composite values.
+        guard sequence(first: column.type, next: { $0.underlying?.type }).contains(where: { $0.oid == domain.oid })
+        else {
+          throw TypeUsers.inUse(domain.name, by: "column \"\(table.name).\(column.name)\"")
+        }
+        try TableCopier(from: table, session.statement).forEachBatch(positions: [position], skipsRepeats: false) {
+          rows in
+          for row in rows {
+            try session.statement.checkInterruptOccasionally()
+            guard var error = try check.violation(by: row[position], session.statement) else { continue }
+            let values = constraint == nil ? "null values" : "values that violate the new constraint"
+            error.message = "column \"\(column.name)\" of table \"\(table.name)\" contains \(values)"
+            error.column = column.name
+            throw error.naming(table, session.statement)
+          }
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,154 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLTypes
+
+/// Keeps the objects that use a type valid while the type changes. A table or a view counts as its row type.
+///
+/// Stored values name their fields by id, so fields can be added, dropped and renamed without a rewrite. Views and expressions do
+/// not record which fields they use. They are bound again after the change, which fails unless they still mean the same.
+struct TypeUsers {
+  private let object: OID
+  private let editor: SchemaEditor
+  private var catalog: CatalogSnapshot { editor.names.catalog }
+
+  init(of object: OID, _ editor: SchemaEditor) {
+    self.object = object
+    self.editor = editor
+  }
+
+  static func inUse(_ type: String, by user: String) -> SQLError {
+    SQLError(.featureNotSupported, "cannot alter type \"\(type)\" because \(user) uses it")
+  }
+
+  /// Locks everything that contains the type, and returns the tables among that. Their new descriptors make writers notice the change.
+  func excludeWriters() throws -> [TableDescriptor] {
+    var locked: [OID] = []
+    while case let containers = catalog.containers(ofType: object).sorted(), containers != locked {
+      try editor.lock(containers.map { .object($0) })
+      locked = containers
+    }
+    for oid in locked where catalog.table(oid) != nil {
+      try editor.locking(.exclusive).updateTable(oid) { $0.revision &+= 1 }
+    }
+    try editor.refresh()
+    return locked.compactMap { catalog.table($0) }
+  }
+
+  /// The objects that can have an expression of the type, in ascending order. Reading a table does not use its row type.
+  private var users: [OID] {
+    var found: [OID] = catalog.types(using: object).map { $0.oid }
+    for table in catalog.tables(using: object) {
+      if table.storedExpressions.contains(where: { $0.objects.contains(object) }) { found.append(table.oid) }
+    }
+    for view in catalog.views(using: object) {
+      if view.references.contains(where: { $0.oid == object && $0.isArrayType != nil }) { found.append(view.oid) }
+    }
+    for container in catalog.containers(ofType: object) {
+      found += [container] + catalog.views(using: container).map { $0.oid }
+      found += catalog.tables(using: container).map { $0.oid } + catalog.types(using: container).map { $0.oid }
+    }
+    return Set(found).sorted()
+  }
+
+  /// Saves the object with these columns. With `cascades`, the views that need a dropped column are dropped too. Throws 0A000, 2BP01,
+  /// 42P16 or 54001.
+  func save(_ entry: CatalogEntry, columns: [ColumnDescriptor], cascades: Bool = false) throws {
+    try checkNesting(of: columns.map { $0.type })
+    let fields = columns.map { $0.field }
+    guard let old = catalog.stored.userType(object), !Self.areSame(old.kind.parts, fields), !users.isEmpty else {
+      return try editor.write(entry.key, entry.json)
+    }
+    let tables = try excludeWriters()
+    let affected = users
+    try checkStoredValues(of: old, becoming: columns, in: tables)
+    try editor.write(entry.key, entry.json)
+    try editor.refresh()
+    let dropsField = old.kind.parts.contains { field in !fields.contains { $0.id == field.id } }
+    for oid in affected {
+      guard let user = catalog.stored.userType(oid) else { continue }
+      guard user.depth <= UserType.depthMax else { throw Self.tooDeep }
+      do { try verify(oid, afterDrop: dropsField) } catch let error as SQLError where error.concernsDefinition {
+        guard cascades, catalog.relation(oid)?.kind == .view else {
+          throw SQLError(
+            dropsField && !cascades && error.state != .featureNotSupported
+              ? .dependentObjectsStillExist : .featureNotSupported,
+            "cannot alter type \"\(old.name)\" because \"\(user.name)\" depends on its fields", detail: error.message,
+            hint: "Drop the view, index, default or constraint, and create it again afterwards.")
+        }
+        editor.session.notify("drop cascades to view \(user.name)")
+        try ObjectDropper(editor, cascades: true).remove([oid])
+      }
+    }
+  }
+
+  private static let tooDeep = SQLError(
+    .statementTooComplex, "types can be nested at most \(UserType.depthMax) levels deep")
+
+  private static func areSame(_ old: [Field], _ new: [Field]) -> Bool {
+    old == new && old.map { $0.type }.isIdentical(to: new.map { $0.type })
+  }
+
+  private func checkNesting(of types: [SQLType]) throws {
+    for inner in types.map({ catalog.resolved($0) }).definitions {
+      guard inner.object != object else {
+        throw SQLError(.invalidTableDefinition, "composite type \(inner.name) cannot be made a member of itself")
+      }
+      guard inner.depth < UserType.depthMax else { throw Self.tooDeep }
+    }
+  }
+
+  /// Throws 0A000 if stored values or constants would have to be converted, or to be given a default.
+  private func checkStoredValues(of old: UserType, becoming columns: [ColumnDescriptor], in tables: [TableDescriptor])
+    throws
+  {
+    let changesValues = columns.contains { column in
+      guard let field = old.kind.parts.first(where: { $0.id == column.id }) else { return column.defaultValue != nil }
+      return field.type.oid != column.type.oid || field.modifier != column.modifier
+        || field.collation != column.collation
+    }
+    guard changesValues else { return }
+    if let table = tables.first { throw Self.inUse(old.name, by: "a column of table \"\(table.name)\"") }
+    let types = Set([object] + catalog.containers(ofType: object))
+    for oid in users {
+      guard let user = catalog.table(oid) ?? catalog.typeDescriptor(oid)?.asTable,
+        user.storedExpressions.contains(where: { !types.isDisjoint(with: $0.objects) })
+      else { continue }
+      throw Self.inUse(old.name, by: "an expression of \"\(user.name)\"")
+    }
+  }
+
+  private func verify(_ oid: OID, afterDrop: Bool) throws {
+    let binder = Binder(editor.session.statement, names: editor.names)
+    if case .view(let view)? = catalog.relation(oid) {
+      guard try binder.hasDeclaredColumns(view) else {
+        throw SQLError(.datatypeMismatch, "The view's columns would change.")
+      }
+    }
+    guard let table = catalog.table(oid) ?? catalog.typeDescriptor(oid)?.asTable else { return }
+    for column in table.columns {
+      if column.defaultValue != nil { _ = try binder.defaultValue(of: column) }
+      guard table.oid != oid || column.type.isStorable else { throw SQLError.unsupported("storing such a field") }
+    }
+    let columns = try binder.rules(for: table).columns
+    for index in table.allIndexes {
+      let rule = try binder.rule(for: index, of: table, columns: columns)
+      try IndexEditor.check(rule)
+      guard !afterDrop || !rule.keys.contains(where: { $0.type.contains(typeOf: object) }) else {
+        throw SQLError.unsupported("dropping a field from the keys of index \"\(index.name)\"")
+      }
+    }
+  }
+}
+
+extension SQLType {
+  /// Whether this is the type that an object defines, or has it inside.
+  func contains(typeOf object: OID) -> Bool { [self].definitions.contains { $0.object == object } }
+}
+
+extension SQLError {
+  /// Whether binding has failed because of the statement, and not because of an interruption or a conflict.
+  fileprivate var concernsDefinition: Bool {
+    isDataException || state.code.hasPrefix("42") || state == .featureNotSupported
+  }
+}

@@ -1,0 +1,36 @@
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLTypes
+
+/// Keeps the compiled constraints of domains for as long as the catalog stays the same.
+final class DomainChecks {
+  private var catalog: StoredCatalog?
+  /// A check is taken out while it runs, because it may need the same domain again. Never iterated.
+  private var idle: [OID: DomainCheck] = [:]
+
+  private static let idleMax = 256
+
+  /// Throws 23502 or 23514, or 42704 if the domain has been dropped.
+  func check(_ value: Datum, against domain: UserType, _ context: StatementContext) throws {
+    let current = context.session.transaction.stored
+    if catalog !== current || idle.count > Self.idleMax {
+      catalog = current
+      idle = [:]
+    }
+    let check = try idle.removeValue(forKey: domain.oid) ?? compile(domain, context)
+    defer { if catalog === current { idle[domain.oid] = check } }
+    guard var error = try check.violation(by: value, context) else { return }
+    error.schema = domain.schemaName
+    error.dataType = domain.name
+    throw error
+  }
+
+  private func compile(_ domain: UserType, _ context: StatementContext) throws -> DomainCheck {
+    let names = context.cachedNames
+    guard let descriptor = names.catalog.typeDescriptor(domain.oid), descriptor.kind == .domain,
+      descriptor.columns[0].type == SQLType(domain)
+    else { throw SQLError(.undefinedObject, "type \"\(domain.name)\" does not exist") }
+    return try DomainCheck(descriptor, Binder(context, names: names), context)
+  }
+}

@@ -1,0 +1,63 @@
+// Composite types, domains, and the parts of values.
+
+extension Syntax {
+  package enum Subscript: Sendable {
+    case index(Expression)
+    case slice(lower: Expression?, upper: Expression?)
+  }
+
+  /// One step from a value to a part of it. Adjacent subscripts are one step.
+  package enum Indirection: Sendable {
+    /// Nil stands for `*`.
+    case field(String?)
+    case subscripts([Subscript])
+  }
+
+  package enum TypeDefinition: Sendable {
+    case createComposite(Name, [Column])
+    /// The changes add or drop a column, or set its type.
+    case alterComposite(Name, [TableChange])
+    case createDomain(Name, value: Column, checks: [Constraint])
+    case alterDomain(Name, DomainChange)
+
+    var tag: String {
+      switch self {
+      case .createComposite: "CREATE TYPE"
+      case .alterComposite: "ALTER TYPE"
+      case .createDomain: "CREATE DOMAIN"
+      case .alterDomain: "ALTER DOMAIN"
+      }
+    }
+  }
+
+  package enum DomainChange: Sendable {
+    case setDefault(Expression?)
+    case setNotNull(Bool)
+    case addCheck(Constraint)
+    case dropCheck(String, ifExists: Bool)
+    case validateCheck(String)
+  }
+}
+
+extension Syntax.Expression {
+  /// Splits `x[1].f` into `x` and the steps after it.
+  package func splitIndirection() -> (base: Syntax.Expression, path: [Syntax.Indirection]) {
+    var base = self
+    var path: [Syntax.Indirection] = []
+    while true {
+      switch base.kind {
+      case .field(let inner, let name):
+        path.append(.field(name))
+        base = inner
+      case .subscripts(let inner, let subscripts):
+        path.append(.subscripts(subscripts))
+        base = inner
+      default: return (base, path.reversed())
+      }
+    }
+  }
+}
+
+extension Syntax.ObjectKind {
+  package var isType: Bool { self == .type || self == .domain }
+}
