@@ -49,7 +49,7 @@ import Testing
     func describe(_ type: EnumType) -> String { "\(type.qualifiedName) \(type.descriptor.labels.map(\.name))" }
     let relations = catalog.relations.map { relation in
       let oid = relation.identity.oid
-      let types = relation.columns.compactMap(\.type.enumeration).map(describe)
+      let types = relation.columns.compactMap { ($0.type.element ?? $0.type).enumeration }.map(describe)
       let statistics = String(utf8: catalog.statistics(of: oid)?.json ?? [])
       return "\(relation.identity.name) \(String(utf8: catalog.row(of: oid) ?? [])) \(types) \(statistics)"
     }
@@ -82,7 +82,7 @@ import Testing
       #expect(catalog.sequences(ownedBy: oid).map(\.oid) == sequences.map(\.oid))
       let users = tables.filter { table in
         table.foreignKeys.contains { $0.parent == oid }
-          || table.columns.contains { $0.type.enumeration?.descriptor.oid == oid }
+          || table.columns.contains { $0.type.dependency == oid }
       }
       #expect(catalog.tables(using: oid).map(\.oid) == users.map(\.oid))
     }

@@ -389,6 +389,8 @@ class UpgradeFromPreviousRelease(Case):
         self.assertIn("unistr", gated)
         for definition in ("a text default unistr('a')", "a text check (unistr(a) <> '')"):
             self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, f"create table probe ({definition})")
+        for statement in ("create domain d as int", "create type c as ()", "select '{{1}}'::int[]", "select array[[1]]"):
+            self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, statement)
 
 
 class UpgradeWithStandby(Case):
