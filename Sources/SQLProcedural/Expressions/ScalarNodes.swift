@@ -195,6 +195,7 @@ final class ScalarFallback: ScalarNode {
   }
 
   override func value(_ frame: VariableFrame) throws -> Datum {
+    try frame.count(work: parameters.count)
     let previous = exchange(&idle, with: nil)
     let context = previous?.context ?? ExecutionContext()
     context.begin(frame.context, parameters: parameters.map(frame.value))

@@ -175,8 +175,13 @@ final class Activation {
     guard let clause = handlers.clauses.first(where: { $0.conditions.contains { $0.matches(error.state) } }) else {
       throw error
     }
+    let texts = [error.detail, error.hint, error.column, error.constraint, error.dataType, error.table, error.schema]
+    let memory = try MemoryReservation(frame.context.memory, bytes: texts.reduce(0) { $0 + ($1?.utf8.count ?? 0) })
     handledErrors.append(withContext(error))
-    defer { handledErrors.removeLast() }
+    defer {
+      handledErrors.removeLast()
+      memory.releaseAll()
+    }
     activity = .runningStatement
     current = block
     returned = nil

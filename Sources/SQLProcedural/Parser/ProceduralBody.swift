@@ -68,8 +68,9 @@ final class ProceduralBody {
   private let memory: MemoryReservation
   private var latestOptions: ProceduralOptions
 
-  /// An estimate of the tokens and syntax trees for each byte of text.
-  private static let bytesPerSourceByte = 48
+  /// Estimates of the scanner's memory for each byte of text, and of the trees for each token.
+  private static let scannerBytesPerByte = 128
+  private static let bytesPerToken = 256
 
   /// Parses a body. `isValidating` enables the checks that only CREATE makes.
   init(_ source: String, _ signature: BodySignature, isValidating: Bool = false, _ nested: NestedStatements) throws {
@@ -78,11 +79,12 @@ final class ProceduralBody {
       throw SQLError(.programLimitExceeded, "the body is longer than \(SQLLimits.queryBytesMax) bytes")
     }
     nested.session.charge(work: Parser.work(bytes: length))
-    memory = try MemoryReservation(nested.session.memory, bytes: Self.bytesPerSourceByte * length)
+    memory = try MemoryReservation(nested.session.memory, bytes: Self.scannerBytesPerByte * length)
+    let tokens = try TokenStream(Array(source.utf8))
+    try memory.resize(to: Self.bytesPerToken * tokens.count + 2 * length)
     self.signature = signature
     latestOptions = try ProceduralOptions(nested.session.settings.current)
-    var parser = BodyParser(
-      try TokenStream(Array(source.utf8)), signature, latestOptions, isValidating: isValidating, nested)
+    var parser = BodyParser(tokens, signature, latestOptions, isValidating: isValidating, nested)
     do {
       try parser.declareParameters()
       found = parser.declare("found", DeclaredType(.bool))

@@ -56,6 +56,7 @@ struct TokenStream {
     return isWord ? (.word, text.asciiLowercased.truncated(toBytes: 63)) : (.symbol, text)
   }
 
+  var count: Int { tokens.count }
   var next: Token { peek(0) }
   var isAtEnd: Bool { next.kind == .end }
 
