@@ -59,7 +59,8 @@ struct PartialAssignment {
       return (lower, try written.upper?.integer(Self.subscriptRole, frame))
     }
     // A distant subscript fills the gap with nulls.
-    frame.context.leaveLane()
+    let distance = abs((bounds[0].upper ?? array.lowerBound) - array.lowerBound)
+    try frame.count(work: min(distance, 1 << 20))
     if subscripts.contains(where: { $0.isSlice }) {
       let values = try apply(rest, to: .null, DeclaredType(declared.type.base, modifier: declared.modifier))
       guard !values.isNull else { return old }
