@@ -131,7 +131,7 @@ struct PlanExplainer {
 
   private func text(of call: AggregateCall) throws -> String {
     let arguments = call.arguments.isEmpty && call.function.name == "count" ? "*" : try deparser.list(call.arguments)
-    return "\(call.function.displayName)(\(call.isDistinct ? "DISTINCT " : "")\(arguments))"
+    return "\(BoundRoutine.displayName(of: call.function))(\(call.isDistinct ? "DISTINCT " : "")\(arguments))"
   }
 
   private func describe(_ plan: Plan) throws -> (title: String, details: [String]) {
@@ -141,7 +141,7 @@ struct PlanExplainer {
       return (rows.count > 1 ? "Values Scan" : "Result", rows.isEmpty ? ["One-Time Filter: false"] : [])
     case .scan(let scan): return try describe(scan)
     case .catalogScan(let scan): return try describe(scan)
-    case .functions(let calls, _): return ("Function Scan on \(calls[0].call.function?.displayName ?? "expression")", [])
+    case .functions(let calls, _): return ("Function Scan on \(calls[0].call.function.map(BoundRoutine.displayName) ?? "expression")", [])
     case .filter, .project: return ("Result", [])
     case .projectSet: return ("ProjectSet", [])
     case .join(let join):

@@ -3,10 +3,6 @@ import FSSQLTypes
 
 // Finds routines by OID, by name and by what they use. Lists are sorted by OID unless they follow the search path.
 
-extension StoredCatalog {
-  package var routines: [RoutineDescriptor] { index.members(of: .routines).compactMap { $0.routine } }
-}
-
 extension CatalogSnapshot {
   package var routines: [RoutineDescriptor] { routines(of: .routines) }
 

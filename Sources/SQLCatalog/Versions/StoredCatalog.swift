@@ -100,6 +100,7 @@ package final class StoredCatalog: Sendable {
   /// The enum types, composite types and domains.
   package var types: [UserType] { index.members(of: .types).compactMap(\.type) }
   package var enums: [EnumType] { index.members(of: .types).compactMap(\.enumeration) }
+  package var routines: [RoutineDescriptor] { index.members(of: .routines).compactMap { $0.routine } }
   /// The tables that were created through the row API, and have been converted.
   package var convertedTables: [TableDescriptor] { index.members(of: .convertedTables).compactMap(\.table) }
 

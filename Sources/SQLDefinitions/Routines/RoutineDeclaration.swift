@@ -246,7 +246,8 @@ struct RoutineDeclaration {
     aggregate.initialValue = syntax.initialValue
     try aggregate.checkInitialValue(inputs: routine.inputTypes, isStrict: transition.isStrict)
     if let text = syntax.initialValue, !state.isPolymorphic {
-      _ = try TextFormat.parse(Array(text.utf8), as: state, session.statement)
+      let value = try TextFormat.parse(Array(text.utf8), as: state, session.statement)
+      _ = try session.statement.conform(value, to: state)
     }
     routine.aggregate = aggregate
     routine.result = last?.result ?? state

@@ -113,7 +113,7 @@ extension Binder {
       )
     }
     if case .aggregate = function.body, call.arguments.isEmpty, !syntax.hasStar {
-      throw SQLError(.wrongObjectType, "\(function.displayName)(*) must be used to call a parameterless aggregate function")
+      throw SQLError(.wrongObjectType, "\(BoundRoutine.displayName(of: function))(*) must be used to call a parameterless aggregate function")
     }
     if let window = syntax.window { return try windowCall(call, over: window, in: scope) }
     guard case .aggregate = function.body else {
@@ -146,7 +146,7 @@ extension Binder {
       return reference(same.column)
     }
     calls.append(call)
-    calls[calls.count - 1].column = newColumn(call.function.displayName, type: call.type, depth: depth)
+    calls[calls.count - 1].column = newColumn(BoundRoutine.displayName(of: call.function), type: call.type, depth: depth)
     inheritCollation(of: calls[calls.count - 1].column, from: call.arguments)
     return reference(calls[calls.count - 1].column)
   }

@@ -68,7 +68,7 @@ extension Binder {
     var newType: SQLType?
     expression.forEach { node in
       if node.type.requiresSecondVersion { newType = node.type }
-      if let routine = node.function?.routine { objects.insert(routine.declared.oid) }
+      if let routine = node.routine { objects.insert(routine.declared.oid) }
       if node.type == .regclass, case .int(let oid)? = node.constant, oid >= 16_384 { objects.insert(OID(oid)) }
       if let object = node.type.dependency { objects.insert(object) }
       if let addOn = addOn(usedBy: node) { objects.insert(addOn) }

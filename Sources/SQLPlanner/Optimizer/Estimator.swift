@@ -262,7 +262,7 @@ struct Estimator {
       let rows = self.rows(of: scan) * selectivity(of: scan.access.conditions)
       return scan.access.isPoint && !scan.access.prefix.contains(where: \.isList) ? 1 : max(1, rows)
     case .catalogScan(let scan): return rows(of: scan)
-    case .functions(let calls, _): return max(calls[0].call.function?.routine?.descriptor.rows ?? 100, 1)
+    case .functions(let calls, _): return max(calls[0].call.routine?.descriptor.rows ?? 100, 1)
     case .workTable, .commonTable: return 100
     case .filter(let conditions):
       if case .catalogScan(let scan) = plan.inputs[0].operation, !scan.lookups.isEmpty {

@@ -77,7 +77,7 @@ package struct Deparser {
     case .keyword(let keyword):
       return keyword.uppercased() + (expression.modifier >= 0 ? "(\(expression.modifier))" : "")
     case .call(let function) where !function.isOperator:
-      if let routine = function.routine { return try text(of: routine, arguments) }
+      if let routine = expression.routine { return try text(of: routine, arguments) }
       if function.traits.contains(.takesArray), let array = arguments.last {
         let items: [String] = try arguments.dropLast().map(text) + ["VARIADIC " + text(array)]
         return "\(Quoting.identifier(function.name))(\(items.joined(separator: ", ")))"

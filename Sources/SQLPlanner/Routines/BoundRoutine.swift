@@ -29,6 +29,38 @@ package final class BoundRoutine: Sendable {
     self.fields = fields ?? descriptor.resultFields
     self.writtenArguments = writtenArguments
   }
+
+  /// Returns the name of a built-in or user-defined function for messages.
+  package static func displayName(of function: Function) -> String {
+    (function.definition as? BoundRoutine)?.descriptor.name ?? function.name
+  }
+
+  /// The optimizer and the executor recognize built-in functions by their names, so the name is one that none of them has.
+  func function(aggregate: UserAggregate?, builtIn: Function?, invoker: any RoutineInvoker) -> Function {
+    var traits: Function.Traits = descriptor.isStrict || builtIn != nil ? [] : .acceptsNull
+    if descriptor.volatility == .stable { traits.insert(.stable) }
+    if descriptor.volatility == .volatile { traits.insert(.volatile) }
+    let body: Function.Body
+    if let builtIn {
+      body = builtIn.body
+    } else if let aggregate {
+      body = .aggregate { aggregate.makeAccumulator() }
+    } else if descriptor.returnsSet {
+      body = .rows(fields: []) { call in
+        let next = try invoker.values(of: self, call)
+        return { try next().map { [$0] } }
+      }
+    } else {
+      body = .scalar { try invoker.value(of: self, $0) }
+    }
+    return Function(
+      "routine \(descriptor.oid)", descriptor.inputTypes, descriptor.result, traits, body, definition: self)
+  }
+}
+
+extension Expression {
+  /// Set for the call of a user-defined function.
+  var routine: BoundRoutine? { function?.definition.flatMap { $0 as? BoundRoutine } }
 }
 
 /// Runs the bodies of user-defined functions. It has no state, because plans outlive sessions: the session is that of the call.

@@ -61,7 +61,7 @@ struct TableFunctionBinder {
     if !item.columns.isEmpty { call = try applying(item.columns, to: call) }
     let own = call.function?.fields ?? []
     guard own.isEmpty, call.type.isRow else {
-      let parameter = call.function?.routine?.descriptor.parameters.first { $0.mode.isOutput }?.name
+      let parameter = call.routine?.descriptor.parameters.first { $0.mode.isOutput }?.name
       let single = Field(parameter ?? (isOnly ? name : item.call.columnName?.name ?? "?column?"), call.type)
       let ids = (own.isEmpty ? [single] : call.type == .record ? call.fields : own).map(newColumn)
       for id in ids { binder.inheritCollation(of: id, from: [call]) }
@@ -87,7 +87,7 @@ struct TableFunctionBinder {
   private func fields(of call: Expression, at location: Int) -> [(Int, Field)] {
     let fields = call.type.fields ?? call.fields
     let all = Array(zip(fields.indices, fields))
-    guard call.function?.routine != nil, call.type.isComposite else { return all }
+    guard call.routine != nil, call.type.isComposite else { return all }
     if binder.view == nil, let own = binder.references.lastIndex(where: { $0.location == location }) {
       binder.references[own].columns = fields.map { .init(id: $0.id, name: $0.name) }
     }
@@ -104,7 +104,7 @@ struct TableFunctionBinder {
 
   /// Gives the call of a function that returns `record` the fields of a column definition list.
   private func applying(_ list: [(name: String, type: Syntax.TypeName)], to call: Expression) throws -> Expression {
-    let routine = call.function?.routine
+    let routine = call.routine
     guard call.type == .record, (routine?.fields ?? call.function?.fields ?? []).isEmpty else {
       throw SQLError(
         .syntaxError,

@@ -94,39 +94,3 @@ struct UserAggregate: Sendable {
       isStrict: !function.traits.contains(.acceptsNull))
   }
 }
-
-extension Binder {
-  /// Resolves a function that CREATE AGGREGATE names. The types may be polymorphic, and so may the result. Throws 42883, or 42804
-  /// if the function returns a set or needs a conversion.
-  package func supportFunction(_ name: Syntax.Name, taking types: [SQLType]) throws -> (
-    support: AggregateDescriptor.Support, result: SQLType, isStrict: Bool
-  ) {
-    var routines = try names.routines(named: name).filter { $0.kind == .function }
-    if names.routineSchemas(for: name).contains(SchemaDescriptor.system.oid) {
-      routines += PostgresBuiltins.functions(named: name.name).compactMap { RoutineDescriptor(builtIn: $0) }
-    }
-    var overloads = Overloads<RoutineDescriptor>(
-      candidates: routines.filter { $0.inputs.count == types.count }.map {
-        .init(function: $0, parameters: $0.inputTypes)
-      }, arguments: types, isOperator: false)
-    let matches = overloads.resolve()
-    let signature = "\(name.description)(\(types.map { $0.displayName }.joined(separator: ", ")))"
-    guard matches.count == 1, var routine = matches.first?.function else {
-      throw SQLError(.undefinedFunction, "function \(signature) does not exist")
-    }
-    if routine.inputTypes != types {
-      routine = try routine.mappingTypes(Polymorphism(parameters: routine.inputTypes, arguments: types).actualType)
-    }
-    guard !routine.returnsSet else { throw SQLError(.datatypeMismatch, "function \(signature) returns a set") }
-    for (given, wanted) in zip(types, routine.inputTypes) where wanted != .any && given.oid != wanted.oid {
-      guard !wanted.hasDomains, given == wanted || Cast.preservesValues(from: given, to: wanted) else {
-        throw SQLError(.datatypeMismatch, "function \(signature) requires run-time type coercion")
-      }
-    }
-    let isBuiltIn = routine.schema == SchemaDescriptor.system.oid
-    if isBuiltIn, context.functions.named(name.name).isEmpty, context.functions.symbol(ofFunction: routine.oid) == nil {
-      throw SQLError.unsupported("the function \(signature)")
-    }
-    return (.init(oid: routine.oid, builtInName: isBuiltIn ? name.name : nil), routine.result, routine.isStrict)
-  }
-}

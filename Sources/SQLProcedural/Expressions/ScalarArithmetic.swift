@@ -18,7 +18,7 @@ final class ScalarArithmetic: ScalarNode {
   /// Returns nil for any other function.
   init?(_ call: ScalarCall) {
     let type = call.function.result
-    guard let symbol = Symbol(rawValue: call.function.name), call.function.routine == nil,
+    guard let symbol = Symbol(rawValue: call.function.name), call.function.definition == nil,
       call.function.parameters == [type, type], [SQLType.int4, .int8, .float8, .numeric].contains(type)
     else { return nil }
     self.symbol = symbol

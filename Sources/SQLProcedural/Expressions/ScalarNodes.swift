@@ -160,7 +160,7 @@ final class ScalarCall: ScalarNode {
   }
 
   var appendsElement: Bool {
-    function.routine == nil && ["array_append", "||"].contains(function.name) && types[0].element == types[1]
+    function.definition == nil && ["array_append", "||"].contains(function.name) && types[0].element == types[1]
   }
 
   override func value(_ frame: VariableFrame) throws -> Datum {

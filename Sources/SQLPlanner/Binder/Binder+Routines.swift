@@ -58,7 +58,7 @@ extension Binder {
   func call(_ routine: BoundRoutine, _ inputs: [Expression]) throws -> Expression {
     let aggregate = try routine.descriptor.aggregate.map { try UserAggregate($0, of: routine.descriptor, self) }
     let builtIn = context.functions.implementation(of: routine.declared)
-    let function = Function(routine, aggregate: aggregate, builtIn: builtIn, invoker: context.routineInvoker)
+    let function = routine.function(aggregate: aggregate, builtIn: builtIn, invoker: context.routineInvoker)
     var call = Expression(.call(function), inputs, type: routine.descriptor.result)
     call.fields = routine.fields
     return call
@@ -86,34 +86,39 @@ extension Binder {
       return plan
     } catch let error as SQLError { throw error.located(at: syntax.name.location) }
   }
-}
 
-extension Function {
-  /// Set for a user-defined function.
-  package var routine: BoundRoutine? { definition.flatMap { $0 as? BoundRoutine } }
-  /// The name for messages.
-  package var displayName: String { routine?.descriptor.name ?? name }
-
-  /// The optimizer and the executor recognize built-in functions by their names, so the name is one that none of them has.
-  fileprivate convenience init(_ routine: BoundRoutine, aggregate: UserAggregate?, builtIn: Function?, invoker: any RoutineInvoker) {
-    let descriptor = routine.descriptor
-    var traits: Traits = descriptor.isStrict || builtIn != nil ? [] : .acceptsNull
-    if descriptor.volatility == .stable { traits.insert(.stable) }
-    if descriptor.volatility == .volatile { traits.insert(.volatile) }
-    let body: Body
-    if let builtIn {
-      body = builtIn.body
-    } else if let aggregate {
-      body = .aggregate { aggregate.makeAccumulator() }
-    } else if descriptor.returnsSet {
-      body = .rows(fields: []) { call in
-        let next = try invoker.values(of: routine, call)
-        return { try next().map { [$0] } }
-      }
-    } else {
-      body = .scalar { try invoker.value(of: routine, $0) }
+  /// Resolves a function that CREATE AGGREGATE names. The types may be polymorphic, and so may the result. Throws 42883, or 42804
+  /// if the function returns a set or needs a conversion.
+  package func supportFunction(_ name: Syntax.Name, taking types: [SQLType]) throws -> (
+    support: AggregateDescriptor.Support, result: SQLType, isStrict: Bool
+  ) {
+    var routines = try names.routines(named: name).filter { $0.kind == .function }
+    if names.routineSchemas(for: name).contains(SchemaDescriptor.system.oid) {
+      routines += PostgresBuiltins.functions(named: name.name).compactMap { RoutineDescriptor(builtIn: $0) }
     }
-    self.init("routine \(descriptor.oid)", descriptor.inputTypes, descriptor.result, traits, body, definition: routine)
+    var overloads = Overloads<RoutineDescriptor>(
+      candidates: routines.filter { $0.inputs.count == types.count }.map {
+        .init(function: $0, parameters: $0.inputTypes)
+      }, arguments: types, isOperator: false)
+    let matches = overloads.resolve()
+    let signature = "\(name.description)(\(types.map { $0.displayName }.joined(separator: ", ")))"
+    guard matches.count == 1, var routine = matches.first?.function else {
+      throw SQLError(.undefinedFunction, "function \(signature) does not exist")
+    }
+    if routine.inputTypes != types {
+      routine = try routine.mappingTypes(Polymorphism(parameters: routine.inputTypes, arguments: types).actualType)
+    }
+    guard !routine.returnsSet else { throw SQLError(.datatypeMismatch, "function \(signature) returns a set") }
+    for (given, wanted) in zip(types, routine.inputTypes) where wanted != .any && given.oid != wanted.oid {
+      guard !wanted.hasDomains, given == wanted || Cast.preservesValues(from: given, to: wanted) else {
+        throw SQLError(.datatypeMismatch, "function \(signature) requires run-time type coercion")
+      }
+    }
+    let isBuiltIn = routine.schema == SchemaDescriptor.system.oid
+    if isBuiltIn, context.functions.named(name.name).isEmpty, context.functions.symbol(ofFunction: routine.oid) == nil {
+      throw SQLError.unsupported("the function \(signature)")
+    }
+    return (.init(oid: routine.oid, builtInName: isBuiltIn ? name.name : nil), routine.result, routine.isStrict)
   }
 }
 
