@@ -98,7 +98,7 @@ package enum RowTypeOID {
 
   /// Each range of relations with the OID of its first row type: stored and system relations, temporary ones, and native tables.
   private static let ranges: [(relations: Range<OID>, first: OID)] = [
-    (allocatable, 0x2000_0000), (0x6800_0000..<0x6C00_0000, 0x4000_0000), (0x7000_0000..<0x7400_0000, 0x4800_0000),
+    (allocatable, 0x2000_0000), (OID.temporarySchema..<OID.temporaryObjects.upperBound, 0x4000_0000), (0x7000_0000..<0x7400_0000, 0x4800_0000),
   ]
 
   package static func of(_ relation: OID) -> OID? {

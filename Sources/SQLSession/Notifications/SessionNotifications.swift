@@ -187,7 +187,7 @@ package final class SessionNotifications {
       actions = []
       pending = []
       pendingBytes = 0
-      if listeners.count > 0 { session.host.pollNotifications() }
+      if hasCommitted, listeners.count > 0 { session.host.pollNotifications() }
     }
     memory.shrink(to: channels.count * Self.channelMemoryBytes)
     return isRegistered
