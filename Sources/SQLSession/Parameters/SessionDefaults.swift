@@ -51,7 +51,7 @@ package struct InitialSettings {
     for (database, role, source) in levels where policy.version != nil {
       for assignment in SessionDefaults(database: database, role: role, in: policy).assignments {
         do { try set(assignment.name, to: assignment.value, source: source) } catch let error as SQLError
-          where error.state == .invalidParameterValue || error.state == .insufficientPrivilege
+          where ["0A", "22", "42", "54"].contains(String(error.state.code.prefix(2)))
         {
           session.notify(error.message, error.state, severity: .warning)
         }

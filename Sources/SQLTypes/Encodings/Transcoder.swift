@@ -51,18 +51,20 @@ package final class Transcoder {
   /// Converts a piece of a stream. An incomplete last character remains in `text`.
   package func convertStart(of text: inout [UInt8], _ direction: Direction) throws -> [UInt8] {
     guard text.contains(where: { $0 >= 0x80 }) else { return exchange(&text, with: []) }
-    // iconv would combine a letter of WIN1255 or WIN1258 with the accent after it, which PostgreSQL does not.
-    let isBytewise = direction == .decoding && ["WIN1255", "WIN1258"].contains(encoding.name)
     var converted: [UInt8] = []
-    var offset = 0
-    while offset < text.count {
-      let piece = text[offset...].prefix(isBytewise ? 1 : text.count)
-      let (count, code) = try run(direction == .decoding ? decoder : encoder, on: piece, appendingTo: &converted)
-      offset += count
-      if code == EINVAL { break }
-      guard code == 0 else { throw error(at: text[offset...], direction) }
+    // iconv would combine a letter of WIN1255 or WIN1258 with the accent after it, which PostgreSQL does not.
+    if direction == .decoding, text.count > 1, ["WIN1255", "WIN1258"].contains(encoding.name) {
+      var characters = [[UInt8]](repeating: [], count: 256)
+      for byte in exchange(&text, with: []) {
+        if characters[Int(byte)].isEmpty { characters[Int(byte)] = try convert([byte], direction) }
+        converted += characters[Int(byte)]
+      }
+      try SQLLimits.checkLength(converted.count)
+      return converted
     }
-    text = Array(text[offset...])
+    let (count, code) = try run(direction == .decoding ? decoder : encoder, on: text[...], appendingTo: &converted)
+    guard code == 0 || code == EINVAL else { throw error(at: text[count...], direction) }
+    text = Array(text[count...])
     return converted
   }
 
