@@ -55,7 +55,7 @@ extension CatalogSnapshot {
   /// enter or leave the temporary schema.
   package func checkPersistence(of oid: OID, row: [UInt8]) throws {
     let object = CatalogObject(row: row, try stored.decode(row, of: oid), among: stored.index)
-    let schemas = object.names.map(\.namespace) + (object.routine.map { [$0.schema] } ?? [])
+    let schemas = object.routine.map { [$0.schema] } ?? object.names.map(\.namespace)
     guard oid == .temporarySchema || schemas.allSatisfy({ $0.isTemporary == oid.isTemporary }) else {
       throw SQLError(.featureNotSupported, "cannot move objects into or out of temporary schemas")
     }
