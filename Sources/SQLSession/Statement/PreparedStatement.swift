@@ -505,6 +505,7 @@ extension Syntax.Statement {
 extension SQLError {
   /// Whether the statement might succeed with a newer catalog.
   package var mayStemFromOldCatalog: Bool {
-    cause == nil && ["0A", "22", "23", "3F", "42"].contains(state.code.prefix(2))
+    guard cause == nil else { return false }
+    return state == .objectNotInPrerequisiteState || ["0A", "22", "23", "3F", "42", "44"].contains(state.code.prefix(2))
   }
 }

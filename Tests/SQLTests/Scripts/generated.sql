@@ -61,6 +61,13 @@ select column_name, dependent_column from information_schema.column_column_usage
 -- Invalid definitions.
 create table bad (a int generated always as (b) stored, b int generated always as (1) stored)
 > ERROR 42P17
+create table bad (a date, b text generated always as (a || 'x') stored)
+> ERROR 42P17
+create table tagged (a int, b text generated always as (a || 'x') stored)
+> CREATE TABLE
+insert into tagged values (1) returning b
+> 1x
+> INSERT 0 1
 create table bad (a float generated always as (random()) stored)
 > ERROR 42P17
 create table bad (a int generated always as ((select 1)) stored)

@@ -62,15 +62,16 @@ select seen()
 > as item AFTER STATEMENT INSERT
 with gone as (delete from item where id = 3 returning *) insert into item select id + 1, price, 'd' from gone
 > INSERT 0 1
-select seen()
-> bs item BEFORE STATEMENT INSERT
-> bs item BEFORE STATEMENT DELETE
-> br item BEFORE ROW DELETE (3,30,c) it's
-> br item BEFORE ROW INSERT (4,30,d) it's
+-- The order among the queries of WITH is undefined.
+select seen() order by 1
 > ar item AFTER ROW DELETE (3,30,c)
 > ar item AFTER ROW INSERT (4,30,d)
 > as item AFTER STATEMENT DELETE
 > as item AFTER STATEMENT INSERT
+> br item BEFORE ROW DELETE (3,30,c) it's
+> br item BEFORE ROW INSERT (4,30,d) it's
+> bs item BEFORE STATEMENT DELETE
+> bs item BEFORE STATEMENT INSERT
 insert into item values (5, 0, 'e'), (6, 0, 'e')
 > ERROR 23505
 truncate item
@@ -153,12 +154,16 @@ alter table item drop cost
 > ERROR 2BP01
 alter table item drop cost cascade, drop extra
 > ALTER TABLE
+-- PostgreSQL would still compare the values of the dropped columns.
+update item set id = id
+> UPDATE 2
+delete from journal
+> DELETE 0
 create or replace trigger changed before update on item for each row execute function suppress_redundant_updates_trigger()
 > CREATE TRIGGER
 update item set label = case id when 1 then 'a' else 'q' end returning *
 > 2|q
-> 1|a
-> UPDATE 2
+> UPDATE 1
 
 -- Invalid definitions.
 create trigger changed after insert on item execute function note()
@@ -391,6 +396,15 @@ select seen()
 > redirect labels INSTEAD OF ROW UPDATE (1,A) (1,A!)
 > around labels AFTER STATEMENT UPDATE
 > redirect labels INSTEAD OF ROW DELETE (2,Q)
+create view constant as select 1 as n
+> CREATE VIEW
+delete from constant
+> ERROR 55000
+create trigger redirect instead of delete on constant for each row execute function note()
+> CREATE TRIGGER
+delete from constant returning n
+> 1
+> DELETE 1
 drop function note cascade
 > DROP FUNCTION
 select * from labels
