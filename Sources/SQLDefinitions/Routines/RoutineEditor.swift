@@ -147,6 +147,7 @@ struct RoutineEditor {
       try ObjectAccess(session).transfer(securable(old), to: routine.owner)
     }
     try editor.save(.routine(routine))
+    try editor.refresh()
   }
 
   /// Throws 0A000 if a standard body changes the table and names the column, which it finds by that name.

@@ -47,10 +47,13 @@ extension Binder {
     requirements += needed.filter { view == nil || $0.object.kind != .schema }
   }
 
-  /// Returns the stored form of a parameter's default. That of a polymorphic parameter keeps its own type.
+  /// Returns the stored form of a parameter's default. It keeps its own type, which each call converts.
   package func storedDefault(_ syntax: Syntax.Expression, for type: SQLType) throws -> StoredExpression {
     let value = try bind(syntax, in: Scope(), clause: .defaultValue)
-    guard type.isPolymorphic else { return try stored(require(value, toBe: type, in: "DEFAULT")) }
+    guard type.isPolymorphic else {
+      let converted = try require(value, toBe: type, in: "DEFAULT")
+      return try stored(value.type == .unknown || value.type == .record ? converted : value)
+    }
     _ = try Polymorphism(parameters: [type], arguments: [value.type])
     return try stored(value)
   }

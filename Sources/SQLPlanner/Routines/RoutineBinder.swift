@@ -24,7 +24,9 @@ struct RoutineBinder {
       guard syntax.isPositional else { throw failure(.function, isAmbiguous: false) }
       return nil
     }
-    guard declared.schema != SchemaDescriptor.system.oid || declared.extensionOID != nil else { return try builtIn(declared, match) }
+    guard declared.schema != SchemaDescriptor.system.oid || declared.extensionOID != nil else {
+      return try builtIn(declared, match)
+    }
     guard declared.kind != .procedure else {
       throw SQLError(.wrongObjectType, "\(signature) is a procedure", hint: "To call a procedure, use CALL.")
     }

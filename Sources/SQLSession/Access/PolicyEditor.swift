@@ -111,7 +111,9 @@ package struct PolicyEditor {
     if isRestrictive { restrict() }
     guard list != policy.list(of: object) else { return }
     guard !object.isTemporary else { throw SQLError.unsupported("changing the privileges on a temporary object") }
-    let isRemoved = object.defaultsSchema != nil && list == AccessList(initialFor: object, owner: list.owner)
+    let initial = AccessList(initialFor: object, owner: list.owner).items
+    let isRemoved =
+      object.defaultsSchema != nil && list.items.count == initial.count && list.items.allSatisfy(initial.contains)
     try write(object.key, isRemoved ? nil : .init(list: list), isRestrictive: isRestrictive)
   }
 
@@ -163,7 +165,9 @@ package struct ObjectAccess {
     // A node with the earlier policy has no list for the object, and so assumes the initial privileges.
     let ownPrivileges = Privileges(list.items.filter { $0.grantee == owner }.map(\.privileges))
     let publicPrivileges = Privileges(list.items.filter { $0.grantee == AccessList.Item.everyone }.map(\.privileges))
-    let isRestrictive = !publicPrivileges.isSuperset(of: object.publicPrivileges) || ownPrivileges != object.kind.privileges || list.mentions(PredefinedRole.audited.rawValue)
+    let isRestrictive =
+      !publicPrivileges.isSuperset(of: object.publicPrivileges) || ownPrivileges != object.kind.privileges
+      || list.mentions(PredefinedRole.audited.rawValue)
     try editor.write(object.key, .init(list: list), isRestrictive: isRestrictive)
   }
 

@@ -46,6 +46,22 @@ struct CatalogCommit {
     try storage.write([(table.key(.version), KeyValueTable.row(Array(version.text.utf8)))])
   }
 
+  /// Called after the commit. A statement that seems to call only built-in functions never checks the lane's catalog, so that is
+  /// renewed here if one of them has been overloaded. A failure only delays this until the next statement that uses the catalog.
+  func publishOverloads(among keys: [CatalogKey]) {
+    for case .object(let oid) in keys {
+      guard let routine = transaction.catalog.routine(oid),
+        !session.engine.builtIns.functions.named(routine.name).isEmpty
+      else { continue }
+      let database = transaction.database
+      let latest = try? session.autonomously { try CatalogReader(table, in: $0, session).loadCommitted(database) }
+      if let latest, latest.version != DatabaseOccupancy.sealedVersion {
+        _ = session.engine.publish(latest, of: database)
+      }
+      return
+    }
+  }
+
   /// Locks the version so that it can be written, and returns its row. No lane has a lease on it afterwards.
   func lockVersion() throws -> [UInt8]? {
     let key = table.key(.version)

@@ -593,6 +593,9 @@ package final class SQLTransaction {
     try session.notifications?.prepareCommit(of: self)
     try session.advisoryLocks.verify()
     try end(storage)
+    if changesCatalog {
+      try? CatalogCommit(catalogTable(), in: self, session).publishOverloads(among: catalogWrites.keys)
+    }
     finish(with: session.settings.committed, hasCommitted: true)
     if !changedRows.isEmpty { noteCommitted(rows: changedRows.tables) }
     if policyChange.isRestrictive { policyChange.awaitLeases(session) }

@@ -64,7 +64,9 @@ package final class TableLayout: Sendable {
   package var corruption: SQLError {
     SQLError(
       .dataCorrupted, "table \"\(table.name)\" contains an invalid row or index entry",
-      hint: "Restore the table from a backup.")
+      hint:
+        "If an index uses a function whose results have changed, run REINDEX. Otherwise restore the table from a backup."
+    )
   }
 
   /// Returns the error to report after decoding has failed. A large array or document can also fail for lack of memory or stack.

@@ -28,7 +28,7 @@ struct RoutinePrinter {
       return nil
     }
     let (expression, deparser) = try view.printer.bind(stored, in: nil, isPretty: false)
-    return try deparser.text(expression.operation == .cast(isExplicit: false) ? expression.arguments[0] : expression)
+    return try deparser.text(expression)
   }
 
   /// Nil for a procedure.

@@ -70,6 +70,16 @@ select lower('A'::text), * from before_path
 > mine|a|mine
 set search_path = script
 > SET
+create function concat(bool) returns text return 'overload'
+> CREATE FUNCTION
+select concat(true)
+> overload
+create function pg_temp.passing(n bigint default 3) returns bigint return n
+> CREATE FUNCTION
+select pg_temp.passing(), pg_get_function_arguments('pg_temp.passing'::regproc)
+> 3|n bigint DEFAULT 3
+select passing()
+> ERROR 42883
 -- Built-in functions.
 select make_interval(days => 2, mins => 3), make_date(day => 2, year => 2020, month => 1), jsonb_set('{}', '{a}', '1', create_if_missing => false)
 > 2 days 00:03:00|2020-01-02|{}

@@ -224,6 +224,8 @@ create function hidden() returns int immutable return 1
 > CREATE FUNCTION
 alter default privileges grant execute on functions to public
 > ALTER DEFAULT PRIVILEGES
+select count(*) from pg_default_acl where defaclobjtype = 'f'
+> 0
 grant select on function hidden to routine_user
 > ERROR 0LP01
 set role routine_user
