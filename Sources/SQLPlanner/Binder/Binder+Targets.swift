@@ -140,6 +140,31 @@ extension Binder {
     }
   }
 
+  /// Writes the query of an automatically updatable view with current names, so that a dump keeps it updatable. Returns nil for
+  /// any other view, and for one with a part that `Deparser` cannot write.
+  package func updatableQuery(of view: ViewDescriptor) throws -> String? {
+    let syntax = try Parser.query(text: view.text)
+    guard let name = syntax.selectionFromOneRelation?.name, syntax.order.isEmpty, syntax.locking.isEmpty,
+      try updatableColumns(of: .view(view), for: .delete, countsTriggers: false) != nil
+    else { return nil }
+    let bound = try query(of: view, depth: 0)
+    var conditions: [Expression] = []
+    if case .filter(let own) = bound.plan.operation { conditions = own }
+    let values: [Expression] = bound.outputs.map { $0.value }
+    for part in values + conditions where part.contains(where: { $0.subquery != nil || $0.operation == .wholeRow }) {
+      return nil
+    }
+    let enclosing = exchange(&self.view, with: view)
+    defer { self.view = enclosing }
+    let source = names.displayName(try relation(name, hasAlias: false).0)
+    let deparser = Deparser(self)
+    let items: [String] = try zip(values, view.columns).map {
+      "\(try deparser.text($0)) AS \(Quoting.identifier($1.name))"
+    }
+    let text = "SELECT \(items.joined(separator: ", ")) FROM \(source)"
+    return conditions.isEmpty ? text : "\(text) WHERE \(try deparser.text(.all(conditions)))"
+  }
+
   /// Returns whether each column of a relation can be assigned, or nil if the relation cannot be changed in this way.
   package func updatableColumns(of relation: Relation, for event: TriggerEvent, countsTriggers: Bool) throws -> [Bool]?
   {

@@ -214,12 +214,12 @@ package struct SystemView {
       !Tokens.identifiers(in: view.text).contains($0.name)
     }
     let columns = view.columns.map(\.name)
-    guard
-      try hasRenamedCall
-        || Binder(session.statement, names: names).query(of: view, depth: 0).outputs.map(\.name) != columns
-    else {
-      return " \(query);"
-    }
+    let binder = Binder(session.statement, names: names)
+    let needsAliases = try hasRenamedCall || binder.query(of: view, depth: 0).outputs.map(\.name) != columns
+    // With a subquery in FROM, the view would no longer be updatable.
+    let mayHaveSubquery = needsAliases || query != view.text && query.contains("(SELECT ")
+    if mayHaveSubquery, let flat = try binder.updatableQuery(of: view) { return " \(flat);" }
+    guard needsAliases else { return " \(query);" }
     return
       " SELECT * FROM (\(query)) \(Quoting.identifier(view.name))(\(columns.map(Quoting.identifier).joined(separator: ", ")));"
   }

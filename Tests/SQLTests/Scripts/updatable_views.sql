@@ -93,3 +93,10 @@ select column_name, is_updatable from information_schema.columns where table_nam
 > place|YES
 select reloptions from pg_class where oid = 'few'::regclass
 > {check_option=cascaded}
+
+-- The definition in a dump is updatable too, although columns have other names by now.
+do $$ begin execute 'create view restored as' || pg_get_viewdef('present'); end $$
+> DO
+update restored set n = 3 where key in (1, 5) returning *
+> 3|1|6|shelf
+> UPDATE 1
