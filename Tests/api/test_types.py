@@ -14,8 +14,7 @@ from psycopg.types.composite import CompositeInfo, register_composite
 
 import marks
 import postgres
-from client import Client, Connections, Problem
-from cluster import Cluster
+from client import Database, Problem
 from test_restore import RestoreCase
 
 TYPES = """
@@ -27,9 +26,8 @@ TYPES = """
 class Interfaces(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster())
-        cls.connections = Connections(cls.cluster)
-        cls.addClassCleanup(cls.connections.close)
+        cls.database = Database(cls.addClassCleanup)
+        cls.cluster = cls.database.cluster
         cls.sql = cls.enterClassContext(postgres.connect(cls.cluster))
         cls.sql.execute(TYPES)
 
@@ -75,7 +73,7 @@ class Interfaces(unittest.TestCase):
 
     def test_the_row_api_obeys_the_current_constraints(self):
         self.sql.execute("create domain level as positive; create table levels (k positive primary key, v level)")
-        table = Client(self.connections, "levels")
+        table = self.database.client.on("levels")
         table.row("PUT", 1, {})
         table.put(2, 9)
         for key, value in (0, 1), (3, 0), (3, None):
@@ -86,7 +84,7 @@ class Interfaces(unittest.TestCase):
 
     def test_a_feed_shows_objects_after_their_type_is_gone(self):
         self.sql.execute("create type box_of as (parts part[]); create table boxes (k int primary key, v box_of)")
-        table = Client(self.connections, "boxes")
+        table = self.database.client.on("boxes")
         table.call("POST", "/v1/subscriptions", {"name": "packing", "table": "boxes"})
         value = {"parts": [{"n": 2, "m": "low", "grid": [[1], [2]]}]}
         table.put(1, value)

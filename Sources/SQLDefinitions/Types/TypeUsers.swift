@@ -51,7 +51,7 @@ struct TypeUsers {
     return Set(found).sorted()
   }
 
-  /// Saves the object with these columns. With `cascades`, the views that need a dropped column are dropped too. Throws 0A000, 2BP01,
+  /// Saves the object with these columns. With `cascades`, the views and expressions that need a dropped column are dropped too. Throws 0A000, 2BP01,
   /// 42P16 or 54001.
   func save(_ entry: CatalogEntry, columns: [ColumnDescriptor], cascades: Bool = false) throws {
     try checkNesting(of: columns.map { $0.type })
@@ -68,6 +68,7 @@ struct TypeUsers {
     for oid in affected {
       guard let user = catalog.stored.userType(oid) else { continue }
       guard user.depth <= UserType.depthMax else { throw Self.tooDeep }
+      if cascades { try dropExpressionsWithoutField(of: oid) }
       do { try verify(oid, afterDrop: dropsField) } catch let error as SQLError where error.concernsDefinition {
         guard cascades, catalog.relation(oid)?.kind == .view else {
           throw SQLError(
@@ -116,6 +117,37 @@ struct TypeUsers {
       else { continue }
       throw Self.inUse(old.name, by: "an expression of \"\(user.name)\"")
     }
+  }
+
+  /// Drops the checks and indexes of a table or a domain that name a field which no longer exists.
+  private func dropExpressionsWithoutField(of oid: OID) throws {
+    guard var table = catalog.table(oid) ?? catalog.typeDescriptor(oid)?.asTable else { return }
+    let printer = DefinitionPrinter(editor.session.statement, names: editor.names)
+    func lacksField(_ expression: StoredExpression) throws -> Bool {
+      do { _ = try printer.bind(expression, in: table, isPretty: false) } catch let error as SQLError
+        where error.concernsDefinition
+      {
+        return error.state == .undefinedColumn
+      }
+      return false
+    }
+    let checks = try table.checks.filter { try lacksField($0.expression) }
+    let indexes = try table.indexes.filter { try $0.expressions.contains(where: lacksField) }
+    guard !checks.isEmpty || !indexes.isEmpty else { return }
+    table = try table.oid == oid ? editor.lockTable(oid) : TypeEditor(editor).lock(oid).asTable
+    for check in checks {
+      editor.session.notify("drop cascades to constraint \(check.name)")
+      table.checks.removeAll { $0.oid == check.oid }
+    }
+    for index in table.indexes where indexes.contains(where: { $0.oid == index.oid }) {
+      editor.session.notify("drop cascades to index \(index.name)")
+      try editor.releaseStorage(index.storage)
+      table.indexes.removeAll { $0.oid == index.oid }
+    }
+    var domain = catalog.typeDescriptor(oid)
+    domain?.checks = table.checks
+    try editor.save(domain.map(CatalogEntry.type) ?? .table(table))
+    try editor.refresh()
   }
 
   private func verify(_ oid: OID, afterDrop: Bool) throws {

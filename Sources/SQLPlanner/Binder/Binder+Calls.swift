@@ -23,7 +23,15 @@ extension Binder {
     if function.comparison != nil || name == "min" || name == "max", !parameters[0].isComparable {
       throw SQLError.noOperator("a comparison", for: parameters[0])
     }
-    let converted = try zip(arguments, parameters).map { $1 == .unknown ? $0 : try coerce($0, to: $1) ?? $0 }
+    var converted = try zip(arguments, parameters).map { $1 == .unknown ? $0 : try coerce($0, to: $1) ?? $0 }
+    // A dump writes out the cast from a domain to its base type. An index with it must still match a query without it.
+    for position in converted.indices {
+      guard case .cast = converted[position].operation, case let operand = converted[position].arguments[0],
+        operand.type.isDomain, operand.type == converted[position].type, converted[position].modifier < 0,
+        converted[position].collation == nil, candidates[0].parameters[position] != .any
+      else { continue }
+      converted[position] = operand
+    }
     var variant = function
     if usesCollations {
       let derivation = CollationDerivation(of: converted, columns: columns)
@@ -113,7 +121,9 @@ extension Binder {
       )
     }
     if case .aggregate = function.body, call.arguments.isEmpty, !syntax.hasStar {
-      throw SQLError(.wrongObjectType, "\(BoundRoutine.displayName(of: function))(*) must be used to call a parameterless aggregate function")
+      throw SQLError(
+        .wrongObjectType,
+        "\(BoundRoutine.displayName(of: function))(*) must be used to call a parameterless aggregate function")
     }
     if let window = syntax.window { return try windowCall(call, over: window, in: scope) }
     guard case .aggregate = function.body else {
@@ -146,7 +156,8 @@ extension Binder {
       return reference(same.column)
     }
     calls.append(call)
-    calls[calls.count - 1].column = newColumn(BoundRoutine.displayName(of: call.function), type: call.type, depth: depth)
+    calls[calls.count - 1].column = newColumn(
+      BoundRoutine.displayName(of: call.function), type: call.type, depth: depth)
     inheritCollation(of: calls[calls.count - 1].column, from: call.arguments)
     return reference(calls[calls.count - 1].column)
   }

@@ -105,8 +105,13 @@ extension Binder {
     case .field(let record, let name):
       guard let name else { throw SQLError.unsupported("row expansion via \"*\" in this place") }
       let value = try bound(record)
-      return try aliasedFields(of: value, record, in: scope)?.first { $0.name == name }?.value
-        ?? field(named: name, of: value)
+      guard let columns = try aliasedFields(of: value, record, in: scope) else {
+        return try field(named: name, of: value)
+      }
+      guard let column = columns.first(where: { $0.name == name }) else {
+        throw SQLError(.undefinedColumn, "could not identify column \"\(name)\" in record data type")
+      }
+      return column.value
     case .exists, .scalarSubquery, .arraySubquery, .subqueryComparison: return try subquery(kind, in: scope)
     }
   }
@@ -315,7 +320,7 @@ extension Binder {
     let (type, mismatch) = SQLType.common(([value] + fixed).lazy.map { $0.type.base })
     var tests = [Expression]()
     var rest = list
-    if fixed.count > 1, mismatch == nil, !type.isRow, let arrayType = type.array,
+    if fixed.count > 1, mismatch == nil, type != .record, let arrayType = type.array,
       ([value] + fixed).allSatisfy({ Cast.isAllowed(from: $0.type, to: type, in: .implicit) })
     {
       let array = Expression(.array, try fixed.compactMap { try coerce($0, to: type) }, type: arrayType)
@@ -413,10 +418,10 @@ extension Binder {
 }
 
 extension Expression {
-  /// The fields of a row constructor or of a whole row.
+  /// The fields of an anonymous row constructor or of a whole row.
   var fieldValues: [Expression]? {
     switch operation {
-    case .row: arguments
+    case .row where type == .record: arguments
     case .wholeRow: Array(arguments.dropFirst())
     default: nil
     }

@@ -300,6 +300,7 @@ import FSTables
 
   package func arrayType(at location: Int? = nil) throws -> SQLType {
     if let array { return array }
+    if self == .int2vector || self == .oidvector { throw SQLError.unsupported("an array of \(name)", at: location) }
     throw SQLError(.undefinedObject, "could not find array type for data type \(displayName)", at: location)
   }
 

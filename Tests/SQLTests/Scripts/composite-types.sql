@@ -178,3 +178,7 @@ select json_populate_record(1, '{}')
 > ERROR 42804
 select json_to_record('{}')
 > ERROR 0A000
+alter type pair drop attribute number cascade
+> ALTER TYPE
+select to_regclass('item_n'), p in ('(,)', '(,1)') from item where id = 1
+> NULL|t

@@ -140,6 +140,11 @@ select column_name, data_type, udt_name, domain_name, is_nullable, character_max
 > two|ARRAY|_positive|couple|YES|NULL
 > o|USER-DEFINED|span|ordered|YES|NULL
 > n|integer|int4|positive|YES|NULL
+-- A dump has the cast to the base type in its indexes.
+create unique index on parent (abs(d::integer)) where d::integer > 1
+> CREATE INDEX
+insert into parent values (8, 4) on conflict (abs(d)) where d > 1 do nothing
+> INSERT 0 0
 -- A check can call a function that reads a table.
 create function is_parent(int) returns boolean stable language sql as 'select exists (select from parent where id = $1)'
 > CREATE FUNCTION
