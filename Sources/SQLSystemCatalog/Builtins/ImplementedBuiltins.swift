@@ -8,9 +8,9 @@ import FSSQLTypes
 /// Nothing here is maintained by hand: an object belongs to it if the binder's tables resolve its signature to the same
 /// result type. The arrays are ordered by OID, and the sets and dictionaries are never iterated.
 enum ImplementedBuiltins {
-  /// The types that have no values in FileStore, but must be listed. Signatures have `cstring` and `internal`, psql filters by
-  /// `trigger`, and Ruby's pg refuses to encode any parameter unless it finds `inet`.
-  static let nameOnlyTypes = ["cstring", "_cstring", "inet", "_inet", "internal", "trigger"].compactMap {
+  /// The types that have no values in FileStore, but must be listed. Signatures have `cstring`, `internal` and
+  /// `language_handler`, and Ruby's pg refuses to encode any parameter unless it finds `inet`.
+  static let nameOnlyTypes = ["cstring", "_cstring", "inet", "_inet", "internal", "language_handler"].compactMap {
     PostgresBuiltins.type(named: Syntax.Name(name: $0))
   }
 
@@ -21,12 +21,12 @@ enum ImplementedBuiltins {
     return Cast.isAllowed(from: source, to: target, in: cast.context)
   }
 
-  /// The functions that can be called, and those to which a type, an operator or a cast refers.
+  /// The functions that can be called, and those to which a type, an operator, a cast or a language refers.
   static let functions: [PostgresFunction] = {
     let types = SQLType.all.compactMap { PostgresBuiltins.type($0.type.oid) } + nameOnlyTypes
     let referenced = Set(types.flatMap(\.functions) + enumFunctions + operators.map(\.function) + casts.map(\.function))
     let shared = PostgresBuiltins.functions.filter {
-      referenced.contains($0.oid) || domainFunctions.contains($0.oid)
+      referenced.contains($0.oid) || domainFunctions.contains($0.oid) || $0.name.hasPrefix("plpgsql_")
         || FunctionTable.builtIn.implements($0.name, $0.signature)
     }
     return shared.map(representing) + ownFunctions

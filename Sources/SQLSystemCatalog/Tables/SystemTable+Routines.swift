@@ -24,9 +24,14 @@ extension SystemTable {
     },
     builtIn("pg_language") { _ in
       BuiltInLanguage.allCases.map { language -> Row in
-        [
+        func function(_ role: String) -> Datum {
+          .integer(PostgresBuiltins.functions(named: "\(language.name)_\(role)").first?.oid ?? 0)
+        }
+        return [
           "oid": .integer(language.rawValue), "lanname": .text(language.name), "lanowner": owner,
           "lanispl": .bool(language == .plpgsql), "lanpltrusted": .bool(language.isTrusted),
+          "lanplcallfoid": function("call_handler"), "laninline": function("inline_handler"),
+          "lanvalidator": function("validator"),
         ]
       }
     },
