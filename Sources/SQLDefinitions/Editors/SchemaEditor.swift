@@ -232,6 +232,10 @@ package struct SchemaEditor {
     guard names.catalog.schema(schema.oid) != nil else {
       throw SQLError(.invalidSchemaName, "schema \"\(schema.name)\" does not exist")
     }
+    for provided in SQLType.ofExtensions
+    where provided.name == name.name && names.catalog.schema(providedBy: provided.provider) == schema.oid {
+      throw SQLError(.duplicateObject, "type \"\(name.name)\" already exists")
+    }
     let type = names.catalog.declaredType(named: name.name, in: schema.oid)
     // A composite type counts as a relation.
     if let type, names.catalog.typeDescriptor(type.oid)?.kind != .composite {

@@ -66,6 +66,11 @@ struct TypeEditor {
   func lock(_ name: Syntax.Name, kind: Syntax.ObjectKind, toDrop: Bool = false, ifExists: Bool = false) throws
     -> UserType?
   {
+    if let provider = try editor.names.findType(name)?.provider {
+      throw SQLError(
+        toDrop ? .dependentObjectsStillExist : .featureNotSupported,
+        "type \(name.name) belongs to extension \(provider.rawValue)", hint: "Change or drop the extension instead.")
+    }
     var locked: OID?
     while let type = try editor.names.findType(name), let definition = type.definition {
       guard kind != .domain || type.isDomain else { throw SQLError.wrongKind(name, .domain) }

@@ -34,12 +34,12 @@ package struct Trigrams {
     var word: [Unicode.Scalar] = [" ", " "]
     var isEscaped = false
     for scalar in String(utf8: letters.lowercased(text)).unicodeScalars {
+      try context.checkInterruptOccasionally()
       let isSpecial = isPattern && !isEscaped
       isEscaped = isSpecial && scalar == "\\"
       if scalar.isAlphanumeric, scalar.isASCII || letters == .unicode {
         word.append(scalar)
       } else if !isEscaped {
-        try context.checkInterruptOccasionally()
         // The word may continue within a wildcard, so that side gets no spaces.
         let isWildcard = isSpecial && (scalar == "%" || scalar == "_")
         add(word, isComplete: !isWildcard)

@@ -50,6 +50,7 @@ package struct HeadlineOptions {
   }
 
   private mutating func set(_ name: String, to value: [UInt8], _ context: any TypeContext) throws {
+    guard value.count <= Int16.max else { throw SQLError(.invalidParameterValue, "value for \"\(name)\" is too long") }
     func integer() throws -> Int { try TextFormat.parse(value, as: .int4, context).index }
     switch name.asciiLowercased {
     case "maxwords": wordsMax = try integer()

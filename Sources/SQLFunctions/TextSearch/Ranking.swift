@@ -26,7 +26,9 @@ struct Ranking {
     let first = call.types[0] == .tsvector ? 0 : 1
     if first == 1 {
       let given = call[0].array.elements
-      guard given.count >= 4 else { throw SQLError(.arraySubscriptError, "array of weight is too short") }
+      guard given.count >= 4, call[0].array.inner.isEmpty else {
+        throw SQLError(.arraySubscriptError, "array of weight must have one dimension and four elements")
+      }
       guard !given.contains(where: \.isNull) else {
         throw SQLError(.nullValueNotAllowed, "array of weight must not contain nulls")
       }

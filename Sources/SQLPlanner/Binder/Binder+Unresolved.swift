@@ -66,7 +66,9 @@ extension Binder {
       throw SQLError.unsupported("the type \(type.displayName)")
     }
     let referenceCount = references.count
-    guard let type = try baseType(name), type.isEnum || type.isDomain, isText || type == argument.type else {
+    guard let type = try baseType(name), type.isEnum || type.isDomain || type.provider != nil,
+      isText || type == argument.type
+    else {
       references.removeLast(references.count - referenceCount)
       return nil
     }

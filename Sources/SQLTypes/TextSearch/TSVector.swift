@@ -146,6 +146,8 @@ package struct TSVector {
     repeat {
       guard let number = scanner.takeNumber(), number > 0 else { throw scanner.syntaxError(in: .tsvector) }
       guard positions.count < bytesMax else { throw tooLong }
+      // D is the default, so another label may follow it.
+      _ = scanner.take(while: { weight(of: $0) == 0 })
       let label: UInt8? = scanner.next.is("*") ? 3 : weight(of: scanner.next)
       if label != nil { scanner.offset += 1 }
       positions.append(Position(number, weight: label ?? 0))

@@ -51,10 +51,10 @@ select p, (select count(*) from port where name ~* p) from unnest(array['^hamb',
 > new.*ton|10
 select (select count(*) from port where name % 'hamborg'), (select count(*) from port where 'hampten' <% name)
 > 10|10
-set pg_trgm.similarity_threshold = 0
+set pg_trgm.similarity_threshold = 0.1
 > SET
-select count(*) from port where name % 'zzz'
-> 0
+select count(*) from port where name % 'ham'
+> 30
 select set_limit(0.3)
 > 0.3
 drop extension pg_trgm
@@ -84,6 +84,12 @@ reset enable_seqscan
 -- citext
 create extension citext
 > CREATE EXTENSION
+select citext('a') = 'A'
+> t
+drop type citext
+> ERROR 2BP01
+create table citext ()
+> ERROR 42710
 create table person (email citext primary key, aliases citext[] default '{X}', team citext check (team <> 'none'))
 > CREATE TABLE
 insert into person (email, team) values ('Ann@x.org', 'Red'), ('bob@x.org', 'RED'), ('Émile@x.org', 'blue'), ('Cy@x.org', 'red')

@@ -1,5 +1,5 @@
 -- The types
-select $$pear:3,1a,3B 'it''s' ap\ ple:20000 fig fig:2c$$::tsvector, ''::tsvector
+select $$pear:3,1a,3B 'it''s' ap\ ple:20000 fig fig:2dc$$::tsvector, ''::tsvector
 > 'ap ple':16383 'fig':2C 'it''s' 'pear':1A,3B|
 select $$!(a | b:*Ba) <2> (c <-> d) & !!e | 'f g'$$::tsquery
 > !( 'a' | 'b':*AB ) <2> ( 'c' <-> 'd' ) & !!'e' | 'f g'
