@@ -166,7 +166,7 @@ extension Binder {
     }
     var result = try setOperation(.union, isAll: isAll, left, right, depth: scope.depth + 1)
     for (position, (output, first)) in zip(result.outputs, typed).enumerated()
-    where output.value.type != first.value.type || output.value.modifier != first.value.modifier {
+    where output.value.type.oid != first.value.type.oid || output.value.modifier != first.value.modifier {
       throw SQLError(
         .datatypeMismatch,
         "recursive query \"\(named.name)\" column \(position + 1) has type \(first.value.type.displayName) in non-recursive term but type \(output.value.type.displayName) overall",

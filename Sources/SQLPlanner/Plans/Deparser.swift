@@ -57,7 +57,14 @@ package struct Deparser {
       operand.collation = nil
       return "(\(try text(operand, within: 9))\(collation.clause))"
     }
-    let arguments = expression.arguments
+    var arguments = expression.arguments
+    // PostgreSQL shows the conversion of a domain to the type of a parameter.
+    for (position, parameter) in zip(arguments.indices, expression.function?.parameters ?? []) where !isStored {
+      guard arguments[position].type.isDomain, arguments[position].type == parameter, !parameter.isDomain else {
+        continue
+      }
+      arguments[position] = Expression(.cast(isExplicit: false), [arguments[position]], type: parameter)
+    }
     if isTriggerCondition, expression.operation == .wholeRow, let id = arguments.last?.column {
       return (columns[id].qualifier ?? "") + ".*"
     }

@@ -219,8 +219,8 @@ package final class Reference {
   {
     // Values from either side have the same representation, and fit the wider of the two types.
     let own = zip(key.columns, key.parentColumns).map { childID, parentID -> SQLType in
-      let referencing = child.column(childID).type
-      let referenced = parent.column(parentID).type
+      let referencing = child.column(childID).type.base
+      let referenced = parent.column(parentID).type.base
       let wider = Cast.preservesValues(from: referencing, to: referenced) ? referenced : referencing
       // The comparison takes text, and would cast the whole array again for each batch.
       return wider == .varchar ? .text : wider
@@ -230,8 +230,14 @@ package final class Reference {
       let column = "c." + Quoting.identifier(child.column(id).name)
       return "\(column) = k.v\(position)" + (position == 0 ? " AND \(column) = ANY($1)" : "")
     }
+    let arrays: [String] = types.indices.map { "$\($0 + 1)" }
+    var source = "pg_catalog.unnest(\(arrays.joined(separator: ", ")))"
+    // In FROM, `unnest` would split a composite value into its fields.
+    if types.contains(where: { $0.isComposite }) {
+      source = "(SELECT \(arrays.map { "pg_catalog.unnest(\($0))" }.joined(separator: ", ")))"
+    }
     let text =
-      "\(start) unnest(\(types.indices.map { "$\($0 + 1)" }.joined(separator: ", "))) k(\(types.indices.map { "v\($0)" }.joined(separator: ", "))) "
+      "\(start) \(source) k(\(types.indices.map { "v\($0)" }.joined(separator: ", "))) "
       + "WHERE " + conditions.joined(separator: " AND ") + suffix
     let statement = try statement(text, types.map { try $0.arrayType() })
     let transaction = session.transaction

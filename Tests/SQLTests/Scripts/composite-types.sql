@@ -182,3 +182,20 @@ alter type pair drop attribute number cascade
 > ALTER TYPE
 select to_regclass('item_n'), p in ('(,)', '(,1)') from item where id = 1
 > NULL|t
+-- Foreign keys.
+create table root (k pair primary key)
+> CREATE TABLE
+create table leaf (k pair references root on update cascade)
+> CREATE TABLE
+insert into root values ('(,1)')
+> INSERT 0 1
+insert into leaf values ('(,1)')
+> INSERT 0 1
+insert into leaf values ('(,2)')
+> ERROR 23503
+update root set k.s = 3
+> UPDATE 1
+delete from root
+> ERROR 23503
+table leaf
+> (,3)

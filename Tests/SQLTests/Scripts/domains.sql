@@ -140,6 +140,20 @@ select column_name, data_type, udt_name, domain_name, is_nullable, character_max
 > two|ARRAY|_positive|couple|YES|NULL
 > o|USER-DEFINED|span|ordered|YES|NULL
 > n|integer|int4|positive|YES|NULL
+create domain wide as bigint check (value < 100)
+> CREATE DOMAIN
+create table root (id int primary key)
+> CREATE TABLE
+create table leaf (id wide references root on update cascade)
+> CREATE TABLE
+insert into root values (1)
+> INSERT 0 1
+insert into leaf values (1)
+> INSERT 0 1
+update root set id = 100
+> ERROR 23514
+with recursive r (v) as (select 1::positive union all select v - 1 from r where v > 0) table r
+> ERROR 42804
 -- A dump has the cast to the base type in its indexes.
 create unique index on parent (abs(d::integer)) where d::integer > 1
 > CREATE INDEX
