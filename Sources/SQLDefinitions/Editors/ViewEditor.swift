@@ -69,7 +69,7 @@ struct ViewEditor {
   /// The relation below the view need not be updatable yet: a dump creates its triggers later.
   private func checkIsUpdatable(_ view: ViewDescriptor) throws {
     try editor.session.require(.second, for: "a view with a check option")
-    guard try Parser.query(text: view.text).selectionFromOneRelation != nil else {
+    guard try ViewDescriptor.selection(in: Parser.query(text: view.text)) != nil else {
       throw SQLError(.featureNotSupported, "WITH CHECK OPTION is supported only on automatically updatable views")
     }
   }

@@ -3,7 +3,6 @@ import FSSQLPlanner
 import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
-import FSTables
 import FSVectors
 
 /// Decides which triggers fire for the changes of one table. It has the BEFORE and INSTEAD OF triggers called at once, and adds the
@@ -114,18 +113,4 @@ package final class TriggerRunner {
 
 extension TriggerEvent {
   package init(hasOld: Bool, hasNew: Bool) { self = !hasOld ? .insert : hasNew ? .update : .delete }
-}
-
-extension TableWriter {
-  /// Returns the change of a row that is known with all its values. The large values that stay the same are not written again.
-  /// Throws 27000 if a trigger has changed the row since it was `stored`.
-  package func change(key: [UInt8], stored: [UInt8], from old: [Datum], to new: [Datum]?, _ writes: WriteSet) throws
-    -> Change
-  {
-    guard try writes.lock(key, .noKeyUpdate) == stored else { throw SQLError.changedByNestedStatement }
-    func unchanged() -> [Int] { old.indices.filter { new?[$0].isIdentical(to: old[$0]) == true } }
-    var change = Change(old: (key, old), new: new)
-    change.largeValues = try ReplacedValues.of(stored, in: primary, unchanged: unchanged())
-    return change
-  }
 }

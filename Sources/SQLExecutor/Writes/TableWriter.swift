@@ -183,6 +183,18 @@ package final class TableWriter {
     return change
   }
 
+  /// Returns the change of a row that is known with all its values. The large values that stay the same are not written again.
+  /// Throws 27000 if a trigger has changed the row since it was `stored`.
+  package func change(key: [UInt8], stored: [UInt8], from old: [Datum], to new: [Datum]?, _ writes: WriteSet) throws
+    -> Change
+  {
+    guard try writes.lock(key, .noKeyUpdate) == stored else { throw SQLError.changedByNestedStatement }
+    func unchanged() -> [Int] { old.indices.filter { new?[$0].isIdentical(to: old[$0]) == true } }
+    var change = Change(old: (key, old), new: new)
+    change.largeValues = try ReplacedValues.of(stored, in: primary, unchanged: unchanged())
+    return change
+  }
+
   private func clear() {
     removals.recycle()
     additions.recycle()

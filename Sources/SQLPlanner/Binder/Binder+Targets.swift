@@ -98,7 +98,7 @@ extension Binder {
     let enclosing = exchange(&view, with: named)
     defer { view = enclosing }
     context.charge(work: Parser.work(bytes: named.text.utf8.count))
-    guard let (select, name, innerAlias) = try Parser.query(text: named.text).selectionFromOneRelation else {
+    guard let (select, name, innerAlias) = try ViewDescriptor.selection(in: Parser.query(text: named.text)) else {
       throw SQLError.notUpdatable(named.name, event)
     }
     let scope = Scope(level: Scope.Level(depth: outer.depth))
@@ -144,7 +144,7 @@ extension Binder {
   /// any other view, and for one with a part that `Deparser` cannot write.
   package func updatableQuery(of view: ViewDescriptor) throws -> String? {
     let syntax = try Parser.query(text: view.text)
-    guard let name = syntax.selectionFromOneRelation?.name, syntax.order.isEmpty, syntax.locking.isEmpty,
+    guard let name = ViewDescriptor.selection(in: syntax)?.name, syntax.order.isEmpty, syntax.locking.isEmpty,
       try updatableColumns(of: .view(view), for: .delete, countsTriggers: false) != nil
     else { return nil }
     let bound = try query(of: view, depth: 0)
@@ -185,17 +185,6 @@ extension Binder {
   }
 }
 
-extension Syntax.Query {
-  /// The parts of a query that has the clauses of an automatically updatable view.
-  package var selectionFromOneRelation: (select: Syntax.Select, name: Syntax.Name, alias: Syntax.Alias?)? {
-    guard with == nil, limit == nil, offset == nil, case .select(let select) = body, select.distinct == nil,
-      select.groups.isEmpty, select.having == nil, select.windows.isEmpty, select.from.count == 1,
-      case .table(let name, let alias) = select.from[0]
-    else { return nil }
-    return (select, name, alias)
-  }
-}
-
 extension SQLError {
   fileprivate static func notUpdatable(_ view: String, _ event: TriggerEvent) -> SQLError {
     let action: String = event == .insert ? "insert into" : event == .delete ? "delete from" : "update"
@@ -203,5 +192,19 @@ extension SQLError {
       .objectNotInPrerequisiteState, "cannot \(action) view \"\(view)\"",
       detail: "Only a view that selects rows and columns of a single table or view is automatically updatable.",
       hint: "Create an INSTEAD OF \(event.rawValue) trigger on the view.")
+  }
+}
+
+extension ViewDescriptor {
+  /// Returns the parts of a query that has the clauses of an automatically updatable view.
+  package static func selection(in query: Syntax.Query) -> (
+    select: Syntax.Select, name: Syntax.Name, alias: Syntax.Alias?
+  )? {
+    guard query.with == nil, query.limit == nil, query.offset == nil, case .select(let select) = query.body,
+      select.distinct == nil,
+      select.groups.isEmpty, select.having == nil, select.windows.isEmpty, select.from.count == 1,
+      case .table(let name, let alias) = select.from[0]
+    else { return nil }
+    return (select, name, alias)
   }
 }

@@ -1,5 +1,4 @@
 import FSSQLCatalog
-import FSSQLFunctions
 import FSSQLSyntax
 import FSSQLTypes
 
@@ -22,7 +21,7 @@ package final class TriggerRules {
   /// Whether a function gets the values of rows.
   package let usesRows: Bool
 
-  fileprivate init(_ list: [Rule], old: [ColumnID], new: [ColumnID]) {
+  init(_ list: [Rule], old: [ColumnID], new: [ColumnID]) {
     self.list = list
     self.old = old
     self.new = new
@@ -42,106 +41,5 @@ extension TableDescriptor {
       return mayChangeAny || used.contains(where: assigned.contains)
     }
     return assigned + generated.map { $0.id }
-  }
-}
-
-extension Binder {
-  /// Returns nil if no trigger can fire. `assigned` has the ids of the columns in SET, if they are known.
-  package func triggers(of table: TableDescriptor, for events: [TriggerEvent], assigned: [UInt16]? = nil) throws
-    -> TriggerRules?
-  {
-    guard !table.triggers.isEmpty else { return nil }
-    let hasConditions = table.triggers.contains { $0.condition != nil }
-    let rows = hasConditions ? triggerScope(for: table, isStored: true) : (scope: Scope(), old: [], new: [])
-    let updated = assigned.map(table.updatedColumns)
-    let schema = names.catalog.schema(table.schema)?.name ?? ""
-    var list: [TriggerRules.Rule] = []
-    for trigger in table.triggers where trigger.mode != .disabled {
-      for event in events where trigger.events.contains(event) {
-        if event == .update, let updated, !trigger.watches(anyOf: updated) { continue }
-        let site = TriggerCall.Site(
-          trigger, event: event, relation: table.oid, relationName: table.name, schemaName: schema,
-          columns: table.columns)
-        if event == .update { site.updatedColumns = updated }
-        let condition: Expression? = try trigger.condition.map { try bind(stored: $0, in: rows.scope) }
-        list.append(TriggerRules.Rule(site: site, condition: condition))
-      }
-    }
-    return list.isEmpty ? nil : TriggerRules(list, old: rows.old, new: rows.new)
-  }
-
-  /// Returns a scope with the rows `old` and `new`. A stored expression names their columns by number.
-  func triggerScope(for table: TableDescriptor, isStored: Bool) -> (scope: Scope, old: [ColumnID], new: [ColumnID]) {
-    let scope = Scope()
-    func add(_ alias: String) -> [ColumnID] {
-      let ids = newColumns(of: table, alias: alias, depth: 0)
-      let named: [Output] = zip(table.columns, ids).map { Output(name: $0.name, value: reference($1)) }
-      let numbered: [Output] = zip(table.columns, ids).map { Output(name: String($0.id), value: reference($1)) }
-      var range = Scope.Range(alias: alias, columns: isStored ? numbered : named)
-      range.rowFields = named
-      range.relation = table.oid
-      scope.add(range)
-      return ids
-    }
-    return (scope, add("old"), add("new"))
-  }
-
-  /// Checks the WHEN clause of a new trigger, and returns its stored form. Throws 42P17.
-  package func storedCondition(_ syntax: Syntax.Expression, of trigger: TriggerDescriptor, on table: TableDescriptor)
-    throws -> StoredExpression
-  {
-    let rows = triggerScope(for: table, isStored: false)
-    let condition = try require(bind(syntax, in: rows.scope, clause: .trigger), toBe: .bool, in: "WHEN")
-    let used = condition.freeColumns
-    func forbid(_ ids: [ColumnID], _ kind: String, _ values: String) throws {
-      guard !used.isDisjoint(with: ids) else { return }
-      throw SQLError(.invalidObjectDefinition, "\(kind) trigger's WHEN condition cannot reference \(values)")
-    }
-    if !trigger.isForEachRow { try forbid(rows.old + rows.new, "statement", "column values") }
-    if trigger.events.contains(.insert) { try forbid(rows.old, "INSERT", "OLD values") }
-    if trigger.events.contains(.delete) { try forbid(rows.new, "DELETE", "NEW values") }
-    if trigger.timing == .before {
-      try forbid(table.generatedPositions.map { rows.new[$0] }, "BEFORE", "NEW generated columns")
-    }
-    // A whole row follows the table's columns, and so depends on none of them.
-    var result = try stored(condition.replacing { $0.operation == .wholeRow ? Expression(.null, type: .bool) : nil })
-    result.columns = Set(result.columns).sorted()
-    var deparser = Deparser(self, isStored: true)
-    deparser.isTriggerCondition = true
-    result.text = try deparser.text(condition)
-    // A stored expression must be readable again.
-    _ = try bind(stored: result, in: triggerScope(for: table, isStored: true).scope)
-    return result
-  }
-
-  /// Returns a WHEN clause as this session would write it.
-  package func display(condition: StoredExpression, on table: TableDescriptor, isPretty: Bool) throws -> String {
-    let expression = try bind(stored: condition, in: triggerScope(for: table, isStored: true).scope)
-    var deparser = Deparser(self, isPretty: isPretty)
-    deparser.isTriggerCondition = true
-    return try deparser.text(expression)
-  }
-
-  // MARK: - Transition tables
-
-  func transitionTable(named name: Syntax.Name) -> TransitionTable? {
-    name.schema == nil && view == nil ? transitionTables.first { $0.name == name.name } : nil
-  }
-
-  /// A transition table is read like a set-returning function, which finds the rows of the running trigger.
-  func plan(reading table: TransitionTable, as alias: String, depth: Int) -> Plan {
-    let ids = table.columns.map { (column: ColumnDescriptor) -> ColumnID in
-      let id = newColumn(column.name, of: alias, type: column.type, modifier: column.modifier, depth: depth)
-      setCollation(of: id, from: column)
-      return id
-    }
-    let body = Function.Body.rows(fields: table.columns.map { Field($0.name, $0.type) }) { call in
-      guard let source = call.context as? any TransitionTableSource else {
-        preconditionFailure("only statements call functions")
-      }
-      return try source.rows(of: table)
-    }
-    let call = Expression(.call(Function("transition_table", [], .record, .stable, body)), type: .record)
-    return Plan(.functions([(call: call, columns: ids)], ordinality: nil))
   }
 }

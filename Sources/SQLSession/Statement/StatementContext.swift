@@ -243,3 +243,9 @@ extension Call {
     return unsafeDowncast(context, to: StatementContext.self).session
   }
 }
+
+extension StatementContext: TransitionTableSource {
+  package func rows(of table: TransitionTable) throws -> () throws -> [Datum]? {
+    try session.transaction.triggers.rows(of: table)
+  }
+}

@@ -106,7 +106,7 @@ package final class TriggerDispatcher {
     return transaction.catalog.owner(ofTrigger: site.trigger.oid) != nil
   }
 
-  fileprivate func rows(of table: TransitionTable) throws -> () throws -> [Datum]? {
+  func rows(of table: TransitionTable) throws -> () throws -> [Datum]? {
     guard let (site, queue) = running.last(where: { $0.site.trigger.oid == table.trigger }), let queue,
       site.columns.elementsEqual(table.columns, by: { $0.type == $1.type })
     else {
@@ -163,11 +163,5 @@ package final class TriggerDispatcher {
       state.deferred[event.trigger].pending = (number + 1)..<pending.upperBound
       if exists(site) { _ = try fire(TriggerCall(site, old: event.old, new: event.new), for: nil) }
     }
-  }
-}
-
-extension StatementContext: TransitionTableSource {
-  package func rows(of table: TransitionTable) throws -> () throws -> [Datum]? {
-    try session.transaction.triggers.rows(of: table)
   }
 }
