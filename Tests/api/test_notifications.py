@@ -101,7 +101,7 @@ class Notifications(unittest.TestCase):
         self.a.execute("listen x; commit; begin")
         self.c.execute("listen quiet; commit; begin")
         for first in range(0, 17_000, 1_000):
-            self.b.execute(f"select pg_notify('x', rpad(i::text, 4100)) from generate_series({first}, {first + 999}) i")
+            self.b.execute(f"select pg_notify('x', i || repeat(' ', 4100)) from generate_series({first}, {first + 999}) i")
         self.b.execute("notify quiet")
         with self.assertRaisesRegex(psycopg.Error, "missed notifications"):
             self.a.execute("commit")
@@ -111,4 +111,4 @@ class Notifications(unittest.TestCase):
         self.c.execute("commit")
         self.assertEqual(channels, ["quiet"])
         with self.assertRaises(psycopg.errors.ProgramLimitExceeded):
-            self.b.execute("select pg_notify('x', rpad(i::text, 7000)) from generate_series(1, 3000) i")
+            self.b.execute("select pg_notify('x', i || repeat(' ', 7000)) from generate_series(1, 3000) i")

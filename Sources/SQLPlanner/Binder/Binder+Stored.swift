@@ -153,6 +153,9 @@ extension Binder {
     guard let reference = view.references.first(where: { $0.location == name.location }),
       let relation = find(reference)
     else { throw SQLError(.undefinedTable, "relation \"\(name.description)\" of view \"\(view.name)\" does not exist") }
+    if view.oid.isTemporary, !Set(reference.usedColumns).isSubset(of: relation.columns.map { $0.id }) {
+      throw SQLError(.undefinedColumn, "another session has dropped a column that \"\(view.name)\" uses")
+    }
     return (relation, reference.renumbered(for: relation))
   }
 
