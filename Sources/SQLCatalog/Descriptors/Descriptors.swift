@@ -248,8 +248,7 @@ extension SQLType {
   package var isStorable: Bool {
     if let definition { return definition.isStorable }
     let base = element ?? self
-    return base.category != .pseudo && base != .unknown && (base == .oid || base == .regconfig || !base.isOID)
-      && (element == nil || base.array == self)
+    return base.category != .pseudo && base != .unknown && (element == nil || base.array == self)
   }
 }
 

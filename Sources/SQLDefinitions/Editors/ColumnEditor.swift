@@ -72,7 +72,8 @@ struct ColumnEditor {
       guard seen.insert(column.name).inserted else {
         throw SQLError(.duplicateColumn, "column \"\(column.name)\" specified more than once")
       }
-      if areStored, (column.type.element ?? column.type).isTextSearch {
+      let scalar = column.type.element ?? column.type
+      if areStored, scalar.isTextSearch || scalar.isOID && scalar != .oid {
         try session.require(.second, for: "a column of type \(column.type.displayName)")
       }
       if column.collation != nil { try session.require(.second, for: "a column with a collation") }

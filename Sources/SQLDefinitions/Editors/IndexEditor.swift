@@ -45,6 +45,9 @@ struct IndexEditor {
         try Collation.check(appliesTo: value.type)
         try editor.session.require(.second, for: "COLLATE in an index")
       }
+      if case let scalar = value.type.element ?? value.type, scalar.isOID, scalar != .oid {
+        try editor.session.require(.second, for: "an index on type \(scalar.displayName)")
+      }
       let id = value.column.flatMap(ids.firstIndex).map { table.columns[$0].id }
       var column = IndexDescriptor.Column(
         id: id ?? 0, isDescending: key.isDescending, nullsFirst: key.nullsFirst,

@@ -99,7 +99,9 @@ package enum RowCodec {
       guard !time.isInfiniteTime else { return .int(time) }
       return .int(type == .date ? try DateTimeValue.date(time) : try DateTimeValue.timestamp(Int128(time)))
     case .time: return .int(max(0, min(try integer(cell), Microseconds.day)))
-    case .oid, .regconfig: return .integer(OID(truncatingIfNeeded: try integer(cell)))
+    case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole,
+      .regconfig, .regdictionary:
+      return .integer(OID(truncatingIfNeeded: try integer(cell)))
     default:
       return type.isEnum ? .int(try integer(cell)) : try StoredFormat.parse([UInt8](copying: cell), as: type)
     }

@@ -86,10 +86,9 @@ extension IndexMethod {
 extension OperatorClass {
   /// Also has the default classes, which need not be named. `varchar` uses those of `text`.
   static let listed: [OperatorClass] = {
-    let types =
-      SQLType.all.map(\.type).filter { $0.isStorable && $0.isComparable && $0.element == nil && $0 != .varchar } + [
-        .anyArray, .anyEnum, .record,
-      ]
+    let stored: [SQLType] = SQLType.all.map(\.type).filter { $0.isStorable && $0.isComparable && $0.element == nil }
+    let distinct: [SQLType] = stored.filter { $0.isOID ? $0 == .oid : $0 != .varchar }
+    let types: [SQLType] = distinct + [.anyArray, .anyEnum, .record]
     let pairs = [IndexMethod.btree, .hash].flatMap { method in types.map { (method, $0) } }
     let defaults = pairs.enumerated().map { number, pair in
       let name = pair.1.isPolymorphic ? String(pair.1.name.dropFirst("any".count)) : pair.1.name
@@ -116,7 +115,7 @@ extension OperatorClass {
   }
 
   static func oid(named name: String?, for type: SQLType, _ method: IndexMethod) -> OID {
-    let indexed: SQLType = type == .varchar ? .text : type.isComposite ? .record : type.base
+    let indexed: SQLType = type == .varchar ? .text : type.isOID ? .oid : type.isComposite ? .record : type.base
     let name = name ?? (indexed.element != nil ? "array" : indexed.isEnum ? "enum" : indexed.name) + "_ops"
     return listed.first { $0.name == name && $0.method == method }?.oid ?? 0
   }
