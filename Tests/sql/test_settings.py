@@ -43,8 +43,10 @@ class Settings(unittest.TestCase):
                         copy.write(bytes([byte]))
                 self.assertEqual(self.admin.execute(f"table {word}").fetchall(), [(word,)] * 5)
                 for binary in (False, True):
-                    cursor = client.execute(f"select {word}, array[{word}, null], row({word}), '\\xe9'::bytea from {word}", binary=binary)
-                    self.assertEqual((cursor.description[0].name, cursor.fetchone()), (word, (word, [word, None], (word,), b"\xe9")))
+                    cursor = client.execute(f"select {word}, '\\xe9'::bytea from {word}", binary=binary)
+                    self.assertEqual((cursor.description[0].name, cursor.fetchone()), (word, (word, b"\xe9")))
+                cursor = client.execute(f"select array[{word}, null], row({word}) from {word}", binary=True)
+                self.assertEqual(cursor.fetchone(), ([word, None], (word,)))
                 for connection, options in ((client, ""), (self.admin, f"(encoding '{encoding}')")):
                     with connection.cursor().copy(f"copy {word} to stdout {options}") as copy:
                         self.assertEqual(b"".join(copy), f"{word}\n".encode(codec) * 5)

@@ -166,8 +166,8 @@ class Tools(unittest.TestCase):
         results = []
         for home in (self.server, self.original):
             target = home.create("migrated")
-            output = target.run("env", "-u", "PGSSLMODE", "pgloader", "--no-ssl-cert-verification", "--root-dir", self.directory, source,
-                                target.uri(sslmode="require"))
+            output = target.run("env", "-u", "PGSSLMODE", "SSL_CERT_FILE=" + self.home.settings["sslrootcert"],
+                                "pgloader", "--root-dir", self.directory, source, target.uri(sslmode="require"))
             self.assertNotRegex(output, "ERROR|FATAL")
             rows = target.psql("insert into artist (name) values ('New'); table artist order by id; table album;\n\\d artist\n\\d album")
             results.append(re.sub(r"idx_\d+", "idx", rows))
@@ -177,6 +177,8 @@ class Tools(unittest.TestCase):
         target = self.home.create("copied")
         Server({}).run("pgcopydb", "clone", "--dir", self.directory / "work", "--table-jobs", "2", "--index-jobs", "2",
                        "--source", self.original.uri(), "--target", target.uri(sslmode="require"))
+        # pgcopydb creates indexes by itself, and omits this.
+        target.psql("alter table pet cluster on pet_weight")
         self.assert_is_copy(target)
 
     def test_pgbouncer_looks_up_passwords(self):

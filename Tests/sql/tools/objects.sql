@@ -5,6 +5,7 @@ create extension pg_trgm schema extensions;
 create extension "uuid-ossp" schema extensions;
 create extension unaccent schema extensions;
 create extension pgcrypto schema extensions;
+select format('comment on extension %I is ''Installed''', extname) from pg_extension where extname <> 'plpgsql' \gexec
 create text search dictionary stems (template = snowball, language = german);
 create text search configuration words (copy = english);
 alter text search configuration words alter mapping for word with extensions.unaccent, stems;
