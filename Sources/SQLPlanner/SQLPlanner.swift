@@ -26,7 +26,6 @@
 // `LiteralTemplate` tells whether the plan also serves a statement with other literals.
 //
 // - Plans/: `Plan`, `Expression`, and their form as SQL text.
-// - AddOns/: the operators of extensions, and the names and versions of text search.
 // - Binder/, Optimizer/, Pushdown/ and Literals/: the steps above.
 //
 // # Invariants

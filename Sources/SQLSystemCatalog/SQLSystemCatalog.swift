@@ -13,7 +13,7 @@
 // - Tables/: the rows of each family of system tables.
 // - Lookups/: how the value of a key column leads to the few objects whose rows must be computed (Docs/Decisions/0107).
 // - Functions/: the system functions.
-// - AddOns/: the tables of extensions and text search, and their functions that need the catalog.
+// - AddOns/: the functions of extensions and text search that need the catalog.
 // - Builtins/: which of PostgreSQL's built-in objects FileStore implements, and types such as `regprocedure`.
 //
 // # Invariants

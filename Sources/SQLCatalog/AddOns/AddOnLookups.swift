@@ -3,10 +3,6 @@ import FSSQLTypes
 
 // Finds add-ons by OID, by name and by what they use. Lists are sorted by OID, and leave out the built-in ones.
 
-extension StoredCatalog {
-  package var addOns: [AddOnDescriptor] { index.members(of: .addOns).compactMap { $0.addOn } }
-}
-
 extension CatalogSnapshot {
   package func addOn(_ oid: OID) -> AddOnDescriptor? { BuiltInAddOns.find(oid) ?? stored.index[oid]?.addOn }
 

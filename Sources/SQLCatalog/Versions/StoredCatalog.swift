@@ -94,6 +94,7 @@ package final class StoredCatalog: Sendable {
   /// The keys of all objects, and then of all statistics.
   package var keys: [CatalogKey] { (index.all + statisticsByTable.values).map(\.entry.key) }
   package var databases: [DatabaseDescriptor] { index.members(of: .databases).compactMap(\.database) }
+  package var addOns: [AddOnDescriptor] { index.members(of: .addOns).compactMap { $0.addOn } }
   package var schemas: [SchemaDescriptor] { index.members(of: .schemas).compactMap(\.schema) }
   /// A table is followed by its indexes.
   package var relations: [Relation] { index.all.flatMap(\.relations) }

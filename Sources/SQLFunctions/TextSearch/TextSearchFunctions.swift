@@ -98,7 +98,7 @@ extension FunctionTable {
     add("numnode", [.tsquery], .int4) { .integer(try TSQuery.decode($0[0])?.nodeCount ?? 0) }
     add("querytree", [.tsquery], .text) { call in
       guard let query = try TSQuery.decode(call[0]) else { return .text("") }
-      return try query.indexablePart().map { Datum.bytes(try $0.text()) } ?? .text("T")
+      return try indexablePart(of: query).map { Datum.bytes(try $0.text()) } ?? .text("T")
     }
     add("ts_rewrite", pair + [.tsquery], .tsquery) {
       try QueryRewriter.rewrite($0[0], target: $0[1], substitute: $0[2], $0.context)
@@ -121,15 +121,13 @@ private func weight(_ letter: Datum, orThrow state: SQLState) throws -> UInt8 {
   return weight
 }
 
-extension TSQuery {
-  /// Returns the query without its negations, or nil if a document without any of the terms may match.
-  fileprivate func indexablePart() throws -> TSQuery? {
-    try StackGuard.check()
-    guard operands.count == 2 else { return kind == .not ? nil : self }
-    let left = try operands[0].indexablePart()
-    let right = try operands[1].indexablePart()
-    return kind == .or && (left == nil || right == nil) ? nil : try TSQuery.join(left, kind, right)
-  }
+/// Returns the query without its negations, or nil if a document without any of the terms may match.
+private func indexablePart(of query: TSQuery) throws -> TSQuery? {
+  try StackGuard.check()
+  guard query.operands.count == 2 else { return query.kind == .not ? nil : query }
+  let left = try indexablePart(of: query.operands[0])
+  let right = try indexablePart(of: query.operands[1])
+  return query.kind == .or && (left == nil || right == nil) ? nil : try TSQuery.join(left, query.kind, right)
 }
 
 extension SQLType {

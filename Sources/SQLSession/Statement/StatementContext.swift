@@ -135,6 +135,10 @@ extension StatementContext: ExecutionEnvironment {
   package var clusterVersion: ClusterVersion { session.directory.clusterVersion }
   package var now: Instant { session.host.now }
 
+  package func similarityThreshold(_ measure: Trigrams.Measure) throws -> Double {
+    Double(try session.settings.current.get(measure.thresholdParameter).value) ?? 0
+  }
+
   package var spillBytes: Int {
     spillDirectory == nil ? .max : min(session.settings.current.workMemory, session.engine.memory.limit / 8)
   }

@@ -39,9 +39,3 @@ package final class TextSearchCache {
     return loaded
   }
 }
-
-extension StatementContext {
-  package func similarityThreshold(_ measure: Trigrams.Measure) throws -> Double {
-    Double(try session.settings.current.get(measure.thresholdParameter).value) ?? 0
-  }
-}
