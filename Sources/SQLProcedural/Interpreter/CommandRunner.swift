@@ -116,8 +116,11 @@ struct CommandRunner {
     }
   }
 
-  /// Visits rows until `visit` returns false. Throws 42P11 for a statement that has no result.
-  func forEachRow(of query: Statement.Command, _ visit: ([Datum], RowShape) throws -> Bool) throws -> (
+  /// Visits rows until `visit` returns false. Throws `withoutResult` for a statement that has no result.
+  func forEachRow(
+    of query: Statement.Command, withoutResult: SQLState = .invalidCursorDefinition,
+    _ visit: ([Datum], RowShape) throws -> Bool
+  ) throws -> (
     count: Int, shape: RowShape
   ) {
     let (statement, variables) = try prepare(query)
@@ -128,7 +131,7 @@ struct CommandRunner {
       return try visit(row, shape)
     }
     guard let columns = result.columns else {
-      throw SQLError(.invalidCursorDefinition, "the statement does not return rows")
+      throw SQLError(withoutResult, "the statement does not return rows")
     }
     return (result.count, known ?? RowShape(columns: columns))
   }

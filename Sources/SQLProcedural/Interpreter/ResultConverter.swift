@@ -60,7 +60,8 @@ struct ResultConverter {
     let mismatch = "structure of query does not match function result type"
     let needsChecks = result.hasDomains || expected.fields.contains { $0.modifier >= 0 || $0.type.hasDomains }
     var isFirst = true
-    let (count, shape) = try CommandRunner(assigner).forEachRow(of: query) { values, shape in
+    let (count, shape) = try CommandRunner(assigner).forEachRow(of: query, withoutResult: .syntaxError) {
+      values, shape in
       if isFirst { try expected.checkMatches(shape.fields, mismatch) }
       isFirst = false
       try rows?.append(needsChecks ? checked(values, shape) : values)

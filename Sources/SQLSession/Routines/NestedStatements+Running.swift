@@ -225,7 +225,7 @@ extension NestedStatements {
     return (last, count, cursor.columns)
   }
 
-  /// Keeps the cursor of a loop open when the transaction ends. Throws 55000 if it locks rows.
+  /// Keeps the cursor of a loop open when the transaction ends.
   package func holdCursor(named name: String) throws { try session.cursors.cursor(named: name).hold() }
 }
 

@@ -81,7 +81,9 @@ package final class Cursors {
   /// Notes the transaction's writes for the cursors that lock rows. Throws 53200.
   func noteWrites(_ changes: [(key: [UInt8], row: [UInt8]?)]) throws {
     guard !cursors.isEmpty else { return }
-    for cursor in cursors.values { try cursor.changedRows?.add(changes.map(\.key), after: latestSavepoint) }
+    for cursor in cursors.values where !cursor.isHeld {
+      try cursor.changedRows?.add(changes.map(\.key), after: latestSavepoint)
+    }
   }
 
   /// Closes the cursors that an error may have left between two rows.
@@ -185,9 +187,9 @@ package final class Cursor {
     try result.execution?.materialize(defersErrors: true)
   }
 
-  /// Lets a routine's cursor outlast its transaction, however that ends. Throws 55000 if it locks rows.
+  /// Lets a routine's cursor outlast its transaction, however that ends. Throws 55000 if it has rows to compute.
   func hold() throws {
-    guard changedRows == nil, isMaterialized else {
+    guard isMaterialized else {
       throw SQLError(
         .objectNotInPrerequisiteState, "cannot perform transaction commands inside a cursor loop that is not read-only")
     }

@@ -295,7 +295,7 @@ delete from notes returning *
 > DELETE 1
 select noted()
 > ERROR 0A000
-do $$ declare c cursor for select id from stock order by id; begin for r in c loop insert into notes values (r.id); if r.id % 2 = 0 then commit and chain; else rollback; end if; end loop; end $$
+do $$ declare c cursor for select id from stock order by id for update; begin for r in c loop insert into notes values (r.id); if r.id % 2 = 0 then commit and chain; else rollback; end if; end loop; end $$
 > DO
 select * from notes order by t
 > 2
