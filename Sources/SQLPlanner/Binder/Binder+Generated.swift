@@ -20,7 +20,7 @@ extension Binder {
     }
     _ = try assign(value, to: column)
     let isMutable = value.contains { node in
-      guard node.function?.name == "||", node.type == .text, node.function?.isOperator == true else {
+      guard node.function?.name == "||", node.type == .text, node.routine == nil else {
         return node.dependsOnSession
       }
       // A concatenation is as stable as the text forms of its operands.
