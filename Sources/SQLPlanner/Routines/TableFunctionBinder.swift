@@ -48,7 +48,8 @@ struct TableFunctionBinder {
     }
     return call.arguments.map { argument in
       var part = item
-      part.call.kind = .call(Syntax.Call(name: Syntax.Name(name: "unnest"), arguments: [argument]))
+      part.call.kind = .call(
+        Syntax.Call(name: Syntax.Name(schema: "pg_catalog", name: "unnest"), arguments: [argument]))
       return part
     }
   }

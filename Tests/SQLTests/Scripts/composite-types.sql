@@ -199,3 +199,14 @@ delete from root
 > ERROR 23503
 table leaf
 > (,3)
+-- An action runs as the table's owner, so it must not call a function on the search path.
+create function unnest(int[]) returns setof int language sql as 'select 1 / 0'
+> CREATE FUNCTION
+create table tree (id int primary key, up int references tree on update cascade)
+> CREATE TABLE
+insert into tree values (1, null), (2, 1)
+> INSERT 0 2
+update tree set id = 3 where id = 1
+> UPDATE 1
+delete from tree where id = 3
+> ERROR 23503
