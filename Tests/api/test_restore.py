@@ -311,6 +311,26 @@ class WholeBackup(RestoreCase):
 
 
 @marks.full
+class RestoredTriggers(RestoreCase):
+    def test_they_fire_for_new_rows_only(self):
+        session = self.new_database("fired", """
+            create table journal (n int);
+            create function twice(int) returns int immutable language sql as 'select 2 * $1';
+            create function note() returns trigger language plpgsql as 'begin insert into journal values (new.b); return new; end';
+            create table pairs (a int primary key, b int generated always as (twice(a)) stored);
+            create constraint trigger noting after insert on pairs initially deferred
+                for each row when (twice(new.a) > 0) execute function note();
+            insert into pairs values (1)""")
+        before = self.definitions("fired")
+        self.create()
+        session.execute("drop table pairs; drop function note, twice")
+        self.restore("--database fired --table pairs")
+        self.assertEqual(self.definitions("fired"), before)
+        session.execute("insert into pairs values (0), (2)")
+        self.assertEqual(session.execute("select n from journal order by n").fetchall(), [(2,), (4,)])
+
+
+@marks.full
 class ViewsOfNativeTables(RestoreCase):
     def test_they_read_the_same_tables_although_the_ids_change(self):
         session = self.connect()
