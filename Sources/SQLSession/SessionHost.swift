@@ -18,6 +18,9 @@ package protocol SessionHost: AnyObject {
   func charge(work: Int)
   /// Continues on a worker thread until the statement ends.
   func leaveLane()
+  /// Precedes a statement of a routine. A loop of short statements then runs on the lane in slices, as a client's would, and so
+  /// keeps its direct calls. It has no effect after `leaveLane`.
+  func beginShortStep()
 
   /// The session's handle on its node. Nil unless the session is running on the lane, which it can leave whenever it waits or
   /// checks for an interruption.
@@ -38,6 +41,7 @@ extension SessionHost {
   /// The default is for a session that never runs on the lane.
   package var local: (any LocalSession)? { nil }
   package var lane: (any SessionLane)? { nil }
+  package func beginShortStep() {}
   /// Without a relay, a listener gets its notifications only when it catches up.
   package func pollNotifications() {}
 }

@@ -70,6 +70,7 @@ extension NestedStatements {
   /// Starts a plan, which is made again for as long as its catalog turns out to be old.
   private func start(_ statement: PreparedStatement, in frame: RoutineFrame) throws -> StatementResult {
     let transaction = session.transaction
+    session.host.beginShortStep()
     if frame.reading != .shared { try transaction.beginStatement(isCounted: true) }
     if frame.reading == .newForFirstStatement {
       try transaction.confirmCatalog()

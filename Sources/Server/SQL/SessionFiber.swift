@@ -56,6 +56,8 @@ final class SessionFiber: @unchecked Sendable {
   private var isSignalled = false
   private var unsentBytes = 0
   private var isDisconnected = false
+  /// Whether the session has left the lane for work that it does not count.
+  private var needsWorker = false
   /// Whether the session has yet to learn that the node is stopping.
   private var hasStopNotice = false
   /// Set while the lane wants the session to move. It starts the move, or returns false.
@@ -261,8 +263,20 @@ extension SessionFiber: SessionHost {
     return generator.next()
   }
 
-  func charge(work: Int) { fiber.charge(work: work) }
-  func leaveLane() { fiber.move(to: .worker) }
+  func charge(work: Int) {
+    if fiber.place == .lane { needsWorker = false }
+    fiber.charge(work: work)
+  }
+
+  func leaveLane() {
+    needsWorker = true
+    fiber.move(to: .worker)
+  }
+
+  func beginShortStep() {
+    if fiber.place == .lane { return fiber.yieldIfDue(afterWork: 0) }
+    if !needsWorker { fiber.move(to: .lane) }
+  }
 
   var tracer: (any StatementTracer)? { spans }
   var now: Instant { Condition.now }
