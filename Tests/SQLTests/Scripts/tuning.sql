@@ -58,35 +58,32 @@ set maintenance_work_mem = '1 min'
 > ERROR 22023
 set plan_cache_mode = sometimes
 > ERROR 22023
-reset all
-> RESET
 -- Storage hints
 create unlogged table hinted (id serial primary key with (fillfactor = 60), note text compression pglz, n int not null) with (fillfactor = 70, toast.autovacuum_enabled = off)
-> ERROR 42P07
+> CREATE TABLE
 create table if not exists hinted (id int) with (fillfactor = 20)
 > CREATE TABLE
 create unique index hinted_n on hinted (n) with (deduplicate_items = off, fillfactor = 50)
-> ERROR 42P07
+> CREATE INDEX
 create unlogged table hinted_copy with (autovacuum_enabled) as select 1 as a
-> ERROR 42P07
 select relname, relpersistence, reloptions from pg_class where relname like 'hinted%' order by 1
-> hinted|p|{parallel_workers=2}
+> hinted|u|{fillfactor=70}
 > hinted_copy|u|{autovacuum_enabled=true}
-> hinted_id_seq|p|NULL
-> hinted_n|p|{deduplicate_items=off}
-> hinted_pkey|p|{fillfactor=60}
+> hinted_id_seq|u|NULL
+> hinted_n|u|{deduplicate_items=off,fillfactor=50}
+> hinted_pkey|u|{fillfactor=60}
 select pg_get_indexdef('hinted_n'::regclass, 0, true)
-> CREATE UNIQUE INDEX hinted_n ON hinted USING btree (n) WITH (deduplicate_items=off)
+> CREATE UNIQUE INDEX hinted_n ON hinted USING btree (n) WITH (deduplicate_items=off, fillfactor='50')
 create table child (id int references hinted)
-> ERROR 42P07
+> ERROR 42P16
 create unlogged table child (id int references hinted)
-> ERROR 42P07
+> CREATE TABLE
 alter table child set logged
-> ALTER TABLE
+> ERROR 42P16
 alter table hinted set logged, reset (fillfactor), set (parallel_workers = 2), cluster on hinted_n, replica identity using index hinted_n
 > ALTER TABLE
 alter table hinted add extra text, alter extra set statistics 5, alter note set storage main, alter n set (n_distinct = -0.5)
-> ERROR 42701
+> ALTER TABLE
 alter index hinted_n reset (fillfactor)
 > ALTER INDEX
 select relname, relpersistence, reloptions, relreplident from pg_class where relname like 'hinted%' order by 1
@@ -98,7 +95,7 @@ select relname, relpersistence, reloptions, relreplident from pg_class where rel
 select attname, attstattarget, attstorage, attcompression, attoptions from pg_attribute where attrelid = 'hinted'::regclass and attnum > 0 order by attnum
 > id|-1|p||NULL
 > note|-1|m|p|NULL
-> n|-1|p||NULL
+> n|-1|p||{n_distinct=-0.5}
 > extra|5|x||NULL
 select indisclustered, indisreplident from pg_index where indrelid = 'hinted'::regclass order by indisprimary
 > t|t
@@ -158,7 +155,7 @@ select grantee = 0, privilege_type, is_grantable from pg_class, aclexplode(relac
 > f|UPDATE|f
 > t|SELECT|f
 create view tagged as select id, array[note] as notes from hinted
-> ERROR 42P07
+> CREATE VIEW
 select table_name, column_name from information_schema.view_column_usage where view_name = 'tagged' order by 2
 > hinted|id
 > hinted|note
@@ -178,7 +175,7 @@ prepare listed (int) as select $1
 select name, statement, parameter_types, from_sql from pg_prepared_statements
 > listed|prepare listed (int) as select $1|{integer}|t
 insert into hinted (n, note) select n, case when n % 2 = 0 then 'x' end from generate_series(1, 40) n
-> ERROR 23505
+> INSERT 0 40
 alter table hinted alter n reset (n_distinct)
 > ALTER TABLE
 analyze hinted
