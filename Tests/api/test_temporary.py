@@ -45,6 +45,13 @@ class TemporaryObjects(unittest.TestCase):
         self.assertEqual(self.state(self.a, "table on_base"), "42703")
         self.a.execute("create temp table tones (); discard temp")
 
+    def test_a_composite_value_is_not_read_as_another_type(self):
+        self.a.execute("create type pair as (x int); create temp table pairs as select array[row(2)::pair] as list")
+        self.b.execute("alter type pair add attribute y int")
+        self.assertEqual(self.a.execute("select list[1].x, list[1].y from pairs").fetchall(), [(2, None)])
+        self.b.execute("alter type pair alter attribute x type real")
+        self.assertEqual(self.state(self.a, "table pairs"), "42P01")
+
     def test_nothing_shared_refers_to_a_temporary_object(self):
         self.a.execute("create temp sequence s; create temp table t (a int)")
         for statement in "create table p (a int default nextval('s'))", "create table p (a t)", "grant select on t to public":

@@ -95,6 +95,8 @@ package struct SchemaEditor {
   /// Locks rows of the catalog, and updates `names` with everything that has happened until then.
   func lock(_ keys: [CatalogKey], _ mode: SessionLock = SessionLock(.update)) throws {
     let table = try transaction.catalogTable()
+    // A literal can have any OID, but the node has no temporary keys.
+    let keys = keys.filter { !$0.isTemporary || session.temporary != nil }
     try transaction.lockCatalogRows(keys.map(table.key), mode)
     try refresh()
   }
