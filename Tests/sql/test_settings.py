@@ -5,6 +5,7 @@ import socket
 import ssl
 import struct
 import unittest
+from pathlib import Path
 
 import postgres
 import psycopg
@@ -155,13 +156,26 @@ class Settings(unittest.TestCase):
         self.admin.execute("insert into sized select n, n, repeat('x', 200) from generate_series(1, 2000) n")
         query = "select pg_table_size('sized'), pg_indexes_size('sized'), pg_database_size('filestore')"
 
+        def checkpoints():
+            return [Path(f"{self.cluster.path}/n{node}/out").read_text().count("checkpoint finished") for node in (1, 2, 3)]
+
         def is_plausible():
             table, indexes, database = self.row(query)
             return 300_000 < table < 900_000 and 10_000 < indexes < table < database
 
         self.database.wait(is_plausible, "the sizes are plausible")
+        earlier = checkpoints()
         self.database.detach(next(name for name in self.database.stored_tables() if name.endswith(".sized")))
         self.database.wait(is_plausible, "a detached table counts once")
+        # The detach has caused a checkpoint, so the table's pages are only on disk after a restart.
+        self.database.wait(lambda: all(new > old for new, old in zip(checkpoints(), earlier)), "all nodes have a new checkpoint")
+        self.admin.close()
+        self.cluster.kill_all()
+        self.cluster.start()
+        self.cluster.wait_ready()
+        self.admin = self.connect(options="-c statement_timeout=60s")
+        self.assertTrue(is_plausible())
+        self.assertEqual(self.row("select count(body) from sized"), (2000,))
 
     def test_statistics_add_up_the_work_of_all_nodes(self):
         self.admin.execute("create table counted (id int primary key, n int unique, m int)")
