@@ -74,7 +74,8 @@ struct IndexEditor {
     try editor.depend(on: index.usedObjects)
     let parts = syntax.columns.map { $0.value.columnName?.name ?? "expr" } + syntax.included.map(\.name)
     (index.name, index.oid) = (
-      try editor.claimName(syntax.name, of: table, label == "pkey" ? [] : parts, label), try editor.allocateOID(in: table.oid)
+      try editor.claimName(syntax.name, of: table, label == "pkey" ? [] : parts, label),
+      try editor.allocateOID(in: table.oid)
     )
     return index
   }
@@ -119,7 +120,9 @@ struct IndexEditor {
         throw SQLError(.invalidTableDefinition, "an index expression cannot have the pseudo-type record")
       }
       let scheme = TermScheme(column, of: key.type, in: index.method)
-      if index.method == .gist, scheme == nil { throw SQLError.unsupported("a gist index on type \(key.type.displayName)") }
+      if index.method == .gist, scheme == nil {
+        throw SQLError.unsupported("a gist index on type \(key.type.displayName)")
+      }
       guard index.method.isInverted ? scheme != nil : key.type.isComparable && key.type.isStorable
       else {
         throw SQLError(
