@@ -66,8 +66,9 @@ extension Binder {
       throw SQLError.unsupported("the type \(type.displayName)")
     }
     let referenceCount = references.count
+    // A temporary domain could otherwise replace a function that privileged code calls, and run its checks with those rights.
     guard let type = try baseType(name), type.isEnum || type.isDomain || type.provider != nil,
-      isText || type == argument.type
+      isText || type == argument.type, name.schema != nil || !type.oid.isTemporary
     else {
       references.removeLast(references.count - referenceCount)
       return nil

@@ -224,6 +224,8 @@ select pg_temp.one()
 > 1
 select one()
 > ERROR 42883
+select small('1')
+> ERROR 42883
 create function pg_temp.copy_row() returns trigger language plpgsql as $$ begin insert into young values (new.s); return new; end $$
 > CREATE FUNCTION
 create trigger copying before insert on moods for each row execute function pg_temp.copy_row()
