@@ -30,7 +30,7 @@ extension CatalogSnapshot {
 
   /// Returns `record` for an index or a sequence.
   package func rowType(of relation: Relation) -> SQLType {
-    UserType(rowOf: relation, schemaName: schema(relation.identity.schema)?.name ?? "").map { SQLType($0) } ?? .record
+    relation.rowType(schemaName: schema(relation.identity.schema)?.name ?? "").map { SQLType($0) } ?? .record
   }
 
   /// Returns an enum type, a composite type or a domain.
@@ -87,7 +87,7 @@ extension CatalogIndex {
   func userType(_ oid: OID) -> UserType? {
     guard let object = self[oid] else { return nil }
     guard let relation = object.relations.first else { return object.type }
-    return UserType(rowOf: relation, schemaName: self[relation.identity.schema]?.schema?.name ?? "")
+    return relation.rowType(schemaName: self[relation.identity.schema]?.schema?.name ?? "")
   }
 
   /// Returns the objects that contain the types of these objects, at any depth. Each comes after all those that it contains: this is

@@ -68,25 +68,27 @@ extension ColumnDescriptor {
   package var field: Field { Field(name, type, modifier: modifier, id: id, collation: collation) }
 }
 
-extension UserType {
-  /// The types of the descriptor's columns must be resolved.
-  convenience init(_ type: TypeDescriptor, schemaName: String) {
-    let fields = type.columns.map(\.field)
-    self.init(
-      oid: type.oid, object: type.oid, schema: type.schema, schemaName: schemaName, name: type.name, owner: type.owner,
-      kind: type.kind == .domain ? .domain(fields[0]) : .composite(fields),
+extension TypeDescriptor {
+  /// The types of the columns must be resolved.
+  func definition(schemaName: String) -> UserType {
+    let fields = columns.map(\.field)
+    return UserType(
+      oid: oid, object: oid, schema: schema, schemaName: schemaName, name: name, owner: owner,
+      kind: kind == .domain ? .domain(fields[0]) : .composite(fields),
       isStorable: fields.allSatisfy { $0.type.isStorable })
   }
+}
 
-  /// Returns nil unless the relation is a table or a view.
-  convenience init?(rowOf relation: Relation, schemaName: String) {
-    let (object, schema, name) = relation.identity
-    guard relation.kind == .table || relation.kind == .view, let oid = RowTypeOID.of(object) else { return nil }
-    let fields = relation.columns.map(\.field)
+extension Relation {
+  /// Returns nil unless this is a table or a view.
+  func rowType(schemaName: String) -> UserType? {
+    let (object, schema, name) = identity
+    guard kind == .table || kind == .view, let oid = RowTypeOID.of(object) else { return nil }
+    let fields = columns.map(\.field)
     // System tables and the tables of the row API are not in the stored catalog, which could therefore not resolve the type.
     let isStored = (16_384..<TableDescriptor.firstNativeOID).contains(object)
-    self.init(
-      oid: oid, object: object, schema: schema, schemaName: schemaName, name: name, owner: relation.owner,
+    return UserType(
+      oid: oid, object: object, schema: schema, schemaName: schemaName, name: name, owner: owner,
       kind: .composite(fields), isStorable: isStored && fields.allSatisfy { $0.type.isStorable })
   }
 }
@@ -98,7 +100,8 @@ package enum RowTypeOID {
 
   /// Each range of relations with the OID of its first row type: stored and system relations, temporary ones, and native tables.
   private static let ranges: [(relations: Range<OID>, first: OID)] = [
-    (allocatable, 0x2000_0000), (OID.temporarySchema..<OID.temporaryObjects.upperBound, 0x4000_0000), (0x7000_0000..<0x7400_0000, 0x4800_0000),
+    (allocatable, 0x2000_0000), (OID.temporarySchema..<OID.temporaryObjects.upperBound, 0x4000_0000),
+    (0x7000_0000..<0x7400_0000, 0x4800_0000),
   ]
 
   package static func of(_ relation: OID) -> OID? {
@@ -121,7 +124,7 @@ extension RetiredTable {
     for type in enums { known[type.oid] = UserType(EnumType(type, schemaName: "")) }
     for type in types ?? [] where type.isConsistent {
       let resolved = type.resolvingTypes { known[$0] }
-      known[type.oid] = UserType(resolved, schemaName: "")
+      known[type.oid] = resolved.definition(schemaName: "")
     }
     return table.resolvingTypes { known[$0] }
   }

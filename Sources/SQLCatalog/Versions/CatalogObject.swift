@@ -43,7 +43,7 @@ final class CatalogObject: Sendable {
       type = UserType(EnumType(stored, schemaName: others[stored.schema]?.schema?.name ?? ""))
     case .type(let stored):
       let resolved = stored.resolvingTypes(others.userType)
-      type = UserType(resolved, schemaName: others[stored.schema]?.schema?.name ?? "")
+      type = resolved.definition(schemaName: others[stored.schema]?.schema?.name ?? "")
       typeDescriptor = resolved
     case .routine(let stored): routine = stored.mappingTypes { $0.resolved(others.userType) }
     case .database, .schema, .addOn, .statistics: break
