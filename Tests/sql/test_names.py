@@ -113,7 +113,12 @@ class Names(unittest.TestCase):
         names = [name for (name,) in self.listed("select format('%s.%I', typnamespace::regnamespace, typname) from pg_type")]
         self.check_state((f"select null::{name}" for name in names), None, UNSUPPORTED)
         self.check_state((f"select '{name}'::regtype" for name in names), None, UNSUPPORTED)
-        self.check_resolution(f"select null::{name}[]" for name in names)
+        # The row types of system tables have other OIDs than in PostgreSQL, so their names are compared.
+        rows = {name for (name,) in self.listed("select format('%s.%I', typnamespace::regnamespace, typname) from pg_type where typtype = 'c'")}
+        self.check_resolution(f"select null::{name}[]" for name in names if name not in rows)
+        for query in (f"select pg_typeof(null::{name}[])" for name in sorted(rows)):
+            if (actual := self.server.run(query)).state != UNSUPPORTED:
+                self.assertEqual(actual.rows, self.listed(query), query)
 
     def test_collations(self):
         self.check_state((f"select 'a' collate {name}" for (name,) in self.listed("select quote_ident(collname) from pg_collation")),
