@@ -29,8 +29,8 @@ final class ScalarArithmetic: ScalarNode {
   }
 
   override func value(_ frame: VariableFrame) throws -> Datum {
-    let a = try left.value(frame)
-    let b = try right.value(frame)
+    let a = try left.operandValue(frame)
+    let b = try right.operandValue(frame)
     if case .int(let x) = a, case .int(let y) = b, let result = integer(x, y) { return .int(result) }
     if case .float(let x) = a, case .float(let y) = b, let result = float(x, y) { return .float(result) }
     return try decimal(a, b) ?? general.apply(to: [a, b], frame)

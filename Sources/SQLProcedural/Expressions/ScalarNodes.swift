@@ -7,6 +7,21 @@ import FSSQLTypes
 
 /// An operation of a `ScalarProgram`.
 class ScalarNode {
+  /// The leaves that an operator reads without calling them.
+  enum Leaf {
+    case integer(Int64)
+    case variable(slot: Int)
+  }
+
+  fileprivate(set) final var leaf: Leaf?
+
+  /// Returns the same as `value`.
+  @inline(__always) final func operandValue(_ frame: VariableFrame) throws -> Datum {
+    if case .integer(let integer)? = leaf { return .int(integer) }
+    if case .variable(let slot)? = leaf, case .int(let integer) = frame[slot] { return .int(integer) }
+    return try value(frame)
+  }
+
   func value(_ frame: VariableFrame) throws -> Datum { preconditionFailure("a subclass evaluates the node") }
 }
 
@@ -17,6 +32,8 @@ final class ScalarConstant: ScalarNode {
   init(_ constant: Datum) {
     self.constant = constant
     isLarge = constant.byteCount > SQLLimits.smallValueBytes
+    super.init()
+    if case .int(let integer) = constant { leaf = .integer(integer) }
   }
 
   override func value(_ frame: VariableFrame) throws -> Datum { isLarge ? try frame.counting(constant) : constant }
@@ -25,7 +42,11 @@ final class ScalarConstant: ScalarNode {
 final class ScalarVariable: ScalarNode {
   let slot: Int
 
-  init(slot: Int) { self.slot = slot }
+  init(_ parameter: Variable) {
+    slot = parameter.slot
+    super.init()
+    if parameter.type.isInteger { leaf = .variable(slot: slot) }
+  }
 
   override func value(_ frame: VariableFrame) throws -> Datum { frame[slot] }
 }
@@ -62,21 +83,26 @@ final class ScalarCast: ScalarNode {
 }
 
 final class ScalarComparison: ScalarNode {
-  private let comparison: Comparison
+  private let holds: (ifLess: Bool, ifEqual: Bool, ifGreater: Bool)
   private let left: ScalarNode
   private let right: ScalarNode
 
   init(_ comparison: Comparison, _ operands: [ScalarNode]) {
-    self.comparison = comparison
+    holds = (comparison.holds(for: -1), comparison.holds(for: 0), comparison.holds(for: 1))
     left = operands[0]
     right = operands[1]
   }
 
   override func value(_ frame: VariableFrame) throws -> Datum {
-    let a = try left.value(frame)
-    let b = try right.value(frame)
-    if !a.isScalar { try frame.count(work: 1) }
-    return a.isNull || b.isNull ? .null : .bool(comparison.holds(for: a.order(b)))
+    let a = try left.operandValue(frame)
+    let b = try right.operandValue(frame)
+    if case .int(let x) = a, case .int(let y) = b { return result(x, y) }
+    try frame.count(work: 1)
+    return a.isNull || b.isNull ? .null : result(Int64(a.compare(b)), 0)
+  }
+
+  @inline(__always) private func result(_ x: Int64, _ y: Int64) -> Datum {
+    .bool(x < y ? holds.ifLess : x == y ? holds.ifEqual : holds.ifGreater)
   }
 }
 

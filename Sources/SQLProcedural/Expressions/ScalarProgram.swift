@@ -62,7 +62,7 @@ final class ScalarProgram {
     case .constant(let constant): return ScalarConstant(constant.value)
     case .parameter(let number):
       let parameter = parameters[number]
-      return parameter.field == nil ? ScalarVariable(slot: parameter.slot) : ScalarField(parameter)
+      return parameter.field == nil ? ScalarVariable(parameter) : ScalarField(parameter)
     case .keyword, .rowComparison: return try compile(arguments[0], parameters)
     case .cast where expression.modifier < 0 && expression.type.definition == nil && !expression.type.isRow:
       let operand = try compile(arguments[0], parameters)

@@ -45,7 +45,7 @@ extension Activation {
     iterations.hasStarted = true
     frame.releaseIntermediates()
     try frame.count(work: 1)
-    switch try run(iterations.loop.body) {
+    switch try Unmanaged.passUnretained(iterations.loop)._withUnsafeGuaranteedRef({ try run($0.body) }) {
     case .completed, .continued(iterations.loop.level): return true
     case .exited(iterations.loop.level): return false
     case let outcome:

@@ -51,6 +51,8 @@ final class Activation {
   /// Runs the body. `finish` gets the value of RETURN, if that had one.
   func run<Result>(_ arguments: [Datum], finish: (TypedDatum?) throws -> Result) throws -> Result {
     let body = assigner.body
+    // The statements are used without being retained.
+    defer { withExtendedLifetime(body) {} }
     caller = frame.nested.proceduralCaller.map { unsafeDowncast($0, to: Activation.self) }
     frame.nested.proceduralCaller = self
     defer { frame.nested.proceduralCaller = caller }
@@ -78,9 +80,8 @@ final class Activation {
   /// After an error, `current` remains the statement that has failed.
   func run(_ statements: Statement.List) throws -> Outcome {
     unowned(unsafe) let enclosing = current
-    for statement in statements {
-      current = statement
-      let outcome = try run(statement)
+    for position in statements.indices {
+      let outcome = try Unmanaged.passUnretained(statements[position])._withUnsafeGuaranteedRef { try run($0) }
       frame.releaseIntermediates()
       if case .completed = outcome { continue }
       current = enclosing
@@ -91,9 +92,20 @@ final class Activation {
   }
 
   @inline(__always) private func run(_ statement: Statement) throws -> Outcome {
+    current = statement
+    switch statement.shortcut {
+    case .assignment(let target, let value):
+      try target._withUnsafeGuaranteedRef { target in
+        try value._withUnsafeGuaranteedRef { try assigner.assign($0, to: target) }
+      }
+      return .completed
+    case .choice(let choice): return try choice._withUnsafeGuaranteedRef { try run($0) }
+    case .other: return try runOther(statement)
+    }
+  }
+
+  @inline(never) private func runOther(_ statement: Statement) throws -> Outcome {
     switch statement.kind {
-    case .assignment(let target, let value): try assigner.assign(value, to: target)
-    case .choice(let choice): return try run(choice)
     case .loop(let loop): return try run(loop)
     case .block(let block): return try run(block)
     case .jump(let level, let continues, let condition):
@@ -142,7 +154,12 @@ final class Activation {
       let shape = RowShape([Field(Statement.Choice.operandField, operand.type)])
       try frame.store(.record(Record(shape.fields, [operand.value])), shape: shape, in: record)
     }
-    for branch in choice.branches where try branch.condition.isTrue(frame) { return try run(branch.body) }
+    for position in choice.branches.indices {
+      let outcome = try Unmanaged.passUnretained(choice.branches[position])._withUnsafeGuaranteedRef {
+        try $0.condition.isTrue(frame) ? run($0.body) : nil
+      }
+      if let outcome { return outcome }
+    }
     guard let otherwise = choice.otherwise else {
       throw SQLError(.caseNotFound, "case not found", hint: "Add an ELSE branch to the CASE statement.")
     }

@@ -96,11 +96,11 @@ extension BodyParser {
   // MARK: - Branches
 
   private mutating func ifStatement() throws -> Statement.Choice {
-    var branches: [(condition: EmbeddedSQL, body: Statement.List)] = []
+    var branches: [Statement.Branch] = []
     repeat {
       let condition = try expression(until: "then")
       tokens.advance()
-      branches.append((condition, try statements()))
+      branches.append(Statement.Branch(condition, try statements()))
     } while tokens.take("elsif") || tokens.take("elseif")
     let otherwise = tokens.take("else") ? try statements() : []
     try tokens.expect("end", "if")
@@ -117,7 +117,7 @@ extension BodyParser {
       names = VariableNames(label: nil, inside: outer)
       operand = (value, declare(hiddenName, DeclaredType(.record)))
     }
-    var branches: [(condition: EmbeddedSQL, body: Statement.List)] = []
+    var branches: [Statement.Branch] = []
     while tokens.take("when") {
       var text = try tokens.text(until: ["then"])
       if operand != nil {
@@ -125,7 +125,7 @@ extension BodyParser {
       }
       let condition = try embedded(text, as: .expression)
       tokens.advance()
-      branches.append((condition, try statements()))
+      branches.append(Statement.Branch(condition, try statements()))
     }
     let otherwise = tokens.take("else") ? try statements() : nil
     try tokens.expect("end", "case")

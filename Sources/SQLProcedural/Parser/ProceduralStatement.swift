@@ -89,17 +89,27 @@ final class ProceduralStatement {
     var clauses: [(conditions: [ErrorCondition], body: List)] = []
   }
 
+  final class Branch {
+    let condition: EmbeddedSQL
+    let body: List
+
+    init(_ condition: EmbeddedSQL, _ body: List) {
+      self.condition = condition
+      self.body = body
+    }
+  }
+
   /// IF or CASE.
   final class Choice {
     /// The value that a CASE compares. The conditions read it from the only field of a hidden record.
     let operand: (value: EmbeddedSQL, record: LocalVariable)?
-    let branches: [(condition: EmbeddedSQL, body: List)]
+    let branches: [Branch]
     /// Nil for a CASE without ELSE.
     let otherwise: List?
 
     static let operandField = "value"
 
-    init(operand: (EmbeddedSQL, LocalVariable)?, branches: [(condition: EmbeddedSQL, body: List)], otherwise: List?) {
+    init(operand: (EmbeddedSQL, LocalVariable)?, branches: [Branch], otherwise: List?) {
       self.operand = operand
       self.branches = branches
       self.otherwise = otherwise
@@ -163,7 +173,16 @@ final class ProceduralStatement {
     case table = "table_name", schema = "schema_name"
   }
 
+  /// The operands of the most frequent kinds, which `kind` keeps alive. Matching `kind` itself retains them, and reference
+  /// counting would then take longer than the arithmetic of a loop.
+  enum Shortcut {
+    case assignment(Unmanaged<Target>, Unmanaged<EmbeddedSQL>)
+    case choice(Unmanaged<Choice>)
+    case other
+  }
+
   let kind: Kind
+  let shortcut: Shortcut
   let line: Int
   /// The kind of statement, as the context of an error names it.
   let title: String
@@ -172,5 +191,10 @@ final class ProceduralStatement {
     self.kind = kind
     self.line = line
     self.title = title
+    switch kind {
+    case .assignment(let target, let value): shortcut = .assignment(.passUnretained(target), .passUnretained(value))
+    case .choice(let choice): shortcut = .choice(.passUnretained(choice))
+    default: shortcut = .other
+    }
   }
 }
