@@ -69,13 +69,6 @@ package protocol RoutineHost {
   func send(_ notice: SQLError) throws
 }
 
-extension BoundRoutine {
-  /// The columns of CALL, or nil for a procedure without output parameters.
-  package var resultColumns: [ResultColumn]? {
-    fields.isEmpty ? nil : fields.map { ResultColumn(name: $0.name, type: $0.type) }
-  }
-}
-
 extension SQLError {
   /// A position in a routine's statement would be taken for one in the client's.
   var withoutPosition: SQLError {
