@@ -20,6 +20,11 @@ package final class BoundRoutine: Sendable {
   package let fields: [Field]
   package let writtenArguments: [Argument]
 
+  /// The columns of CALL, or nil for a procedure without output parameters.
+  package var resultColumns: [ResultColumn]? {
+    fields.isEmpty ? nil : fields.map { ResultColumn(name: $0.name, type: $0.type) }
+  }
+
   package init(
     _ descriptor: RoutineDescriptor, declared: RoutineDescriptor? = nil, fields: [Field]? = nil,
     writtenArguments: [Argument] = []

@@ -52,6 +52,10 @@ package final class NestedStatements {
     try StackGuard.check()
     try session.checkInterrupt()
     let storage = session.transaction.storage
+    // The caller probably locks and writes one row for each call.
+    if volatility == .volatile, storage.hasWritten, session.statement.tablesInUse?.isEmpty == false {
+      session.host.beginShortStep()
+    }
     try storage.checkPreconditions()
     let frame = RoutineFrame(in: innermost, isReadOnly: volatility != .volatile, session.statement)
     guard frame.depth <= Self.depthMax else {
