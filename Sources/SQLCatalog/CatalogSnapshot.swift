@@ -99,10 +99,13 @@ package struct CatalogSnapshot {
 
   /// Returns the native table to which an OID belongs.
   private func nativeTable(withPart oid: OID) -> TableDescriptor? {
-    guard let native = directory?.table(TableID((oid - TableDescriptor.firstNativeOID) / 3)), isVisible(native) else {
-      return nil
-    }
+    guard let native = directoryEntry(withPart: oid), isVisible(native) else { return nil }
     return TableDescriptor(native: native, context)
+  }
+
+  /// `oid` is at least `firstNativeOID`. The table need not be visible.
+  func directoryEntry(withPart oid: OID) -> Table? {
+    directory?.table(TableID((oid - TableDescriptor.firstNativeOID) / 3))
   }
 
   // MARK: - Lists, which take O(n) for each call
@@ -155,9 +158,9 @@ package struct CatalogSnapshot {
 
   /// Returns the views that use a relation, an enum type or a primary key constraint.
   package func views(using oid: OID) -> [ViewDescriptor] {
-    let dependents: [ViewDescriptor] = stored.index.members(of: .dependents(of: oid)).compactMap(\.view)
+    let found: [ViewDescriptor] = dependents(of: oid).compactMap(\.view).map { rebound($0) }
     // What only a trigger uses is not used by the view itself.
-    return dependents.filter { $0.triggers.isEmpty || $0.dependencies.contains(oid) || $0.primaryKeys.contains(oid) }
+    return found.filter { $0.triggers.isEmpty || $0.dependencies.contains(oid) || $0.primaryKeys.contains(oid) }
   }
 
   /// Returns the tables whose column types, expressions or foreign keys refer to an object.

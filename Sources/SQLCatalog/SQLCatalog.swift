@@ -20,6 +20,7 @@
 //
 // # Invariants
 //
-// 1. Descriptors refer to each other by OID and to columns by id, so a rename changes only one descriptor.
+// 1. Descriptors refer to each other by OID and to columns by id, so a rename changes only one descriptor. A stored OID of a native
+//    table may be that of another cluster (NativeReferences.swift).
 // 2. A descriptor that has been decoded is consistent. Otherwise decoding throws XX001.
 // 3. The property names of descriptors are a stored format. A new property is optional, and waits for a cluster version.

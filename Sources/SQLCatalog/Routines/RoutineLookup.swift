@@ -32,7 +32,7 @@ extension CatalogSnapshot {
 
   /// Returns the routines whose types, defaults or standard bodies refer to an object.
   package func routines(using oid: OID) -> [RoutineDescriptor] {
-    routines(of: .dependents(of: oid))
+    dependents(of: oid).compactMap(\.routine).map { rebound(withSystemTypes($0)) }
   }
 
   /// Returns the routines whose standard bodies use a column.

@@ -55,7 +55,7 @@ package struct CatalogConflicts {
   }
 
   private func checkNativeDependencies(of object: CatalogObject) throws {
-    for oid in object.dependencies where oid >= TableDescriptor.firstNativeOID {
+    for oid in latest.dependencies(of: object) where oid >= TableDescriptor.firstNativeOID {
       guard latest.relation(oid) == nil, latest.table(withConstraint: oid) == nil else { continue }
       throw Self.conflict("A table on which \(Self.describe(object)) depends has been dropped or converted.")
     }

@@ -116,6 +116,9 @@ final class CatalogObject: Sendable {
   var groups: [ObjectGroup] {
     var groups = dependencies.map(ObjectGroup.dependents)
     groups += usedTypes.compactMap { $0.dependency }.map(ObjectGroup.users)
+    if let query = view ?? routine?.body {
+      for (_, name) in query.nativeReferences { groups.append(.users(ofNativeTable: name)) }
+    }
     if let type { groups += [.types, .types(in: type.schema), .named(type.name)] }
     for check in typeDescriptor?.checks ?? [] { groups.append(.named(check.name)) }
     groups += relations.map { ObjectGroup.named($0.identity.name) }
@@ -157,7 +160,7 @@ struct ObjectGroup: Hashable {
   private enum Kind: UInt64 {
     case addOns, addOnsInSchema
     case databases, schemas, types, convertedTables, relationsInSchema, typesInSchema, dependents, users, named
-    case routines, routinesInSchema, routinesNamed
+    case routines, routinesInSchema, routinesNamed, nativeTableUsers
   }
 
   let id: UInt64
@@ -177,6 +180,10 @@ struct ObjectGroup: Hashable {
   static func routines(in schema: OID) -> ObjectGroup { ObjectGroup(.routinesInSchema, schema) }
   static func routines(named name: String) -> ObjectGroup {
     ObjectGroup(.routinesNamed, UInt32(truncatingIfNeeded: named(name).id))
+  }
+  /// The views and routines that name a native table. Like `named`, it may have further members.
+  static func users(ofNativeTable name: String) -> ObjectGroup {
+    ObjectGroup(.nativeTableUsers, UInt32(truncatingIfNeeded: named(name).id))
   }
   static func dependents(of oid: OID) -> ObjectGroup { ObjectGroup(.dependents, oid) }
 

@@ -93,16 +93,9 @@ struct TableConverter {
     let views = Set(oids.flatMap(editor.names.catalog.views(using:)).map(\.oid)).sorted()
     guard !views.isEmpty else { return }
     try editor.lock(views.map { .object($0) })
-    for case .view(var view)? in views.map(editor.names.catalog.relation) {
-      let text = Array(view.text.utf8)
-      let tokens = Tokens(text)
-      for (position, reference) in view.references.enumerated() where oids.contains(reference.oid) {
-        // If the view was created in another cluster, the OID may have been that of another table.
-        if reference.columns != nil, let range = tokens.rangeOfName(at: reference.location),
-          try Syntax.Name(text: String(utf8: text[range])).name != old.name
-        {
-          continue
-        }
+    for case .view(let stored)? in views.map(editor.names.catalog.relation) {
+      var view = editor.names.catalog.rebound(stored)
+      for (position, reference) in view.references.enumerated() {
         view.references[position].oid = redirected(reference.oid)
       }
       view.primaryKeys = view.primaryKeys.map(redirected)

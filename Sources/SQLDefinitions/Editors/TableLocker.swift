@@ -81,7 +81,7 @@ package struct TableLocker {
     while position < relations.count {
       defer { position += 1 }
       guard case .view(let view) = relations[position] else { continue }
-      for reference in view.references where reference.columns != nil {
+      for reference in session.transaction.catalog.rebound(view).references where reference.columns != nil {
         guard let relation = session.transaction.catalog.relation(reference.oid), relation.kind != .sequence else {
           continue
         }

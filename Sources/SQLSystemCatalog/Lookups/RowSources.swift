@@ -24,7 +24,10 @@ struct RowSources {
   var domains: [TypeDescriptor] { typeDescriptors.filter { $0.kind == .domain } }
   var compositeTypes: [TypeDescriptor] { typeDescriptors.filter { $0.kind == .composite } }
   var rowTypes: [UserType] { userRelations.compactMap { catalog.rowType(of: $0).definition } }
-  var routines: [RoutineDescriptor] { oids?.compactMap { catalog.routine($0) } ?? catalog.routines }
+  var routines: [RoutineDescriptor] {
+    let stored: [RoutineDescriptor] = oids?.compactMap { catalog.routine($0) } ?? catalog.routines
+    return stored.map { catalog.rebound($0) }
+  }
 
   var systemTables: [SystemTableDescriptor] {
     oids?.compactMap(SystemTable.descriptors.withOID) ?? SystemTable.descriptors.all
@@ -36,7 +39,9 @@ struct RowSources {
   }
 
   var tables: [TableDescriptor] { userRelations.compactMap { if case .table(let table) = $0 { table } else { nil } } }
-  var views: [ViewDescriptor] { userRelations.compactMap { if case .view(let view) = $0 { view } else { nil } } }
+  var views: [ViewDescriptor] {
+    userRelations.compactMap { if case .view(let view) = $0 { catalog.rebound(view) } else { nil } }
+  }
   var sequences: [SequenceDescriptor] {
     userRelations.compactMap { if case .sequence(let sequence) = $0 { sequence } else { nil } }
   }
