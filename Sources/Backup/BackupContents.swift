@@ -8,7 +8,7 @@ package struct BackupContents: Encodable {
     package var database: String
     package var schema: String?
     package var name: String?
-    /// `database`, `schema`, `table`, `row-api table`, `view`, `sequence` or `type`.
+    /// `row-api table`, or SQL's word, such as `table`, `function` or `extension`.
     package var kind: String
   }
 
@@ -33,9 +33,8 @@ package struct BackupContents: Encodable {
       objects.append(Item(database: name, kind: database.kind))
       for schema in all where schema.kind == "schema" {
         objects.append(Item(database: name, schema: schema.name.text, kind: schema.kind))
-        for object in bySchema[schema.oid] ?? [] {
-          let kind = object.kind == "enumeration" ? "type" : object.kind
-          objects.append(Item(database: name, schema: schema.name.text, name: object.name.text, kind: kind))
+        for object in bySchema[schema.oid] ?? [] where !object.belongsToExtension {
+          objects.append(Item(database: name, schema: schema.name.text, name: object.name.text, kind: object.kind))
         }
       }
       for table in plan.tables where database == .defaultDatabase && !table.name.isStoredBySQL {

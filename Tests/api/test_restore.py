@@ -337,14 +337,50 @@ class ViewsOfNativeTables(RestoreCase):
         for name in "dcba":
             self.client.call("POST", "/v1/tables", {"name": name, "primary_key": ["id"], "columns": [{"name": "id", "type": "text"}]})
             session.execute(f"insert into {name} values ('{name}'); create view of_{name} as select id from {name}")
+            session.execute(f"create function in_{name}() returns text return (select id from public.{name})")
         self.create()
         self.fscluster(*self.restoring())
         oids = "select oid::int from pg_class where relname in ('a', 'b', 'c', 'd') order by relname"
         self.assertNotEqual(self.in_target(oids), [list(row) for row in session.execute(oids)])
         for name in "abcd":
             self.assertEqual(self.in_target(f"select id, pg_get_viewdef('of_{name}') from of_{name}"), [[name, f" select id from {name};"]])
-            # The remaining views must not follow this conversion.
-            self.in_target(f"alter table {name} add note text")
+            self.assertEqual(self.in_target(f"""
+                select distinct coalesce(relname, proname) from pg_depend left join pg_class c on c.oid = objid
+                left join pg_proc p on p.oid = objid where refobjid = '{name}'::regclass and deptype = 'n' order by 1"""),
+                [[f"in_{name}"], [f"of_{name}"]])
+        self.in_target("drop table a cascade")
+        self.assertEqual(
+            self.in_target("select view_name, table_name from information_schema.view_table_usage where view_schema = 'public' order by 1"),
+            [[f"of_{name}", name] for name in "bcd"])
+        self.assertEqual(self.in_target("select to_regclass('of_a'), to_regproc('in_a')"), [[None, None]])
+        for converted in "bcd":
+            self.in_target(f"drop function in_{converted}")
+            self.in_target(f"alter table {converted} add note text")
+            self.assertEqual(self.in_target("select (table of_b) || (table of_c) || (table of_d)"), [["bcd"]])
+
+
+@marks.full
+class RestoredCode(RestoreCase):
+    def test_it_is_listed_and_gains_no_rights(self):
+        session = self.new_database("code", """
+            create role author; create schema app; create extension citext schema app; create domain app.amount as int;
+            create text search configuration app.words (copy = english); create table app.notes (id int);
+            create function app.who() returns text security definer return current_user;
+            create function app.keep() returns trigger security definer language plpgsql as 'begin return new; end';
+            create trigger keeping before insert on app.notes for each row execute function app.keep();
+            alter function app.who owner to author""")
+        self.create()
+        contents = json.loads(self.fscluster("backup", "contents", self.backups, "--json").stdout)["objects"]
+        session.execute("drop function app.who; drop role author")
+        warnings = self.restore("--database code --schema app --as twin")
+        definers = "select proname, prosecdef from pg_proc where pronamespace = 'twin'::regnamespace"
+        self.assertEqual(sorted(session.execute(definers)), [("keep", True), ("who", False)])
+        self.assertIn("function app.who is now SECURITY INVOKER", warnings)
+        self.assertIn("the copy of table app.notes keeps trigger keeping", warnings)
+        self.assertEqual(
+            {item.get("name"): item["kind"] for item in contents if item.get("schema") == "app"},
+            {None: "schema", "citext": "extension", "amount": "domain", "words": "text search configuration", "notes": "table",
+             "who": "function", "keep": "function"})
 
 
 @marks.full

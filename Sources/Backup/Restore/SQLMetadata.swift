@@ -6,12 +6,14 @@ import struct FSAPI.RestoreCall
 
 /// The members that all objects in a catalog of SQL have, whatever their kind. Only the server reads the rest.
 struct NamedObject: Equatable {
+  /// The word for its kind in SQL.
   var kind: String
   var oid: UInt64
   var schema: UInt64?
   var name: Name
   /// Set for a database other than the default one.
   var token: String?
+  var belongsToExtension = false
 
   static let defaultDatabase = NamedObject(kind: "database", oid: 5, name: Name("filestore"))
   static let publicSchema = NamedObject(kind: "schema", oid: 2_200, name: Name("public"))
@@ -30,7 +32,20 @@ struct NamedObject: Equatable {
         return nil
       }
       return NamedObject(
-        kind: kind, oid: oid, schema: members["schema"]?.unsigned, name: Name(name), token: members["token"]?.string)
+        kind: noun(forStoredKind: kind, members), oid: oid, schema: members["schema"]?.unsigned, name: Name(name),
+        token: members["token"]?.string, belongsToExtension: members["extensionOID"]?.unsigned != nil)
+    }
+  }
+
+  private static func noun(forStoredKind kind: String, _ members: [String: JSONPart]) -> String {
+    switch kind {
+    case "enumeration": "type"
+    case "type" where members["kind"]?.string == "domain": "domain"
+    case "routine": members["kind"]?.string ?? kind
+    case "addOn" where members["mappings"] != nil: "text search configuration"
+    case "addOn" where members["dictionary"] != nil: "text search dictionary"
+    case "addOn": "extension"
+    default: kind
     }
   }
 }

@@ -177,7 +177,7 @@ final class RestoredDefinitions {
         : (backup.objects[missing].map(backup.describe) ?? "an index") + ", which is missing or has changed"
       guard !(object is TableDescriptor) else {
         throw SQLError(
-          .undefinedObject, "an expression of \(backup.describe(object)) refers to \(cause)",
+          .undefinedObject, "the definition of \(backup.describe(object)) refers to \(cause)",
           hint: "Restore that object first, or restore a schema, a database or a cluster that has both.")
       }
       warnings.append("\(backup.describe(object)) was not restored, because it uses \(cause)")
@@ -193,7 +193,13 @@ final class RestoredDefinitions {
     object.mapOIDs { newOID($0) ?? $0 }
     object.schema = isSelected ? targetSchema ?? source.schema : liveSchema(of: source)
     object.owner = destination.roles.owner(replacing: source.owner)
-    if let routine = object as? RoutineDescriptor {
+    if var routine = object as? RoutineDescriptor {
+      // Otherwise the code of a former user would run with the rights of the superuser who restores.
+      if routine.isSecurityDefiner, routine.owner != source.owner {
+        routine.isSecurityDefiner = false
+        object = routine
+        warnings.append("\(backup.describe(source)) is now SECURITY INVOKER, because its owner does not exist")
+      }
       object.name = claimFreeName(of: routine)
     } else if let addOn = object as? AddOnDescriptor {
       object.name = claimFreeName(of: addOn)
@@ -299,6 +305,10 @@ final class RestoredDefinitions {
     }
     for index in source.indexes where !index.isValid {
       warnings.append("index \(index.name) was still being built, and was not restored")
+    }
+    for trigger in source.triggers where isCopy && !trigger.function.isBuiltIn {
+      warnings.append(
+        "the copy of \(backup.describe(source)) keeps trigger \(trigger.name), whose function may write to live tables")
     }
     var table = source
     table.referencedBy.removeAll { created[$0] == nil }

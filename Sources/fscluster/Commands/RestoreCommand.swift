@@ -83,7 +83,8 @@ struct BackupPointOptions: ParsableArguments {
 
   func target() throws(CommandError) -> RestoreTarget {
     guard let target = to.map(RestoreTarget.init) ?? .latest else {
-      throw .usage("--to must be a time with an offset, such as 2027-01-05T09:30:00Z, or a timestamp")
+      throw .usage(
+        "--to must be a time with an offset and at most six decimals, such as 2027-01-05T09:30:00Z, or a timestamp")
     }
     return target
   }
