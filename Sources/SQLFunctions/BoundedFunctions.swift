@@ -12,7 +12,7 @@ enum BoundedFunctions {
     = <> < <= > >= + - * / % @ & | # << >> || ^@ ~~ !~~ ~~* !~~* -> ->> #> #>> ? @> <@
     abs ceil ceiling div floor mod random round sign trunc num_nonnulls num_nulls
     ascii bit_length btrim char_length character_length chr gen_random_uuid initcap left length like_escape lower ltrim
-    md5 octet_length position right rtrim split_part starts_with strpos substr to_hex upper
+    hashtext hashtextextended md5 octet_length position right rtrim split_part starts_with strpos substr to_hex upper
     age clock_timestamp date_part extract isfinite make_date make_interval make_time make_timestamp now
     statement_timestamp to_timestamp transaction_timestamp
     array_append array_cat array_length array_lower array_position array_prepend array_upper cardinality

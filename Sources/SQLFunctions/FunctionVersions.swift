@@ -22,7 +22,7 @@ enum FunctionVersions {
     timestamp_send timestamptz_send to_number to_regoper to_regoperator to_regproc to_regprocedure to_regrole unistr
     uuid_send pg_export_snapshot has_function_privilege has_language_privilege
     pg_column_is_updatable pg_relation_is_updatable pg_trigger_depth suppress_redundant_updates_trigger
-    tsvector_update_trigger tsvector_update_trigger_column
+    tsvector_update_trigger tsvector_update_trigger_column hashtext hashtextextended timeofday
     pg_is_other_temp_schema pg_listening_channels pg_my_temp_schema pg_notification_queue_usage pg_notify
     _pg_char_max_length _pg_char_octet_length _pg_numeric_precision _pg_numeric_precision_radix _pg_numeric_scale
     _pg_datetime_precision aclexplode convert pg_column_size pg_database_size pg_get_partition_constraintdef

@@ -162,7 +162,7 @@ class Names(unittest.TestCase):
             "set session authorization admin", "select set_config('session_authorization', 'admin', false)", "set default_with_oids = true",
             "set array_nulls = off", "set temp_tablespaces = a, b", "select null::author", "select null::author[]", "select inet('::1')",
             "select daterange('2024-01-01', '2024-02-01')", "select get_bit('01', 1)",
-            "create text search dictionary d (template = ispell)", "select 'hashtext'::regproc",
+            "create text search dictionary d (template = ispell)", "select 'hashmacaddr'::regproc",
             "select a.to_json from author a", "select row('a') ~<~ row('b')", "grant pg_read_all_stats to admin"], UNSUPPORTED)
 
     def test_messages_use_the_words_of_sql(self):

@@ -11,6 +11,10 @@ extension FunctionTable {
         return try .checked(formatter.format(DateTimeTemplate(call[1].bytes)))
       }
     }
+    add("timeofday", [], .text, .volatile) { call in
+      let formatter = DateTimeFormatter(timestamp: call.context.clockTime, in: call.context.timeZone)
+      return try .checked(formatter.format(DateTimeTemplate(Array("Dy Mon DD HH24:MI:SS.US YYYY TZ".utf8))))
+    }
     add("to_char", [.interval, .text], .text, .stable) { call in
       guard !call[1].bytes.isEmpty else { return .null }
       return try .checked(DateTimeFormatter(call[0].interval).format(DateTimeTemplate(call[1].bytes)))

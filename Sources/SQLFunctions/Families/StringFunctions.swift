@@ -215,6 +215,8 @@ extension FunctionTable {
       return Array(out[..<count])
     }
     for type in [SQLType.text, .bytea] { add("md5", [type], .text) { .text(Hex.encode(try digest("md5", $0[0]))) } }
+    add("hashtext", [.text], .int4) { .integer(Int32(truncatingIfNeeded: TextHash($0[0].bytes, seed: 0).value)) }
+    add("hashtextextended", [.text, .int8], .int8) { .int(TextHash($0[0].bytes, seed: $0[1].int).value) }
     for name in ["sha224", "sha256", "sha384", "sha512"] {
       add(name, [.bytea], .bytea) { .bytes(try digest(name, $0[0])) }
     }
