@@ -143,7 +143,8 @@ private struct BranchResults {
   }
 }
 
-/// CASE. The operands are pairs of a condition and a result, and finally the default.
+/// CASE. The operands are pairs of a condition and a result, and finally the default. If their number is even, the first
+/// is the subject of a `simpleCase`, and the conditions are values to compare with it.
 final class CaseNode: ExpressionNode {
   private let undecided = RowSubset()
   private let matched = RowSubset()
@@ -162,9 +163,14 @@ final class CaseNode: ExpressionNode {
     }
     undecided.assign(rows)
     results.begin(count: rows.count, context)
-    for position in stride(from: 0, to: operands.count - 1, by: 2) where undecided.count > 0 {
+    let subject = operands.count.isMultiple(of: 2) ? try operands[0].values(rows) : nil
+    for position in stride(from: subject == nil ? 0 : 1, to: operands.count - 1, by: 2) where undecided.count > 0 {
       let tests = try operands[position].values(undecided.rows)
-      undecided.keep(movingOthersTo: matched) { !tests.isTrue(at: $0) }
+      if let subject {
+        undecided.keep(movingOthersTo: matched) { tests.isNull(at: $0) || tests[$0] != subject[undecided.results[$0]] }
+      } else {
+        undecided.keep(movingOthersTo: matched) { !tests.isTrue(at: $0) }
+      }
       operands[position].discard()
       try evaluate(operands[position + 1], for: matched)
     }

@@ -95,7 +95,7 @@ final class ExpressionCompiler {
     case .cast(let isExplicit): return CastNode(expression, isExplicit: isExplicit, operands, context)
     case .and: return LogicNode(decisive: false, operands, context)
     case .or: return LogicNode(decisive: true, operands, context)
-    case .conditional: return CaseNode(type: expression.type, operands, context)
+    case .conditional, .simpleCase: return CaseNode(type: expression.type, operands, context)
     case .coalesce: return CoalesceNode(type: expression.type, operands, context)
     case .not: return TestNode(.not, operands, context)
     case .isNull(let isNegated): return TestNode(.isNull(isNegated: isNegated), operands, context)

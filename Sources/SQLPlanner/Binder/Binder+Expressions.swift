@@ -348,10 +348,6 @@ extension Binder {
     in scope: Scope
   ) throws -> Expression {
     let value = try operand.map { try resolvingUnknown(bind($0, in: scope)) }
-    // The operand is repeated in each condition, so it must not change between them.
-    guard value?.isVolatile != true || branches.count == 1 else {
-      throw SQLError.unsupported("a volatile operand of CASE", hint: "Compute it in a subquery in FROM.")
-    }
     var conditions = [Expression]()
     var results = [Expression]()
     for branch in branches {
@@ -362,11 +358,27 @@ extension Binder {
     }
     let (values, type, modifier) = try unify(
       [otherwise.map { try bind($0, in: scope) } ?? Expression(.null, type: .unknown)] + results, in: "CASE")
-    let result = Expression(
-      .conditional, zip(conditions, values.dropFirst()).flatMap { [$0, $1] } + [values[0]], type: type,
-      modifier: modifier)
+    var arguments: [Expression] = []
+    var operation = Expression.Operation.conditional
+    // Each condition repeats the operand, which is only right if its value cannot change between them.
+    if value?.isVolatile == true, branches.count > 1 {
+      conditions = try comparedValues(of: conditions)
+      arguments.append(conditions.removeFirst())
+      operation = .simpleCase
+      newFunction = "that is a volatile operand of CASE"
+    }
+    arguments += zip(conditions, values.dropFirst()).flatMap { [$0, $1] }
+    let result = Expression(operation, arguments + [values[0]], type: type, modifier: modifier)
     guard !result.returnsSet else { throw SQLError.setNotAllowed(in: "CASE") }
     return result
+  }
+
+  /// Returns the left operand that some equalities share, followed by their right operands, all converted to one type.
+  private func comparedValues(of equalities: [Expression]) throws -> [Expression] {
+    guard equalities.allSatisfy({ $0.function?.comparison == .equal }) else {
+      throw SQLError.unsupported("a volatile operand of CASE of this type", hint: "Compute it in a subquery in FROM.")
+    }
+    return try unify([equalities[0].arguments[0]] + equalities.map { $0.arguments[1] }, in: "CASE/WHEN").values
   }
 
   // MARK: - Subqueries

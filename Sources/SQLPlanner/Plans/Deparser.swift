@@ -122,11 +122,12 @@ package struct Deparser {
         4, "\(try operand(0)) IS \(isNegated ? "NOT " : "")\(value.map { $0 ? "TRUE" : "FALSE" } ?? "UNKNOWN")")
     case .isDistinct: return try infix("IS DISTINCT FROM", 4)
     case .nullIf: return "NULLIF(\(try list(arguments[1].arguments.count == 2 ? arguments[1].arguments : arguments)))"
-    case .conditional:
+    case .conditional, .simpleCase:
+      let subject = expression.operation == .simpleCase ? try text(arguments.removeFirst()) + " " : ""
       let branches = try stride(from: 0, to: arguments.count - 1, by: 2).map {
         "WHEN \(try text(arguments[$0])) THEN \(try text(arguments[$0 + 1])) "
       }
-      return "CASE \(branches.joined())ELSE \(try text(arguments[arguments.count - 1])) END"
+      return "CASE \(subject)\(branches.joined())ELSE \(try text(arguments[arguments.count - 1])) END"
     case .coalesce: return "COALESCE(\(try list(arguments)))"
     case .extremum(let isGreatest): return "\(isGreatest ? "GREATEST" : "LEAST")(\(try list(arguments)))"
     case .array: return "ARRAY[\(try list(arguments))]" + (arguments.isEmpty ? "::" + name(ofType: expression) : "")

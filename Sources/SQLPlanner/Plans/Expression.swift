@@ -33,6 +33,9 @@ package struct Expression: Equatable {
     case nullIf
     /// The arguments are pairs of a condition and a result, and finally the default.
     case conditional
+    /// A CASE whose operand must be evaluated only once. The arguments are the operand, pairs of a value of the same type and a
+    /// result, and finally the default.
+    case simpleCase
     case coalesce
     case extremum(isGreatest: Bool)
     case array
