@@ -87,6 +87,20 @@ class Triggers(unittest.TestCase):
             table.put(key, 0)
         self.assertEqual({value for _, value in table.scan()}, {1})
 
+    def test_a_trigger_cannot_keep_a_lock_or_a_cursor_after_a_call_of_the_row_api(self):
+        table = self.table("holding")
+        self.sql.execute("""
+            create function keep() returns trigger language plpgsql as $$ begin
+              execute (array['select pg_advisory_lock(7)', 'declare kept cursor with hold for select 1',
+                             'select pg_advisory_xact_lock(7); declare kept cursor for select 1'])[new.v];
+              return new; end $$;
+            create trigger keeping before insert on holding for each row execute function keep()""")
+        self.assertRaisesRegex(Problem, "session lock", table.put, 1, 1)
+        self.assertRaisesRegex(Problem, "WITH HOLD", table.put, 1, 2)
+        for key in range(5):
+            table.put(key, 3)
+        self.sql.execute("set local lock_timeout = '30s'; select pg_advisory_xact_lock(7)")
+
     def test_copy_fires_triggers_and_leaves_out_generated_columns(self):
         self.table("loaded", ", ratio int generated always as (12 / (v - 7)) stored")
         self.audit("loaded")
