@@ -142,6 +142,9 @@ package struct SQLState: Hashable, Sendable {
   package var detail: String?
   package var hint: String?
   package var severity = Severity.error
+  /// Whether the error has interrupted a routine that may have written. It must then be neither ignored nor deferred, because
+  /// the transaction could commit a part of the routine's work.
+  package var requiresRollback = false
   /// The offset of the cause in the statement's text, in bytes from 0.
   package var location: Int?
   /// The same place in characters from 1, as clients expect it.

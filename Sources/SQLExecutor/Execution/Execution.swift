@@ -78,7 +78,8 @@ package final class Execution {
     let buffer = statement.result == nil ? nil : try plan.openBuffer()
     do {
       try computeRemainingRows(into: buffer)
-    } catch let error as SQLError where defersErrors && (error.isDataException || error.state == .cardinalityViolation)
+    } catch let error as SQLError
+      where defersErrors && !error.requiresRollback && (error.isDataException || error.state == .cardinalityViolation)
     {
       fail(with: error)
       // The error can quote a large value.

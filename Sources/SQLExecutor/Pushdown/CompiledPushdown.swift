@@ -25,7 +25,7 @@ final class CompiledPushdown {
         guard !value.isNull else { continue }
         try RowCodec.append(value, as: constant.type, to: &cell)
       } catch let error as SQLError
-        where error.cause == nil && error.state != .queryCanceled && error.severity == .error
+        where error.cause == nil && error.state != .queryCanceled && error.severity == .error && !error.requiresRollback
       {
         return nil
       }

@@ -91,7 +91,7 @@ final class SubqueryCall {
 extension SQLError {
   /// Whether a plan that computes fewer rows might not raise this error. Cancellations, conflicts and faults are never ignored.
   var dependsOnRows: Bool {
-    cause == nil && severity == .error
+    cause == nil && severity == .error && !requiresRollback
       && ["0A", "21", "22", "3D", "3F", "42", "53", "54"].contains(state.code.prefix(2))
   }
 }

@@ -47,6 +47,8 @@ package final class RoutineRunner {
   private var entries: [OID: [Entry]] = [:]
   private var entryCount = 0
   private var catalog: StoredCatalog?
+  /// The number of volatile routines that have started. Any routine can write by calling one.
+  private var volatileCalls = 0
 
   private static let entriesMax = 512
 
@@ -188,9 +190,21 @@ package final class RoutineRunner {
       frame.controlsTransaction = true
       frame.caller = .finished
     }
-    do { return try body(frame) } catch is StaleCatalog { throw SQLError.concurrentSchemaChange } catch let error
-      as SQLError
-    {
+    let earlierCalls = volatileCalls
+    let settings = volatility == .volatile ? nil : session.settings
+    if volatility == .volatile { volatileCalls += 1 }
+    do {
+      return try body(frame)
+    } catch is StaleCatalog {
+      throw SQLError.concurrentSchemaChange
+    } catch var error as SQLError {
+      // The executor may ignore or defer the error of a stable or immutable call, so that no rollback follows.
+      if volatileCalls != earlierCalls {
+        error.requiresRollback = true
+      } else if let settings, settings.current !== session.settings.current {
+        session.settings = settings
+        session.settingsVersion += 1
+      }
       throw error.withoutPosition
     }
   }
@@ -238,7 +252,7 @@ package final class RoutineRunner {
   private func applying<Result>(_ clauses: [RoutineDescriptor.Setting], _ body: () throws -> Result) throws -> Result {
     guard !clauses.isEmpty else { return try body() }
     let before = session.settings
-    // After an error, the rollback restores the settings.
+    // After an error, `inFrame` or the rollback restores the settings.
     for clause in clauses { try session.set(clause.name, to: clause.value, isLocal: true) }
     let applied = session.settings.current
     let result = try body()

@@ -58,7 +58,11 @@ final class BatchChecker {
     }
     for check in checks where valid > 0 {
       defer { check.reset() }
-      do { try check.evaluate(Rows(count: valid)) } catch let error as SQLError where error.concernsRow { return 0 }
+      do { try check.evaluate(Rows(count: valid)) } catch let error as SQLError
+        where error.concernsRow && !error.requiresRollback
+      {
+        return 0
+      }
       let results = check.vectors[0].values(at: Rows(count: valid))
       valid = (0..<valid).first { !results.isNull(at: $0) && !results.isTrue(at: $0) } ?? valid
     }
