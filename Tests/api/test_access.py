@@ -611,6 +611,14 @@ class Auditing(unittest.TestCase):
         self.wait_for(event="login-failed", user="intruder")
         self.wait_for(event="cluster-operation", statement='{"kind": "token", "serial": "e1"}')
 
+    def test_a_block_hides_neither_accesses_nor_denials(self):
+        admin.execute("create role prober; create table probed (k int); grant select on probed to fs_audited")
+        admin.execute("""do $$ begin
+            perform from probed; set local role prober;
+            begin delete from probed; exception when insufficient_privilege then null; end; end $$""")
+        self.wait_for(event="table-access", object="probed")
+        self.wait_for(event="denied", role="prober", action="permission denied for table probed")
+
     def test_the_action_of_a_foreign_key_is_recorded(self):
         admin.execute("""
             create table parent (k int primary key); insert into parent values (1);

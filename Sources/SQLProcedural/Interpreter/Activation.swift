@@ -192,6 +192,8 @@ final class Activation {
     guard let clause = handlers.clauses.first(where: { $0.conditions.contains { $0.matches(error.state) } }) else {
       throw error
     }
+    // A handler must not hide a denial from the audit log.
+    if !error.isRaised { frame.nested.session.access.audit(error) }
     let texts = [error.detail, error.hint, error.column, error.constraint, error.dataType, error.table, error.schema]
     let memory = try MemoryReservation(frame.context.memory, bytes: texts.reduce(0) { $0 + ($1?.utf8.count ?? 0) })
     handledErrors.append(withContext(error))
