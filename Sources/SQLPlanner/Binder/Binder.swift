@@ -153,7 +153,8 @@ package final class Binder {
 
   /// Notes privileges that the statement needs. Within a view, the view's owner needs them.
   func need(_ privileges: Privileges, on relation: Relation) {
-    if case .system = relation { return }
+    // The current role's right to a restricted system table is checked when that is read.
+    if case .system(let table) = relation, !table.isRestricted || !isInView { return }
     if view == nil { requirements += resolver.usage(ofSchemaOf: relation, in: context.database) }
     let role = isInView ? view?.owner : nil
     requirements.append(
