@@ -59,6 +59,36 @@ class RoutineObjects(RestoreCase):
             session.execute(statement)
         self.assertRaises(psycopg.errors.DivisionByZero, session.execute, "insert into t values (2)")
 
+    def test_a_cursor_keeps_no_effects_of_a_failed_call(self):
+        session = self.new_database("partial", """create table account as select 0 as n;
+            create function pay(i int) returns int language plpgsql as 'begin update account set n = n + 100; return 1 / i; end';
+            create function wrapped(i int) returns int stable language plpgsql as 'begin return pay(i); end';
+            create function quiet(i int) returns int stable set session_replication_role = replica return 1 / i""")
+        declare = "begin; declare c cursor for select {}(n) from account; select 1"
+        self.assertRaises(psycopg.errors.DivisionByZero, session.execute, declare.format("wrapped"))
+        session.execute("commit")
+        self.assertEqual(session.execute("table account").fetchone(), (0,))
+        session.execute(declare.format("quiet"))
+        self.assertEqual(session.execute("show session_replication_role").fetchone(), ("origin",))
+        self.assertRaises(psycopg.errors.DivisionByZero, session.execute, "fetch c")
+        session.execute("rollback")
+
+    def test_a_view_of_the_passwords_needs_its_owners_right(self):
+        session = self.new_database("shadow", "create role curious")
+        for table in "pg_authid", "pg_shadow":
+            session.execute(f"create view of_{table} as table {table}; table of_{table}; alter view of_{table} owner to curious")
+            self.assertRaises(psycopg.errors.InsufficientPrivilege, session.execute, f"table of_{table}")
+
+    def test_a_restore_does_not_adopt_another_roles_code(self):
+        session = self.new_database("squatted", """create role squatter; create domain amount as int;
+            create function initial() returns int return 1; create table t (a amount default initial())""")
+        self.create()
+        session.execute("""drop table t;
+            create or replace function initial() returns int return 2; alter function initial owner to squatter;
+            alter domain amount add check (false) not valid; alter domain amount owner to squatter""")
+        self.restore("--database squatted --table t")
+        self.assertEqual(session.execute("insert into t default values returning a").fetchone(), (1,))
+
     def test_dumps_and_restores_keep_the_definitions(self):
         session = self.new_database("kept", PRICES + """;
             create procedure raise_by(amount int) begin atomic update prices set v = rounded(v + amount); end;

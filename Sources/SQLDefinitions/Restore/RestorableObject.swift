@@ -33,6 +33,10 @@ extension RestorableObject {
   var extensionOID: OID? { nil }
   var asDependency: Self? { nil }
 
+  /// Whether a live function or type may take this one's place. Its owner chooses code that the writers of a restored table run,
+  /// and anyone who can create objects in the schema may have taken the name.
+  func trusts(_ live: Self) -> Bool { live.owner == owner || live.owner == Role.administratorName }
+
   /// The OIDs in the definition that are not built in. They include its own, and some may be repeated.
   var mentionedOIDs: [OID] {
     var found: [OID] = []
@@ -189,7 +193,7 @@ extension TypeDescriptor: RestorableObject {
   /// The restored rows are neither converted nor checked. So the live type may only have gained attributes or lost constraints.
   func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)] {
     guard let other = live.declaredType(named: name, in: schema).flatMap({ live.typeDescriptor($0.oid) }),
-      other.kind == kind,
+      other.kind == kind, trusts(other),
       columns.exist(in: other.columns, isSame), other.columns.count(where: { $0.id <= lastColumn }) == columns.count,
       other.lastColumn >= lastColumn, zip(columns, other.columns).allSatisfy({ $0.isNotNull || !$1.isNotNull })
     else { return [] }

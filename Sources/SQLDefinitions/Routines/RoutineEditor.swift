@@ -266,6 +266,7 @@ extension RoutineDescriptor: RestorableObject {
       let acceptsSameCalls = parameters.elementsEqual(other.parameters) { old, new in
         old.name == new.name && old.mode == new.mode && (old.defaultValue == nil || new.defaultValue != nil)
       }
+      guard language == .c && other.language == .c || trusts(other) else { continue }
       guard acceptsSameCalls, returnsSet == other.returnsSet, types.elementsEqual(other.types, by: isSame),
         volatility != .immutable || source == other.source && isStrict == other.isStrict
       else { continue }
