@@ -390,6 +390,8 @@ class UpgradeFromPreviousRelease(Case):
         for definition in ("a text default unistr('a')", "a text check (unistr(a) <> '')"):
             self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, f"create table probe ({definition})")
         for statement in ("create domain d as int", "create type c as ()", "select '{{1}}'::int[]", "select array[[1]]",
+                          "create table g (a refcursor)", "create view h as select 'a'::refcursor::text",
+                          "create table g (a int); create view h as select x.a from g, unnest(array[g]) x",
                           "create table g (a int generated always as (1) stored)",
                           "create table g (a int); create view h as select a from g with check option",
                           "create table g (); create trigger h before update on g execute function suppress_redundant_updates_trigger()"):

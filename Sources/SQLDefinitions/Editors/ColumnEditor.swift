@@ -73,7 +73,7 @@ struct ColumnEditor {
         throw SQLError(.duplicateColumn, "column \"\(column.name)\" specified more than once")
       }
       let scalar = column.type.element ?? column.type
-      if areStored, scalar.isTextSearch || scalar.isOID && scalar != .oid {
+      if areStored, scalar.isTextSearch || scalar == .refcursor || scalar.isOID && scalar != .oid {
         try session.require(.second, for: "a column of type \(column.type.displayName)")
       }
       if column.collation != nil { try session.require(.second, for: "a column with a collation") }

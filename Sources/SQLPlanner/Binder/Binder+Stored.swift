@@ -170,7 +170,10 @@ extension Binder {
 
   /// Returns nil unless the name is that of a type.
   func baseType(_ name: Syntax.Name) throws -> SQLType? {
-    if name.schema ?? "pg_catalog" == "pg_catalog", let builtIn = SQLType(name: name.name) { return builtIn }
+    if name.schema ?? "pg_catalog" == "pg_catalog", let builtIn = SQLType(name: name.name) {
+      if builtIn.requiresSecondVersion { newFunction = name.name }
+      return builtIn
+    }
     if isBindingStored { return OID(name.name).flatMap(names.catalog.type(definedBy:)) }
     if let view {
       guard let reference = view.references.first(where: { $0.location == name.location }) else { return nil }

@@ -73,6 +73,7 @@ struct TableFunctionBinder {
     guard call.type.isComposite || !call.fields.isEmpty else {
       throw SQLError(.syntaxError, "a column definition list is required for functions returning \"record\"")
     }
+    binder.newFunction = "that returns a row in FROM"
     let row = binder.newColumn(name, like: call, depth: scope.depth)
     calls.append((call, [row]))
     for (position, field) in fields(of: call, at: item.call.location) {
