@@ -97,7 +97,7 @@ struct LockListing {
   /// Returns the system table that describes an object, unless the object is a relation or has not been committed.
   private static func systemCatalog(of oid: OID, in catalog: StoredCatalog) -> OID? {
     if catalog.schemaName(oid) != nil { return SystemOID.namespace }
-    return catalog.userType(oid) == nil ? nil : SystemOID.type
+    return catalog.relation(oid) == nil && catalog.userType(oid) != nil ? SystemOID.type : nil
   }
 
   /// `waited` is in microseconds, and nil for a granted lock.
