@@ -121,6 +121,7 @@ METHODS = {
 
 # For each kind of statement: an example, and what makes it succeed for the user `x`. None means that it needs no privilege.
 OWN_TABLE, CREATE = "alter table t owner to x", "grant create on schema public to x"
+OWN_DATABASE = "alter database filestore owner to x"
 STATEMENTS = {
     "query": ("select * from t", "grant select on t to x"), "modification": ("delete from t", "grant delete on t to x"),
     "copy": ("copy (select from t where false) to stdout", "grant select on t to x"),
@@ -148,7 +149,19 @@ STATEMENTS = {
     "reassignOwned": ("reassign owned by other to x", "grant other to x"), "dropOwned": ("drop owned by other", "grant other to x"),
     "setAuditing": ("alter system set audit_log = on", "alter role x superuser"),
     "setAuditOption": ("alter system set audit_retention = '90d'", "alter role x superuser"),
-    "setDatabaseOwner": ("alter database filestore owner to x", "alter database filestore owner to x; alter role x createdb"),
+    "setDatabaseOwner": (OWN_DATABASE, f"{OWN_DATABASE}; alter role x createdb"),
+    "alterDatabase": ("alter database filestore is_template false", OWN_DATABASE),
+    "commentOnDatabase": ("comment on database filestore is 'x'", OWN_DATABASE),
+    "commentOnRole": ("comment on role other is 'x'", "alter role x createrole"),
+    "changeDefault": ("alter role other set timezone = 'UTC'", "alter role x createrole"),
+    "createWithHints": ("create table n (id integer) with (fillfactor = 50)", CREATE),
+    "alterHints": ("alter table t set (fillfactor = 50)", OWN_TABLE),
+    "type": ("create domain n as integer", CREATE), "routine": ("create function n() returns integer return 1", CREATE),
+    "addOn": ("create extension citext", f"grant create on database filestore to x; {CREATE}"),
+    "trigger": (
+        "create trigger n before update on t for each row execute function suppress_redundant_updates_trigger()", "grant trigger on t to x"),
+    "call": ("call closed()", "grant execute on procedure closed to x"),
+    "anonymousBlock": ("do 'begin perform from t; end'", "grant select on t to x"),
     # These cannot run in a transaction block, and have a test of their own.
     "createDatabase": None, "dropDatabase": None,
     # These contain other kinds, or always fail.
@@ -293,10 +306,11 @@ class Matrices(unittest.TestCase):
     def test_every_kind_of_statement(self):
         source = "".join(path.read_text() for path in SYNTAX.glob("Syntax*.swift"))
         bodies = [re.search(rf"enum {name}: Sendable {{(.*?)\n  }}", source, re.S).group(1) for name in ("Statement", "Definition", "AccessChange")]
-        self.assertEqual({kind for body in bodies for kind in re.findall(r"^    case (\w+)", body, re.M)} ^ set(STATEMENTS), set())
+        self.assertEqual({kind for body in bodies for kind in re.findall(r"^    (?:indirect )?case (\w+)", body, re.M)} ^ set(STATEMENTS), set())
         with self.assertRaisesRegex(psycopg.OperationalError, "password"):
             postgres.connect(cluster, user=role("none"), password="nothing")
         admin.execute("create role x login; create role other; create table t (id integer); create sequence s; create type e as enum ('a')")
+        admin.execute("create procedure closed() language sql as 'select 1'; revoke execute on procedure closed from public")
         unprivileged = postgres.connect(cluster, 2, user="x", password=cluster.make_token("x"))
         self.addCleanup(unprivileged.close)
 
