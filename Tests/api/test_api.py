@@ -383,7 +383,9 @@ class A2_Rows(Case):
     def test_large_values_are_forwarded_by_a_follower(self):
         node = cluster.follower()
         text = "ü" * 500_000
-        written = self.call("PUT", "/v1/tables/t/rows/large", {"r": 1, "s": text}, node=node)
+        # With the key, the node repeats the write if the leader changes.
+        once = {"idempotency-key": "forwarded", "fs-timeout-ms": "60000"}
+        written = self.call("PUT", "/v1/tables/t/rows/large", {"r": 1, "s": text}, once, node=node)
         self.assertEqual(written.status, 201, written.body)
         self.assertEqual(self.call("GET", "/v1/tables/t/rows/large", node=node).json["s"], text)
         keys = ["large"] * 12
