@@ -160,7 +160,7 @@ class Names(unittest.TestCase):
     def test_missing_features_give_0a000(self):
         self.check_state([
             "set session authorization admin", "select set_config('session_authorization', 'admin', false)", "set default_with_oids = true",
-            "set array_nulls = off", "set temp_tablespaces = a, b", "select null::author", "select null::author[]", "select inet('::1')",
+            "set array_nulls = off", "set temp_tablespaces = a, b", "select inet('::1')",
             "select daterange('2024-01-01', '2024-02-01')", "select get_bit('01', 1)",
             "create text search dictionary d (template = ispell)", "select 'hashmacaddr'::regproc",
             "select a.to_json from author a", "select row('a') ~<~ row('b')", "grant pg_read_all_stats to admin"], UNSUPPORTED)
