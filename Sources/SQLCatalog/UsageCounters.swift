@@ -2,7 +2,7 @@ import Synchronization
 
 /// How often one node's sessions have used a table, an index or a database (Docs/Decisions/0136).
 ///
-/// Whoever counts keeps a reference, so counting takes one atomic addition.
+/// The caller keeps a reference, so counting takes one atomic addition.
 package final class UsageCounters: Sendable {
   package let scans = Atomic<Int>(0)
   package let inserts = Atomic<Int>(0)

@@ -6,7 +6,7 @@ import FSSQLTypes
 
 /// Installs, moves and updates extensions.
 ///
-/// Functions and dictionaries become ordinary objects of the catalog. They belong to the administrator, so that whoever installs an
+/// Functions and dictionaries become ordinary objects of the catalog. They belong to the administrator, so that a role that installs an
 /// extension cannot replace what others call. Types, operators and operator classes are built in, and only become visible.
 struct ExtensionEditor {
   private let editor: SchemaEditor

@@ -82,25 +82,25 @@ struct RoutineEditor {
 
   /// Every call that was valid must remain so, and keep its type.
   private func checkReplacement(of old: RoutineDescriptor, by new: RoutineDescriptor) throws {
-    func refusal(_ message: String) -> SQLError {
+    func invalid(_ message: String) -> SQLError {
       .invalidRoutine(message, hint: "Use DROP \(old.kind.rawValue.uppercased()) \(editor.names.signature(old)) first.")
     }
     guard old.kind == new.kind else { throw SQLError(.wrongObjectType, "cannot change routine kind") }
     guard old.result.oid == new.result.oid, old.returnsSet == new.returnsSet,
       old.resultFields.elementsEqual(new.resultFields, by: { $0.name == $1.name && $0.type.oid == $1.type.oid })
-    else { throw refusal("cannot change return type of existing function") }
+    else { throw invalid("cannot change return type of existing function") }
     let printer = DefinitionPrinter(session.statement, names: editor.names)
     for (before, after) in zip(old.inputs, new.inputs) {
       if let name = before.name, name != after.name {
-        throw refusal("cannot change name of input parameter \"\(name)\"")
+        throw invalid("cannot change name of input parameter \"\(name)\"")
       }
       guard let oldDefault = before.defaultValue else { continue }
       guard let newDefault = after.defaultValue else {
-        throw refusal("cannot remove parameter defaults from existing function")
+        throw invalid("cannot remove parameter defaults from existing function")
       }
       guard before.type.isPolymorphic else { continue }
       let types = try [oldDefault, newDefault].map { try printer.bind($0, in: nil, isPretty: false).0.type.oid }
-      guard types[0] == types[1] else { throw refusal("cannot change data type of existing parameter default value") }
+      guard types[0] == types[1] else { throw invalid("cannot change data type of existing parameter default value") }
     }
     // Stored calls are bound again whenever they are used, so they also rely on the notation and on the name of the result.
     let keepsNotation =

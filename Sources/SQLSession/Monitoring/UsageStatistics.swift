@@ -21,7 +21,7 @@ package final class UsageStatistics: Sendable {
     let key = Key(database: database, relation: relation)
     return entries.withLock { entries in
       if let known = entries[key] { return known }
-      // No node hears of every dropped relation, so a full table gives up an arbitrary entry.
+      // No node learns of every dropped relation, so a full table evicts an arbitrary entry.
       if entries.count >= Self.entriesMax { entries.remove(at: entries.startIndex) }
       let new = UsageCounters()
       entries[key] = new

@@ -100,7 +100,7 @@ private struct StoredSizes {
   }
 
   private func measure(_ tables: [UInt32]) throws -> Int64 {
-    // Other replicas stand in for those of an unreachable node, so it needs no warning.
+    // Other replicas report the shards of an unreachable node, so it needs no warning.
     let report = try ClusterReport(
       .tableSizes, argument: DiagnosticRequest.argument(listing: tables), warns: false, session)
     // By table and shard. Iterated only where the order does not matter.
