@@ -141,7 +141,8 @@ struct PlanExplainer {
       return (rows.count > 1 ? "Values Scan" : "Result", rows.isEmpty ? ["One-Time Filter: false"] : [])
     case .scan(let scan): return try describe(scan)
     case .catalogScan(let scan): return try describe(scan)
-    case .functions(let calls, _): return ("Function Scan on \(calls[0].call.function.map(BoundRoutine.displayName) ?? "expression")", [])
+    case .functions(let calls, _):
+      return ("Function Scan on \(calls[0].call.function.map(BoundRoutine.displayName) ?? "expression")", [])
     case .filter, .project: return ("Result", [])
     case .projectSet: return ("ProjectSet", [])
     case .join(let join):

@@ -60,7 +60,9 @@ package struct ResultRows {
   }
 
   /// Like the other `appendSized`, for a client with another encoding. Also throws 22P05.
-  @inline(never) package func appendSized(row: Int, to out: inout [UInt8], bytesMax: Int, _ transcoder: Transcoder) throws {
+  @inline(never) package func appendSized(row: Int, to out: inout [UInt8], bytesMax: Int, _ transcoder: Transcoder)
+    throws
+  {
     var original: [UInt8] = []
     try appendSized(row: row, to: &original, bytesMax: bytesMax)
     context.charge(work: 16 * columns.count + original.count)

@@ -93,7 +93,8 @@ extension SchemaEditor {
       throw SQLError(.objectInUse, "cannot drop the default or the currently open database")
     }
     guard !DatabaseProperties(of: database, in: try session.access.currentPolicy()).isTemplate else {
-      throw SQLError(.wrongObjectType, "cannot drop a template database", hint: "Use ALTER DATABASE … IS_TEMPLATE false.")
+      throw SQLError(
+        .wrongObjectType, "cannot drop a template database", hint: "Use ALTER DATABASE … IS_TEMPLATE false.")
     }
     let occupancy = DatabaseOccupancy(session)
     try occupancy.requireNoSessions(of: database, terminates: forces)

@@ -76,7 +76,9 @@ package struct ObjectRestore {
     try withRecord(freesSpace: true, waits: false) { record in if let record { try end(record) } }
   }
 
-  private func withRecord<Result>(freesSpace: Bool, waits: Bool = true, _ body: (Record?) throws -> Result) throws -> Result {
+  private func withRecord<Result>(freesSpace: Bool, waits: Bool = true, _ body: (Record?) throws -> Result) throws
+    -> Result
+  {
     try session.statement.freeingSpace(if: freesSpace) {
       try session.inOwnTransaction(on: home) {
         try editor.begin("RESTORE")
@@ -229,7 +231,9 @@ package struct ObjectRestore {
   }
 
   /// No session can have read the catalog of a database that is not listed, so it needs no log and has no leases.
-  static func fillCatalog(of database: DatabaseDescriptor, with rows: [(CatalogKey, [UInt8])], _ session: SessionState) throws {
+  static func fillCatalog(of database: DatabaseDescriptor, with rows: [(CatalogKey, [UInt8])], _ session: SessionState)
+    throws
+  {
     guard let table = CatalogTable(database, in: session.directory) else { throw SQLError.abandonedRestore }
     let storage = session.transaction.storage
     for start in stride(from: 0, to: rows.count, by: Self.rowsPerRequest) {

@@ -48,7 +48,9 @@ package struct ClusterReport {
   private static let bytesPerByte = 8
 
   /// Asks all nodes. If it `warns`, the session gets a warning for each node that does not reply.
-  package init(_ kind: DiagnosticRequest.Kind, argument: [UInt8] = [], warns: Bool = true, _ session: SessionState) throws {
+  package init(_ kind: DiagnosticRequest.Kind, argument: [UInt8] = [], warns: Bool = true, _ session: SessionState)
+    throws
+  {
     memory = MemoryReservation(session.memory)
     let body = try Self.send(DiagnosticRequest(kind, of: nil, argument: argument), session).body
     try memory.add(body.count * Self.bytesPerByte)

@@ -54,7 +54,9 @@ package struct DatabaseOccupancy {
     while true {
       // Only the last survey's warnings about unreachable nodes are sent.
       session.notices = earlierNotices
-      let sessions = try ClusterActivity(session).sessions.filter { $0.text("datname") == database.name && $0.integer("pid") != Int64(session.processID) }
+      let sessions = try ClusterActivity(session).sessions.filter {
+        $0.text("datname") == database.name && $0.integer("pid") != Int64(session.processID)
+      }
       guard !sessions.isEmpty else { return }
       guard session.host.now < deadline else { throw Self.inUse(database, sessionCount: sessions.count) }
       if terminates { try terminate(sessions) }

@@ -105,7 +105,7 @@ package final class Settings {
   /// The parameters that `SessionState` computes.
   private static let computed = [
     "audit_fail_closed", "audit_log", "audit_retention", "in_hot_standby", "is_superuser", "lc_collate", "lc_ctype",
-    "max_connections",    "server_version", "session_authorization", "transaction_deferrable", "transaction_isolation",
+    "max_connections", "server_version", "session_authorization", "transaction_deferrable", "transaction_isolation",
     "transaction_read_only",
   ]
   package static let names = (allDefinitions.map(\.name) + computed).sorted { $0.asciiLowercased < $1.asciiLowercased }
@@ -145,7 +145,8 @@ package final class Settings {
     },
     Definition("role", "none") { $0 },
     Definition("log_min_duration_statement", "-1") { $0 == "-1" ? $0 : duration($0) },
-    Definition("session_replication_role", "origin") { value in replicationRoles.first { $0 == value.asciiLowercased } },
+    Definition("session_replication_role", "origin") { value in replicationRoles.first { $0 == value.asciiLowercased }
+    },
     Definition("statement_timeout", "0", duration),
     Definition("search_path", "\"$user\", public") { Quoting.identifiers(in: $0, separator: ",") == nil ? nil : $0 },
     Definition("traceparent", "") { $0.isEmpty || TraceParent($0.utf8) != nil ? $0 : nil },
@@ -241,7 +242,9 @@ package final class Settings {
   }
 
   private static func kilobytes(_ value: String) -> Int? {
-    ParameterUnit.kilobytes.number(in: value).flatMap { (64...Double(Int32.max)).contains($0) ? Int($0.rounded()) : nil }
+    ParameterUnit.kilobytes.number(in: value).flatMap {
+      (64...Double(Int32.max)).contains($0) ? Int($0.rounded()) : nil
+    }
   }
 
   @Sendable private static func memory(_ value: String) -> String? {
@@ -360,7 +363,9 @@ package final class Settings {
   }
 
   /// The approximate memory of the changed values, in bytes.
-  var byteCount: Int { values.reduce(transcoder == nil ? 0 : Transcoder.byteCount) { $0 + 128 + $1.key.utf8.count + $1.value.utf8.count } }
+  var byteCount: Int {
+    values.reduce(transcoder == nil ? 0 : Transcoder.byteCount) { $0 + 128 + $1.key.utf8.count + $1.value.utf8.count }
+  }
 
   func shows(_ severity: SQLError.Severity) -> Bool {
     let level = severity == .debug ? "debug1" : severity.rawValue.asciiLowercased

@@ -506,6 +506,7 @@ extension SQLError {
   /// Whether the statement might succeed with a newer catalog.
   package var mayStemFromOldCatalog: Bool {
     guard cause == nil else { return false }
-    return state == .objectNotInPrerequisiteState || ["0A", "22", "23", "3F", "42", "44"].contains(state.code.prefix(2))
+    return state == .objectNotInPrerequisiteState
+      || ["0A", "22", "23", "3F", "42", "44"].contains(state.code.prefix(2))
   }
 }

@@ -135,6 +135,7 @@ extension StorageTransaction {
 
 extension SQLError {
   package static let changedByNestedStatement = SQLError(
-    .triggeredDataChangeViolation, "tuple to be updated was already modified by an operation triggered by the current command",
+    .triggeredDataChangeViolation,
+    "tuple to be updated was already modified by an operation triggered by the current command",
     hint: "Change the other rows in a separate statement or in an AFTER trigger.")
 }

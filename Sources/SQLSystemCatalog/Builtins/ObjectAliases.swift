@@ -120,7 +120,9 @@ struct ObjectAliases {
         type.namesOperator ? "operator does not exist: \(text)" : "function \"\(text)\" does not exist")
     }
     guard matches.count == 1 else { throw SQLError(.ambiguousFunction, "more than one \(kind) named \"\(text)\"") }
-    guard own.contains(where: { $0.oid == match.oid }) || Self.routine(match.oid, as: type) != nil else { throw SQLError.unsupported("the \(kind) \(text)") }
+    guard own.contains(where: { $0.oid == match.oid }) || Self.routine(match.oid, as: type) != nil else {
+      throw SQLError.unsupported("the \(kind) \(text)")
+    }
     return match.oid
   }
 
@@ -136,7 +138,8 @@ struct ObjectAliases {
     let names = try session.names()
     guard !type.namesOperator, let routine = names.catalog.routine(oid) else { return nil }
     guard type == .regproc else { return names.signature(routine) }
-    let namesakes = try userRoutines(named: Syntax.Name(name: routine.name)) + Self.routines(named: routine.name, as: type)
+    let namesakes =
+      try userRoutines(named: Syntax.Name(name: routine.name)) + Self.routines(named: routine.name, as: type)
     return names.displayName(routine, isQualified: namesakes.count > 1)
   }
 

@@ -246,7 +246,8 @@ enum BuiltInLanguage: OID, CaseIterable {
   case plpgsql = 13_563
 
   init(of routine: RoutineDescriptor) {
-    self = routine.kind == .aggregate ? .internal : routine.language == .sql ? .sql : routine.language == .c ? .c : .plpgsql
+    self =
+      routine.kind == .aggregate ? .internal : routine.language == .sql ? .sql : routine.language == .c ? .c : .plpgsql
   }
 
   var name: String {

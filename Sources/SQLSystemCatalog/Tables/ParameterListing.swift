@@ -24,7 +24,8 @@ package struct ParameterListing {
     func optional(_ text: String?) -> Datum { text.map(Datum.text) ?? .null }
     func inBaseUnit(_ value: String) -> Datum { .text(ParameterUnit(parameter?.unit).plainText(of: value)) }
     let context =
-      parameter.map { $0.isSettable && !SessionAccess.needsSuperuser(name) ? "user" : $0.context } ?? (name.hasPrefix("audit_") ? "sighup" : "user")
+      parameter.map { $0.isSettable && !SessionAccess.needsSuperuser(name) ? "user" : $0.context }
+      ?? (name.hasPrefix("audit_") ? "sighup" : "user")
     let valueType = parameter?.valueType ?? (boot == "on" || boot == "off" ? "bool" : "string")
     let choices = parameter?.choices.map(Datum.text) ?? []
     return [

@@ -17,7 +17,8 @@ extension SystemTable {
           "oid": .integer(database.oid), "datname": .text(database.name),
           "datdba": SystemView.roleOID(try view.policy.owner(of: Securable(database))),
           "datacl": try view.accessList(of: Securable(database)), "encoding": utf8Encoding,
-          "datlocprovider": .text("c"), "datistemplate": .bool(properties.isTemplate), "datallowconn": .bool(properties.allowsConnections), "datconnlimit": .int(-1),
+          "datlocprovider": .text("c"), "datistemplate": .bool(properties.isTemplate),
+          "datallowconn": .bool(properties.allowsConnections), "datconnlimit": .int(-1),
           "dattablespace": .integer(defaultTablespace),
           "datcollate": .text(database.locale.collate), "datctype": .text(database.locale.ctype),
         ]

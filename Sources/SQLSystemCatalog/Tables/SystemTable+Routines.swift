@@ -48,7 +48,8 @@ extension SystemTable {
     let defaults = parameters.compactMap(\.defaultValue)
     var row: Row = [
       "oid": .integer(function.oid), "proname": .text(function.name),
-      "pronamespace": .integer(SchemaDescriptor.system.oid), "proowner": owner, "prolang": .integer(BuiltInLanguage.internal.rawValue),
+      "pronamespace": .integer(SchemaDescriptor.system.oid), "proowner": owner,
+      "prolang": .integer(BuiltInLanguage.internal.rawValue),
       "procost": .float(Double(function.cost)), "prorows": .float(Double(function.rows)),
       "provariadic": .integer(function.variadic), "prokind": .text(function.kind),
       "proleakproof": .bool(function.isLeakproof), "proisstrict": .bool(function.isStrict),

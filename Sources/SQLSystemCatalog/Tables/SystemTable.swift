@@ -24,7 +24,8 @@ package final class SystemTable: Sendable {
   private let builtInRows = SessionMutex<BuiltInRows?>(nil)
 
   static let all: [SystemTable] = [
-    relationTables, typeTables, indexingTables, addOnTables, clusterTables, accessTables, emptyTables, views, informationSchema,
+    relationTables, typeTables, indexingTables, addOnTables, clusterTables, accessTables, emptyTables, views,
+    informationSchema,
     usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, routineTables,
     RoutineListing.tables,
   ].flatMap { $0 }

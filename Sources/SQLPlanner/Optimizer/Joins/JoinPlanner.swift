@@ -139,7 +139,8 @@ struct JoinPlanner {
     let matches = rows * leftRows / max(1, left.rows)
     if kind != .full, !join.isLateral, let lookup = lookup(in: right, by: join.keys.map(\.right)),
       lookup.findsFewCatalogRows && left.plan.readsOnlyCatalog
-        || Cost.indexJoin(left: leftRows, result: matches, perKey: lookup.costPerKey) + estimator.disabled.penalty(for: .indexJoin)
+        || Cost.indexJoin(left: leftRows, result: matches, perKey: lookup.costPerKey)
+          + estimator.disabled.penalty(for: .indexJoin)
           <= Cost.hashJoin(
             hashed: exchangesInputs ? leftRows : right.rows, probing: exchangesInputs ? right.rows : leftRows,
             result: matches, reading: cost(of: right)) + estimator.disabled.penalty(for: .hashJoin)
