@@ -9,7 +9,8 @@ import Testing
 @Suite struct SystemLookupTests {
   private let node = MemoryNode()
   private static let tables = SystemCatalog().systemTables
-  private static let keyedTables = tables.all.filter { !$0.keys.isEmpty }
+  /// The statistics views of system tables are always empty.
+  private static let keyedTables = tables.all.filter { !$0.keys.isEmpty && !$0.name.contains("_sys_") }
 
   /// Creates every kind of object and of dependency, with names that repeat in a second schema.
   private func createObjects() throws {
@@ -31,6 +32,10 @@ import Testing
       "comment on column owner.name is 'd'", "comment on index owner_pkey is 'e'",
       "comment on constraint owner_pkey on owner is 'f'", "comment on constraint known on other.pet is 'g'",
       "comment on constraint owner_boss_fkey on owner is 'h'", "comment on view names is 'i'",
+      "create domain amount as int check (value > 0)", "create table bill (total amount)",
+      "create function keep() returns trigger language plpgsql as 'begin return new; end'",
+      "create trigger keep before insert on bill for each row execute function keep()",
+      "insert into bill values (1)", "analyze bill",
     ])
     try #require(!results.joined().contains { $0.hasPrefix("ERROR") }, "\(results)")
   }
