@@ -103,16 +103,19 @@ import Testing
     defer { cluster.destroy() }
     let client = try start(cluster, cores: 4)
     let replicas = try nodes(client)[0].replicas.filter { $0.table.map(Self.tables.contains) ?? false }
-    try #require(Set(replicas.map(\.lane)).count == 4)
+    func move(_ shard: Int, to lane: Int) throws {
+      try succeed(client, .post, "/v1/shards/\(shard)/move", #"{"from":"n1","to":"n1.\#(lane)"}"#)
+      try #require(try waitUntil { try nodes(client)[0].replicas.filter { $0.shard == shard }.map(\.lane) == [lane] })
+    }
+    // New tables may share a lane, so each is moved to its own.
+    try #require(replicas.count == 4)
+    for (lane, replica) in replicas.enumerated() where replica.lane != lane { try move(replica.shard, to: lane) }
     #expect(try forwardedShare(client, isRouted: false) >= 0.75)
     // The connections to the lanes open in the background.
     _ = try forwardedShare(client)
     #expect(try forwardedShare(client) < 0.02)
 
-    let shard = replicas[0].shard
-    let lane = replicas[1].lane
-    try succeed(client, .post, "/v1/shards/\(shard)/move", #"{"from":"n1","to":"n1.\#(lane)"}"#)
-    try #require(try waitUntil { try nodes(client)[0].replicas.filter { $0.shard == shard }.map(\.lane) == [lane] })
+    try move(replicas[0].shard, to: 1)
     #expect(try forwardedShare(client) < 0.02)
   }
 
