@@ -64,7 +64,7 @@ class TextSearch(unittest.TestCase):
         self.server.require("alter text search dictionary words (stopwords)")
         self.assertEqual(len(self.server.require(query).rows), 1)
 
-    def test_whoever_installs_an_extension_cannot_replace_its_functions(self):
+    def test_the_installer_of_an_extension_cannot_replace_its_functions(self):
         self.server.require("create role installer; grant create on schema public to installer")
         self.addCleanup(self.server.require, "reset role")
         self.assertEqual(self.server.run("set role installer; create extension pgcrypto").state, "42501")
