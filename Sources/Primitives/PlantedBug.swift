@@ -235,6 +235,12 @@
     case notificationRepeated = "notification-repeated"
     /// A transaction commits before its AFTER triggers run, which then write in a transaction of their own.
     case triggerNotAtomic = "trigger-not-atomic"
+    /// A writer looks for conflicting rows without locking their group.
+    case exclusionNotLocked = "exclusion-not-locked"
+    /// The check of an exclusion constraint reads at its statement's snapshot.
+    case exclusionReadsOldSnapshot = "exclusion-reads-old-snapshot"
+    /// A commit does not repeat the checks of deferred unique and exclusion constraints.
+    case deferredConflictForgotten = "deferred-conflict-forgotten"
 
     /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?
