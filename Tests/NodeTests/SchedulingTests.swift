@@ -280,6 +280,19 @@ import Testing
     #expect(try world.shards == [Harness.rows] && world.keys() == Array(0..<10))
   }
 
+  @Test func tombstonesDoNotSplitAShard() throws {
+    let world = try World(nodes: 1, more: autoSplit) { $0.placement.splitBytes = 10_000 }
+    try world.fill(20, bytes: 10)
+    for key in 100..<400 {
+      try world.execute(World.batch(key..<key + 1, bytes: 10))
+      try world.execute(.delete(path(key), .none))
+    }
+    world.harness.pass(.seconds(10))
+    let report = try #require(world.harness.machines[0].node.rows.place.report)
+    #expect(report.bytes > 10_000, "the tombstones have not expired")
+    #expect(world.shards.count == 1)
+  }
+
   @Test(arguments: [1, 50]) func loadSplitsAShardUnlessItIsOneKey(keys: Int) throws {
     let world = try World(nodes: 1, more: autoSplit) { $0.placement.splitLoad = 400 }
     try world.fill(50)

@@ -88,13 +88,14 @@ final class ShardReporter {
     report.hasLongTransaction = lane.now < replica.place.longTransactionUntil && lane.catalog.clusterVersion >= .second
     guard !replica.lacksState, let table = replica.machine.catalog.ownTable, table.description.autoSplits
     else { return report }
+    let bytes = divisibleBytes(of: replica, atMost: report.bytes)
     if replica.machine.isShared {
-      let departing = detachPolicy.tableToDetach(from: replica, of: table, bytes: report.bytes)
+      let departing = detachPolicy.tableToDetach(from: replica, of: table, bytes: bytes)
       report.splitKey = departing.map(StateKey.rowPrefix) ?? []
       return report
     }
     var key =
-      report.bytes >= lane.settings.placement.splitBytes
+      bytes >= lane.settings.placement.splitBytes
       ? middleKey(of: replica).map { ShardSpan.splitKey(near: $0, of: table) } : nil
     if key == nil, report.load >= lane.settings.placement.splitLoad, let sample = replica.place.sample, sample.isFull {
       key = sample.splitKey
@@ -102,6 +103,24 @@ final class ShardReporter {
     }
     if let key, replica.machine.span.canSplit(at: key) { report.splitKey = key }
     return report
+  }
+
+  /// Returns the size by which a shard is split, or zero while a page is being loaded.
+  ///
+  /// A shard's totals count tombstones with its rows, but a split copies them to both halves. After a large deletion, each
+  /// half would be split again until the tombstones expire. So the size is limited by an estimate of the rows alone, with a
+  /// factor of two for its error.
+  private func divisibleBytes(of replica: Replica, atMost bytes: UInt64) -> UInt64 {
+    guard bytes >= lane.settings.placement.splitBytes, replica.machine.totals.history.records > 0 else { return bytes }
+    do throws(PageMissing) {
+      let estimate = try withBytes([StateKey.rowKind], StateKey.rowsEnd) { (from, to) throws(PageMissing) in
+        try lane.store.estimatedBytes(replica.shard, from: from, to: to)
+      }
+      return min(bytes, 2 * estimate)
+    } catch {
+      pageLoader.load(error, for: .shard(replica.shard))
+      return 0
+    }
   }
 
   private func middleKey(of replica: Replica) -> [UInt8]? {

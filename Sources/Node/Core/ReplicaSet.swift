@@ -272,7 +272,7 @@ final class ReplicaSet {
     Startup.machine(of: shard, record, beside: lane.system.machine)
   }
 
-  /// Returns the key and value bytes in the shard's tree, split into rows and everything else.
+  /// Returns the key and value bytes in the shard's tree, split into rows with tombstones, and everything else.
   func bytes(of replica: Replica) -> (rows: UInt64, rest: UInt64) {
     let (all, totals) = ((try? lane.store.statistics(of: replica.shard))?.bytes ?? 0, replica.machine.totals)
     let rest = min(
