@@ -281,7 +281,7 @@ import Testing
   }
 
   @Test func tombstonesDoNotSplitAShard() throws {
-    let world = try World(nodes: 1, more: autoSplit) { $0.placement.splitBytes = 10_000 }
+    let world = try World(nodes: 1, retention: .seconds(300), more: autoSplit) { $0.placement.splitBytes = 10_000 }
     try world.fill(20, bytes: 10)
     for key in 100..<400 {
       try world.execute(World.batch(key..<key + 1, bytes: 10))
