@@ -112,6 +112,8 @@ let package = Package(
     .target(name: "FSCLinux", path: folder("FSCLinux")),
     .target(name: "FSCProfiler", path: folder("FSCProfiler")),
     .target(name: "FSCFiber", path: folder("FSCFiber"), linkerSettings: [.linkedLibrary(":libboost_context.a")]),
+    .target(
+      name: "FSCICU", path: folder("FSCICU"), linkerSettings: [.linkedLibrary("icui18n"), .linkedLibrary("icuuc")]),
     systemLibrary("FSCURing", pkgConfig: "liburing", debian: "liburing-dev"),
     .systemLibrary(name: "FSCNuma", path: folder("FSCNuma")),
     systemLibrary("FSCOpenSSL", pkgConfig: "openssl", debian: "libssl-dev"),
@@ -152,7 +154,7 @@ let package = Package(
       ], hot),
 
     // SQL, which is a client of the node. Sources/SQL/SQL.swift has a map.
-    sql("FSSQLTypes", ["FSCPgQuery", "FSCFiber"]),
+    sql("FSSQLTypes", ["FSCPgQuery", "FSCFiber", "FSCICU"]),
     sql("FSSQLSyntax", ["FSSQLTypes", "FSCPgQuery"]),
     sql("FSSQLFunctions", ["FSSQLTypes", "FSCPCRE2", "FSCOpenSSL", "FSCStemmer", "FSCCrypt"]),
     sql("FSSQLCatalog", ["FSSQLTypes", "FSSQLSyntax", "FSCOpenSSL"]),
