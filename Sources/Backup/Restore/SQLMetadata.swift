@@ -44,6 +44,7 @@ struct NamedObject: Equatable {
     case "routine": members["kind"]?.string ?? kind
     case "addOn" where members["mappings"] != nil: "text search configuration"
     case "addOn" where members["dictionary"] != nil: "text search dictionary"
+    case "addOn" where members["collation"] != nil: "collation"
     case "addOn": "extension"
     default: kind
     }
