@@ -125,6 +125,8 @@
     case schemaEpochLearnedEarly = "schema-epoch-learned-early"
     /// A schema change that has let writers continue commits without waiting for them.
     case tableLockNotUpgraded = "table-lock-not-upgraded"
+    /// A partition is added while the writers of the default partition continue.
+    case defaultPartitionNotLocked = "default-partition-not-locked"
     /// A concurrent index build writes the entries of rows that it has not locked.
     case backfillWithoutLocks = "backfill-without-locks"
     /// A foreign key is checked without locking the referenced key.
