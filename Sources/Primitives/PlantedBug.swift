@@ -193,6 +193,8 @@
     case primaryLeaseNeedsWitness = "primary-lease-needs-witness"
     /// A revocation is acknowledged while other nodes may still use the earlier policy.
     case revocationNotAwaited = "revocation-not-awaited"
+    /// A plan is reused although other policies of row-level security apply by now.
+    case planIgnoresPolicies = "plan-ignores-policies"
     /// An audit record is committed independently of its change.
     case auditOutsideTransaction = "audit-outside-transaction"
     /// The row API writes to a table that is locked for its conversion.
