@@ -42,6 +42,10 @@ package final class Function: Sendable, Equatable {
   package let comparison: Comparison?
   /// Set for the signatures of rare types, which are candidates only if an argument has the first parameter's type.
   package let needsTypedArgument: Bool
+  /// Set for a polymorphic signature that is a candidate only if an argument is a range or a multirange.
+  package let needsRange: Bool
+  /// Like `needsTypedArgument`, but any argument that `isSpecialScalar` is enough.
+  package let needsSpecialArgument: Bool
   /// See `FunctionVersions`.
   package let requiresSecondVersion: Bool
   /// Whether the function may run on the event loop. See `BoundedFunctions`.
@@ -50,10 +54,13 @@ package final class Function: Sendable, Equatable {
   package let kernel: ScalarKernel?
   /// For a user-defined function: its `BoundRoutine`, which this module cannot name.
   package let definition: (any AnyObject & Sendable)?
+  /// Set for one of the `CollatedFunctions`.
+  package let collator: Collator?
 
   package init(
     _ name: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Traits, _ body: Body,
-    kernel: ScalarKernel? = nil, definition: (any AnyObject & Sendable)? = nil
+    kernel: ScalarKernel? = nil, definition: (any AnyObject & Sendable)? = nil, collator: Collator? = nil,
+    countsOwnWork: Bool = false
   ) {
     self.name = name
     self.parameters = parameters
@@ -62,16 +69,19 @@ package final class Function: Sendable, Equatable {
     self.body = body
     self.kernel = kernel
     self.definition = definition
+    self.collator = collator
     comparison = Comparison(rawValue: name)
+    needsSpecialArgument = SpecialScalarFunctions.isHidden(name, parameters)
     needsTypedArgument = parameters.first == .citext || Comparison(rawValue: name) != nil && parameters[0].isTextSearch
-    requiresSecondVersion = FunctionVersions.requiresSecondVersion(name, parameters)
-    isBounded = BoundedFunctions.contains(name, parameters)
+    needsRange = parameters.contains { $0.isPolymorphicRange }
+    requiresSecondVersion = needsRange || result.hasRanges || FunctionVersions.requiresSecondVersion(name, parameters)
+    isBounded = countsOwnWork || BoundedFunctions.contains(name, parameters)
   }
 
   /// A signature of the function table exists once. The binder makes the others for each call.
   package static func == (a: Function, b: Function) -> Bool {
-    guard a !== b, a.definition != nil || a.traits.contains(.takesArray) else { return a === b }
-    return a.name == b.name && a.traits == b.traits
+    guard a !== b, a.definition != nil || a.collator != nil || a.traits.contains(.takesArray) else { return a === b }
+    return a.name == b.name && a.traits == b.traits && a.collator?.identity == b.collator?.identity
   }
 
   package var isOperator: Bool { name.utf8.first.map { !$0.isLetter && !$0.is("_") } ?? false }
@@ -86,9 +96,7 @@ package final class Function: Sendable, Equatable {
   /// Whether PostgreSQL would choose a signature that FileStore lacks, and so give an untyped argument another type.
   package func isShadowedInPostgres(for arguments: [SQLType]) -> Bool {
     // Geometric types and pg_trgm have this operator too.
-    if result == .tsquery, name == "<->" { return !arguments.contains(.tsquery) }
-    // A literal is a bit string unless the position is a `bigint`.
-    return arguments.first == .unknown && (name == "get_bit" || name == "set_bit") && arguments[1] != .int8
+    result == .tsquery && name == "<->" && !arguments.contains(.tsquery)
   }
 
   /// Returns the aggregate that combines the partial results of this one, or nil if it can do so itself.
@@ -179,10 +187,12 @@ package struct FunctionTable: Sendable {
   package static let standard: FunctionTable = {
     var table = FunctionTable()
     table.addComparisons()
+    BytewiseComparisons.add(to: &table)
     table.addArithmetic()
     table.addMathFunctions()
     table.addStringFunctions()
     table.addSendFunctions()
+    UnicodeFunctions.add(to: &table)
     table.addPatternFunctions()
     table.addDateTimeFunctions()
     table.addFormattingFunctions()
@@ -191,8 +201,10 @@ package struct FunctionTable: Sendable {
     table.addAggregates()
     table.addWindowFunctions()
     table.addEnumFunctions()
+    RangeFunctions.add(to: &table)
     table.addTextSearchFunctions()
     table.addCitextOperators()
+    SpecialScalarFunctions.add(to: &table)
     return table
   }()
 

@@ -21,6 +21,9 @@ package protocol SessionHost: AnyObject {
   /// Precedes a statement of a routine. A loop of short statements then runs on the lane in slices, as a client's would, and so
   /// keeps its direct calls. It has no effect after `leaveLane`.
   func beginShortStep()
+  /// Lets `beginShortStep` return to the lane again. Returns whether `leaveLane` was in effect, which the caller must then call
+  /// before the work that needed it continues.
+  func releaseWorker() -> Bool
 
   /// The session's handle on its node. Nil unless the session is running on the lane, which it can leave whenever it waits or
   /// checks for an interruption.
@@ -33,6 +36,8 @@ package protocol SessionHost: AnyObject {
   var interruption: Interruption? { get }
   /// Forgets a cancel request. Termination is permanent.
   func clearCancellation()
+  /// Nil unless the client has connected through PostgreSQL's protocol.
+  var endpoints: SessionEndpoints? { get }
   /// Nil if tracing is off.
   var tracer: (any StatementTracer)? { get }
 }
@@ -41,7 +46,9 @@ extension SessionHost {
   /// The default is for a session that never runs on the lane.
   package var local: (any LocalSession)? { nil }
   package var lane: (any SessionLane)? { nil }
+  package var endpoints: SessionEndpoints? { nil }
   package func beginShortStep() {}
+  package func releaseWorker() -> Bool { false }
   /// Without a relay, a listener gets its notifications only when it catches up.
   package func pollNotifications() {}
 }

@@ -19,6 +19,8 @@ package final class BoundRoutine: Sendable {
   /// definition list. Empty for a scalar, and for a `record` whose fields the caller does not know.
   package let fields: [Field]
   package let writtenArguments: [Argument]
+  /// Set if the call is written as a user-defined operator. The routine may then be a built-in one.
+  package let operation: AddOnDescriptor?
 
   /// The columns of CALL, or nil for a procedure without output parameters.
   package var resultColumns: [ResultColumn]? {
@@ -27,12 +29,13 @@ package final class BoundRoutine: Sendable {
 
   package init(
     _ descriptor: RoutineDescriptor, declared: RoutineDescriptor? = nil, fields: [Field]? = nil,
-    writtenArguments: [Argument] = []
+    writtenArguments: [Argument] = [], operation: AddOnDescriptor? = nil
   ) {
     self.declared = declared ?? descriptor
     self.descriptor = descriptor
     self.fields = fields ?? descriptor.resultFields
     self.writtenArguments = writtenArguments
+    self.operation = operation
   }
 
   /// Returns the name of a built-in or user-defined function for messages.
@@ -42,7 +45,7 @@ package final class BoundRoutine: Sendable {
 
   /// The optimizer and the executor recognize built-in functions by their names, so the name is one that none of them has.
   func function(aggregate: UserAggregate?, builtIn: Function?, invoker: any RoutineInvoker) -> Function {
-    var traits: Function.Traits = descriptor.isStrict || builtIn != nil ? [] : .acceptsNull
+    var traits: Function.Traits = builtIn?.traits.intersection(.acceptsNull) ?? (descriptor.isStrict ? [] : .acceptsNull)
     if descriptor.volatility == .stable { traits.insert(.stable) }
     if descriptor.volatility == .volatile { traits.insert(.volatile) }
     let body: Function.Body
@@ -59,7 +62,8 @@ package final class BoundRoutine: Sendable {
       body = .scalar { try invoker.value(of: self, $0) }
     }
     return Function(
-      "routine \(descriptor.oid)", descriptor.inputTypes, descriptor.result, traits, body, definition: self)
+      "routine \(descriptor.oid)", descriptor.inputTypes, descriptor.result, traits, body, definition: self,
+      countsOwnWork: builtIn == nil && aggregate == nil)
   }
 }
 

@@ -80,8 +80,13 @@ package final class TriggerDispatcher {
     #if PLANTED_BUGS
       if PlantedBug.triggerNotAtomic.isPlanted { try commitEarly() }
     #endif
+    // A bulk write has left the lane, but its triggers are short statements that would change threads for each request.
+    var callerNeedsWorker = false
+    defer { if callerNeedsWorker { session.leaveLane() } }
     try queue.forEach { site, event in
+      if session.host.releaseWorker() { callerNeedsWorker = true }
       if isDeferred(site) {
+        try session.statement.routineAccess.checkCanLeave("a deferred trigger")
         try addDeferred(event, of: site)
       } else if exists(site) {
         _ = try fire(TriggerCall(site, old: event.old, new: event.new), for: queue)

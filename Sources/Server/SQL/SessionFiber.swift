@@ -39,6 +39,7 @@ final class SessionFiber: @unchecked Sendable {
   private(set) var catalogName: String?
   /// Nil if tracing is off. Only the session's fiber uses it.
   let spans: SessionTracer?
+  var endpoints: SessionEndpoints?
   private let fiber: ScheduledFiber
   private var home: Home
   @inline(__always) private var node: any LocalSession { home.node }
@@ -277,6 +278,8 @@ extension SessionFiber: SessionHost {
     if fiber.place == .lane { return fiber.yieldIfDue(afterWork: 0) }
     if !needsWorker { fiber.move(to: .lane) }
   }
+
+  func releaseWorker() -> Bool { exchange(&needsWorker, with: false) && fiber.place == .worker }
 
   var tracer: (any StatementTracer)? { spans }
   var now: Instant { Condition.now }
