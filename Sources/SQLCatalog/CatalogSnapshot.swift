@@ -25,7 +25,8 @@ package indirect enum Relation: Sendable {
 
   package var kind: Syntax.ObjectKind {
     switch self {
-    case .table, .system: .table
+    case .table(let table): table.materialized == nil ? .table : .materializedView
+    case .system: .table
     case .index: .index
     case .sequence: .sequence
     case .view: .view
@@ -156,11 +157,11 @@ package struct CatalogSnapshot {
     stored.index.members(of: .dependents(of: table)).compactMap(\.sequence)
   }
 
-  /// Returns the views that use a relation, an enum type or a primary key constraint.
+  /// Returns the views and materialized views that use a relation, an enum type or a primary key constraint.
   package func views(using oid: OID) -> [ViewDescriptor] {
     let found: [ViewDescriptor] = dependents(of: oid).compactMap(\.view).map { rebound($0) }
-    // What only a trigger uses is not used by the view itself.
-    return found.filter { $0.triggers.isEmpty || $0.dependencies.contains(oid) || $0.primaryKeys.contains(oid) }
+    // What only a trigger, a default or an index uses is not used by the view itself.
+    return found.filter { $0.dependencies.contains(oid) || $0.primaryKeys.contains(oid) }
   }
 
   /// Returns the tables whose column types, expressions or foreign keys refer to an object.
@@ -190,7 +191,7 @@ package struct CatalogSnapshot {
   /// The foreign keys that refer to a table, each with the table that has it.
   package func references(to table: TableDescriptor) -> [(child: TableDescriptor, key: ForeignKeyDescriptor)] {
     table.referencedBy.compactMap(self.table(_:)).flatMap { child in
-      child.foreignKeys.filter { $0.parent == table.oid }.map { (child, $0) }
+      child.foreignKeys.filter { $0.parent == table.oid && $0.inheritedFrom == nil }.map { (child, $0) }
     }
   }
 

@@ -13,6 +13,7 @@
 // - Descriptors/: the stored form of each kind of object (Docs/Formats-sql.md), and statistics.
 // - Versions/: `StoredCatalog` and its indexes, the log from which a version is brought up to date, and conflicts between
 //   versions (Docs/Decisions/0106).
+// - Partitions/: the keys and bounds of partitioned tables, and the search for the partitions that hold a key.
 // - Access/: roles, password verifiers, and the privileges on one object.
 // - AddOns/: installed extensions, and the configurations and dictionaries of text search.
 // - Builtins/: everything that PostgreSQL 15 has built in, generated from a real server. It lets an error distinguish a name that

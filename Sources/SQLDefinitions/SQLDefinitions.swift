@@ -14,6 +14,7 @@
 // `ConcurrentIndexBuild` is the exception. It runs many short transactions, so that writers can continue.
 //
 // - Editors/: one editor for each kind of object, and LOCK TABLE.
+// - Partitions/: attaches and detaches partitions, and keeps the tables of a partition tree alike.
 // - Access/: roles and privileges.
 // - Conversion/: turns a table of the row API into a table of SQL.
 // - AddOns/: extensions, and the configurations and dictionaries of text search.

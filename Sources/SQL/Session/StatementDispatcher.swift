@@ -138,6 +138,7 @@ final class StatementDispatcher {
       return StatementResult(tag: "COPY", count: count)
     case .definition(.createDatabase), .definition(.dropDatabase): return try changeDatabases(syntax, of: statement)
     case .definition(let definition) where definition.isConcurrent:
+      if case .reindexAll = definition { try blocks.requireNoBlock("REINDEX of a schema or a database") }
       try blocks.requireNoBlock(definition.tag + " CONCURRENTLY")
       if try TemporaryEditor(SchemaEditor(session)).ignoresConcurrency(of: definition) {
         return StatementResult(try define(definition, of: statement))
@@ -148,6 +149,9 @@ final class StatementDispatcher {
         definition, text: statement.auditedText(hidesConstants: false))
       return StatementResult(tag: definition.tag)
     case .definition(let definition):
+      if case .alterPartition(_, _, .detach(isConcurrent: true), _) = definition {
+        try blocks.requireNoBlock("ALTER TABLE ... DETACH CONCURRENTLY")
+      }
       if case .drop(_, _, _, _, isConcurrent: true) = definition {
         try blocks.requireNoBlock("DROP INDEX CONCURRENTLY")
       }
@@ -216,15 +220,22 @@ final class StatementDispatcher {
     let access: RoutineAccess =
       switch definition {
       case .createTableAs, .createWithHints(.createTableAs, _, _), .truncate: .rows
+      case .view(.createMaterialized), .view(.refresh): .rowsAsOwner
       default: .nothing
       }
     let outer = exchange(&session.statement.routineAccess, with: access)
     defer { session.statement.routineAccess = outer }
+    var editor = SchemaEditor(session)
+    editor.preparedQuery = { [self] name, arguments in
+      let prepared = try self.statement(named: name)
+      guard prepared.kind == .query, case .query(let query) = try prepared.parsed(session) else { return nil }
+      return (query, (prepared.parameterTypes ?? [], try values(of: arguments, for: prepared, named: name)))
+    }
     return try session.statement.freeingSpace(if: definition.freesSpace) {
       try withCatalog {
         try AuditLog(session).recording(
           .schemaChange, definition.tag, statement: statement.auditedText(hidesConstants: false)
-        ) { try SchemaEditor(session).run(definition) }
+        ) { try editor.run(definition) }
       }
     }
   }
@@ -321,7 +332,7 @@ final class StatementDispatcher {
       profile = try Profile(running: plan, parameters: values, session.statement)
       try session.transaction.checkPreconditions()
     }
-    let lines = try PlanExplainer.explain(plan, options, profile, session)
+    let lines = try PlanExplainer.explain(plan, options, profile, parameters: plan.variables.isEmpty ? parameters : [], session)
     return StatementResult(tag: "EXPLAIN", columns: ["QUERY PLAN"], rows: lines.map { [$0] })
   }
 
@@ -363,7 +374,7 @@ final class StatementDispatcher {
       try session.perform(.refreshDirectory)
       let (plan, table, targets) = try withCatalog {
         let binder = Binder(session.statement, names: try session.names())
-        let (plan, table, positions) = try binder.bindCopy(into: name, columns: columns)
+        let (plan, table, positions) = try binder.bindCopy(into: name, columns: columns, where: copy.condition)
         try session.access.authorize(plan, of: statement)
         try session.transaction.prepare(for: plan)
         try session.transaction.checkPreconditions()
@@ -383,7 +394,11 @@ final class StatementDispatcher {
         .wrongObjectType, "cannot copy from \(relation.kind.rawValue) \"\(name.name)\"", hint: "Use COPY (SELECT …) TO."
       )
     }
-    return if case .table(let table) = relation { table } else { nil }
+    guard case .table(let table) = relation else { return nil }
+    guard !table.isPartitioned else {
+      throw SQLError(.wrongObjectType, "cannot copy from partitioned table \"\(name.name)\"", hint: "Use COPY (SELECT …) TO.")
+    }
+    return table
   }
 
   /// The list of databases is in the default database's catalog.
@@ -402,8 +417,8 @@ final class StatementDispatcher {
   private func set(_ name: String?, _ values: [String]?, isLocal: Bool) throws {
     if isLocal { blocks.warnIfNoBlock("SET LOCAL") }
     guard let name else {
-      let current = try session.initialSettings.setting("role", to: session.settings.current.role ?? "none")
-      let committed = try session.initialSettings.setting("role", to: session.settings.committed.role ?? "none")
+      let current = try session.initialSettings.withUsers(of: session.settings.current)
+      let committed = try session.initialSettings.withUsers(of: session.settings.committed)
       session.openTransaction()
       session.settings = (current, committed)
       session.settingsVersion += 1
@@ -426,7 +441,7 @@ final class StatementDispatcher {
   private func discard(_ target: String) throws -> StatementResult {
     if target == "ALL" {
       try blocks.requireNoBlock("DISCARD ALL")
-      try set("role", nil, isLocal: false)
+      try set("session_authorization", nil, isLocal: false)
       try set(nil, nil, isLocal: false)
       statements.removeNamed()
       session.routines.discardBodies()

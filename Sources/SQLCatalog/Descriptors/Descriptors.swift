@@ -116,6 +116,8 @@ package struct ForeignKeyDescriptor: Codable, Sendable {
   package var parentColumns: [UInt16]
   package var parentIndex: OID
   package var options: ForeignKeyOptions
+  /// For a key of a partition: the partitioned table's key of which it is a copy. A copy only checks the partition's new rows.
+  package var inheritedFrom: OID?
   package var isValidated = true
   package var comment: String?
 
@@ -133,6 +135,9 @@ package struct ForeignKeyDescriptor: Codable, Sendable {
     self.isValidated = isValidated
     self.comment = comment
   }
+
+  /// The ids of the columns that are listed after ON DELETE SET NULL or SET DEFAULT.
+  package var columnsAssignedOnDelete: [UInt16]? { options.assignedOnDelete?.map { columns[$0] } }
 }
 
 extension ColumnDescriptor {
@@ -195,8 +200,10 @@ package struct ViewDescriptor: Codable, Sendable {
   package var references: [Reference]
   /// The OIDs of the primary key constraints on which a GROUP BY clause relies.
   package var primaryKeys: [OID] = []
-  /// These two need cluster version 2.
-  package var checkOption: CheckOption?
+  /// The options of WITH, as they were written. These three, and defaults of columns, need cluster version 2.
+  package var options: StorageHints?
+  /// The extension of which the view is a member.
+  package var extensionOID: OID?
   var triggerList: [TriggerDescriptor]?
   package var comment: String?
 
@@ -466,7 +473,7 @@ package struct IndexBuildProgress: Codable {
 
 extension ViewDescriptor {
   /// The OIDs of the relations and types that the view uses.
-  package var dependencies: [OID] { references.map(\.oid) + columns.compactMap { $0.type.dependency } }
+  package var dependencies: [OID] { references.map(\.oid) + columns.flatMap { $0.typeAndCollation } }
 }
 
 extension SequenceDescriptor {

@@ -11,8 +11,15 @@ package struct IndexDescriptor: Codable, Sendable {
     package var expression: StoredExpression?
     /// The name of an operator class other than the default one. Only those of extensions change the entries.
     package var operatorClass: String?
-    /// The collation that was named for the key. It does not change the entries. Needs cluster version 2.
+    /// The collation that was named for the key. Needs cluster version 2.
     package var collation: Collation?
+    /// Boxed, so that a column without one stays cheap to copy.
+    private var collators: [CollatorIdentity]?
+    /// Set if the entries have collation keys in place of the values. Needs cluster version 2.
+    package var collator: CollatorIdentity? {
+      get { collators?.first }
+      set { collators = newValue.map { [$0] } }
+    }
     /// The extension that provides the operator class.
     package var extensionOID: OID?
     /// True if the terms of a `tsvector` start with their lexemes, so that a prefix can be found. Needs cluster version 2.
@@ -46,6 +53,8 @@ package struct IndexDescriptor: Codable, Sendable {
     var comment: String?
     var constraintComment: String?
     var hints: StorageHints?
+    var conflicts: ConflictRule?
+    var inheritedFrom: OID?
   }
 
   private var fields: CopyOnWrite<Fields>
@@ -62,6 +71,7 @@ package struct IndexDescriptor: Codable, Sendable {
     get { fields.value.columns }
     set { fields.value.columns = newValue }
   }
+  /// Whether the keys of the entries enforce uniqueness. False for a deferrable key.
   package var isUnique: Bool {
     get { fields.value.isUnique }
     set { fields.value.isUnique = newValue }
@@ -84,7 +94,7 @@ package struct IndexDescriptor: Codable, Sendable {
     get { fields.value.predicate }
     set { fields.value.predicate = newValue }
   }
-  /// The OID of the PRIMARY KEY or UNIQUE constraint that the index implements.
+  /// The OID of the PRIMARY KEY, UNIQUE or EXCLUDE constraint that the index implements.
   package var constraint: OID? {
     get { fields.value.constraint }
     set { fields.value.constraint = newValue }
@@ -98,6 +108,16 @@ package struct IndexDescriptor: Codable, Sendable {
   package var isValid: Bool {
     get { fields.value.isValid }
     set { fields.value.isValid = newValue }
+  }
+  /// For an index of a partition: the parent's index to which it is attached.
+  package var inheritedFrom: OID? {
+    get { fields.value.inheritedFrom }
+    set { fields.value.inheritedFrom = newValue }
+  }
+  /// Set for the index of an exclusion constraint or of a deferrable key.
+  package var conflicts: ConflictRule? {
+    get { fields.value.conflicts }
+    set { fields.value.conflicts = newValue }
   }
   package var hints: StorageHints? {
     get { fields.value.hints }
@@ -128,12 +148,24 @@ package struct IndexDescriptor: Codable, Sendable {
   package func encode(to encoder: any Encoder) throws { try fields.value.encode(to: encoder) }
 
   package var expressions: [StoredExpression] { columns.compactMap(\.expression) + (predicate.map { [$0] } ?? []) }
-  package var extensionOIDs: [OID] { columns.compactMap { $0.extensionOID } }
+  /// The extensions of the operator classes, and the named collations.
+  package var extensionOIDs: [OID] {
+    columns.compactMap { $0.extensionOID } + columns.compactMap { $0.collation?.dependency }
+  }
   package var usedObjects: [OID] { expressions.flatMap { $0.objects } + extensionOIDs }
   package var usedColumns: [UInt16] { columns.map(\.id).filter { $0 != 0 } + included + expressions.flatMap(\.columns) }
 }
 
 extension IndexDescriptor {
+  package var isExclusion: Bool { conflicts?.kind == .exclusion }
+  package var isDeferrable: Bool { conflicts?.isDeferrable == true }
+  /// These describe the index as clients see it, and so include deferrable keys.
+  package var isDeclaredUnique: Bool { isUnique || isDeferrable && !isExclusion }
+  package var isDeclaredPrimary: Bool { conflicts.map { $0.kind == .primaryKey && constraint != nil } ?? (storage == nil) }
+  var hasOperatorForEachColumn: Bool { conflicts.map { $0.operators.count == columns.count } ?? true }
+  /// The last part of a generated name.
+  package var nameLabel: String { isDeclaredPrimary ? "pkey" : constraint == nil ? "idx" : isExclusion ? "excl" : "key" }
+
   /// An ordered index contains the values of its own columns and of the primary key.
   package func coveredPositions(in table: TableDescriptor) -> [Int] {
     guard method == .btree else { return [] }

@@ -22,11 +22,17 @@ package struct TableDescriptor: Codable, Sendable {
     var conversion: ConversionDescriptor?
     var triggerList: [TriggerDescriptor]? = nil
     var disabledForeignKeys: [OID]? = nil
+    var rowSecurity: RowSecurity? = nil
+    var partitionKey: PartitionKey? = nil
+    var partitionOf: PartitionLink? = nil
     var native: Table? = nil
     var hints: StorageHints?
+    var materialized: MaterializedQuery?
+    var ofType: OID?
 
     private enum CodingKeys: CodingKey {
-      case triggerList, disabledForeignKeys
+      case partitionKey, partitionOf
+      case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
         referencedBy,
         comment, revision, conversion, hints
@@ -93,7 +99,22 @@ package struct TableDescriptor: Codable, Sendable {
     get { fields.value.disabledForeignKeys }
     set { fields.value.disabledForeignKeys = newValue }
   }
-  /// The tables that have a foreign key to this one.
+  /// Set for a partitioned table. Its stored table and those of its indexes stay empty. Needs cluster version 2.
+  package var partitionKey: PartitionKey? {
+    get { fields.value.partitionKey }
+    set { fields.value.partitionKey = newValue }
+  }
+  package var isPartitioned: Bool { fields.value.partitionKey != nil }
+  /// Set for a partition, which can itself be partitioned.
+  package var partitionOf: PartitionLink? {
+    get { fields.value.partitionOf }
+    set { fields.value.partitionOf = newValue }
+  }
+  package var rowSecurity: RowSecurity {
+    get { fields.value.rowSecurity ?? RowSecurity() }
+    set { fields.value.rowSecurity = newValue.isUnused ? nil : newValue }
+  }
+  /// The tables that have a foreign key to this one, other than an inherited key.
   package var referencedBy: [OID] {
     get { fields.value.referencedBy }
     set { fields.value.referencedBy = newValue }
@@ -101,6 +122,16 @@ package struct TableDescriptor: Codable, Sendable {
   package var hints: StorageHints? {
     get { fields.value.hints }
     set { fields.value.hints = newValue }
+  }
+  /// The composite type whose attributes are the columns of a typed table. Needs cluster version 2.
+  package var ofType: OID? {
+    get { fields.value.ofType }
+    set { fields.value.ofType = newValue }
+  }
+  /// Set for a materialized view.
+  package var materialized: MaterializedQuery? {
+    get { fields.value.materialized }
+    set { fields.value.materialized = newValue }
   }
   package var comment: String? {
     get { fields.value.comment }
@@ -139,6 +170,8 @@ package struct TableDescriptor: Codable, Sendable {
   package func encode(to encoder: any Encoder) throws { try fields.value.encode(to: encoder) }
 
   package var allIndexes: [IndexDescriptor] { (primaryKey.map { [$0] } ?? []) + indexes }
+  /// A deferrable primary key is one of the secondary indexes.
+  package var declaredPrimaryKey: IndexDescriptor? { primaryKey ?? indexes.first { $0.isDeclaredPrimary } }
   package var constraintNames: [String] {
     let names = allIndexes.filter { $0.constraint != nil }.map(\.name) + checks.map(\.name) + foreignKeys.map(\.name)
     return names + triggers.compactMap { $0.constraint?.name }
@@ -148,7 +181,8 @@ package struct TableDescriptor: Codable, Sendable {
     return oids + triggers.compactMap { $0.constraint?.oid }
   }
   package var storedExpressions: [StoredExpression] {
-    let values: [StoredExpression] = columns.compactMap { $0.defaultValue ?? $0.generation }
+    var values: [StoredExpression] = columns.compactMap { $0.defaultValue ?? $0.generation }
+    values += partitionKey?.expressions ?? []
     return values + checks.map(\.expression) + indexes.flatMap(\.expressions)
   }
 
@@ -192,10 +226,13 @@ package struct TableDescriptor: Codable, Sendable {
   /// Whether a decoded descriptor has the properties on which the executor relies.
   var isConsistent: Bool {
     let ids = columns.map(\.id)
+    for key in foreignKeys where key.options.assignedOnDelete?.allSatisfy({ key.columns.indices.contains($0) }) == false { return false }
+    if let key = partitionKey, key.columns.isEmpty || !key.usedColumns.allSatisfy(ids.contains) { return false }
     guard triggers.allSatisfy({ $0.usedColumns.allSatisfy(ids.contains) }) else { return false }
     return zip([0] + ids, ids).allSatisfy(<) && ids.last ?? 0 <= lastColumn && columns.allSatisfy(\.type.isStorable)
       && allIndexes.allSatisfy { index in
         !index.columns.isEmpty && index.usedColumns.allSatisfy(ids.contains)
+          && index.hasOperatorForEachColumn
           && index.columns.allSatisfy { ($0.id == 0) == ($0.expression != nil) }
       }
       && primaryKey?.isUnique != false && primaryKey?.expressions.isEmpty != false
@@ -207,6 +244,7 @@ package struct TableDescriptor: Codable, Sendable {
   package func resolvingTypes(_ find: (OID) -> UserType?) -> TableDescriptor {
     var table = self
     table.columns = columns.map { $0.resolvingType(find) }
+    table.partitionKey = partitionKey?.mappingTypes { $0.resolved(find) }
     return table
   }
 }

@@ -39,6 +39,8 @@ package struct TriggerDescriptor: Codable, Sendable {
   package var newTable: String?
   package var constraint: Constraint?
   package var mode = TriggerMode.origin
+  /// For a trigger of a partition: the parent's trigger of which it is a copy.
+  package var inheritedFrom: OID?
   package var comment: String?
 
   package init(oid: OID, name: String, timing: TriggerTiming, events: [TriggerEvent], isForEachRow: Bool, function: OID)

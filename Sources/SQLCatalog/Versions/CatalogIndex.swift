@@ -20,6 +20,8 @@ struct CatalogIndex: Sendable {
   /// Integers are much cheaper to compare than names. Each list is sorted by OID.
   private var byNameHash = SortedMap<UInt64, [CatalogObject]>()
   private var memberships = SortedMap<Membership, OID>()
+  /// One for each partitioned table.
+  private(set) var partitionMaps = SortedMap<OID, PartitionMapCell>()
 
   subscript(oid: OID) -> CatalogObject? { objects[oid] }
 
@@ -44,6 +46,7 @@ struct CatalogIndex: Sendable {
   mutating func set(_ new: CatalogObject?, for oid: OID) {
     let old = objects[oid]
     objects[oid] = new
+    resetPartitionMaps(of: oid, from: old?.table, to: new?.table)
     for name in old?.names ?? [] {
       let others = candidates(for: name).filter { $0.oid != oid }
       byNameHash[name.hash] = others.isEmpty ? nil : others
@@ -58,6 +61,15 @@ struct CatalogIndex: Sendable {
     let groups = Self.difference(from: old?.groups ?? [], to: new?.groups ?? [])
     for group in groups.removed { memberships[Membership(group: group.id, member: oid)] = nil }
     for group in groups.added { memberships[Membership(group: group.id, member: oid)] = oid }
+  }
+
+  private mutating func resetPartitionMaps(of oid: OID, from old: TableDescriptor?, to new: TableDescriptor?) {
+    if old?.isPartitioned == true { partitionMaps[oid] = nil }
+    if new?.isPartitioned == true { partitionMaps[oid] = PartitionMapCell() }
+    guard old?.partitionOf != new?.partitionOf else { return }
+    for case let link? in [old?.partitionOf, new?.partitionOf] where partitionMaps[link.parent] != nil {
+      partitionMaps[link.parent] = PartitionMapCell()
+    }
   }
 
   private static func difference<Key: Hashable>(from old: [Key], to new: [Key]) -> (removed: [Key], added: [Key]) {

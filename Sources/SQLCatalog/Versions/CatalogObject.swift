@@ -33,7 +33,7 @@ final class CatalogObject: Sendable {
     var routine: RoutineDescriptor?
     switch entry {
     case .table(let table):
-      let usesTypes = table.columns.contains { $0.type.definition != nil }
+      let usesTypes = table.isPartitioned || table.columns.contains { $0.type.definition != nil }
       relations = Relation.all(of: usesTypes ? table.resolvingTypes(others.userType) : table)
     case .view(var view):
       view.columns = view.columns.map { column in column.resolvingType(others.userType) }
@@ -59,7 +59,8 @@ final class CatalogObject: Sendable {
   var database: DatabaseDescriptor? { if case .database(let database) = entry { database } else { nil } }
   var schema: SchemaDescriptor? { if case .schema(let schema) = entry, !schema.isDropped { schema } else { nil } }
   var table: TableDescriptor? { if case .table(let table)? = relations.first { table } else { nil } }
-  var view: ViewDescriptor? { if case .view(let view)? = relations.first { view } else { nil } }
+  /// Also set for a materialized view.
+  var view: ViewDescriptor? { relations.first?.definingView }
   var sequence: SequenceDescriptor? { if case .sequence(let sequence) = entry { sequence } else { nil } }
 
   /// The names that no other object may have.
@@ -79,20 +80,38 @@ final class CatalogObject: Sendable {
   var parts: [OID] {
     let own: [OID] =
       table.map { $0.allIndexes.map(\.oid) + $0.constraintOIDs } ?? typeDescriptor?.checks.map(\.oid) ?? []
-    return own + triggers.map { $0.oid }
+    let ofPolicies: [OID] = policies.map { $0.oid }
+    return own + ofPolicies + triggers.map { $0.oid }
   }
+
+  private var policies: [RowPolicy] { table?.rowSecurity.policies ?? [] }
+  private var objectsOfPolicies: [OID] { policies.flatMap { $0.usedObjects }.filter { $0 != oid } }
 
   private var triggers: [TriggerDescriptor] { relations.first?.triggers ?? [] }
 
   /// The OIDs of the relations, types and constraints on which the object depends. Some may be repeated.
-  var dependencies: [OID] { ownDependencies + triggers.flatMap { $0.usedObjects } }
+  var dependencies: [OID] { dependencies(withQuery: view) }
+
+  /// `query` is `view`, possibly with other OIDs for its native tables.
+  func dependencies(withQuery query: ViewDescriptor?) -> [OID] {
+    guard let query else { return dependenciesOutsideQuery + (table?.ofType.map { [$0] } ?? []) }
+    return query.dependencies + query.primaryKeys + dependenciesOutsideQuery
+  }
+
+  private var dependenciesOutsideQuery: [OID] { ownDependencies + objectsOfPolicies + triggers.flatMap { $0.usedObjects } + partitioningDependencies }
+
+  private var partitioningDependencies: [OID] {
+    let collations: [OID] = table?.partitionKey?.asIndex.extensionOIDs ?? []
+    return table?.partitionOf.map { collations + [$0.parent] } ?? collations
+  }
 
   private var ownDependencies: [OID] {
     switch entry {
     case .table(let table):
-      let types: [OID] = table.columns.compactMap { $0.type.dependency } + table.indexes.flatMap { $0.extensionOIDs }
+      let indexes: [IndexDescriptor] = table.partitionKey.map { table.indexes + [$0.asIndex] } ?? table.indexes
+      let types: [OID] = table.columns.flatMap { $0.typeAndCollation } + indexes.flatMap { $0.extensionOIDs }
       return types + table.storedExpressions.flatMap(\.objects) + table.foreignKeys.map(\.parent)
-    case .view(let view): return view.dependencies + view.primaryKeys
+    case .view(let view): return view.objectsOfDefaults + (view.extensionOID.map { [$0] } ?? [])
     case .type(let type): return type.dependencies
     case .routine(let routine): return routine.dependencies
     case .addOn(let addOn): return addOn.dependencies
@@ -104,7 +123,7 @@ final class CatalogObject: Sendable {
   /// The types whose definitions the object includes. It is decoded again when one of them changes.
   var usedTypes: [SQLType] {
     switch entry {
-    case .table(let table): table.columns.map { $0.type }
+    case .table(let table): table.columns.map { $0.type } + (table.partitionKey?.types ?? [])
     case .view(let view): view.columns.map { $0.type }
     case .type(let type): type.columns.map { $0.type }
     case .routine(let routine): routine.types
@@ -125,12 +144,16 @@ final class CatalogObject: Sendable {
     if let relation = relations.first { groups.append(.relations(in: relation.identity.schema)) }
     switch entry {
     case .database: groups.append(.databases)
-    case .addOn(let addOn): groups += [.addOns, .addOns(in: addOn.schema)]
+    case .addOn(let addOn):
+      groups += [.addOns, .addOns(in: addOn.schema)]
+      if addOn.operation != nil { groups.append(.operators) }
     case .schema: groups.append(.schemas)
     case .routine(let routine): groups += [.routines, .routines(in: routine.schema), .routines(named: routine.name)]
     case .table(let table):
       groups += (table.constraintNames + [table.storage] + table.indexes.compactMap(\.storage)).map(ObjectGroup.named)
+      if let link = table.partitionOf { groups.append(.partitions(of: link.parent)) }
       if table.conversion != nil { groups.append(.convertedTables) }
+      if !table.rowSecurity.isUnused { groups.append(.securedTables) }
     default: break
     }
     return groups
@@ -158,9 +181,9 @@ struct ObjectName {
 /// A set of objects that `CatalogIndex` can list.
 struct ObjectGroup: Hashable {
   private enum Kind: UInt64 {
-    case addOns, addOnsInSchema
+    case addOns, addOnsInSchema, operators, partitions
     case databases, schemas, types, convertedTables, relationsInSchema, typesInSchema, dependents, users, named
-    case routines, routinesInSchema, routinesNamed, nativeTableUsers
+    case routines, routinesInSchema, routinesNamed, nativeTableUsers, securedTables
   }
 
   let id: UInt64
@@ -171,7 +194,10 @@ struct ObjectGroup: Hashable {
   static let schemas = ObjectGroup(.schemas)
   static let types = ObjectGroup(.types)
   static let convertedTables = ObjectGroup(.convertedTables)
+  static let securedTables = ObjectGroup(.securedTables)
   static let addOns = ObjectGroup(.addOns)
+  /// It also has the casts.
+  static let operators = ObjectGroup(.operators)
   static func addOns(in schema: OID) -> ObjectGroup { ObjectGroup(.addOnsInSchema, schema) }
   static func relations(in schema: OID) -> ObjectGroup { ObjectGroup(.relationsInSchema, schema) }
   static func types(in schema: OID) -> ObjectGroup { ObjectGroup(.typesInSchema, schema) }
@@ -185,6 +211,7 @@ struct ObjectGroup: Hashable {
   static func users(ofNativeTable name: String) -> ObjectGroup {
     ObjectGroup(.nativeTableUsers, UInt32(truncatingIfNeeded: named(name).id))
   }
+  static func partitions(of oid: OID) -> ObjectGroup { ObjectGroup(.partitions, oid) }
   static func dependents(of oid: OID) -> ObjectGroup { ObjectGroup(.dependents, oid) }
 
   /// The objects of any schema that have a relation, a type, a constraint or a stored table with this name. The group is identified by a

@@ -25,7 +25,7 @@ struct ColumnEditor {
   init(_ editor: SchemaEditor) { self.editor = editor }
 
   /// PostgreSQL's tables have these columns, so it could not restore a table that has one of its own.
-  fileprivate static let systemColumns = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"]
+  static let systemColumns = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"]
 
   /// Throws 42701 if a table's column cannot have this name.
   static func checkName(_ name: String) throws {
@@ -57,7 +57,8 @@ struct ColumnEditor {
   }
 
   /// Returns what is stored for a column's COLLATE clause. Throws 42804 if the type is not text.
-  private func collation(_ named: Collation?, for type: SQLType) throws -> Collation? {
+  private func collation(_ name: Syntax.Name?, for type: SQLType) throws -> Collation? {
+    let named = try name.map(editor.names.collation)
     if named != nil { try Collation.check(appliesTo: type) }
     return named == .default ? nil : named ?? type.definition.flatMap { SQLType($0).underlying?.collation }
   }
@@ -73,8 +74,11 @@ struct ColumnEditor {
         throw SQLError(.duplicateColumn, "column \"\(column.name)\" specified more than once")
       }
       let scalar = column.type.element ?? column.type
-      if areStored, scalar.isTextSearch || scalar == .refcursor || scalar.isOID && scalar != .oid {
+      if areStored, scalar.isTextSearch || scalar.isSpecialScalar || scalar == .refcursor || scalar.isOID && scalar != .oid {
         try session.require(.second, for: "a column of type \(column.type.displayName)")
+      }
+      guard column.collation != .indeterminate else {
+        throw SQLError.indeterminateCollation(for: "column \"\(column.name)\"")
       }
       if column.collation != nil { try session.require(.second, for: "a column with a collation") }
       if let definition = column.type.definition {
@@ -88,7 +92,7 @@ struct ColumnEditor {
       }
     }
     try editor.requireUsage(of: columns.map { $0.type })
-    try editor.depend(on: columns.compactMap { $0.type.dependency })
+    try editor.depend(on: columns.flatMap { $0.typeAndCollation })
   }
 
   /// Gives new columns of a table their defaults. The sequences come first, because any default may refer to them.
@@ -143,6 +147,13 @@ struct ColumnEditor {
     }
     guard !added.isEmpty else { return [] }
     try addDefaults(of: added.map(\.column), to: &table)
+    try fillAndSave(&table, from: old)
+    try PartitionInheritance(editor).addColumns(last: added.count, of: table)
+    return added.flatMap { $0.constraints }
+  }
+
+  /// Gives the existing rows values in the columns that `old` lacks, and saves the table.
+  func fillAndSave(_ table: inout TableDescriptor, from old: TableDescriptor) throws {
     try editor.refresh()
     let generated = table.generatedPositions.filter { $0 >= old.columns.count }
     // A generated column can use the other new columns, so it is null until those have their values.
@@ -152,7 +163,6 @@ struct ColumnEditor {
     for position in required { table.columns[position].isNotNull = true }
     if !generated.isEmpty { try fillGeneratedColumns(at: generated, of: &table) }
     try editor.save(.table(table))
-    return added.flatMap(\.constraints)
   }
 
   private func fillGeneratedColumns(at positions: [Int], of table: inout TableDescriptor) throws {
@@ -198,7 +208,7 @@ struct ColumnEditor {
       guard column.identity == nil else { throw SQLError(.syntaxError, "\(place) is an identity column") }
       try setDefault(value, of: &table.columns[position])
     case .setNotNull(let isNotNull):
-      let isKey = table.primaryKey?.columns.contains { $0.id == column.id } ?? false
+      let isKey = table.declaredPrimaryKey?.columns.contains { $0.id == column.id } ?? false
       guard isNotNull || !isKey && column.identity == nil else {
         throw SQLError(
           isKey ? .invalidTableDefinition : .syntaxError,
@@ -282,7 +292,8 @@ struct ColumnEditor {
       changed.append(position)
     }
     try rebindExpressions(of: &table, changed: changed.map { table.columns[$0] })
-    let keepsRows = changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
+    let keepsOrder = old.allIndexes.elementsEqual(table.allIndexes) { $0.columns.map(\.collator) == $1.columns.map(\.collator) }
+    let keepsRows = keepsOrder && changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
     if keepsRows {
       try validateChecks(of: table, afterChangingCollationsOf: old)
     } else {
@@ -306,6 +317,7 @@ struct ColumnEditor {
 
   private static func checkTypeCanChange(of column: ColumnDescriptor, in table: TableDescriptor, hasUsing: Bool) throws
   {
+    try table.checkIsOutsidePartitionKey(column.name)
     if hasUsing, column.generation != nil {
       throw SQLError(.invalidColumnDefinition, "cannot specify USING when altering type of generated column")
     }
@@ -329,6 +341,9 @@ struct ColumnEditor {
     -> Expression
   {
     try check([column])
+    for (policy, _) in editor.names.catalog.policies(using: table) where policy.uses(column: column.id, of: table) {
+      throw SQLError(.featureNotSupported, "cannot alter type of a column used by policy \"\(policy.name)\"")
+    }
     guard editor.names.catalog.routines(usingColumn: column.id, of: table).isEmpty else {
       throw SQLError(
         .featureNotSupported, "cannot alter type of a column used by a function or procedure",
@@ -383,6 +398,7 @@ struct ColumnEditor {
       let rule = try binder.rule(for: index, of: table, columns: rules.columns)
       try IndexEditor.check(rule)
       try table.updateIndex(index.oid) { index in
+        try CollationEditor.assignCollators(to: &index, keys: rule.keys, binder)
         for position in index.columns.indices where index.columns[position].id == 0 {
           index.columns[position].expression = try binder.stored(rule.keys[position])
         }

@@ -47,8 +47,23 @@ package struct ConcurrentIndexBuild {
       }
       if let created { try complete(created.index, of: created.table, replacing: nil) }
     case .reindex(let object, _):
-      let (table, indexes) = try start { try IndexEditor($0).lockIndexes(of: object) }
-      for index in indexes { try complete(addCopy(of: index.oid, in: table), of: table, replacing: index.oid) }
+      let tables = try start { try IndexEditor($0).lockIndexesWithPartitions(of: object) }
+      for (table, indexes) in tables {
+for index in indexes { try complete(addCopy(of: index.oid, in: table), of: table, replacing: index.oid) }
+}
+    case .reindexAll(let container, let isDatabase, let isConcurrent):
+      for name in try start({ try IndexEditor($0).indexedTables(in: container, isDatabase: isDatabase) }) {
+        let table = Syntax.Object(kind: .table, name: name)
+        do {
+          if isConcurrent {
+            try run(.reindex(table, isConcurrent: true), text: text)
+          } else {
+            try change { _ = try SchemaEditor($0.session).run(.reindex(table, isConcurrent: false)) }
+          }
+        } catch let error as SQLError where error.state == .undefinedTable {
+          // The table has been dropped in the meantime.
+        }
+      }
     default: preconditionFailure("only indexes are built concurrently")
     }
   }
@@ -66,6 +81,7 @@ package struct ConcurrentIndexBuild {
       copy.name = try editor.claimName(nil, of: table, [copy.name], "ccnew")
       copy.oid = try editor.allocateOID()
       copy.constraint = nil
+      copy.inheritedFrom = nil
       copy.isValid = false
       try IndexEditor(editor).add(copy, to: &table, fills: false)
       try editor.save(.table(table))
@@ -115,6 +131,7 @@ package struct ConcurrentIndexBuild {
     guard let original else { return table.indexes[position].isValid = true }
     let copy = table.indexes.remove(at: position)
     guard let place = table.indexes.firstIndex(where: { $0.oid == original }) else { throw Self.removed }
+    table.indexes[place].columns = copy.columns
     try editor.releaseStorage(exchange(&table.indexes[place].storage, with: copy.storage))
   }
 

@@ -16,6 +16,7 @@ struct ConstraintEditor {
   /// A table that has just been created has no rows to check or to move.
   func add(_ constraint: Syntax.Constraint, to oid: OID, isEmpty: Bool) throws {
     var table = try editor.lockTable(oid)
+    if isEmpty, try repeatsInheritedCheck(constraint, of: table) { return }
     if let name = constraint.name, (table.checks.map(\.name) + table.foreignKeys.map(\.name)).contains(name) {
       throw Self.exists(name, in: table)
     }
@@ -25,10 +26,10 @@ struct ConstraintEditor {
       let name = try addCheck(constraint.name, syntax, to: &table, isValidated: isValidated, isNoInherit: isNoInherit)
       if isValidated, !isEmpty { try TableRebuilder(session).validate(table, checks: [name]) }
     case .unique(let syntax):
-      var index = try IndexEditor(editor).define(syntax, on: table, label: "key")
+      var index = try IndexEditor(editor).define(syntax, on: table, label: syntax.conflicts?.kind == .exclusion ? "excl" : "key")
       let isRedundant = table.allIndexes.contains {
         $0.columns.map(\.id) == index.columns.map(\.id) && $0.nullsAreDistinct == index.nullsAreDistinct
-          && $0.included == index.included
+          && $0.included == index.included && $0.hasTiming(of: index)
       }
       guard !isEmpty || constraint.name != nil || !isRedundant else { return }
       index.constraint = try editor.allocateOID(in: table.oid)
@@ -36,10 +37,21 @@ struct ConstraintEditor {
     case .primaryKey(let syntax): try addPrimaryKey(syntax, to: &table, isEmpty: isEmpty, at: constraint.location)
     case .foreignKey(let syntax):
       let key = try addForeignKey(constraint.name, syntax, to: oid, isValidated: isValidated)
-      if isValidated, !isEmpty { try TableRebuilder(session).validate(key, of: editor.lockTable(oid)) }
+      if isValidated, !isEmpty, !table.isPartitioned { try TableRebuilder(session).validate(key, of: editor.lockTable(oid)) }
       return
     }
     try editor.save(.table(table))
+  }
+
+  /// A new partition may declare a check that it also inherits.
+  private func repeatsInheritedCheck(_ constraint: Syntax.Constraint, of table: TableDescriptor) throws -> Bool {
+    guard case .check(let syntax, false) = constraint.kind, let parent = table.partitionOf.flatMap({ editor.names.catalog.table($0.parent) }),
+      let inherited = parent.checks.first(where: { $0.name == constraint.name })
+    else { return false }
+    var declared = table
+    declared.checks = []
+    _ = try addCheck(inherited.name, syntax, to: &declared, isValidated: true, isNoInherit: false)
+    return try DefinitionCopier(fromParent: parent, to: table, editor).isSame(inherited.expression, as: declared.checks[0].expression)
   }
 
   static func exists(_ name: String, in table: TableDescriptor) -> SQLError {
@@ -47,7 +59,7 @@ struct ConstraintEditor {
   }
 
   static func checkHasNoPrimaryKey(_ table: TableDescriptor, at location: Int) throws {
-    guard table.primaryKey == nil else {
+    guard table.declaredPrimaryKey == nil else {
       throw SQLError(
         .invalidTableDefinition, "multiple primary keys for table \"\(table.name)\" are not allowed", at: location)
     }
@@ -67,7 +79,7 @@ struct ConstraintEditor {
   }
 
   /// Returns the constraint's name.
-  private func addCheck(
+  func addCheck(
     _ given: String?, _ syntax: Syntax.Expression, to table: inout TableDescriptor, isValidated: Bool, isNoInherit: Bool
   ) throws -> String {
     let binder = Binder(session.statement, names: editor.names)
@@ -96,6 +108,10 @@ struct ConstraintEditor {
     var index = try IndexEditor(editor).define(syntax, on: table, label: "pkey")
     index.constraint = try editor.allocateOID(in: table.oid)
     table.setPrimaryKey(index)
+    guard !index.isDeferrable else {
+      if !isEmpty { try TableRebuilder(session).validate(table, checks: []) }
+      return try IndexEditor(editor).add(index, to: &table, fills: !isEmpty)
+    }
     if !isEmpty { try TableEditor(editor).rewrite(old, as: &table) }
   }
 
@@ -105,7 +121,7 @@ struct ConstraintEditor {
     -> ForeignKeyDescriptor
   {
     let parentEditor = editor.locking(.againstWriters)
-    guard let parent = try parentEditor.lockTable(syntax.parent, for: .privilege(.references)) else {
+    guard let parent = try parentEditor.lockTable(syntax.parent, for: .references(syntax.parentColumns)) else {
       preconditionFailure("a missing table is an error")
     }
     let child = try editor.lockTable(oid)
@@ -117,18 +133,23 @@ struct ConstraintEditor {
     for column in syntax.parentColumns { try parent.checkIsNoSystemColumn(column.name) }
     let columns = try syntax.columns.map { child.columns[try child.position(of: $0)].id }
     let assigning: [ForeignKeyAction] = [.setNull, .setDefault]
-    let options = syntax.options
+    var options = syntax.options
+    options.assignedOnDelete = try assignedPositions(of: syntax, in: child)
     if options.onUpdate == .cascade || assigning.contains(options.onUpdate) || assigning.contains(options.onDelete),
       columns.contains(where: { child.column($0).generation != nil })
     {
       throw SQLError(.syntaxError, "the action of a foreign key cannot assign to a generated column")
     }
-    guard !syntax.parentColumns.isEmpty || parent.primaryKey != nil else {
+    guard !syntax.parentColumns.isEmpty || parent.declaredPrimaryKey != nil else {
       throw SQLError(.undefinedObject, "there is no primary key for referenced table \"\(parent.name)\"")
     }
     let named = try syntax.parentColumns.map { parent.columns[try parent.position(of: $0)].id }
-    let parentColumns = named.isEmpty ? parent.primaryKey?.columns.map(\.id) ?? [] : named
+    let parentColumns = named.isEmpty ? parent.declaredPrimaryKey?.columns.map(\.id) ?? [] : named
     let index = parent.referenceableIndex(on: parentColumns)
+    for other in parent.indexes where index == nil && other.isDeferrable && !other.isExclusion {
+      guard other.columns.map({ $0.id }).sorted() == parentColumns.sorted() else { continue }
+      throw SQLError(.objectNotInPrerequisiteState, "cannot use a deferrable key for referenced table \"\(parent.name)\"")
+    }
     guard let index, Set(parentColumns).count == parentColumns.count else {
       throw SQLError(
         .invalidForeignKey, "there is no unique constraint matching given keys for referenced table \"\(parent.name)\"")
@@ -140,15 +161,37 @@ struct ConstraintEditor {
     let key = ForeignKeyDescriptor(
       oid: try editor.allocateOID(in: oid), name: try name(given, in: child, syntax.columns.map(\.name), "fkey"),
       columns: columns,
-      parent: parent.oid, parentColumns: parentColumns, parentIndex: index.oid, options: syntax.options,
+      parent: parent.oid, parentColumns: parentColumns, parentIndex: index.oid, options: options,
       isValidated: isValidated)
     try checkTypes(of: key, child, parent)
     try editor.updateTable(oid) { $0.foreignKeys.append(key) }
-    try parentEditor.updateTable(parent.oid) { parent in
-      if !parent.referencedBy.contains(oid) { parent.referencedBy.append(oid) }
-      parent.revision &+= 1
-    }
+    try updateReferences(from: oid, to: parent.oid)
     return key
+  }
+
+  private func assignedPositions(of syntax: Syntax.ForeignKey, in table: TableDescriptor) throws -> [Int]? {
+    guard !syntax.assignedColumns.isEmpty else { return nil }
+    try session.require(.second, for: "a column list in ON DELETE")
+    var positions: [Int] = []
+    for column in syntax.assignedColumns {
+      _ = try table.position(of: column)
+      guard let position = syntax.columns.firstIndex(where: { $0.name == column.name }) else {
+        throw SQLError(.invalidColumnReference, "column \"\(column.name)\" of ON DELETE must be part of the foreign key")
+      }
+      if !positions.contains(position) { positions.append(position) }
+    }
+    return positions
+  }
+
+  /// Updates a table's `referencedBy` after the keys of another table have changed. Its writers, and those of its partitions, notice.
+  func updateReferences(from oid: OID, to parent: OID) throws {
+    let refers = try editor.lockTable(oid).foreignKeys.contains { $0.parent == parent && $0.inheritedFrom == nil }
+    let parentEditor = editor.locking(.againstWriters)
+    try parentEditor.updateTable(parent) { table in
+      if !refers { table.referencedBy.removeAll { $0 == oid } }
+      if refers, !table.referencedBy.contains(oid) { table.referencedBy.append(oid) }
+    }
+    try PartitionEditor(parentEditor).fenceWriters(below: parent)
   }
 
   /// Both sides must have the same representation, so that a value of one can be looked up in the other's index.
@@ -171,11 +214,12 @@ struct ConstraintEditor {
   /// Checks the foreign keys that use a column on either side, after its type has changed.
   func recheckForeignKeys(on column: UInt16, of oid: OID, validates: Bool) throws {
     let table = try editor.lockTable(oid)
-    let own = table.foreignKeys.filter { $0.columns.contains(column) }.map { (child: table, key: $0) }
+    let own = table.foreignKeys.filter { $0.columns.contains(column) && $0.inheritedFrom == nil }.map { (child: table, key: $0) }
     for (child, key) in own
       + editor.names.catalog.references(to: table).filter({ $0.key.parentColumns.contains(column) })
     {
       let child = try editor.lockTable(child.oid)
+      _ = try editor.lockDescendants(of: child.oid)
       try checkTypes(of: key, child, editor.lockTable(key.parent))
       if validates, key.isValidated { try TableRebuilder(session).validate(key, of: child) }
     }
@@ -193,6 +237,7 @@ struct ConstraintEditor {
       } else if let position = table.foreignKeys.firstIndex(where: { $0.name == name }) {
         guard !exchange(&table.foreignKeys[position].isValidated, with: true) else { return }
         try TableRebuilder(session).validate(table.foreignKeys[position], of: table)
+        try PartitionInheritance(editor).updateCopies(ofKey: table.foreignKeys[position].oid, below: oid) { $0?.isValidated = true }
       } else {
         throw Self.wrongKind(name, in: table, "a foreign key or check")
       }
@@ -206,6 +251,8 @@ struct ConstraintEditor {
       }
       table.foreignKeys[position].options.isDeferrable = isDeferrable
       table.foreignKeys[position].options.isInitiallyDeferred = isInitiallyDeferred
+      let key = table.foreignKeys[position]
+      try PartitionInheritance(editor).updateCopies(ofKey: key.oid, below: oid) { $0?.options = key.options }
     }
   }
 
@@ -216,11 +263,18 @@ struct ConstraintEditor {
 }
 
 extension TableDescriptor {
-  /// Also makes the key's columns NOT NULL.
+  /// Also makes the key's columns NOT NULL. The caller adds a deferrable key as a secondary index.
   mutating func setPrimaryKey(_ index: IndexDescriptor) {
-    primaryKey = index
+    if !index.isDeferrable { primaryKey = index }
     for column in index.columns { columns[position(ofColumn: column.id)].isNotNull = true }
   }
 
   mutating func sortChecks() { checks.sort { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) } }
+}
+
+extension IndexDescriptor {
+  /// Whether both are keys that are checked at the same time.
+  fileprivate func hasTiming(of other: IndexDescriptor) -> Bool {
+    isDeclaredUnique && other.isDeclaredUnique && conflicts?.isInitiallyDeferred == other.conflicts?.isInitiallyDeferred
+  }
 }

@@ -15,7 +15,7 @@ struct IndexEditor {
   func create(_ syntax: Syntax.Index, on name: Syntax.Name, ifNotExists: Bool, fills: Bool) throws -> (
     index: OID, table: OID
   )? {
-    guard var table = try editor.lockTable(name) else { return nil }
+    guard var table = try editor.lockIndexableTable(name) else { return nil }
     let schema = editor.names.catalog.schema(table.schema)?.name
     if let name = syntax.name,
       try editor.claim(Syntax.Name(schema: schema, name: name), ifNotExists: ifNotExists) == nil
@@ -24,8 +24,15 @@ struct IndexEditor {
     }
     var index = try define(syntax, on: table, label: "idx")
     index.isValid = fills
+    guard fills || !table.isPartitioned else {
+      throw SQLError(
+        .featureNotSupported, "cannot create index on partitioned table \"\(table.name)\" concurrently",
+        hint: "Create it concurrently on each partition, and then on the partitioned table.")
+    }
+    try PartitionInheritance(editor).propagatingNewParts(of: table.oid, isOnly: name.isOnly) {
     try add(index, to: &table, fills: fills)
     try editor.save(.table(table))
+    }
     return (index.oid, table.oid)
   }
 
@@ -40,7 +47,7 @@ struct IndexEditor {
       var value = try binder.resolvingUnknown(binder.bind(key.value, in: scope, clause: .index))
       // A COLLATE clause around the whole expression belongs to the key.
       let outermost = value.collation.take()
-      let collation = key.collation ?? outermost
+      let collation = try key.collation.map(editor.names.collation) ?? outermost
       if collation != nil {
         try Collation.check(appliesTo: value.type)
         try editor.session.require(.second, for: "COLLATE in an index")
@@ -56,21 +63,24 @@ struct IndexEditor {
       try chooseOperatorClass(key.operatorClass, for: &column, of: value.type, in: syntax.method)
       return column
     }
-    guard label == "idx" || Set(keys.map(\.id)).count == keys.count else {
+    guard label == "idx" || label == "excl" || Set(keys.map(\.id)).count == keys.count else {
       throw SQLError(.duplicateColumn, "a column appears twice in a constraint")
     }
     var index = IndexDescriptor(
-      oid: 0, name: "", columns: keys, isUnique: syntax.isUnique, nullsAreDistinct: syntax.nullsAreDistinct,
+      oid: 0, name: "", columns: keys, isUnique: syntax.isUnique && syntax.conflicts == nil, nullsAreDistinct: syntax.nullsAreDistinct,
       method: syntax.method,
       included: try syntax.included.map { table.columns[try table.position(of: $0)].id },
       predicate: try syntax.predicate.map {
         try binder.stored(.all(binder.bindCondition($0, in: scope, clause: .index, construct: "WHERE")))
       })
+    index.conflicts = syntax.conflicts
+    if index.conflicts != nil { try editor.session.require(.second, for: "an exclusion constraint or a deferrable key") }
     index.hints = try HintEditor(editor).hints(of: syntax)
     try Self.check(binder.rule(for: index, of: table, columns: ids))
-    if syntax.method == .gist || syntax.method == .gin && keys.count > 1 {
-      try editor.session.require(.second, for: "a gist index, or a gin index with several columns")
+    if [IndexMethod.gist, .spgist, .brin].contains(syntax.method) || syntax.method == .gin && keys.count > 1 {
+      try editor.session.require(.second, for: "a gist, spgist or brin index, or a gin index with several columns")
     }
+    try CollationEditor.assignCollators(to: &index, keys: binder.rule(for: index, of: table, columns: ids).keys, binder)
     try editor.depend(on: index.usedObjects)
     let parts = syntax.columns.map { $0.value.columnName?.name ?? "expr" } + syntax.included.map(\.name)
     (index.name, index.oid) = (
@@ -87,12 +97,14 @@ struct IndexEditor {
     if let name {
       let named = try OperatorClass.named(name, method)
       guard catalog.schema(providedBy: named.provider) != nil else {
-        throw SQLError(
-          .undefinedObject, "operator class \"\(name)\" does not exist for access method \"\(method.rawValue)\"",
-          hint: "Install the extension \(named.provider?.rawValue ?? "").")
+        throw OperatorClass.missing(name, method, hint: "Install the extension \(named.provider?.rawValue ?? "").")
       }
+      try named.check(accepts: type)
+      if !named.isDefault, named.oid >= 11_000 { try editor.session.require(.second, for: "the operator class \(name)") }
       column.operatorClass = named.storedName
-      if !named.isDefault { column.extensionOID = named.provider?.oid }
+      if !named.isDefault || named.provider == .btreeGist { column.extensionOID = named.provider?.oid }
+    } else if method == .gist, OperatorClass.standard(for: type, method)?.provider == .btreeGist {
+      column.extensionOID = catalog.addOn(BuiltInExtension.btreeGist.oid)?.oid
     } else if method == .gin, TermScheme(column, of: type, in: method) == nil {
       column.extensionOID = catalog.addOn(BuiltInExtension.btreeGin.oid)?.oid
     }
@@ -110,41 +122,90 @@ struct IndexEditor {
     guard (rule.keys + rule.predicate).allSatisfy(\.isImmutable) else {
       throw SQLError(.invalidObjectDefinition, "functions in index expression must be marked IMMUTABLE")
     }
-    guard
-      index.method == .btree
-        || (index.columns.count == 1 || index.method.isInverted) && !index.isUnique && index.included.isEmpty
-          && !index.columns.contains(where: { $0.isDescending || $0.nullsFirst })
-    else { throw SQLError.unsupported("a \(method) index that is unique, is ordered or has several columns") }
+    let isOrdered = index.columns.contains { $0.isDescending || $0.nullsFirst }
+    let features: [(name: String, isLacking: Bool)] = [
+      ("unique indexes", index.isUnique && index.method != .btree),
+      ("included columns", !index.included.isEmpty && !index.method.allowsInclude),
+      ("multicolumn indexes", index.columns.count > 1 && !index.method.allowsSeveralColumns),
+      ("exclusion constraints", index.isExclusion && !index.method.allowsExclusion),
+      ("ASC, DESC or NULLS options", isOrdered && index.method != .btree),
+    ]
+    for feature in features where feature.isLacking {
+      throw SQLError(.featureNotSupported, "access method \"\(method)\" does not support \(feature.name)")
+    }
     for (key, column) in zip(rule.keys, index.columns) {
       guard key.type != .record else {
         throw SQLError(.invalidTableDefinition, "an index expression cannot have the pseudo-type record")
       }
       let scheme = TermScheme(column, of: key.type, in: index.method)
-      if index.method == .gist, scheme == nil {
-        throw SQLError.unsupported("a gist index on type \(key.type.displayName)")
-      }
-      guard index.method.isInverted ? scheme != nil : key.type.isComparable && key.type.isStorable
-      else {
-        throw SQLError(
-          .undefinedObject,
-          "data type \(key.type.displayName) has no default operator class for access method \"\(method)\"")
-      }
-      if let name = column.operatorClass, try !OperatorClass.named(name, index.method).accepts(key.type) {
-        throw SQLError(
-          .datatypeMismatch, "operator class \"\(name)\" does not accept data type \(key.type.displayName)")
+      if index.method == .gist, key.type == .tsquery { throw SQLError.unsupported("a gist index on type tsquery") }
+      let named = try column.operatorClass.map { try OperatorClass.named($0, index.method) }
+      try named?.check(accepts: key.type)
+      let hasClass = index.method == .gin || named ?? OperatorClass.standard(for: key.type, index.method) != nil
+      guard hasClass || index.method == .btree || index.method == .hash,
+        index.method.isInverted ? scheme != nil : key.type.isComparable && key.type.isStorable
+      else { throw OperatorClass.missingDefault(for: key.type, index.method) }
+    }
+    for (position, symbol) in (index.conflicts?.operators ?? []).enumerated() {
+      try check(operator: symbol, on: rule.keys[position].type, index.columns[position], index.method)
+    }
+  }
+
+  /// Throws unless an exclusion constraint can use the operator. It must be commutative, and belong to the column's operator class.
+  private static func check(operator symbol: String, on type: SQLType, _ column: IndexDescriptor.Column, _ method: IndexMethod)
+    throws
+  {
+    var allowed = ["="]
+    if method.isInverted {
+      switch TermScheme(column, of: type, in: method) {
+      case .extent?: allowed += ["&&", "-|-"]
+      case .scalar? where column.extensionOID != nil: allowed += ["<>"]
+      case .scalar?: allowed += type.indexedType == .inet ? ["<>", "&&"] : []
+      default: throw SQLError.unsupported("an exclusion constraint with this operator class")
       }
     }
+    guard !allowed.contains(symbol) else { return }
+    let text = "\(type.displayName) \(symbol) \(type.displayName)"
+    guard type.builtInOperator(symbol) != nil else { throw SQLError(.undefinedFunction, "operator does not exist: \(text)") }
+    throw SQLError(
+      .wrongObjectType, "operator \(text) cannot be used in this exclusion constraint",
+      hint: "Access method \"\(method.rawValue)\" supports \(allowed.joined(separator: ", ")) for this column.")
   }
 
   func add(_ definition: IndexDescriptor, to table: inout TableDescriptor, fills: Bool) throws {
     var index = definition
+    try index.refreshCollators()
     index.storage = try editor.createStorage(for: index.name, in: table.oid)
     table.indexes.append(index)
     if fills { try TableRebuilder(editor.session).fill(index, of: table) }
   }
 
+  /// Returns the permanent tables that REINDEX of a schema or of the current database rebuilds.
+  func indexedTables(in container: String, isDatabase: Bool) throws -> [Syntax.Name] {
+    let catalog = editor.names.catalog
+    let database = editor.transaction.database
+    var schemas = catalog.stored.schemas
+    if isDatabase {
+      guard container == database.name else { throw SQLError.unsupported("REINDEX of another database") }
+      try editor.session.access.requireOwnership(of: Securable(database))
+    } else {
+      guard let schema = catalog.schema(named: container) else {
+        throw SQLError(.invalidSchemaName, "schema \"\(container)\" does not exist")
+      }
+      try editor.session.access.requireOwnership(of: editor.session.securable(schema))
+      guard !schema.oid.isTemporary else { throw SQLError.unsupported("REINDEX of the temporary schema") }
+      schemas = [schema]
+    }
+    return schemas.flatMap { catalog.relations(in: $0.oid) }.compactMap { (relation: Relation) -> Syntax.Name? in
+      guard case .table(let table) = relation, table.native == nil, !table.isPartitioned, !table.oid.isTemporary else {
+        return nil
+      }
+      return editor.qualifiedName(relation)
+    }
+  }
+
   /// Locks the table of REINDEX. A primary key has no entries besides the rows, so only secondary indexes are returned.
-  func lockIndexes(of object: Syntax.Object) throws -> (table: OID, indexes: [IndexDescriptor]) {
+  private func lockIndexes(of object: Syntax.Object) throws -> (table: OID, indexes: [IndexDescriptor]) {
     if case .system? = try editor.names.find(object.name) { throw SQLError.unsupported("REINDEX of a system table") }
     switch (try editor.lockRelation(object.name), object.kind) {
     case (.table(let table)?, .table): return (table.oid, table.indexes.filter(\.isValid))
@@ -154,15 +215,34 @@ struct IndexEditor {
     }
   }
 
+  /// Like `lockIndexes`, followed by the partitions of the table or the index.
+  func lockIndexesWithPartitions(of object: Syntax.Object) throws -> [(table: OID, indexes: [IndexDescriptor])] {
+    let named = try lockIndexes(of: object)
+    var found = [named]
+    for partition in try editor.lockDescendants(of: named.table) {
+      let attached = named.indexes.compactMap { editor.names.catalog.stored.index(of: partition, inheriting: $0.oid) }
+      let indexes: [IndexDescriptor] = object.kind == .index ? attached : partition.indexes
+      found.append((partition.oid, indexes.filter { $0.isValid && $0.storage != nil }))
+    }
+    return found
+  }
+
   func rebuild(_ object: Syntax.Object) throws {
-    let (table, indexes) = try lockIndexes(of: object)
-    for index in indexes { try rebuild(index.oid, of: table) }
+    for (table, indexes) in try lockIndexesWithPartitions(of: object) {
+      // The rows are stored by their primary key, so another version of its collator moves them.
+      if var key = editor.names.catalog.table(table)?.primaryKey, try key.refreshCollators() {
+        try editor.updateTable(table) { try TableEditor(editor).rewrite($0, as: &$0) }
+      } else {
+        for index in indexes { try rebuild(index.oid, of: table) }
+      }
+    }
   }
 
   func rebuild(_ oid: OID, of table: OID) throws {
     try editor.updateTable(table) { table in
       guard let position = table.indexes.firstIndex(where: { $0.oid == oid }) else { return }
       try editor.releaseStorage(table.indexes[position].storage)
+      try table.indexes[position].refreshCollators()
       table.indexes[position].storage = try editor.createStorage(for: table.indexes[position].name, in: table.oid)
       try TableRebuilder(editor.session).fill(table.indexes[position], of: table)
     }

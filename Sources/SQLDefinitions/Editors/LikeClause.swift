@@ -1,5 +1,4 @@
 import FSSQLCatalog
-import FSSQLPlanner
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
@@ -61,22 +60,18 @@ struct LikeClause {
 
   private func comment(_ text: String?) -> String? { syntax.includes(.comments) ? text : nil }
 
-  private func copy(_ original: StoredExpression, to table: TableDescriptor) throws -> StoredExpression {
-    try editor.depend(on: original.objects)
-    guard !original.columns.isEmpty else { return original }
-    return try Binder(editor.session.statement, names: editor.names).copy(
-      original, of: source, to: table, positions: positions)
+  private func copier(to table: TableDescriptor) -> DefinitionCopier {
+    DefinitionCopier(from: source, to: table, positions: Array(positions), editor)
   }
 
   /// Adds defaults, generation expressions and identities. A `serial` column shares its sequence, and an identity gets a new one.
   func addDefaults(to table: inout TableDescriptor) throws {
+    let copier = self.copier(to: table)
+    if syntax.includes(.generated) { try copier.addGenerationExpressions(to: &table) }
     for (position, column) in zip(positions, source.columns) {
-      if let generation = column.generation, syntax.includes(.generated) {
-        table.columns[position].generation = try copy(generation, to: table)
-      }
       guard let value = column.defaultValue else { continue }
       if column.identity == nil {
-        if syntax.includes(.defaults) { table.columns[position].defaultValue = try copy(value, to: table) }
+        if syntax.includes(.defaults) { table.columns[position].defaultValue = try copier.copy(value) }
       } else if syntax.includes(.identity), let oid = value.objects.first,
         case .sequence(let sequence)? = editor.names.catalog.relation(oid)
       {
@@ -96,52 +91,17 @@ struct LikeClause {
 
   /// Adds checks and indexes. Foreign keys and triggers are never copied.
   func addConstraints(to oid: OID) throws {
+    let copier = self.copier(to: try editor.lockTable(oid))
     for var check in source.checks where syntax.includes(.constraints) {
-      try editor.updateTable(oid) { table in
-        guard !table.constraintNames.contains(check.name) else { throw ConstraintEditor.exists(check.name, in: table) }
-        check.oid = try editor.allocateOID(in: table.oid)
-        check.expression = try copy(check.expression, to: table)
-        check.isValidated = true
-        check.comment = comment(check.comment)
-        table.checks.append(check)
-        table.sortChecks()
-      }
+      check.isValidated = true
+      check.comment = comment(check.comment)
+      try editor.updateTable(oid) { try copier.add(check, to: &$0) }
     }
-    for index in source.allIndexes where syntax.includes(.indexes) {
-      try editor.updateTable(oid) { try add(index, to: &$0) }
+    for original in source.allIndexes where syntax.includes(.indexes) {
+      var index = try copier.copy(original)
+      index.comment = comment(original.comment)
+      index.constraintComment = comment(original.constraintComment)
+      try editor.updateTable(oid) { try copier.add(index, to: &$0, isEmpty: true) }
     }
-  }
-
-  private func add(_ original: IndexDescriptor, to table: inout TableDescriptor) throws {
-    let target = table
-    func id(_ old: UInt16) -> UInt16 { target.columns[positions.lowerBound + source.position(ofColumn: old)].id }
-    let isPrimary = original.storage == nil
-    var index = original
-    var parts: [String] = []
-    for (position, key) in original.columns.enumerated() {
-      if let expression = key.expression {
-        index.columns[position].expression = try copy(expression, to: target)
-        let text = try DefinitionPrinter(editor.session.statement, names: editor.names).display(expression, in: source)
-        parts.append(try Parser.expression(text: text).columnName?.name ?? "expr")
-      } else {
-        index.columns[position].id = id(key.id)
-        parts.append(source.column(key.id).name)
-      }
-    }
-    parts += original.included.map { source.column($0).name }
-    index.included = original.included.map(id)
-    index.predicate = try original.predicate.map { try copy($0, to: target) }
-    let label: String = isPrimary ? "pkey" : original.constraint == nil ? "idx" : "key"
-    index.name = try editor.claimName(nil, of: target, isPrimary ? [] : parts, label)
-    index.oid = try editor.allocateOID(in: table.oid)
-    if original.constraint != nil { index.constraint = try editor.allocateOID(in: table.oid) }
-    index.isValid = true
-    StorageHints.set(.clustered, to: nil, in: &index.hints)
-    StorageHints.set(.replicaIdentity, to: nil, in: &index.hints)
-    index.comment = comment(original.comment)
-    index.constraintComment = comment(original.constraintComment)
-    guard isPrimary else { return try IndexEditor(editor).add(index, to: &table, fills: false) }
-    try ConstraintEditor.checkHasNoPrimaryKey(table, at: syntax.source.location)
-    table.setPrimaryKey(index)
   }
 }

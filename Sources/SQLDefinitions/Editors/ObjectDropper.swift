@@ -22,6 +22,7 @@ struct ObjectDropper {
   func drop(_ kind: Syntax.ObjectKind, _ list: [Syntax.Name], ifExists: Bool) throws {
     var oids: [OID] = []
     for name in list {
+      if kind == .table { try PartitionEditor(editor).lockAncestors(of: name, for: .drop) }
       if kind == .schema {
         try editor.lockSchema(name.name, ifExists: ifExists).map(dropSchema)
       } else if kind.isType {
@@ -72,7 +73,17 @@ struct ObjectDropper {
       let oid = oids[position]
       try editor.lock([.object(oid)])
       oids += catalog.sequences(ownedBy: oid).map(\.oid).filter { dropped.insert($0).inserted }
+      oids += catalog.stored.partitions(of: oid).map { $0.oid }.filter { dropped.insert($0).inserted }
+      for table in catalog.tables(using: oid) where table.isPartitioned(using: oid) && dropped.insert(table.oid).inserted {
+        try cascade(to: describe(table.oid), from: describe(oid))
+        oids.append(table.oid)
+      }
       oids += catalog.members(ofExtension: oid).filter { dropped.insert($0).inserted }
+      oids += catalog.parts(ofType: oid).filter { dropped.insert($0).inserted }
+      if let whole = catalog.owningType(of: oid), dropped.insert(whole).inserted {
+        try cascade(to: describe(whole), from: describe(oid))
+        oids.append(whole)
+      }
       let addOns: [OID?] = catalog.addOns(using: oid).map { $0.oid } + [catalog.owningExtension(of: oid)]
       for case let addOn? in addOns where dropped.insert(addOn).inserted {
         try cascade(to: describe(addOn), from: describe(oid))
@@ -81,6 +92,10 @@ struct ObjectDropper {
       for view in catalog.views(using: oid) where dropped.insert(view.oid).inserted {
         try cascade(to: describe(view.oid), from: describe(oid))
         oids.append(view.oid)
+      }
+      for table in catalog.tables(using: oid) where table.ofType == oid && dropped.insert(table.oid).inserted {
+        try cascade(to: describe(table.oid), from: describe(oid))
+        oids.append(table.oid)
       }
       for routine in catalog.routines(using: oid) where dropped.insert(routine.oid).inserted {
         try cascade(to: describe(routine.oid), from: describe(oid))
@@ -92,6 +107,7 @@ struct ObjectDropper {
       }
       position += 1
     }
+    for oid in oids { try removeFromParent(oid, outside: dropped) }
     for oid in oids { try removeUses(of: oid, outside: dropped) }
     for oid in oids {
       try catalog.relation(oid).map { try ObjectAccess(editor.session).dropped(editor.session.securable($0)) }
@@ -103,7 +119,7 @@ struct ObjectDropper {
       case .table(let table)? where table.native != nil:
         editor.transaction.droppedNative.append(table.name)
       case .table(let table)?:
-        for key in table.foreignKeys where !dropped.contains(key.parent) {
+        for key in table.foreignKeys where !dropped.contains(key.parent) && key.inheritedFrom == nil {
           try editor.updateTable(key.parent) { $0.referencedBy.removeAll { $0 == oid } }
         }
         try editor.retireStorage(of: table)
@@ -120,6 +136,16 @@ struct ObjectDropper {
     try editor.refresh()
   }
 
+  /// A foreign key to a partitioned table depends on each partition, so that no referenced row disappears unnoticed.
+  private func removeFromParent(_ oid: OID, outside dropped: Set<OID>) throws {
+    guard let table = catalog.table(oid), let link = table.partitionOf, !dropped.contains(link.parent) else { return }
+    try PartitionEditor(editor).prepareDrop(of: link)
+    for (child, key) in catalog.stored.ancestors(of: table).flatMap({ catalog.references(to: $0) }) where !dropped.contains(child.oid) {
+      try cascade(to: "constraint \(key.name) on table \(child.name)", from: describe(oid))
+      try dropForeignKey(key.oid, of: child.oid)
+    }
+  }
+
   /// Removes the parts of other tables that use an object.
   private func removeUses(of oid: OID, outside dropped: Set<OID>) throws {
     let object = describe(oid)
@@ -129,6 +155,10 @@ struct ObjectDropper {
     if let relation = catalog.relation(oid) {
       try editor.transaction.triggers.checkHasNoEvents(relation, command: "DROP")
     }
+    for view in catalog.views(withDefaultsUsing: oid) where !dropped.contains(view.oid) {
+      try ViewEditor(editor).removeDefaults(using: oid, of: view.oid) { try cascade(to: $0, from: object) }
+    }
+    try RowPolicyEditor(editor).dropPolicies(using: oid, outside: dropped) { try cascade(to: $0, from: object) }
     for relation in catalog.relations(withTriggersUsing: oid) where !dropped.contains(relation.identity.oid) {
       try TriggerEditor(editor).removeTriggers(of: relation.identity.oid) { trigger in
         guard trigger.usedObjects.contains(oid) else { return false }
@@ -139,12 +169,12 @@ struct ObjectDropper {
       }
     }
     for table in catalog.tables(using: oid) where !dropped.contains(table.oid) {
-      for key in table.foreignKeys where key.parent == oid {
+      for key in table.foreignKeys where key.parent == oid && key.inheritedFrom == nil {
         try cascade(to: "constraint \(key.name) on table \(table.name)", from: object)
         try dropForeignKey(key.oid, of: table.oid)
       }
       for column in table.columns
-      where column.generation?.objects.contains(oid) == true || column.type.dependency == oid {
+      where column.generation?.objects.contains(oid) == true || column.typeAndCollation.contains(oid) {
         try cascade(to: "column \(column.name) of table \(table.name)", from: object)
         try dropColumn(column.name, of: table.oid, ifExists: true)
       }
@@ -207,6 +237,7 @@ struct ObjectDropper {
         SQLError(.undefinedColumn, "column \"\(name)\" of relation \"\(table.name)\" does not exist"), if: ifExists)
     }
     try dropDependents(ofColumn: name, of: oid)
+    try ObjectAccess(editor.session).dropped(column: id, of: editor.session.securable(.table(table)))
     try editor.updateTable(oid) { $0.columns.removeAll { $0.id == id } }
     try editor.refresh()
     try remove(catalog.sequences(ownedBy: oid).filter { $0.column?.column == id }.map(\.oid))
@@ -216,6 +247,7 @@ struct ObjectDropper {
   func dropDependents(ofColumn name: String, of oid: OID) throws {
     var table = try editor.lockTable(oid)
     let id = table.columns[try table.position(of: Syntax.Name(name: name))].id
+    try table.checkIsOutsidePartitionKey(name)
     try editor.transaction.triggers.checkHasNoEvents(.table(table), command: "ALTER TABLE")
     for column in table.columns where column.generation?.columns.contains(id) == true {
       try cascade(to: "column \(column.name) of table \(table.name)", from: "column \(name) of table \(table.name)")
@@ -227,6 +259,9 @@ struct ObjectDropper {
       guard trigger.usedColumns.contains(id) else { return false }
       try cascade(to: "trigger \(trigger.name) on table \(table.name)", from: "column \(name) of table \(table.name)")
       return true
+    }
+    try RowPolicyEditor(editor).dropPolicies(using: oid, column: id) {
+      try cascade(to: $0, from: "column \(name) of table \(table.name)")
     }
     let views = catalog.views(using: oid).filter { $0.uses(column: id, of: oid) }.map(\.oid)
     for view in views { try cascade(to: describe(view), from: "column \(name) of table \(table.name)") }
@@ -260,6 +295,9 @@ struct ObjectDropper {
   }
 
   private func dropIndex(_ index: IndexDescriptor, of table: TableDescriptor) throws {
+    if let parent = index.inheritedFrom {
+      throw SQLError(.dependentObjectsStillExist, "cannot drop index \(index.name) because \(describe(parent)) requires it")
+    }
     guard index.constraint == nil else {
       throw SQLError(
         .dependentObjectsStillExist,
@@ -273,6 +311,12 @@ struct ObjectDropper {
     for (child, key) in catalog.references(to: try editor.lockTable(oid)) where key.parentIndex == index.oid {
       try cascade(to: "constraint \(key.name) on table \(child.name)", from: object)
       try dropForeignKey(key.oid, of: child.oid)
+    }
+    if let key = index.constraint { try RowPolicyEditor(editor).dropPolicies(using: key) { try cascade(to: $0, from: object) } }
+    for partition in catalog.stored.partitions(of: oid) {
+      for attached in partition.allIndexes where attached.inheritedFrom == index.oid {
+        try removeIndex(attached, of: partition.oid, as: object)
+      }
     }
     let views = index.constraint.map { catalog.views(using: $0).map(\.oid) } ?? []
     for view in views { try cascade(to: describe(view), from: object) }
@@ -293,7 +337,8 @@ struct ObjectDropper {
     guard let position = table.foreignKeys.firstIndex(where: { $0.oid == key }) else { return }
     let parent = table.foreignKeys.remove(at: position).parent
     try editor.save(.table(table))
-    guard !table.foreignKeys.contains(where: { $0.parent == parent }) else { return }
+    try PartitionInheritance(editor).updateCopies(ofKey: key, below: oid) { $0 = nil }
+    guard !table.foreignKeys.contains(where: { $0.parent == parent && $0.inheritedFrom == nil }) else { return }
     try editor.updateTable(parent) { $0.referencedBy.removeAll { $0 == oid } }
   }
 }

@@ -25,8 +25,14 @@ struct ObjectEditor {
       switch kind {
       case .schema: _ = try editor.claimSchema(name)
       case nil:
+        if case .table(let table)? = try editor.names.find(object.name), table.isPartitioned || table.partitionOf != nil {
+          try PartitionRecursion(of: table.oid, isOnly: object.name.isOnly, editor).rename(object.part, to: name)
+        }
         if case .column = object.part, try editor.names.find(object.name)?.kind == .table {
           try ColumnEditor.checkName(name)
+        }
+        if case .column = object.part, case .table(let table)? = try editor.names.find(object.name) {
+          try TypedTables.checkColumnsCanChange(table)
         }
         guard name != label.name else {
           let state: SQLState = if case .column = object.part { .duplicateColumn } else { .duplicateObject }
@@ -35,6 +41,10 @@ struct ObjectEditor {
       default: try claim(name, in: label.schema, kind: kind)
       }
       label.name = name
+    }
+    guard case .column = object.part, try namesType(object), let type = try editor.names.findType(object.name)?.definition else { return }
+    try TypedTables(editor).changeTables(of: type, cascades: object.cascades) {
+      try rename(Syntax.Object(kind: .table, name: $0, part: object.part), to: name)
     }
   }
 
@@ -103,7 +113,7 @@ struct ObjectEditor {
   private func moveWithSequences(_ object: Syntax.Object, to name: String) throws {
     let schema = try editor.creationSchema(for: Syntax.Name(schema: name, name: object.name.name)).oid
     let table =
-      object.kind == .table
+      object.kind == .table || object.kind == .materializedView
       ? try editor.lockRelation(object.name).flatMap { editor.names.catalog.table($0.identity.oid) } : nil
     try update(object) { label, kind in
       guard kind != .index else { throw SQLError(.wrongObjectType, "cannot change schema of index \"\(label.name)\"") }
@@ -131,7 +141,7 @@ struct ObjectEditor {
       try change(&label, kind)
       if kind == .schema, label.name != name {
         for name in [name, label.name] { try editor.recordRenaming(schema: name) }
-      } else if kind == .table, label.name != name || label.schema != schema {
+      } else if kind == .table || kind == .materializedView, label.name != name || label.schema != schema {
         for (schema, name) in [(schema, name), (label.schema, label.name)] {
           try editor.recordRenaming(schema: editor.names.catalog.schema(schema)?.name ?? "", table: name)
         }
@@ -161,7 +171,7 @@ struct ObjectEditor {
       try update(object, change)
     case (.table(var table), .whole):
       (table.name, table.schema, table.owner, table.comment) = try changed(
-        table.name, table.schema, table.owner, table.comment, .table)
+        table.name, table.schema, table.owner, table.comment, relation.kind)
       try editor.save(.table(table))
     case (.view(var view), .whole):
       (view.name, view.schema, view.owner, view.comment) = try changed(

@@ -11,7 +11,11 @@ import FSTables
 /// A change first locks what it depends on, then takes a new snapshot and checks again, and finally writes descriptors. Other
 /// transactions see nothing before the commit.
 package struct SchemaEditor {
+  package typealias Arguments = (types: [SQLType], values: [Datum])
+
   let session: SessionState
+  /// Finds a prepared statement, and evaluates the arguments of EXECUTE. Returns nil unless the statement is a query.
+  package var preparedQuery: ((String, [Syntax.Expression]) throws -> (query: Syntax.Query, arguments: Arguments)?)?
   /// Applies to `lockRelation`, `lockTable` and all writes of descriptors.
   private var schemaLock = SchemaLock.exclusive
   /// Set during CREATE UNLOGGED TABLE, which stores that hint only after it has added the foreign keys.
@@ -43,8 +47,10 @@ package struct SchemaEditor {
     try begin(definition.tag)
     let tables = TableEditor(self)
     switch definition {
-    case .createTable(let name, let columns, let likes, let constraints, let ifNotExists):
-      try tables.create(name, columns, likes, constraints, ifNotExists: ifNotExists)
+    case .createTable(let name, let columns, let likes, let constraints, let partitioning, let ifNotExists):
+      try tables.create(name, columns, likes, constraints, partitioning, ifNotExists: ifNotExists)
+    case .createTypedTable(let name, let type, let columns, let constraints, let partitioning, let ifNotExists):
+      try tables.create(name, columns, [], constraints, partitioning, of: TypedTables(self).lockType(type), ifNotExists: ifNotExists)
     case .createTableAs(let name, let columns, let query, let hasData, let ifNotExists):
       if let count = try tables.create(name, columns: columns, as: query, hasData: hasData, ifNotExists: ifNotExists) {
         return CommandTag("SELECT", count: count)
@@ -52,6 +58,8 @@ package struct SchemaEditor {
     case .alterTable(let name, let changes, let ifExists):
       let lock = SchemaLock(for: changes, hasOldSnapshot: transaction.storage.isolation != .readCommitted)
       try TableEditor(locking(lock)).alter(name, changes, ifExists: ifExists)
+    case .alterPartition(let name, let parent, let change, let ifExists):
+      try PartitionEditor(self).alter(name, of: parent, change, ifExists: ifExists)
     case .createWithHints(let creation, let name, let hints):
       return try HintEditor(self).create(creation, named: name, hints)
     case .alterHints(let object, let hints):
@@ -61,18 +69,20 @@ package struct SchemaEditor {
     case .createIndex(let index, let table, _, let ifNotExists):
       _ = try IndexEditor(locking(.againstWriters)).create(index, on: table, ifNotExists: ifNotExists, fills: true)
     case .reindex(let object, _): try IndexEditor(self).rebuild(object)
+    case .reindexAll: throw SQLError(.activeTransaction, "REINDEX of a schema or a database cannot run here")
     case .createSequence(let name, let options, let ifNotExists):
       try createSequence(name, options, ifNotExists: ifNotExists)
     case .alterSequence(let name, let options, let ifExists): try alterSequence(name, options, ifExists: ifExists)
-    case .createView(let name, let columns, let text, let checkOption, let replaces):
-      try ViewEditor(self).create(name, columns: columns, text: text, checkOption, replaces: replaces)
+    case .view(let command): return try ViewEditor(self).run(command)
     case .createEnum(let name, let labels): try EnumEditor(self).create(name, labels: labels)
     case .routine(let definition): try RoutineEditor(self).run(definition)
     case .type(let definition): try TypeEditor(self).run(definition)
     case .alterEnum(let name, let change): try EnumEditor(self).alter(name, change)
     case .addOn(let definition): try AddOnEditor(self).run(definition)
-    case .createSchema(let name, let owner, let ifNotExists):
-      try createSchema(name ?? owner.name(in: session), owner: owner.name(in: session), ifNotExists: ifNotExists)
+    case .operatorOrCast(let definition): try OperatorEditor(self).run(definition)
+    case .createSchema(let name, let owner, let elements, let ifNotExists):
+      try createSchema(name ?? owner.name(in: session), owner: owner.name(in: session), elements, ifNotExists: ifNotExists)
+    case .policy(let command): try RowPolicyEditor(self).run(command)
     case .trigger(let command): try TriggerEditor(self).run(command)
     case .rename(let object, let name):
       let isIndex = try object.kind == .index && names.find(object.name)?.kind == .index
@@ -82,6 +92,9 @@ package struct SchemaEditor {
     case .comment(let object, let text):
       try ObjectEditor(locking(.besideWriters(removesStorage: false))).comment(on: object, text)
     case .drop(let kind, let names, let ifExists, let cascades, let isConcurrent):
+      if isConcurrent, case .index(_, let table)? = try self.names.find(names[0]), table.isPartitioned, !table.oid.isTemporary {
+        throw SQLError(.featureNotSupported, "cannot drop partitioned index \"\(names[0].name)\" concurrently")
+      }
       let editor = isConcurrent ? locking(.besideWriters(removesStorage: true)) : self
       try ObjectDropper(editor, cascades: cascades).drop(kind, names, ifExists: ifExists)
     case .createDatabase(let database): try createDatabase(database)
@@ -113,6 +126,8 @@ package struct SchemaEditor {
     /// Ownership of the relation or of its schema.
     case drop
     case privilege(Privileges)
+    /// REFERENCES on these columns, or on the primary key if there are none.
+    case references([Syntax.Name])
   }
 
   func require(_ right: Right, to relation: Relation) throws {
@@ -121,6 +136,11 @@ package struct SchemaEditor {
     let schema = names.catalog.schema(relation.identity.schema).map(session.securable)
     switch right {
     case .privilege(let privileges): try session.access.authorize([Requirement(object: object, privileges: privileges)])
+    case .references(let names):
+      let used = UsedColumns()
+      used.referenced = Set(relation.columns.filter { column in names.contains { $0.name == column.name } }.map { $0.id })
+      if names.isEmpty { used.referenced = Set(relation.asTable?.primaryKey?.columns.map { $0.id } ?? []) }
+      try session.access.authorize([Requirement(object: object, privileges: .references, columns: used)])
     case .drop where try session.access.allows({ schema.map($0.owns) ?? false }): break
     case .ownership, .drop: try session.access.requireOwnership(of: object)
     }
@@ -151,8 +171,14 @@ package struct SchemaEditor {
       try skip(names.missingRelation(name), if: ifExists)
       return nil
     }
-    guard case .table(let table) = relation else { throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a table") }
+    guard case .table(let table) = relation, table.materialized == nil else { throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a table") }
     return try TableConverter(self).convert(table)
+  }
+
+  /// Like `lockTable`, but also accepts a materialized view.
+  func lockIndexableTable(_ name: Syntax.Name) throws -> TableDescriptor? {
+    if case .table(let table)? = try lockRelation(name), table.materialized != nil { return table }
+    return try lockTable(name)
   }
 
   /// Locks a table and returns its current descriptor. Throws 40001 if it has been dropped in the meantime.
@@ -160,6 +186,14 @@ package struct SchemaEditor {
     try lock([.object(oid)], SessionLock(schemaLock.mode))
     guard let table = names.catalog.table(oid) else { throw SQLError.droppedConcurrently }
     return table
+  }
+
+  /// Locks the partitions of a locked table on all levels, and returns their current descriptors from the top down.
+  func lockDescendants(of oid: OID) throws -> [TableDescriptor] {
+    let keys: [CatalogKey] = names.catalog.stored.descendants(of: oid).map { .object($0.oid) }
+    guard !keys.isEmpty else { return [] }
+    try lock(keys, SessionLock(schemaLock.mode))
+    return names.catalog.stored.descendants(of: oid)
   }
 
   /// Changes the current descriptor of a table.

@@ -13,14 +13,17 @@ struct TableEditor {
   init(_ editor: SchemaEditor) { self.editor = editor }
 
   func create(
-    _ name: Syntax.Name, _ columns: [Syntax.Column], _ likes: [Syntax.Like], _ constraints: [Syntax.Constraint],
-    ifNotExists: Bool
+    _ name: Syntax.Name, _ listed: [Syntax.Column], _ likes: [Syntax.Like], _ constraints: [Syntax.Constraint],
+    _ partitioning: Syntax.Partitioning, of type: TypeDescriptor? = nil, ifNotExists: Bool
   )
     throws
   {
     guard try isNeeded(name, ifNotExists: ifNotExists) else { return }
     let columnEditor = ColumnEditor(editor)
-    var descriptors: [ColumnDescriptor] = []
+    let parent: TableDescriptor? = try partitioning.parent.map { try PartitionEditor(editor.locking(.againstWriters)).lockParent($0.name) }
+    let columns: [Syntax.Column] = parent == nil && type == nil ? listed : []
+    var descriptors: [ColumnDescriptor] = try parent.map { try PartitionClauses(editor).columns(inheritedFrom: $0, options: listed) } ?? []
+    if let type { descriptors = try TypedTables(editor).columns(of: type, options: listed) }
     var clauses: [LikeClause] = []
     // `start` rejects a table with too many columns.
     for position in 0...min(columns.count, SQLLimits.columnsMax) {
@@ -34,13 +37,16 @@ struct TableEditor {
     }
     guard let oid = try start(name, descriptors, ifNotExists: ifNotExists) else { return }
     try editor.updateTable(oid) { table in
+      table.ofType = type?.oid
       for clause in clauses { try clause.addDefaults(to: &table) }
       try columnEditor.addDefaults(of: columns, to: &table)
     }
+    try PartitionEditor(editor).define(partitioning, for: oid, parent: parent)
     for clause in clauses { try clause.addConstraints(to: oid) }
     for constraint in constraints.sorted(by: { $0.rank < $1.rank }) {
       try ConstraintEditor(editor).add(constraint, to: oid, isEmpty: true)
     }
+    if partitioning.key != nil { try PartitionRequirements.checkConstraints(of: editor.lockTable(oid)) }
   }
 
   /// Checks the right to create a table. Returns false if the name is taken and `ifNotExists` is set; the definition is then
@@ -53,7 +59,7 @@ struct TableEditor {
   }
 
   /// Returns nil if the table exists and `ifNotExists` is set.
-  private func start(_ name: Syntax.Name, _ columns: [ColumnDescriptor], ifNotExists: Bool) throws -> OID? {
+  func start(_ name: Syntax.Name, _ columns: [ColumnDescriptor], ifNotExists: Bool) throws -> OID? {
     for column in columns { try ColumnEditor.checkName(column.name) }
     try ColumnEditor(editor).check(columns)
     guard let schema = try editor.claim(name, ifNotExists: ifNotExists) else { return nil }
@@ -67,11 +73,22 @@ struct TableEditor {
   }
 
   /// Returns the number of rows, or nil if none were to be inserted.
-  func create(_ name: Syntax.Name, columns: [String], as query: Syntax.Query, hasData: Bool, ifNotExists: Bool) throws
+  func create(_ name: Syntax.Name, columns: [String], as source: Syntax.TableSource, hasData: Bool, ifNotExists: Bool) throws
     -> Int?
   {
-    let binder = Binder(editor.session.statement, names: editor.names)
-    editor.session.nested.addNames(to: binder)
+    let query: Syntax.Query
+    var arguments: SchemaEditor.Arguments?
+    switch source {
+    case .query(let given): query = given
+    case .execute(let statement, let expressions):
+      guard let prepared = try editor.preparedQuery?(statement, expressions) else {
+        throw SQLError(.wrongObjectType, "prepared statement \"\(statement)\" is not a SELECT")
+      }
+      query = prepared.query
+      arguments = prepared.arguments
+    }
+    let binder = Binder(editor.session.statement, names: editor.names, parameterTypes: arguments?.types)
+    if arguments == nil { editor.session.nested.addNames(to: binder) }
     let result = try binder.bind(.query(query)).result ?? []
     guard try isNeeded(name, ifNotExists: ifNotExists),
       let oid = try start(name, result.descriptors(named: columns), ifNotExists: ifNotExists), hasData
@@ -80,30 +97,36 @@ struct TableEditor {
     }
     let target = editor.qualifiedName(.table(try editor.lockTable(oid)))
     let insert = Syntax.Modification(table: target, action: .insert(columns: [], query, nil, nil), returning: [])
-    return try run(insert, newTable: oid)
+    return try run(insert, newTable: oid, arguments: arguments)
   }
 
-  private func run(_ modification: Syntax.Modification, newTable: OID? = nil) throws -> Int {
+  private func run(_ modification: Syntax.Modification, newTable: OID? = nil, arguments: SchemaEditor.Arguments? = nil) throws -> Int {
     var names = editor.names
     names.unlisted = newTable
-    let binder = Binder(editor.session.statement, names: names)
-    editor.session.nested.addNames(to: binder)
+    let binder = Binder(editor.session.statement, names: names, parameterTypes: arguments?.types)
+    if arguments == nil { editor.session.nested.addNames(to: binder) }
     let plan = try Optimizer.optimize(binder.bind(.modification(modification)), editor.session.statement)
     // The caller has checked the right to the table that is changed, whose requirement is the last.
     try editor.session.access.authorize(plan.requirements.dropLast())
     try editor.transaction.prepare(for: plan)
-    return try Execution(plan, parameters: editor.session.nested.parameters(of: plan), editor.session.statement).count
+    return try Execution(plan, parameters: arguments?.values ?? editor.session.nested.parameters(of: plan), editor.session.statement).count
   }
 
   func alter(_ name: Syntax.Name, _ changes: [Syntax.TableChange], ifExists: Bool) throws {
-    if case .view? = try editor.names.find(name), changes.allSatisfy(\.changesDefault) {
-      throw SQLError.unsupported("a default for a column of a view")
+    if case .view? = try editor.names.find(name) {
+      return try ViewEditor(editor).alter(Syntax.Object(kind: .view, name: name, ifExists: ifExists), changes)
     }
     guard let table = try editor.lockTable(name, ifExists: ifExists) else { return }
     try editor.transaction.triggers.checkHasNoEvents(.table(table), command: "ALTER TABLE")
     let oid = table.oid
     let columns = ColumnEditor(editor)
     let constraints = ConstraintEditor(editor)
+    let recursion = try PartitionRecursion(of: oid, isOnly: name.isOnly, editor)
+    func add(_ constraint: Syntax.Constraint) throws {
+      try PartitionInheritance(editor).propagatingNewParts(of: oid, isOnly: name.isOnly) {
+        try constraints.add(constraint, to: oid, isEmpty: false)
+      }
+    }
     var types = changes.compactMap { change -> (column: String, change: Syntax.TypeChange)? in
       if case .alterColumn(let name, .setType(let type)) = change { (name, type) } else { nil }
     }
@@ -117,30 +140,35 @@ struct TableEditor {
     }
     var postponedDrops: [(column: String, ifExists: Bool, cascades: Bool)] = []
     for change in changes.sorted(by: { $0.pass < $1.pass }) {
+      try TypedTables.check(change, of: table)
+      let targets = try recursion.targets(of: change)
       switch change {
+      case .setRowType(let type): try TypedTables(editor).setType(type, of: oid)
       case .dropColumn(let name, let ifExists, let cascades) where stillRead.contains(name):
-        try ObjectDropper(editor, cascades: cascades).dropDependents(ofColumn: name, of: oid)
+        for oid in targets { try ObjectDropper(editor, cascades: cascades).dropDependents(ofColumn: name, of: oid) }
         postponedDrops.append((name, ifExists, cascades))
       case .alterColumn(_, .setType):
-        if !types.isEmpty { try columns.setTypes(exchange(&types, with: []), of: oid) }
+        for oid in targets where !types.isEmpty { try columns.setTypes(types, of: oid) }
+        types = []
         for drop in exchange(&postponedDrops, with: []) {
-          try ObjectDropper(editor, cascades: drop.cascades).dropColumn(drop.column, of: oid, ifExists: drop.ifExists)
+          for oid in targets { try ObjectDropper(editor, cascades: drop.cascades).dropColumn(drop.column, of: oid, ifExists: drop.ifExists) }
         }
       case .addColumn:
         guard !additions.isEmpty else { continue }
         for constraint in try columns.add(exchange(&additions, with: []), to: oid).sorted(by: { $0.rank < $1.rank }) {
-          try constraints.add(constraint, to: oid, isEmpty: false)
+          try add(constraint)
         }
       case .dropColumn(let name, let ifExists, let cascades):
-        try ObjectDropper(editor, cascades: cascades).dropColumn(name, of: oid, ifExists: ifExists)
-      case .alterColumn(let name, let change): try columns.alter(name, of: oid, change)
-      case .addConstraint(let constraint): try constraints.add(constraint, to: oid, isEmpty: false)
+        for oid in targets { try ObjectDropper(editor, cascades: cascades).dropColumn(name, of: oid, ifExists: ifExists) }
+      case .alterColumn(let name, let change): for oid in targets { try columns.alter(name, of: oid, change) }
+      case .addConstraint(let constraint): try add(constraint)
       case .addIndexConstraint(let constraint): try IndexPromotion(constraint, editor).run(on: oid)
       case .dropConstraint(let name, let ifExists, let cascades):
-        try ObjectDropper(editor, cascades: cascades).dropConstraint(name, of: oid, ifExists: ifExists)
-      case .setTriggerMode(let selection, let mode): try TriggerEditor(editor).setMode(mode, of: selection, on: oid)
+        for oid in targets { try ObjectDropper(editor, cascades: cascades).dropConstraint(name, of: oid, ifExists: ifExists) }
+      case .rowSecurity(let change): try RowPolicyEditor(editor).apply(change, to: oid)
+      case .setTriggerMode(let selection, let mode): try TriggerEditor(editor).setMode(mode, of: selection, on: oid, isOnly: name.isOnly)
       case .hint(let hint): try HintEditor(editor).alter(Syntax.Object(kind: .table, name: name), [hint])
-      case .validateConstraint(let name): try constraints.validate(name, of: oid)
+      case .validateConstraint(let name): for oid in targets { try constraints.validate(name, of: oid) }
       case .alterConstraint(let name, let isDeferrable, let isDeferred):
         try constraints.setTiming(of: name, in: oid, isDeferrable: isDeferrable, isInitiallyDeferred: isDeferred)
       }
@@ -155,6 +183,9 @@ struct TableEditor {
       }
       if let error = editor.names.missingSchema(of: name) { throw error }
       let table = try editor.names.table(name)
+      guard !table.isPartitioned || !name.isOnly else {
+        throw SQLError(.wrongObjectType, "cannot truncate only a partitioned table", hint: "Omit ONLY.")
+      }
       if table.native == nil {
         oids.append(table.oid)
       } else {
@@ -164,7 +195,9 @@ struct TableEditor {
     var position = 0
     while position < oids.count {
       let table = try editor.lockTable(oids[position])
-      for child in table.referencedBy.compactMap(editor.names.catalog.table(_:)) where !oids.contains(child.oid) {
+      for partition in try editor.lockDescendants(of: table.oid) where !oids.contains(partition.oid) { oids.append(partition.oid) }
+      let referencing: [OID] = ([table] + editor.names.catalog.stored.ancestors(of: table)).flatMap { $0.referencedBy }
+      for child in referencing.compactMap(editor.names.catalog.table(_:)) where !oids.contains(child.oid) {
         guard cascades else {
           throw SQLError(
             .featureNotSupported, "cannot truncate a table referenced in a foreign key constraint",
@@ -192,11 +225,13 @@ struct TableEditor {
   }
 
   /// Gives a table and its indexes new, empty stored tables.
-  private func replaceStorage(of table: inout TableDescriptor, retiring old: TableDescriptor) throws {
+  func replaceStorage(of table: inout TableDescriptor, retiring old: TableDescriptor) throws {
     try editor.retireStorage(of: old, isReplaced: true)
     table.storage = try editor.createStorage(for: table.name, in: table.oid)
     for position in table.columns.indices { table.columns[position].missingValue = nil }
+    try table.primaryKey?.refreshCollators()
     for position in table.indexes.indices {
+      try table.indexes[position].refreshCollators()
       table.indexes[position].storage = try editor.createStorage(for: table.indexes[position].name, in: table.oid)
     }
   }
@@ -223,8 +258,6 @@ extension Syntax.Constraint {
 }
 
 extension Syntax.TableChange {
-  fileprivate var changesDefault: Bool { if case .alterColumn(_, .setDefault) = self { true } else { false } }
-
   /// As in PostgreSQL, one statement first drops, then changes types, then adds columns, then promotes indexes, and finally does the rest.
   fileprivate var pass: Int {
     switch self {

@@ -65,6 +65,12 @@ package struct TableLocker {
     }
     try SchemaEditor(session).lock(
       relations.map { .object($0.identity.oid) }, SessionLock(mode.descriptorLock, waits: waits))
+    // The partitions are looked up only now, and need no privileges of their own.
+    let excluded: [OID] = zip(names, named).filter { $0.0.isOnly }.map { $0.1.identity.oid }
+    for case .table(let table) in relations where table.isPartitioned && !excluded.contains(table.oid) {
+      let keys: [CatalogKey] = session.transaction.stored.descendants(of: table.oid).map { .object($0.oid) }
+      if !keys.isEmpty { try SchemaEditor(session).lock(keys, SessionLock(mode.descriptorLock, waits: waits)) }
+    }
   }
 
   /// Whether a name means a table of the SQL catalog, whichever tables the row API has just created or dropped.
@@ -82,11 +88,11 @@ package struct TableLocker {
       defer { position += 1 }
       guard case .view(let view) = relations[position] else { continue }
       for reference in session.transaction.catalog.rebound(view).references where reference.columns != nil {
-        guard let relation = session.transaction.catalog.relation(reference.oid), relation.kind != .sequence else {
+        guard let relation = session.transaction.catalog.relation(reference.oid), relation.kind == .table || relation.kind == .view else {
           continue
         }
         let object = session.securable(relation)
-        let owner = Principal(view.owner, in: try session.access.currentPolicy())
+        let owner = Principal(view.isSecurityInvoker ? session.user : view.owner, in: try session.access.currentPolicy())
         guard !owner.privileges(on: object).isDisjoint(with: mode.privileges) else {
           throw SQLError(.insufficientPrivilege, "permission denied for \(object.description)")
         }

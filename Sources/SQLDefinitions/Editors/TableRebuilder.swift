@@ -27,17 +27,28 @@ struct TableRebuilder {
 
   /// The caller has also locked the referenced table.
   func validate(_ key: ForeignKeyDescriptor, of table: TableDescriptor) throws {
-    let reference = try Reference(key, of: table, session)
-    let positions = key.columns.map(table.position(ofColumn:))
-    try TableCopier(from: table, session.statement).forEachBatch(positions: positions) { rows in
-      let keys = try rows.compactMap { try key.values(in: $0, of: table, session) }
-      // At read committed, writers may run meanwhile, and only the snapshot shows both tables at one time.
-      let storage = session.transaction.storage
-      let orphans = try reference.missingParents(among: keys) {
-        try storage.isolation == .readCommitted ? storage.get($0) : storage.getLatest($0)
-      }
-      if let missing = orphans.first {
-        throw try reference.orphaned(missing)
+    try lookUpParents(by: key, of: table) { _, missing, reference in
+      if let first = missing.first { throw try reference.orphaned(first) }
+    }
+  }
+
+  /// Visits batches of a key's values in a table or its partitions, together with those that the referenced table lacks.
+  func lookUpParents(
+    by key: ForeignKeyDescriptor, of table: TableDescriptor, visit: ([[Datum]], _ missing: [[Datum]], Reference) throws -> Void
+  ) throws {
+    for leaf in session.cachedNames.catalog.stored.leaves(of: table) {
+      var own = key
+      own.columns = try leaf.columnIDs(key.columns, of: table)
+      let reference = try Reference(own, of: leaf, session)
+      let positions = own.columns.map(leaf.position(ofColumn:))
+      try TableCopier(from: leaf, session.statement).forEachBatch(positions: positions) { rows in
+        let values = try rows.compactMap { try own.values(in: $0, of: leaf, session) }
+        // At read committed, writers may run meanwhile, and only the snapshot shows both tables at one time.
+        let storage = session.transaction.storage
+        let missing = try reference.missingParents(among: values) {
+          try storage.isolation == .readCommitted ? storage.get($0) : storage.getLatest($0)
+        }
+        try visit(values, missing, reference)
       }
     }
   }
@@ -55,7 +66,14 @@ struct TableRebuilder {
       try TableCopier(from: table, session.statement).fillIndex(rules(for: index, of: table)) { body in
         try session.access.acting(asOwnerOf: table, body)
       }
+      try checkConflicts(in: index, of: table)
     }
+  }
+
+  private func checkConflicts(in index: IndexDescriptor, of table: TableDescriptor) throws {
+    guard index.conflicts != nil else { return }
+    let finder = try ConflictFinder(rules(for: index, of: table), session.statement)
+    try session.access.acting(asOwnerOf: table) { try finder.checkExistingRows() }
   }
 
   /// Writes the entries that some locked rows do not have yet, for a concurrent build.
@@ -113,6 +131,7 @@ struct TableRebuilder {
       try TableCopier(from: old, session.statement).copy(to: rules(for: checked), computed: computed) { body in
         try session.access.acting(asOwnerOf: new, body)
       }
+      for index in new.indexes { try checkConflicts(in: index, of: new) }
     }
   }
 

@@ -56,11 +56,15 @@ struct HintEditor {
       case (.table(var table), _):
         try apply(change, to: &table)
         try editor.save(.table(table))
+        guard case .columnProperty(_, let property, _) = change, property != .compression, !object.name.isOnly else { break }
+        for partition in try editor.lockDescendants(of: table.oid) { try editor.updateTable(partition.oid) { try apply(change, to: &$0) } }
       case (.index(let index, var table), .parameters(let list)):
         try table.updateIndex(index.oid) { try StorageParameters.index(index.method).apply(list, to: &$0.hints) }
         try editor.save(.table(table))
       case (.sequence(let sequence), .setLogged(let isLogged)): try setLogged(isLogged, ofSequence: sequence.oid)
-      case (.view, .parameters): throw SQLError.unsupported("a view with options")
+      case (.view(var view), .parameters(let list)):
+        try ViewEditor(editor).setOptions(list, of: &view)
+        try editor.locking(.exclusive).save(.view(view))
       case (.index, .columnProperty(_, .statistics, _)): throw SQLError.unsupported("SET STATISTICS for an index")
       default: throw SQLError.wrongKind(object.name, .table)
       }
@@ -69,11 +73,15 @@ struct HintEditor {
 
   private func apply(_ change: Syntax.HintChange, to table: inout TableDescriptor) throws {
     switch change {
+    case .parameters(let list) where table.isPartitioned && list.contains(where: { $0.value != nil }):
+      throw SQLError.invalidParameter("a partitioned table has no storage parameters")
+    case .cluster where table.isPartitioned:
+      throw SQLError(.featureNotSupported, "cannot mark index clustered in partitioned table")
     case .parameters(let list): try StorageParameters.table.apply(list, to: &table.hints)
     case .setLogged(let isLogged): try setLogged(isLogged, of: &table)
     case .cluster(let name):
       try mark(name, as: .clustered, in: &table) { index, _ in
-        guard index.method != .hash, index.method != .gin, index.predicate == nil else {
+        guard index.method == .btree || index.method == .gist, index.predicate == nil else {
           throw SQLError(.featureNotSupported, "cannot cluster on index \"\(index.name)\"")
         }
       }
@@ -83,7 +91,7 @@ struct HintEditor {
         guard index.isUnique, index.expressions.isEmpty, index.columns.allSatisfy({ table.column($0.id).isNotNull })
         else {
           throw SQLError(
-            index.isUnique && !index.expressions.isEmpty ? .featureNotSupported : .wrongObjectType,
+            index.isDeclaredUnique && (index.isDeferrable || !index.expressions.isEmpty) ? .featureNotSupported : .wrongObjectType,
             "index \"\(index.name)\" cannot be used as replica identity",
             detail: "It must be unique, must not be partial, and must have only columns that are NOT NULL.")
         }
@@ -150,6 +158,7 @@ struct HintEditor {
   }
 
   private func setLogged(_ isLogged: Bool, of table: inout TableDescriptor) throws {
+    try table.checkIsNotMaterialized(to: "change the logged status of")
     guard !table.oid.isTemporary else {
       throw SQLError(.invalidTableDefinition, "cannot change logged status of temporary table \"\(table.name)\"")
     }

@@ -41,6 +41,7 @@ final class BackedUpCatalog {
       try memory.resize(to: 2 * bytes)
     }
     try select(source)
+    completePartitionTrees()
   }
 
   private func add(_ key: String, _ value: [UInt8]) throws {
@@ -72,6 +73,33 @@ final class BackedUpCatalog {
     selected.insert(table, at: 0)
   }
 
+  /// A partitioned table is restored with all its partitions, also those of other schemas. A partition whose parent is not restored
+  /// becomes a table of its own, and keeps what it has inherited.
+  private func completePartitionTrees() {
+    var oids: [OID] = selected.map { $0.oid }
+    var included = Set(oids)
+    var count = 0
+    while count < oids.count {
+      count = oids.count
+      for object in objects.values {
+        guard let owner = (object as? TableDescriptor)?.partitionOf?.parent ?? object.owningTable else { continue }
+        if included.contains(owner), included.insert(object.oid).inserted { oids.append(object.oid) }
+      }
+    }
+    for oid in oids {
+      guard var table = objects[oid] as? TableDescriptor, let link = table.partitionOf, !included.contains(link.parent) else { continue }
+      for position in table.triggers.indices { table.triggers[position].inheritedFrom = nil }
+      table.removePartitionLink()
+      objects[oid] = table
+      for key in table.foreignKeys {
+        guard var referenced = objects[key.parent] as? TableDescriptor, !referenced.referencedBy.contains(oid) else { continue }
+        referenced.referencedBy.append(oid)
+        objects[key.parent] = referenced
+      }
+    }
+    selected = oids.compactMap { objects[$0] }
+  }
+
   func schema(_ oid: OID) -> SchemaDescriptor { schemas.first { $0.oid == oid } ?? .standard }
 
   /// Returns a phrase such as `table public.orders`.
@@ -86,7 +114,7 @@ final class BackedUpCatalog {
     var all: [(stored: String, name: String)] = []
     for table in tables {
       all.append((table.storage, table.name))
-      for index in table.indexes where index.isValid { all.append((index.storage ?? "", index.name)) }
+      for index in table.indexes where index.isValid || table.isPartitioned { all.append((index.storage ?? "", index.name)) }
     }
     return all
   }

@@ -16,6 +16,8 @@ protocol RestorableObject: Sendable {
   var owningTable: OID? { get }
   /// The extension of which the object is a member.
   var extensionOID: OID? { get }
+  /// For a constructor of a range type: the type with which it is restored.
+  var constructedType: OID? { get }
   /// The form in which it is restored merely because another object uses it. Nil if that never happens.
   var asDependency: Self? { get }
 
@@ -31,6 +33,7 @@ extension RestorableObject {
   var definedOIDs: [Range<OID>] { [oid..<oid + 1] }
   var owningTable: OID? { nil }
   var extensionOID: OID? { nil }
+  var constructedType: OID? { nil }
   var asDependency: Self? { nil }
 
   /// Whether a live function or type may take this one's place. Its owner chooses code that the writers of a restored table run,
@@ -70,19 +73,25 @@ extension CatalogEntry {
 
 extension TableDescriptor: RestorableObject {
   var entry: CatalogEntry { .table(self) }
-  var noun: String { "table" }
+  var noun: String { Relation.table(self).kind.rawValue }
 
   var definedOIDs: [Range<OID>] {
     var oids = [oid]
     for index in allIndexes { oids += [index.oid, index.constraint].compactMap { $0 } }
     oids += checks.map { $0.oid }
     oids += foreignKeys.map { $0.oid }
+    oids += rowSecurity.policies.map { $0.oid }
     oids += triggers.map { $0.oid }
     oids += triggers.compactMap { $0.constraint?.oid }
     return oids.map { $0..<$0 + 1 }
   }
 
   mutating func mapOIDs(_ map: (OID) -> OID) {
+    ofType = ofType.map(map)
+    if var view = definingView {
+      view.mapOIDs(map)
+      setQuery(from: view)
+    }
     oid = map(oid)
     columns = columns.map { $0.mappingOIDs(map) }
     primaryKey?.mapOIDs(map)
@@ -95,8 +104,16 @@ extension TableDescriptor: RestorableObject {
       foreignKeys[position].oid = map(key.oid)
       foreignKeys[position].parent = map(key.parent)
       foreignKeys[position].parentIndex = map(key.parentIndex)
+      foreignKeys[position].inheritedFrom = key.inheritedFrom.map(map)
     }
     referencedBy = referencedBy.map(map)
+    partitionOf = partitionOf.map { PartitionLink(parent: map($0.parent), bound: $0.bound) }
+    partitionKey = partitionKey?.mappingTypes { $0.mappingOIDs(map) }
+    for (position, column) in (partitionKey?.columns ?? []).enumerated() {
+      partitionKey?.columns[position].expression?.mapOIDs(map)
+      partitionKey?.columns[position].collation = column.collation?.mappingOID(map)
+    }
+    rowSecurity.policies = rowSecurity.policies.map { $0.mappingOIDs(map) }
     triggers = triggers.map { $0.mappingOIDs(map) }
     // As after a dump, the foreign keys are enforced again.
     disabledForeignKeys = nil
@@ -115,6 +132,7 @@ extension TableDescriptor: RestorableObject {
 extension ViewDescriptor: RestorableObject {
   var entry: CatalogEntry { .view(self) }
   var noun: String { "view" }
+  var asDependency: ViewDescriptor? { extensionOID == nil ? nil : self }
   var definedOIDs: [Range<OID>] { ([oid] + triggers.map { $0.oid }).map { (oid: OID) in oid..<oid + 1 } }
 
   mutating func mapOIDs(_ map: (OID) -> OID) {
@@ -122,6 +140,7 @@ extension ViewDescriptor: RestorableObject {
     columns = columns.map { $0.mappingOIDs(map) }
     for position in references.indices { references[position].oid = map(references[position].oid) }
     primaryKeys = primaryKeys.map(map)
+    extensionOID = extensionOID.map(map)
     triggers = triggers.map { $0.mappingOIDs(map) }
   }
 
@@ -182,6 +201,10 @@ extension TypeDescriptor: RestorableObject {
   var asDependency: TypeDescriptor? { self }
 
   mutating func mapOIDs(_ map: (OID) -> OID) {
+    if let old = range {
+      range?.multirange = map(old.multirange)
+      range?.difference = old.difference.map(map)
+    }
     oid = map(oid)
     columns = columns.map { $0.mappingOIDs(map) }
     for (position, check) in checks.enumerated() {
@@ -221,14 +244,20 @@ extension ColumnDescriptor {
     column.defaultValue?.mapOIDs(map)
     column.generation?.mapOIDs(map)
     column.type = type.mappingOIDs(map)
+    column.collation = collation?.mappingOID(map)
     return column
   }
+}
+
+extension Collation {
+  func mappingOID(_ map: (OID) -> OID) -> Collation { dependency.map { Collation(oid: map($0)) } ?? self }
 }
 
 extension TriggerDescriptor {
   fileprivate func mappingOIDs(_ map: (OID) -> OID) -> TriggerDescriptor {
     var trigger = self
     trigger.oid = map(oid)
+    trigger.inheritedFrom = inheritedFrom.map(map)
     if !function.isBuiltIn { trigger.function = map(function) }
     trigger.condition?.mapOIDs(map)
     if let constraint {
@@ -243,8 +272,10 @@ extension IndexDescriptor {
   fileprivate mutating func mapOIDs(_ map: (OID) -> OID) {
     oid = map(oid)
     constraint = constraint.map(map)
+    inheritedFrom = inheritedFrom.map(map)
     for position in columns.indices { columns[position].extensionOID = columns[position].extensionOID.map(map) }
     predicate?.mapOIDs(map)
+    for position in columns.indices { columns[position].collation = columns[position].collation?.mappingOID(map) }
     for position in columns.indices { columns[position].expression?.mapOIDs(map) }
   }
 }

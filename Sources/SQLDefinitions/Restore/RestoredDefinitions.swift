@@ -139,8 +139,8 @@ final class RestoredDefinitions {
       try allocateOIDs(of: dependency)
       added.append(dependency)
       waiting += dependency.mentionedOIDs
-      if BuiltInExtension(oid: oid) != nil {
-        waiting += backup.objects.values.filter { $0.extensionOID == oid }.map { $0.oid }
+      if BuiltInExtension(oid: oid) != nil || dependency is TypeDescriptor {
+        waiting += backup.objects.values.filter { $0.extensionOID == oid || $0.constructedType == oid }.map { $0.oid }
       }
     }
     return added
@@ -202,8 +202,8 @@ final class RestoredDefinitions {
       }
       object.name = claimFreeName(of: routine)
     } else if let addOn = object as? AddOnDescriptor {
-      object.name = claimFreeName(of: addOn)
-    } else if isSelected, source.owningTable == nil {
+      object.name = try claimFreeName(of: addOn)
+    } else if isSelected, source.owningTable == nil, (source as? TableDescriptor)?.partitionOf == nil {
       object.name = destination.name.table ?? source.name
       guard claim(object.name, in: object.schema) else { throw SQLError.taken(object.noun, object.name) }
     } else {
@@ -247,12 +247,14 @@ final class RestoredDefinitions {
     return name
   }
 
-  private func claimFreeName(of source: AddOnDescriptor) -> String {
+  private func claimFreeName(of source: AddOnDescriptor) throws -> String {
     var addOn = source
     var number = 0
-    while live.addOn(addOn.kind, named: addOn.name, in: addOn.schema) != nil
+    while live.addOn(addOn.kind, named: addOn.uniqueName, in: addOn.schema) != nil
       || !claimedNames.insert(addOn.nameKey).inserted
     {
+      // The text of a view has the symbol, so an operator cannot get another one.
+      guard addOn.operation == nil else { throw SQLError.taken(addOn.noun, addOn.uniqueName) }
       number += 1
       addOn.name = source.name.truncated(toBytes: 63 - String(number).count) + String(number)
     }
@@ -303,7 +305,7 @@ final class RestoredDefinitions {
           "foreign key \(key.name) of \(backup.describe(child)) referred to \(source.name), and was not restored")
       }
     }
-    for index in source.indexes where !index.isValid {
+    for index in source.indexes where !index.isValid && !source.isPartitioned {
       warnings.append("index \(index.name) was still being built, and was not restored")
     }
     for trigger in source.triggers where isCopy && !trigger.function.isBuiltIn {
@@ -313,8 +315,9 @@ final class RestoredDefinitions {
     var table = source
     table.referencedBy.removeAll { created[$0] == nil }
     table.foreignKeys.removeAll { created[$0.parent] == nil }
-    table.indexes.removeAll { !$0.isValid }
+    if !table.isPartitioned { table.indexes.removeAll { !$0.isValid } }
     table.conversion = nil
+    table.rowSecurity.policies = source.rowSecurity.policies.compactMap(destination.roles.restoring)
     return table
   }
 
@@ -343,6 +346,7 @@ final class RestoredDefinitions {
         continue
       }
       table.foreignKeys.append(attached)
+      guard attached.inheritedFrom == nil else { continue }
       references.append((attached.parent, table.oid))
       exclusiveLocks.append(.object(attached.parent))
       let name = [destination.name.schema ?? "", table.name].map(Quoting.identifier).joined(separator: ".")
@@ -374,6 +378,7 @@ final class RestoredDefinitions {
       return nil
     }
     key.oid = oid
+    key.inheritedFrom = source.inheritedFrom.flatMap { created[$0] }
     key.parent = parent.oid
     key.parentIndex = index.oid
     key.isValidated = false

@@ -14,7 +14,8 @@ package struct TableAnalyzer {
 
   /// Most rows that enter the sample of a large table are replaced again, so a row is decoded only at the end, unless it is large.
   private enum SampledRow {
-    case stored(KeyedRow)
+    /// `leaf` is the position of the table that stores the row.
+    case stored(KeyedRow, leaf: Int)
     case decoded([Sample])
   }
 
@@ -29,7 +30,7 @@ package struct TableAnalyzer {
   package func analyze(_ targets: [Syntax.MaintenanceTarget]) throws {
     try SchemaEditor(session).begin("ANALYZE")
     let relations =
-      targets.isEmpty ? session.cachedNames.catalog.tables.map(Relation.table) : try targets.map(resolve)
+      targets.isEmpty ? session.cachedNames.catalog.tables.map(Relation.table) : try targets.map(resolve).flatMap(withPartitions)
     for case .table(let table) in relations {
       let objects = [session.securable(.table(table)), Securable(session.transaction.database)]
       if try session.access.allows({ objects.contains(where: $0.owns) }) {
@@ -39,6 +40,10 @@ package struct TableAnalyzer {
           "skipping \"\(table.name)\" --- only table or database owner can analyze it", .warning, severity: .warning)
       }
     }
+  }
+
+  private func withPartitions(_ relation: Relation) -> [Relation] {
+    [relation] + session.cachedNames.catalog.stored.descendants(of: relation.identity.oid).map(Relation.table)
   }
 
   /// Throws 42P01, or 42703 or 42701 for the list of columns.
@@ -81,8 +86,15 @@ package struct TableAnalyzer {
     return samples
   }
 
+  /// The sample of a partitioned table is drawn from the rows of all partitions.
   private func statistics(of table: TableDescriptor) throws -> TableStatistics {
-    let layout = try session.transaction.layout(of: table)
+    let leaves = session.cachedNames.catalog.stored.leaves(of: table)
+    let layouts: [TableLayout] = try leaves.map { try session.transaction.layout(of: $0.ignoringCollatorVersions) }
+    let orders: [[Int]] = try leaves.map { try $0.positions(ofColumnsOf: table) }
+    func decode(_ row: KeyedRow, _ leaf: Int) throws -> [Sample] {
+      let own = try samples(of: row, in: leaves[leaf], layouts[leaf])
+      return orders[leaf].map { own[$0] }
+    }
     let memory = MemoryReservation(session.memory)
     let width = max(1, table.columns.count)
     let size = min(Self.sampleRowsMax, Self.sampleValuesMax / width, session.engine.memory.limit / (1_024 * width) + 1)
@@ -90,6 +102,7 @@ package struct TableAnalyzer {
     var reservoir: [SampledRow] = []
     var count = 0
     var random = SeededRandom(seed: session.host.random())
+    for (leaf, layout) in layouts.enumerated() {
     try session.transaction.storage.scanBlocks(layout.wholeRange, .never) { block in
       for index in 0..<block.count {
         // Reservoir sampling (Vitter's algorithm R).
@@ -98,16 +111,17 @@ package struct TableAnalyzer {
         guard place < size else { continue }
         let row = KeyedRow(key: [UInt8](copying: block.key(at: index)), row: [UInt8](copying: block.row(at: index)))
         let sampled: SampledRow =
-          row.key.count + row.row.count <= rowBytes ? .stored(row) : .decoded(try samples(of: row, in: table, layout))
+          row.key.count + row.row.count <= rowBytes ? .stored(row, leaf: leaf) : .decoded(try decode(row, leaf))
         if count <= size { try memory.add(rowBytes) }
         if count <= size { reservoir.append(sampled) } else { reservoir[place] = sampled }
       }
+    }
     }
     var sample: [[Sample]] = []
     while let sampled = reservoir.popLast() {
       try session.checkInterrupt()
       switch sampled {
-      case .stored(let row): sample.append(try samples(of: row, in: table, layout))
+      case .stored(let row, let leaf): sample.append(try decode(row, leaf))
       case .decoded(let values): sample.append(values)
       }
     }

@@ -120,7 +120,7 @@ struct DatabaseTemplate {
     var table = original
     table.conversion = nil
     table.storage = try copied(original.storage, of: original.name)
-    table.indexes.removeAll { !$0.isValid }
+    if !table.isPartitioned { table.indexes.removeAll { !$0.isValid } }
     for (position, index) in table.indexes.enumerated() {
       table.indexes[position].storage = try copied(index.storage ?? "", of: index.name)
     }

@@ -15,12 +15,15 @@ struct TriggerEditor {
     switch command {
     case .create(let syntax): try TriggerEditor(editor.locking(.againstWriters)).create(syntax)
     case .drop(let name, let relation, let ifExists):
-      try update(name, on: relation, ifExists: ifExists) { triggers, position in triggers.remove(at: position) }
+      try update(name, on: relation, ifExists: ifExists) { triggers, position in
+        try updateCopies(of: triggers.remove(at: position), on: relation, ifInherited: .dependentObjectsStillExist) { $0 = nil }
+      }
     case .rename(let name, let relation, let newName):
       try update(name, on: relation) { triggers, position in
         guard newName == name || !triggers.contains(where: { $0.name == newName }) else {
           throw Self.exists(newName, on: relation.name)
         }
+        try updateCopies(of: triggers[position], on: relation, ifInherited: .featureNotSupported) { $0?.name = newName }
         triggers[position].name = newName
       }
     case .comment(let name, let relation, let text):
@@ -28,7 +31,18 @@ struct TriggerEditor {
     }
   }
 
-  private static func exists(_ name: String, on relation: String) -> SQLError {
+  /// Changes the copies that partitions have of a trigger. Throws `state` if the trigger is itself a copy.
+  private func updateCopies(
+    of trigger: TriggerDescriptor, on name: Syntax.Name, ifInherited state: SQLState, _ change: (inout TriggerDescriptor?) -> Void
+  ) throws {
+    guard trigger.inheritedFrom == nil else {
+      throw SQLError(
+        state, "trigger \"\(trigger.name)\" on table \"\(name.name)\" is inherited", hint: "Change the trigger of the partitioned table.")
+    }
+    try PartitionTriggers(editor).updateCopies(of: trigger.oid, below: editor.names.relation(name).identity.oid, change)
+  }
+
+  static func exists(_ name: String, on relation: String) -> SQLError {
     SQLError(.duplicateObject, "trigger \"\(name)\" for relation \"\(relation)\" already exists")
   }
 
@@ -52,7 +66,7 @@ struct TriggerEditor {
     try save(triggers, of: relation)
   }
 
-  private func save(_ triggers: [TriggerDescriptor], of relation: Relation) throws {
+  func save(_ triggers: [TriggerDescriptor], of relation: Relation) throws {
     let sorted = triggers.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
     switch relation {
     case .table(var table):
@@ -75,7 +89,7 @@ struct TriggerEditor {
   }
 
   /// ENABLE TRIGGER and DISABLE TRIGGER.
-  func setMode(_ mode: TriggerMode, of selection: Syntax.TriggerSelection, on oid: OID) throws {
+  func setMode(_ mode: TriggerMode, of selection: Syntax.TriggerSelection, on oid: OID, isOnly: Bool) throws {
     try editor.updateTable(oid) { table in
       var positions = Array(table.triggers.indices)
       if case .named(let name) = selection {
@@ -83,14 +97,29 @@ struct TriggerEditor {
         guard !positions.isEmpty else { throw Self.missing(name, on: table.name) }
       }
       for position in positions { table.triggers[position].mode = mode }
-      let keys: [OID] = table.foreignKeys.map { $0.oid } + editor.names.catalog.references(to: table).map { $0.key.oid }
+      for position in positions where !isOnly {
+        try PartitionTriggers(editor).updateCopies(of: table.triggers[position].oid, below: oid) { $0?.mode = mode }
+      }
+      let keys = foreignKeys(concerning: table)
       guard selection == .all, !keys.isEmpty else { return }
       try session.access.require("permission denied: only a superuser can enable or disable foreign keys") {
         $0.isSuperuser
       }
       try session.require(.second, for: "disabling foreign keys")
       table.disabledForeignKeys = mode == .disabled ? keys : nil
+      for var partition in try editor.lockDescendants(of: oid) where !isOnly {
+        partition.disabledForeignKeys = mode == .disabled ? foreignKeys(concerning: partition) : nil
+        try editor.save(.table(partition))
+      }
     }
+  }
+
+  /// Returns the keys of a table, and those that refer to it or to one of its ancestors.
+  private func foreignKeys(concerning table: TableDescriptor) -> [OID] {
+    let catalog = editor.names.catalog
+    var keys: [OID] = table.foreignKeys.map { $0.oid }
+    for referenced in [table] + catalog.stored.ancestors(of: table) { keys += catalog.references(to: referenced).map { $0.key.oid } }
+    return keys
   }
 
   // MARK: - CREATE TRIGGER
@@ -102,19 +131,20 @@ struct TriggerEditor {
     }
     try Self.checkKind(of: syntax, on: relation)
     if case .table(let table) = relation { relation = .table(try TableConverter(editor).convert(table)) }
-    guard let table = relation.asTable else {
+    guard let table = relation.asTable, table.materialized == nil else {
       throw SQLError(.wrongObjectType, "relation \"\(syntax.relation.name)\" cannot have triggers")
     }
     var trigger = try define(syntax, on: table)
     var triggers = table.triggers
     if let position = triggers.firstIndex(where: { $0.name == syntax.name }) {
       let old = triggers.remove(at: position)
-      guard syntax.replaces, old.constraint == nil else { throw Self.exists(syntax.name, on: table.name) }
+      guard syntax.replaces, old.constraint == nil, old.inheritedFrom == nil else { throw Self.exists(syntax.name, on: table.name) }
       trigger.oid = old.oid
       trigger.comment = old.comment
     }
     try editor.depend(on: trigger.usedObjects.filter { $0 != table.oid })
     try save(triggers + [trigger], of: relation)
+    try PartitionTriggers(editor).propagate(trigger, of: table, replaces: syntax.replaces)
   }
 
   private func define(_ syntax: Syntax.Trigger, on table: TableDescriptor) throws -> TriggerDescriptor {

@@ -11,14 +11,16 @@ struct TypeEditor {
   init(_ editor: SchemaEditor) { self.editor = editor }
 
   func run(_ definition: Syntax.TypeDefinition) throws {
-    try editor.session.require(.second, for: "a composite type or a domain")
+    try editor.session.require(.second, for: "a composite type, a range type or a domain")
     switch definition {
     case .createComposite(let name, let attributes):
       var type = try makeDescriptor(name, .composite)
       for attribute in attributes { try append(attribute, to: &type) }
       try check(type.columns)
       try add(.type(type), oid: type.oid)
-    case .alterComposite(let name, let changes):
+    case .alterComposite(let name, let changes, let cascades):
+      // A composite type counts as a relation.
+      guard try editor.names.findType(name) != nil else { throw editor.names.missingRelation(name) }
       guard let type = try lock(name, kind: .type) else { return }
       guard catalog.typeDescriptor(type.oid)?.kind == .composite else {
         throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a composite type")
@@ -28,8 +30,10 @@ struct TypeEditor {
         try dropAttribute(name, of: type.oid, ifExists: ifExists, cascades: cascades)
       }
       for change in changes { try apply(change, to: type.oid) }
+      try TypedTables(editor).changeTables(of: type, cascades: cascades) { try TableEditor(editor).alter($0, changes, ifExists: false) }
     case .createDomain(let name, let value, let checks):
       try DomainEditor(editor).create(name, value: value, checks: checks)
+    case .createRange(let range): try RangeEditor(editor).create(range)
     case .alterDomain(let name, let change): try DomainEditor(editor).alter(name, change)
     }
   }
@@ -160,7 +164,7 @@ struct TypeEditor {
 
   /// Removes the attributes and constraints of a type that use a dropped object. `cascade` reports or forbids each removal.
   func removeUses(of object: OID, from user: TypeDescriptor, cascade: (String) throws -> Void) throws {
-    for column in user.columns where user.kind == .composite && column.type.dependency == object {
+    for column in user.columns where user.kind == .composite && column.typeAndCollation.contains(object) {
       try cascade("column \(column.name) of composite type \(user.name)")
       try dropAttribute(column.name, of: user.oid, ifExists: true, cascades: true)
     }
@@ -177,8 +181,8 @@ struct TypeEditor {
 extension TypeDescriptor {
   /// Whether the whole type goes when an object is dropped.
   func requires(_ object: OID) -> Bool {
-    kind == .domain
-      && (columns[0].type.dependency == object || columns[0].defaultValue?.objects.contains(object) == true)
+    kind != .composite
+      && (columns[0].typeAndCollation.contains(object) || range?.difference == object || columns[0].defaultValue?.objects.contains(object) == true)
   }
 }
 

@@ -70,7 +70,7 @@ struct TypeUsers {
       guard user.depth <= UserType.depthMax else { throw Self.tooDeep }
       if cascades { try dropExpressionsWithoutField(of: oid) }
       do { try verify(oid, afterDrop: dropsField) } catch let error as SQLError where error.concernsDefinition {
-        guard cascades, catalog.relation(oid)?.kind == .view else {
+        guard cascades, catalog.relation(oid)?.definingView != nil else {
           throw SQLError(
             dropsField && !cascades && error.state != .featureNotSupported
               ? .dependentObjectsStillExist : .featureNotSupported,
@@ -152,7 +152,11 @@ struct TypeUsers {
 
   private func verify(_ oid: OID, afterDrop: Bool) throws {
     let binder = Binder(editor.session.statement, names: editor.names)
-    if case .view(let view)? = catalog.relation(oid) {
+    binder.security.appliesPolicies = false
+    for condition in catalog.table(oid)?.rowSecurity.policies.flatMap({ $0.conditions }) ?? [] {
+      _ = try binder.query(of: condition.asView(), depth: 0)
+    }
+    if let view = catalog.relation(oid)?.definingView {
       guard try binder.hasDeclaredColumns(view) else {
         throw SQLError(.datatypeMismatch, "The view's columns would change.")
       }
@@ -163,9 +167,14 @@ struct TypeUsers {
       guard table.oid != oid || column.type.isStorable else { throw SQLError.unsupported("storing such a field") }
     }
     let columns = try binder.rules(for: table).columns
-    for index in table.allIndexes {
+    let partitionKey: [IndexDescriptor] = table.partitionKey.map { [$0.asIndex] } ?? []
+    for index in table.allIndexes + partitionKey {
       let rule = try binder.rule(for: index, of: table, columns: columns)
       try IndexEditor.check(rule)
+      // Any change of the fields changes the hash of a value.
+      if index.oid == 0, rule.keys.contains(where: { $0.type.contains(typeOf: object) }) {
+        throw SQLError.unsupported("changing the fields of a partition key")
+      }
       guard !afterDrop || !rule.keys.contains(where: { $0.type.contains(typeOf: object) }) else {
         throw SQLError.unsupported("dropping a field from the keys of index \"\(index.name)\"")
       }

@@ -43,11 +43,12 @@ extension Binder {
 
   /// Returns the expression of one table for another, whose columns at `positions` take the place of the first one's.
   package func copy(
-    _ original: StoredExpression, of source: TableDescriptor, to table: TableDescriptor, positions: Range<Int>
+    _ original: StoredExpression, of source: TableDescriptor, to table: TableDescriptor, positions: [Int]
   )
     throws -> StoredExpression
   {
-    try stored(bind(original, in: source, columns: Array(scope(for: table).columns[positions])))
+    let ids = scope(for: table).columns
+    return try stored(bind(original, in: source, columns: positions.map { ids[$0] }))
   }
 }
 

@@ -35,6 +35,9 @@ package final class Reference {
   private let indexedRows: TableLayout?
   /// For each column of that index, the position among the key's. Nil if the order is the same.
   private let order: [Int]?
+  /// Set if the referenced table is partitioned. Its leaves then have references of their own, which are never iterated.
+  private let partitions: ReferencedPartitions?
+  private var leaves: [OID: Reference] = [:]
   private unowned(unsafe) let session: SessionState
 
   private static var keyShare: SessionLock { SessionLock(.keyShare, ignoresSnapshot: true) }
@@ -52,6 +55,7 @@ package final class Reference {
     self.parent = parent
     self.session = session
     tables = [child.oid, parent.oid]
+    partitions = parent.isPartitioned ? ReferencedPartitions(key, to: parent) : nil
     layout = try session.transaction.layout(of: parent, index: index)
     indexedRows = index.oid == parent.primaryKey?.oid ? nil : try session.transaction.layout(of: parent)
     let positions = index.columns.compactMap { key.parentColumns.firstIndex(of: $0.id) }
@@ -83,7 +87,7 @@ package final class Reference {
   func handle(_ kind: ForeignKeyEvent.Kind, _ list: [[Datum]], replacements: [[Datum]], _ locking: Locking) throws {
     guard kind != .referenced else { return try checkParents(of: list, locking) }
     // The rows are locked FOR UPDATE already. But a transaction that began at cluster version 1 may have locked only the values.
-    if locking != .table { try lockValues(list.compactMap(parentKey), .update) }
+    if locking != .table, partitions == nil { try lockValues(list.compactMap(parentKey), .update) }
     try handleRemoval(of: list, isDeleted: kind == .deleted, replacements: replacements)
   }
 
@@ -96,13 +100,13 @@ package final class Reference {
     let storage = session.transaction.storage
     let list = storage.hasPrefetchedRows ? list.filter { !hasPrefetchedParent($0) } : list
     guard !list.isEmpty else { return }
-    if list.count == 1, locking == .rows, indexedRows == nil, let key = parentKey(list[0]),
+    if list.count == 1, locking == .rows, indexedRows == nil, partitions == nil, let key = parentKey(list[0]),
       try storage.lock(key: key, Self.keyShare) != nil
     {
       return
     }
-    let missing = try missingParents(among: list) { keys in
-      if locking == .rows { return try lockParents(keys) }
+    let missing = try missingInLeaves(among: list) { leaf, keys in
+      if locking == .rows { return try leaf.lockParents(keys) }
       if locking == .values { try lockValues(keys, .share) }
       return try storage.getLatest(keys)
     }
@@ -117,7 +121,7 @@ package final class Reference {
     #if PLANTED_BUGS
       if PlantedBug.referenceNotLocked.isPlanted { return false }
     #endif
-    guard indexedRows == nil else { return false }
+    guard indexedRows == nil, partitions == nil else { return false }
     let storage = session.transaction.storage
     let keys = list.compactMap(parentKey).filter { !storage.hasPrefetchedRow($0) }
     prefetch.parents += keys
@@ -149,6 +153,35 @@ package final class Reference {
   ///
   /// - Parameter read: Returns what is stored under each of some keys. It gets each key once, and in ascending order.
   package func missingParents(among list: [[Datum]], read: ([[UInt8]]) throws -> [[UInt8]?]) throws -> [[Datum]] {
+    try missingInLeaves(among: list) { try read($1) }
+  }
+
+  /// `read` also gets the reference to the table that has the keys.
+  private func missingInLeaves(among list: [[Datum]], read: (Reference, [[UInt8]]) throws -> [[UInt8]?]) throws -> [[Datum]] {
+    guard let partitions else { return try missingInTable(among: list) { try read(self, $0) } }
+    let catalog = session.transaction.catalog
+    var groups: [OID: [[Datum]]] = [:]
+    var tables: [TableDescriptor] = []
+    var missing: Set<[Datum]> = []
+    for values in list {
+      try session.statement.checkInterruptOccasionally()
+      guard let table = try partitions.leaf(for: values, in: catalog) else {
+        missing.insert(values)
+        continue
+      }
+      if groups[table.oid] == nil { tables.append(table) }
+      groups[table.oid, default: []].append(values)
+    }
+    for table in tables {
+      try session.statement.lock(partition: table, .keyShare, isRestartable: false)
+      let leaf = try leaves[table.oid] ?? Reference(partitions.key(to: table, in: catalog), of: child, session)
+      leaves[table.oid] = leaf
+      missing.formUnion(try leaf.missingInLeaves(among: groups[table.oid] ?? [], read: read))
+    }
+    return list.filter { missing.contains($0) }
+  }
+
+  private func missingInTable(among list: [[Datum]], read: ([[UInt8]]) throws -> [[UInt8]?]) throws -> [[Datum]] {
     session.charge(work: 32 * list.count)
     var probes = list.indices.compactMap { position in parentKey(list[position]).map { (key: $0, position: position) } }
     probes.sort { withBytes($0.key, $1.key) { $0.order($1) < 0 } }
@@ -185,7 +218,8 @@ package final class Reference {
     }
     func assign(_ value: (Int) -> String) throws {
       try authorize(.update)
-      let assignments = columns.enumerated().map { "\($1) = \(value($0))" }.joined(separator: ", ")
+      let positions: [Int] = (isDeleted ? key.options.assignedOnDelete : nil) ?? Array(columns.indices)
+      let assignments = positions.map { "\(columns[$0]) = \(value($0))" }.joined(separator: ", ")
       _ = try run("UPDATE \(table) c SET \(assignments) FROM", list, replacements: replacements)
     }
     let action = isDeleted ? key.options.onDelete : key.options.onUpdate
@@ -227,7 +261,11 @@ package final class Reference {
     }
     let (types, rows) = replacements.isEmpty ? (own, list) : (own + own, zip(list, replacements).map(+))
     let conditions = key.columns.enumerated().map { position, id in
-      let column = "c." + Quoting.identifier(child.column(id).name)
+      var column = "c." + Quoting.identifier(child.column(id).name)
+      // The referenced column decides which values are equal.
+      if case let collation = parent.column(key.parentColumns[position]).collation, collation != child.column(id).collation {
+        column += session.cachedNames.collateClause(collation ?? .default)
+      }
       return "\(column) = k.v\(position)" + (position == 0 ? " AND \(column) = ANY($1)" : "")
     }
     let arrays: [String] = types.indices.map { "$\($0 + 1)" }
@@ -274,11 +312,13 @@ package final class Reference {
   }
 
   private func stillReferenced(_ values: [Datum]) throws -> SQLError {
-    key.violation(
+    var error = key.violation(
       in: child,
       "\(try parent.describeKey(values, columns: key.parentColumns, session.statement)) is still referenced from table \"\(child.name)\".",
       message:
         "update or delete on table \"\(parent.name)\" violates foreign key constraint \"\(key.name)\" on table \"\(child.name)\"",
       session)
+    if try !session.access.clientCanRead(parent) { error.detail = nil }
+    return error
   }
 }

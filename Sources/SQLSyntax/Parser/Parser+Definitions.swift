@@ -4,6 +4,7 @@ import FSSQLTypes
 extension Parser {
   static func definition(_ pointer: Node) throws -> Syntax.Definition {
     if let definition = try addOnDefinition(pointer) { return .addOn(definition) }
+    if let definition = try OperatorParser.definition(pointer) { return .operatorOrCast(definition) }
     if let command = try triggerCommand(pointer.pointee) { return .trigger(command) }
     if let routine = try routineDefinition(pointer) { return .routine(routine) }
     let node = pointer.pointee
@@ -13,8 +14,13 @@ extension Parser {
       return try hinted(createTable(create), create.relation, nodes(create.n_options, create.options))
     case PG_QUERY__NODE__NODE_CREATE_TABLE_AS_STMT:
       let create = node.create_table_as_stmt.pointee
-      guard create.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABLE else { throw unsupported("a materialized view") }
-      guard case .query(let query) = try statement(create.query) else { throw unsupported("CREATE TABLE … AS EXECUTE") }
+      guard create.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABLE else { throw unsupported("a materialized view in this place") }
+      let query: Syntax.TableSource =
+        switch try statement(create.query) {
+        case .query(let query): .query(query)
+        case .execute(let name, let arguments): .execute(name, arguments)
+        default: throw SQLError(.syntaxError, "SELECT ... INTO is not allowed here")
+        }
       return try createTable(create.into.pointee, as: query, ifNotExists: create.if_not_exists != 0)
     case PG_QUERY__NODE__NODE_ALTER_TABLE_STMT: return try alterRelation(node.alter_table_stmt.pointee)
     case PG_QUERY__NODE__NODE_INDEX_STMT: return try createIndex(node.index_stmt.pointee)
@@ -28,11 +34,10 @@ extension Parser {
       let alter = node.alter_seq_stmt.pointee
       return .alterSequence(
         try name(alter.sequence), try options(alter.n_options, alter.options), ifExists: alter.missing_ok != 0)
-    case PG_QUERY__NODE__NODE_CREATE_SCHEMA_STMT:
-      let create = node.create_schema_stmt.pointee
-      guard create.n_schema_elts == 0 else { throw unsupported("CREATE SCHEMA with elements") }
-      return .createSchema(
-        string(create.schemaname), owner: create.authrole.map(role) ?? .current, ifNotExists: create.if_not_exists != 0)
+    case PG_QUERY__NODE__NODE_REFRESH_MAT_VIEW_STMT:
+      let refresh = node.refresh_mat_view_stmt.pointee
+      return .view(
+        .refresh(try name(refresh.relation), hasData: refresh.skip_data == 0, isConcurrent: refresh.concurrent != 0))
     case PG_QUERY__NODE__NODE_DROP_STMT: return try drop(node.drop_stmt.pointee)
     case PG_QUERY__NODE__NODE_TRUNCATE_STMT:
       let truncate = node.truncate_stmt.pointee
@@ -52,6 +57,7 @@ extension Parser {
   private static func otherDefinition(_ pointer: Node) throws -> Syntax.Definition {
     let node = pointer.pointee
     switch node.node_case {
+    case PG_QUERY__NODE__NODE_CREATE_RANGE_STMT: return .type(try createRange(node.create_range_stmt.pointee))
     case PG_QUERY__NODE__NODE_COMPOSITE_TYPE_STMT: return .type(try createComposite(node.composite_type_stmt.pointee))
     case PG_QUERY__NODE__NODE_CREATE_DOMAIN_STMT: return .type(try createDomain(node.create_domain_stmt.pointee))
     case PG_QUERY__NODE__NODE_ALTER_DOMAIN_STMT: return .type(try alterDomain(node.alter_domain_stmt.pointee))
@@ -86,9 +92,12 @@ extension Parser {
     case PG_QUERY__NODE__NODE_REINDEX_STMT:
       let reindex = node.reindex_stmt.pointee
       let options = try options(reindex.n_params, reindex.params)
-      guard let relation = reindex.relation, options.allSatisfy({ $0.name == "concurrently" && $0.values.isEmpty })
-      else {
-        throw unsupported("REINDEX of a schema or a database, or with options")
+      guard reindex.kind != PG_QUERY__REINDEX_OBJECT_TYPE__REINDEX_OBJECT_SYSTEM,
+        options.allSatisfy({ $0.name == "concurrently" && $0.values.isEmpty })
+      else { throw unsupported("REINDEX of the system tables, or with options") }
+      guard let relation = reindex.relation else {
+        let isDatabase = reindex.kind == PG_QUERY__REINDEX_OBJECT_TYPE__REINDEX_OBJECT_DATABASE
+        return .reindexAll(string(reindex.name) ?? "", isDatabase: isDatabase, isConcurrent: !options.isEmpty)
       }
       let kind: Syntax.ObjectKind =
         reindex.kind == PG_QUERY__REINDEX_OBJECT_TYPE__REINDEX_OBJECT_INDEX ? .index : .table
@@ -98,9 +107,11 @@ extension Parser {
   }
 
   private static func alterRelation(_ alter: PgQuery__AlterTableStmt) throws -> Syntax.Definition {
+    if let definition = try alterPartition(alter) { return definition }
     let changes = nodes(alter.n_cmds, alter.cmds).map(\.pointee.alter_table_cmd.pointee)
     if alter.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TYPE {
-      return .type(.alterComposite(try name(alter.relation), try changes.map(tableChange)))
+      let cascades = changes.allSatisfy { $0.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE }
+      return .type(.alterComposite(try name(alter.relation), try changes.map(tableChange), cascades: cascades))
     }
     if changes.count == 1, changes[0].subtype == PG_QUERY__ALTER_TABLE_TYPE__AT_ChangeOwner {
       return .setOwner(
@@ -109,6 +120,10 @@ extension Parser {
     }
     if case let hints = try changes.compactMap(hintChange), hints.count == changes.count {
       return .alterHints(try object(alter.objtype, alter.relation, nil, ifExists: alter.missing_ok), hints)
+    }
+    if alter.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_VIEW || alter.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_MATVIEW {
+      let view = try object(alter.objtype, alter.relation, nil, ifExists: alter.missing_ok)
+      return .view(.alter(view, try changes.map(tableChange)))
     }
     guard alter.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABLE else {
       throw unsupported("this form of ALTER " + FeatureNames.name(of: alter.objtype))
@@ -151,6 +166,7 @@ extension Parser {
     case PG_QUERY__OBJECT_TYPE__OBJECT_COLUMN, PG_QUERY__OBJECT_TYPE__OBJECT_ATTRIBUTE:
       target = try object(rename.relation_type, rename.relation, nil, ifExists: rename.missing_ok)
       target.part = .column(old)
+      target.cascades = rename.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE
     case PG_QUERY__OBJECT_TYPE__OBJECT_TABCONSTRAINT:
       target = Syntax.Object(
         kind: .table, name: try name(rename.relation), part: .constraint(old), ifExists: rename.missing_ok != 0)
@@ -188,41 +204,6 @@ extension Parser {
       try kind(drop.remove_type, in: "DROP"), try nodes(drop.n_objects, drop.objects).map { try name(parts($0)) },
       ifExists: drop.missing_ok != 0, cascades: cascades, isConcurrent: drop.concurrent != 0)
   }
-
-  private static func checkOption(of view: PgQuery__ViewStmt) throws -> CheckOption? {
-    var found: CheckOption?
-    if view.with_check_option == PG_QUERY__VIEW_CHECK_OPTION__LOCAL_CHECK_OPTION { found = .local }
-    if view.with_check_option == PG_QUERY__VIEW_CHECK_OPTION__CASCADED_CHECK_OPTION { found = .cascaded }
-    for option in try options(view.n_options, view.options) {
-      guard option.name == "check_option" else { throw unsupported("the option \(option.name) of a view") }
-      guard found == nil, let value = CheckOption(rawValue: option.values.first?.asciiLowercased ?? "") else {
-        throw SQLError.invalidParameter("check_option must be given once, as local or cascaded")
-      }
-      found = value
-    }
-    return found
-  }
-
-  /// `source` is the text of the statement.
-  static func createView(_ view: PgQuery__ViewStmt, source: ArraySlice<UInt8>) throws -> Syntax.Definition {
-    let text = Array(source)
-    let tokens = Tokens(Array(source))
-    guard string(view.view.pointee.relpersistence) != "u" else {
-      throw SQLError(.syntaxError, "views cannot be unlogged because they do not have storage")
-    }
-    let hasClause = view.with_check_option != PG_QUERY__VIEW_CHECK_OPTION__NO_CHECK_OPTION
-    let clauseStart = hasClause ? tokens.list.lastIndex(where: { $0.kind == PG_QUERY__TOKEN__WITH }) : nil
-    guard let keyword = tokens.first(PG_QUERY__TOKEN__VIEW),
-      tokens.list[keyword - 1].kind != PG_QUERY__TOKEN__RECURSIVE,
-      let start = tokens.first(PG_QUERY__TOKEN__AS, from: tokens.end(ofNameAt: keyword + 1)),
-      let last = tokens.list.prefix(clauseStart ?? .max).last
-    else { throw unsupported("a recursive view") }
-    return .createView(
-      try name(view.view), columns: try words(view.n_aliases, view.aliases),
-      text: String(utf8: text[tokens.list[start + 1].range.lowerBound..<last.range.upperBound]),
-      try checkOption(of: view), replaces: view.replace != 0)
-  }
-
 }
 
 /// The tokens of valid SQL, without its comments.

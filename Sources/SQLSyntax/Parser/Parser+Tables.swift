@@ -20,7 +20,7 @@ extension Parser {
     return name
   }
 
-  static func createTable(_ into: PgQuery__IntoClause, as query: Syntax.Query, ifNotExists: Bool) throws
+  static func createTable(_ into: PgQuery__IntoClause, as query: Syntax.TableSource, ifNotExists: Bool) throws
     -> Syntax.Definition
   {
     try checkTablespace(into.table_space_name)
@@ -33,9 +33,7 @@ extension Parser {
   }
 
   static func createTable(_ create: PgQuery__CreateStmt) throws -> Syntax.Definition {
-    guard create.n_inh_relations == 0, create.partspec == nil, create.of_typename == nil else {
-      throw unsupported("table inheritance or partitioning")
-    }
+    let partitioning = try Self.partitioning(create)
     guard string(create.access_method) ?? "heap" == "heap" else { throw unsupported("a table access method") }
     let name = try newTableName(create.relation, onCommit: create.oncommit)
     try checkTablespace(create.tablespacename)
@@ -54,14 +52,19 @@ extension Parser {
       default: throw unsupported(element)
       }
     }
-    return .createTable(name, columns, likes, constraints, ifNotExists: create.if_not_exists != 0)
+    if let type = try create.of_typename.map(typeName) {
+      return .createTypedTable(name, type: type.name, columns, constraints, partitioning, ifNotExists: create.if_not_exists != 0)
+    }
+    return .createTable(name, columns, likes, constraints, partitioning, ifNotExists: create.if_not_exists != 0)
   }
 
   static func column(_ definition: PgQuery__ColumnDef, adding constraints: inout [Syntax.Constraint]) throws
     -> Syntax.Column
   {
     let name = Syntax.Name(name: string(definition.colname) ?? "", location: Int(definition.location))
-    var column = Syntax.Column(name: name, type: try collatedType(definition))
+    // A column of PARTITION OF has the parent's type and collation.
+    let type = try definition.type_name == nil ? Syntax.TypeName(name: Syntax.Name(name: "")) : collatedType(definition)
+    var column = Syntax.Column(name: name, type: type)
     column.compression = string(definition.compression)
     guard definition.n_fdwoptions == 0 else { throw unsupported("OPTIONS for a column", definition.location) }
     for item in try columnConstraints(definition) {
@@ -92,23 +95,46 @@ extension Parser {
     return column
   }
 
-  private static func checkTiming(of item: PgQuery__Constraint) throws {
-    guard item.deferrable == 0 || item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN else {
-      throw unsupported("a deferrable constraint other than a foreign key", item.location)
+  /// Returns nil for a key that is not deferrable.
+  private static func conflictRule(of item: PgQuery__Constraint, operators: [String]) -> ConflictRule? {
+    let isPrimary = item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY
+    let kind: ConflictRule.Kind = item.n_exclusions > 0 ? .exclusion : isPrimary ? .primaryKey : .unique
+    guard kind == .exclusion || item.deferrable != 0 else { return nil }
+    return ConflictRule(
+      kind: kind, operators: operators, isDeferrable: item.deferrable != 0, isInitiallyDeferred: item.initdeferred != 0)
+  }
+
+  private static func exclusion(_ item: PgQuery__Constraint, completing common: Syntax.Index) throws -> Syntax.Index {
+    var index = common
+    var operators: [String] = []
+    for node in nodes(item.n_exclusions, item.exclusions) {
+      let pair = node.pointee.list.pointee
+      index.columns += try indexColumns(1, pair.items)
+      let symbol = nodes(pair.n_items, pair.items)[1].pointee.list.pointee
+      operators.append(try name(words(symbol.n_items, symbol.items)).name)
     }
+    index.method = try indexMethod(item.access_method)
+    index.predicate = try optionalExpression(item.where_clause)
+    index.conflicts = conflictRule(of: item, operators: operators)
+    return index
+  }
+
+  private static func indexMethod(_ name: UnsafeMutablePointer<CChar>?) throws -> IndexMethod {
+    let text = string(name) ?? "btree"
+    if let method = IndexMethod(rawValue: text) { return method }
+    guard text != "hnsw", text != "ivfflat", text != "rtree" else { throw unsupported("the index method \(text)") }
+    throw SQLError(.undefinedObject, "access method \"\(text)\" does not exist")
   }
 
   private static func addedConstraint(_ item: PgQuery__Constraint) throws -> Syntax.TableChange {
     guard let index = string(item.indexname) else { return .addConstraint(try constraint(item, on: nil)) }
-    try checkTiming(of: item)
     return .addIndexConstraint(
       Syntax.IndexConstraint(
         name: string(item.conname), index: index, isPrimaryKey: item.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY,
-        location: Int(item.location)))
+        location: Int(item.location), conflicts: conflictRule(of: item, operators: [])))
   }
 
   static func constraint(_ item: PgQuery__Constraint, on column: Syntax.Name?) throws -> Syntax.Constraint {
-    try checkTiming(of: item)
     guard string(item.indexname) == nil else {
       throw SQLError(.featureNotSupported, "cannot use an existing index in CREATE TABLE", at: Int(item.location))
     }
@@ -122,7 +148,8 @@ extension Parser {
     let index = Syntax.Index(
       name: string(item.conname), columns: columns, isUnique: true, nullsAreDistinct: item.nulls_not_distinct == 0,
       included: try names(item.n_including, item.including),
-      parameters: try storageParameters(nodes(item.n_options, item.options)))
+      parameters: try storageParameters(nodes(item.n_options, item.options)),
+      conflicts: conflictRule(of: item, operators: columns.map { _ in "=" }))
     let kind: Syntax.Constraint.Kind =
       switch item.contype {
       case PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY: .primaryKey(index)
@@ -133,16 +160,16 @@ extension Parser {
         .foreignKey(
           Syntax.ForeignKey(
             columns: try column.map { [$0] } ?? names(item.n_fk_attrs, item.fk_attrs), parent: try name(item.pktable),
-            parentColumns: try names(item.n_pk_attrs, item.pk_attrs), options: try foreignKeyOptions(item)))
-      default: throw unsupported("an exclusion constraint", item.location)
+            parentColumns: try names(item.n_pk_attrs, item.pk_attrs), options: foreignKeyOptions(item), assignedColumns: try names(item.n_fk_del_set_cols, item.fk_del_set_cols)))
+      case PG_QUERY__CONSTR_TYPE__CONSTR_EXCLUSION: .unique(try exclusion(item, completing: index))
+      default: throw unsupported("this kind of constraint", item.location)
       }
     return Syntax.Constraint(
       name: string(item.conname), kind: kind, checksExistingRows: item.skip_validation == 0,
       location: Int(item.location))
   }
 
-  private static func foreignKeyOptions(_ item: PgQuery__Constraint) throws -> ForeignKeyOptions {
-    guard item.n_fk_del_set_cols == 0 else { throw unsupported("a column list in ON DELETE", item.location) }
+  private static func foreignKeyOptions(_ item: PgQuery__Constraint) -> ForeignKeyOptions {
     func action(_ code: UnsafeMutablePointer<CChar>?) -> ForeignKeyAction {
       string(code).flatMap(ForeignKeyAction.init) ?? .noAction
     }
@@ -196,6 +223,7 @@ extension Parser {
 
   static func tableChange(_ change: PgQuery__AlterTableCmd) throws -> Syntax.TableChange {
     if let modeChange = triggerModeChange(change) { return modeChange }
+    if let security = PolicyParser.change(change) { return .rowSecurity(security) }
     let name = string(change.name) ?? ""
     if let hint = try hintChange(change) { return .hint(hint) }
     let isOptional = change.missing_ok != 0
@@ -205,6 +233,8 @@ extension Parser {
       var constraints: [Syntax.Constraint] = []
       let column = try column(change.def.pointee.column_def.pointee, adding: &constraints)
       return .addColumn(column, constraints, ifNotExists: isOptional)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_AddOf: return .setRowType(try typeName(change.def.pointee.type_name).name)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_DropOf: return .setRowType(nil)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropColumn: return .dropColumn(name, ifExists: isOptional, cascades: cascades)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_AddConstraint:
       return try addedConstraint(change.def.pointee.constraint.pointee)
@@ -242,23 +272,28 @@ extension Parser {
   private static func collatedType(_ definition: PgQuery__ColumnDef) throws -> Syntax.TypeName {
     var type = try typeName(definition.type_name)
     type.collation = try (definition.coll_clause?.pointee).map {
-      try Collation(name(words($0.n_collname, $0.collname)))
+      try name(words($0.n_collname, $0.collname))
     }
     return type
   }
 
   static func indexColumns(_ count: Int, _ items: NodeList) throws -> [Syntax.IndexColumn] {
     try nodes(count, items).map(\.pointee.index_elem.pointee).map { element in
-      // The length of a signature only tunes PostgreSQL's GiST.
-      for option in try options(element.n_opclassopts, element.opclassopts)
-      where option.name != "siglen" || element.n_opclassopts > 1
-        || !(1...2_024).contains(Int(option.values.joined()) ?? 0)
+      // These only tune PostgreSQL's GiST and BRIN.
+      let limits: [String: ClosedRange<Double>] = [
+        "siglen": 1...2_024, "values_per_range": 8...256, "false_positive_rate": 0.0001...0.25,
+        "n_distinct_per_range": -1...2e9,
+      ]
+      let given = try options(element.n_opclassopts, element.opclassopts)
+      for (position, option) in given.enumerated()
+      where limits[option.name]?.contains(Double(option.values.joined()) ?? .infinity) != true
+        || given[..<position].contains(where: { $0.name == option.name })
       {
         throw SQLError(.invalidParameterValue, "invalid operator class parameter \"\(option.name)\"")
       }
       let collation =
-        element.n_collation == 0 ? nil : try Collation(name(words(element.n_collation, element.collation)))
-      let order = try sortOrder(element.ordering, element.nulls_ordering)
+        element.n_collation == 0 ? nil : try name(words(element.n_collation, element.collation))
+      let order = sortOrder(element.ordering, element.nulls_ordering)
       return Syntax.IndexColumn(
         value: try string(element.name).map { Syntax.Expression(.column([$0])) } ?? expression(element.expr),
         isDescending: order.isDescending, nullsFirst: order.nullsFirst,
@@ -267,9 +302,7 @@ extension Parser {
   }
 
   static func createIndex(_ create: PgQuery__IndexStmt) throws -> Syntax.Definition {
-    guard let method = IndexMethod(rawValue: string(create.access_method) ?? "btree") else {
-      throw unsupported("the index method \(string(create.access_method) ?? "")")
-    }
+    let method = try indexMethod(create.access_method)
     try checkTablespace(create.table_space)
     for element in nodes(create.n_index_including_params, create.index_including_params).map(
       \.pointee.index_elem.pointee)

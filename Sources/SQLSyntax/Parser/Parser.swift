@@ -57,14 +57,17 @@ package enum Parser {
     return try (0..<tree.pointee.n_stmts).compactMap { tree.pointee.stmts[$0]?.pointee }.map { raw in
       let source = text.dropFirst(Int(raw.stmt_location)).prefix(raw.stmt_len == 0 ? text.count : Int(raw.stmt_len))
       do {
+        if let command = try PolicyParser.command(raw.stmt.pointee, source: source) {
+          return (.definition(.policy(command)), source)
+        }
         if raw.stmt.pointee.node_case == PG_QUERY__NODE__NODE_CREATE_FUNCTION_STMT {
           let create = raw.stmt.pointee.create_function_stmt.pointee
           return (.definition(.routine(try createRoutine(create, source: source))), source)
         }
-        guard raw.stmt.pointee.node_case == PG_QUERY__NODE__NODE_VIEW_STMT else {
+        guard let definition = try ViewParser.definition(raw.stmt, source: source) else {
           return (try statement(raw.stmt), source)
         }
-        return (.definition(try createView(raw.stmt.pointee.view_stmt.pointee, source: source)), source)
+        return (.definition(definition), source)
       } catch let error as SQLError where error.state == .featureNotSupported {
         return (.unsupported(error), source)
       }
@@ -164,9 +167,10 @@ package enum Parser {
 
   static func name(_ relation: UnsafeMutablePointer<PgQuery__RangeVar>) throws -> Syntax.Name {
     let relation = relation.pointee
-    let name = Syntax.Name(
+    var name = Syntax.Name(
       catalog: string(relation.catalogname), schema: string(relation.schemaname), name: string(relation.relname) ?? "",
       location: Int(relation.location))
+    name.isOnly = relation.inh == 0
     return string(relation.relpersistence) == "t" ? try name.inTemporarySchema() : name
   }
 

@@ -3,7 +3,10 @@ import FSSQLTypes
 // The statements that change the schema.
 
 extension Syntax {
-  package enum ObjectKind: String, Sendable { case table, index, sequence, schema, view, type, domain }
+  package enum ObjectKind: String, Sendable {
+    case table, index, sequence, schema, view, type, domain
+    case materializedView = "materialized view"
+  }
 
   /// An object, or a column or a constraint of one.
   package struct Object: Sendable {
@@ -17,6 +20,8 @@ extension Syntax {
     package var name: Name
     package var part = Part.whole
     package var ifExists = false
+    /// Whether the renaming of an attribute extends to the tables of its type.
+    package var cascades = false
 
     package init(kind: ObjectKind, name: Name, part: Part = .whole, ifExists: Bool = false) {
       self.kind = kind
@@ -27,24 +32,30 @@ extension Syntax {
   }
 
   package enum Definition: Sendable {
-    case createTable(Name, [Column], [Like], [Constraint], ifNotExists: Bool)
-    case createTableAs(Name, columns: [String], Query, hasData: Bool, ifNotExists: Bool)
+    indirect case createTable(Name, [Column], [Like], [Constraint], Partitioning, ifNotExists: Bool)
+    case createTableAs(Name, columns: [String], TableSource, hasData: Bool, ifNotExists: Bool)
+    indirect case createTypedTable(Name, type: Name, [Column], [Constraint], Partitioning, ifNotExists: Bool)
     case alterTable(Name, [TableChange], ifExists: Bool)
+    indirect case alterPartition(Name, of: Name, PartitionChange, ifExists: Bool)
     indirect case createWithHints(Definition, Name, [HintChange])
     indirect case alterHints(Object, [HintChange])
     case createIndex(Index, table: Name, isConcurrent: Bool, ifNotExists: Bool)
     case reindex(Object, isConcurrent: Bool)
+    /// REINDEX of a schema or a database.
+    case reindexAll(String, isDatabase: Bool, isConcurrent: Bool)
     case createSequence(Name, [Option], ifNotExists: Bool)
     case alterSequence(Name, [Option], ifExists: Bool)
-    case createView(Name, columns: [String], text: String, CheckOption?, replaces: Bool)
+    indirect case view(ViewCommand)
     case createEnum(Name, labels: [String])
     case alterEnum(Name, EnumChange)
     case type(TypeDefinition)
     indirect case routine(RoutineDefinition)
     indirect case addOn(AddOnDefinition)
+    indirect case operatorOrCast(OperatorDefinition)
     /// Without a name, the schema is named after its owner.
-    case createSchema(String?, owner: RoleName, ifNotExists: Bool)
+    case createSchema(String?, owner: RoleName, [SchemaElement], ifNotExists: Bool)
     case trigger(TriggerCommand)
+    case policy(PolicyCommand)
     case rename(Object, to: String)
     case setSchema(Object, String)
     case setOwner(Object, RoleName)
@@ -53,6 +64,12 @@ extension Syntax {
     case truncate([Name], restartsIdentity: Bool, cascades: Bool)
     indirect case createDatabase(NewDatabase)
     case dropDatabase(String, ifExists: Bool, forces: Bool)
+  }
+
+  /// Where the rows of CREATE TABLE AS come from.
+  package enum TableSource: Sendable {
+    case query(Query)
+    case execute(String, [Expression])
   }
 
   package struct Column: Sendable {
@@ -105,7 +122,7 @@ extension Syntax {
     package var isDescending = false
     package var nullsFirst = false
     package var operatorClass: String?
-    package var collation: Collation?
+    package var collation: Name?
   }
 
   package struct Index: Sendable {
@@ -117,6 +134,7 @@ extension Syntax {
     package var included: [Name] = []
     package var predicate: Expression?
     package var parameters: [StorageParameter] = []
+    package var conflicts: ConflictRule?
   }
 
   package struct ForeignKey: Sendable {
@@ -125,11 +143,14 @@ extension Syntax {
     /// Empty for the primary key.
     package var parentColumns: [Name]
     package var options: ForeignKeyOptions
+    /// The list after ON DELETE SET NULL or SET DEFAULT.
+    package var assignedColumns: [Name] = []
   }
 
   package struct Constraint: Sendable {
     package enum Kind: Sendable {
       case primaryKey(Index)
+      /// Also an exclusion constraint.
       case unique(Index)
       case check(Expression, isNoInherit: Bool)
       case foreignKey(ForeignKey)
@@ -149,6 +170,7 @@ extension Syntax {
     package var index: String
     package var isPrimaryKey: Bool
     package var location: Int
+    package var conflicts: ConflictRule?
   }
 
   package enum TableChange: Sendable {
@@ -159,8 +181,11 @@ extension Syntax {
     case addIndexConstraint(IndexConstraint)
     case dropConstraint(String, ifExists: Bool, cascades: Bool)
     case validateConstraint(String)
+    /// OF, or NOT OF for nil.
+    case setRowType(Name?)
     case hint(HintChange)
     case setTriggerMode(TriggerSelection, TriggerMode)
+    case rowSecurity(RowSecurityChange)
     case alterConstraint(String, isDeferrable: Bool, isInitiallyDeferred: Bool)
   }
 
@@ -189,25 +214,28 @@ extension Syntax {
 extension Syntax.Definition {
   package var tag: String {
     switch self {
-    case .createTable: "CREATE TABLE"
+    case .createTable, .createTypedTable: "CREATE TABLE"
     case .createTableAs: "CREATE TABLE AS"
-    case .alterTable: "ALTER TABLE"
+    case .alterPartition(_, _, .attachIndex, _): "ALTER INDEX"
+    case .alterTable, .alterPartition: "ALTER TABLE"
     case .createWithHints(let creation, _, _): creation.tag
     case .alterHints(let object, _): "ALTER " + object.kind.rawValue.uppercased()
     case .createIndex: "CREATE INDEX"
-    case .reindex: "REINDEX"
+    case .reindex, .reindexAll: "REINDEX"
     case .createSequence: "CREATE SEQUENCE"
     case .alterSequence: "ALTER SEQUENCE"
-    case .createView: "CREATE VIEW"
+    case .view(let command): command.tag
     case .createEnum: "CREATE TYPE"
     case .alterEnum: "ALTER TYPE"
     case .type(let definition): definition.tag
     case .routine(let definition): definition.tag
     case .addOn(let definition): definition.tag
+    case .operatorOrCast(let definition): definition.tag
     case .createSchema: "CREATE SCHEMA"
     case .rename(let object, _), .setSchema(let object, _), .setOwner(let object, _):
       "ALTER " + object.kind.rawValue.uppercased()
     case .trigger(let command): command.tag
+    case .policy(let command): command.tag
     case .comment: "COMMENT"
     case .drop(let kind, _, _, _, _): "DROP " + kind.rawValue.uppercased()
     case .truncate: "TRUNCATE TABLE"
@@ -228,20 +256,45 @@ extension Syntax.Definition {
   package var isConcurrent: Bool {
     switch self {
     case .createIndex(_, _, let isConcurrent, _), .reindex(_, let isConcurrent): isConcurrent
+    case .reindexAll: true
     default: false
     }
   }
 }
 
 /// The access method of an index. The raw values are stored in the catalog.
-package enum IndexMethod: String, Codable, Sendable {
+package enum IndexMethod: String, CaseIterable, Codable, Sendable {
   case btree, hash
   /// An inverted index.
   case gin
-  /// Stored like `gin`, and therefore only for `tsvector` and trigrams. Needs cluster version 2.
-  case gist
+  /// Stored like `gin`. They need cluster version 2.
+  case gist, spgist
+  /// Stored like `btree`, but without the values of columns. Needs cluster version 2.
+  case brin
 
-  package var isInverted: Bool { self == .gin || self == .gist }
+  package var isInverted: Bool { self == .gin || self == .gist || self == .spgist }
+  package var hasOrderedKeys: Bool { self == .btree || self == .brin }
+  package var allowsSeveralColumns: Bool { self != .hash && self != .spgist }
+  package var allowsInclude: Bool { self == .btree || self == .gist || self == .spgist }
+  package var allowsExclusion: Bool { self != .gin && self != .brin }
+}
+
+/// An exclusion constraint or a deferrable key. Its index can hold rows that conflict, until they are checked (Docs/Decisions/0145).
+///
+/// It is stored in the catalog as JSON, so renaming a property changes the format. Needs cluster version 2.
+package struct ConflictRule: Codable, Equatable, Sendable {
+  /// The raw values are those of `pg_constraint`.
+  package enum Kind: String, Codable, Sendable {
+    case primaryKey = "p"
+    case unique = "u"
+    case exclusion = "x"
+  }
+
+  package var kind: Kind
+  /// One for each column of the index. Two rows conflict if all of them hold.
+  package var operators: [String]
+  package var isDeferrable: Bool
+  package var isInitiallyDeferred: Bool
 }
 
 /// What a foreign key does when a referenced row changes.
@@ -255,9 +308,11 @@ package enum ForeignKeyAction: String, Codable, Sendable {
 }
 
 /// The options of a foreign key. They are stored in the catalog as JSON, so renaming a property changes the format.
-package struct ForeignKeyOptions: Codable, Sendable {
+package struct ForeignKeyOptions: Codable, Equatable, Sendable {
   package var onUpdate = ForeignKeyAction.noAction
   package var onDelete = ForeignKeyAction.noAction
+  /// The positions in the key of the columns to which ON DELETE assigns. Nil for all. Needs cluster version 2.
+  package var assignedOnDelete: [Int]?
   package var matchesFull = false
   package var isDeferrable = false
   package var isInitiallyDeferred = false

@@ -11,6 +11,8 @@ package enum Syntax {
     package var location = -1
     /// Only for a new table.
     package var commitAction: CommitAction?
+    /// Whether ONLY precedes the name of a table, which excludes its partitions.
+    package var isOnly = false
 
     package init(catalog: String? = nil, schema: String? = nil, name: String, location: Int = -1) {
       self.catalog = catalog
@@ -27,9 +29,9 @@ package enum Syntax {
     package var modifiers: [Int] = []
     package var isArray = false
     /// The COLLATE clause of a column's definition.
-    package var collation: Collation?
+    package var collation: Name?
 
-    package init(name: Name, modifiers: [Int] = [], isArray: Bool = false, collation: Collation? = nil) {
+    package init(name: Name, modifiers: [Int] = [], isArray: Bool = false, collation: Name? = nil) {
       self.name = name
       self.modifiers = modifiers
       self.isArray = isArray
@@ -62,7 +64,7 @@ package enum Syntax {
       case star([String])
       /// The keyword DEFAULT in INSERT or UPDATE.
       case defaultValue
-      /// A prefix or infix operator.
+      /// A prefix or infix operator. It may have a schema (`Name.init(operator:)`).
       case operation(String, [Expression])
       /// `a op ANY (array)` or `a op ALL (array)`.
       case arrayComparison(String, Expression, Expression, isAll: Bool)
@@ -93,6 +95,10 @@ package enum Syntax {
       case arraySubquery(Query)
       /// `a op ANY (query)` or `a op ALL (query)`.
       case subqueryComparison(String, Expression, Query, isAll: Bool)
+      /// Only in GROUP BY.
+      case groupingSet(GroupingKind, [Expression])
+      /// `GROUPING(…)`.
+      case grouping([Expression])
     }
 
     package var kind: Kind
@@ -111,6 +117,8 @@ package enum Syntax {
     package var argumentNames: [String] = []
     /// Whether the last argument has the keyword VARIADIC.
     package var isVariadic = false
+    /// Whether it was written in a syntax of its own, such as `TRIM(a FROM b)`.
+    package var hasKeywords = false
     package var hasStar = false
     package var isDistinct = false
     package var isWithinGroup = false
@@ -137,6 +145,8 @@ package enum Syntax {
     package var expression: Expression
     package var isDescending: Bool
     package var nullsFirst: Bool
+    /// The operator after USING, from which `isDescending` is derived.
+    package var usingOperator: String?
   }
 
   package struct Window: Sendable {
@@ -149,6 +159,10 @@ package enum Syntax {
     /// Nil for the default frame.
     package var frame: WindowFrame<Expression>?
     package var location: Int
+    /// Whether the end of the frame was written.
+    package var hasBetween = false
+
+    package static var empty: Window { Window(partition: [], order: [], location: -1) }
   }
 
   // MARK: - Queries
@@ -197,13 +211,15 @@ package enum Syntax {
     package var from: [Source]
     package var condition: Expression?
     package var groups: [Expression] = []
+    /// GROUP BY DISTINCT.
+    package var hasDistinctGroups = false
     package var having: Expression?
     package var windows: [Window] = []
   }
 
   package struct With: Sendable {
     package var isRecursive: Bool
-    package var tables: [(alias: Alias, statement: Statement, location: Int)]
+    package var tables: [WithQuery]
   }
 
   package struct Locking: Sendable {
@@ -214,6 +230,7 @@ package enum Syntax {
 
   package indirect enum Source: Sendable {
     case table(Name, Alias?)
+    case sample(Name, Alias?, TableSample)
     case subquery(Query, Alias, isLateral: Bool)
     case functions([TableFunction], Alias?, hasOrdinality: Bool)
     case join(Join)
@@ -231,6 +248,8 @@ package enum Syntax {
     package var right: Source
     package var condition: Condition
     package var alias: Alias?
+    /// The name in `USING (…) AS name`.
+    package var usingAlias: String?
   }
 
   // MARK: - Statements
@@ -311,6 +330,8 @@ package enum Syntax {
       case insert(columns: [Name], Query?, Overriding?, OnConflict?)
       case update([Assignment])
       case delete
+      /// The source is the only item of `from`, and `condition` is that of the join.
+      case merge([MergeClause])
     }
 
     package var with: With?
@@ -340,6 +361,16 @@ package enum Syntax {
     }
   }
 
+  /// A WHEN clause of MERGE.
+  package struct MergeClause: Sendable {
+    package var isMatched: Bool
+    package var condition: Expression?
+    /// Nil for DO NOTHING.
+    package var action: Modification.Action?
+    /// See `Modification.paths`.
+    package var paths: [[Indirection]] = []
+  }
+
   package struct Copy: Sendable {
     package enum Direction: Sendable {
       case from(Name, columns: [Name])
@@ -351,6 +382,8 @@ package enum Syntax {
     /// The table of `COPY table TO`, which the query of the direction reads.
     package var source: Name?
     package var sourceColumns: [Name] = []
+    /// The WHERE clause of COPY FROM.
+    package var condition: Expression?
 
     /// Returns the query that reads some columns of a table, or for nil all of them.
     package static func query(of columns: [String]?, from table: Name) -> Statement {
@@ -476,17 +509,6 @@ package struct WindowFrame<Offset> {
 
 extension WindowFrame: Sendable where Offset: Sendable {}
 extension WindowFrame.Bound: Sendable where Offset: Sendable {}
-
-extension Collation {
-  /// Throws 0A000 for any other collation.
-  package init(_ name: Syntax.Name) throws {
-    guard let collation = name.name == DatabaseLocale.unicode ? .utf8 : Collation(rawValue: name.name) else {
-      throw SQLError.unsupported(
-        "the collation \"\(name.name)\"", hint: "Text is always sorted by code point.", at: name.location)
-    }
-    self = collation
-  }
-}
 
 extension Syntax.Name {
   /// Parses a name that is given as a string. Throws 42602.

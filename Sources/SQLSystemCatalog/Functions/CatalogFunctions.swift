@@ -62,6 +62,7 @@ extension FunctionTable {
       return .text("")
     }
     addKeywords()
+    SequenceFunctions.add(to: &self)
     addIndexProperties()
     addInformationSchemaFunctions()
     addDefinitions()
@@ -101,24 +102,17 @@ extension FunctionTable {
         return [.text(String(parts[0])), parts.count == 2 ? .text(String(parts[1])) : .null]
       }
     }
-    // There are no partitions, publications or extended statistics.
-    addRows("pg_partition_ancestors", [.regclass], .regclass, fields: [Field("relid", .regclass)]) { _ in [] }
-    let tree = [
-      Field("relid", .regclass), Field("parentrelid", .regclass), Field("isleaf", .bool), Field("level", .int4),
-    ]
-    addRows("pg_partition_tree", [.regclass], .record, fields: tree) { _ in [] }
-    add("pg_partition_root", [.regclass], .regclass) { _ in .null }
-    add("pg_get_partkeydef pg_get_partition_constraintdef pg_get_statisticsobjdef", [.oid], .text, .stable) { _ in .null
-    }
-    add("pg_get_statisticsobjdef_columns", [.oid], .text, .stable) { _ in .null }
+    PartitionFunctions.add(to: &self)
+    // There are no publications or extended statistics.
+    add("pg_get_statisticsobjdef pg_get_statisticsobjdef_columns", [.oid], .text, .stable) { _ in .null }
     add("pg_relation_is_publishable", [.regclass], .bool, .stable) { _ in .bool(false) }
   }
 
   /// All objects of these kinds are in `pg_catalog`, so they are visible if they exist.
   private mutating func addVisibilityOfBuiltInObjects() {
     let kinds: [(name: String, oids: @Sendable () -> [OID])] = [
-      ("collation", { Collation.allCases.map(\.oid) }), ("opclass", { OperatorClass.listed.map(\.oid) }),
-      ("opfamily", { OperatorClass.listed.map(\.oid) }), ("ts_parser", { [BuiltInAddOns.parser] }),
+      ("opclass", { OperatorClass.all.map(\.oid) }),
+      ("opfamily", { OperatorClass.all.map(\.oid) }), ("ts_parser", { [BuiltInAddOns.parser] }),
       ("ts_template", { DictionaryDefinition.Template.allCases.map(\.oid) }), ("conversion", { [] }),
       ("statistics_obj", { [] }),
     ]
@@ -169,17 +163,21 @@ extension FunctionTable {
   private mutating func addDefinitions() {
     add("pg_get_ruledef", [.oid, .bool], .text, .stable, optional: 1) { call in
       let view = try call.view()
-      guard case .view(let stored)? = view.catalog.relation(call.oid) else { return .null }
+      guard let stored = view.catalog.relation(call.oid)?.definingView else { return .null }
       let name = view.names.displayName(.view(stored), isQualified: call.optional(1)?.isTrue != true)
-      return .text("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO \(name) DO INSTEAD \(try view.definition(stored))")
+      let query = try view.definition(stored, isPretty: call.optional(1)?.isTrue == true)
+      return .text("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO \(name) DO INSTEAD \(query)")
     }
     add("pg_get_expr", [.text, .oid, .bool], .text, .stable, optional: 1) { call in
       let view = try call.view()
       let stored = StoredExpression(text: call[0].string)
+      if stored.text == PartitionListing.boundNode { return try PartitionFunctions.text(call, position: 1) { try $0.bound(of: $1) } }
       // `pg_proc.proargdefaults` and the expressions of domains have the text that is shown.
       guard call[1].int != 0, call[1].int != SystemOID.type else { return call[0] }
-      guard let table = view.catalog.table(OID(call[1].int)) else { return .null }
-      return .text(try view.printer.display(stored, in: table, isPretty: call.optional(2)?.isTrue ?? false))
+      guard let table = view.catalog.relation(OID(call[1].int))?.asTable else { return .null }
+      let isPretty = call.optional(2)?.isTrue ?? false
+      if let text = try PolicyListing(view: view).text(ofHandle: stored.text, in: table, isPretty: isPretty) { return text }
+      return .text(try view.printer.display(stored, in: table, isPretty: isPretty))
     }
     for parameters in [[SQLType.oid], [.oid, .bool], [.oid, .int4], [.text], [.text, .bool]] {
       add("pg_get_viewdef", parameters, .text, .stable) { call in
@@ -187,8 +185,9 @@ extension FunctionTable {
         let relation =
           parameters[0] == .oid
           ? view.catalog.relation(call.oid) : try view.names.relation(Syntax.Name(text: call[0].string))
-        guard case .view(let stored)? = relation else { return .null }
-        return .text(try view.definition(stored))
+        guard let stored = relation?.definingView else { return .null }
+        if parameters.last == .int4 { return .text(try view.definition(stored, isPretty: true, width: Int(call[1].int))) }
+        return .text(try view.definition(stored, isPretty: call.optional(1)?.isTrue == true))
       }
     }
     add("pg_get_constraintdef", [.oid, .bool], .text, .stable, optional: 1) { call in

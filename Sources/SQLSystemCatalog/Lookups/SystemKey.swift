@@ -16,6 +16,8 @@ enum SystemKey {
   case part
   /// The OID of a table or an index that the source has, or to which a foreign key of the source refers. Zero stands for none.
   case referenced
+  /// The OID of the table or the index of which the source is a partition.
+  case partitioned
   /// The OID of an object on which the source or one of its parts depends.
   case dependency
   /// The OID of the system table that lists an object of `pg_depend`.
@@ -35,7 +37,7 @@ enum SystemKey {
     case .parent, .optionalParent, .referenced, .dependency, .relationName, .indexName, .constraintName,
       .referencedName:
       .few
-    case .routineName: .few
+    case .routineName, .partitioned: .few
     case .objectClass, .containingSchema, .containingSchemaName: .many
     }
   }
@@ -49,6 +51,7 @@ enum SystemKey {
     case .optionalParent: return oid == 0 ? nil : [oid]
     case .part: return ColumnDefaults.numberedOIDs.contains(oid) ? nil : catalog.sources(ofPart: oid)
     case .referenced: return oid == 0 ? nil : catalog.withReferencingTables(catalog.sources(ofPart: oid))
+    case .partitioned: return catalog.relation(oid).map { catalog.partitions(of: $0).map { $0.identity.oid } } ?? []
     case .dependency: return catalog.sources(dependingOn: oid)
     case .objectClass: return Dependencies.classes.contains(oid) ? nil : []
     case .containingSchema: return catalog.relationOIDs(in: oid)
@@ -74,6 +77,7 @@ extension CatalogSnapshot {
     if oid < 16_384, let provider = ProvidedObject.all.first(where: { $0.oid == oid })?.provider {
       return [provider.oid]
     }
+    if let table = policy(oid)?.table { return [oid, table.oid] }
     if let relation = self.owner(ofTrigger: oid) { return [oid, relation.identity.oid] }
     if let relation = relation(oid) {
       guard case .index(_, let table) = relation else { return [oid] }
@@ -85,7 +89,8 @@ extension CatalogSnapshot {
   }
 
   fileprivate func withReferencingTables(_ oids: [OID]) -> [OID] {
-    oids + oids.flatMap { table($0)?.referencedBy ?? [] }
+    let tables: [OID] = oids + oids.flatMap { table($0)?.referencedBy ?? [] }
+    return tables + tables.flatMap { stored.descendants(of: $0) }.map { $0.oid }
   }
 
   /// Returns nil for a schema or a type, on which objects of all kinds depend.

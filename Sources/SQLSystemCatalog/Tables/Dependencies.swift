@@ -17,6 +17,8 @@ struct Dependencies {
     case `internal` = "i"
     /// The dependent object is a member of the referenced extension.
     case member = "e"
+    /// The dependent object is a partition's copy of the referenced one, and belongs to the referenced partition.
+    case partitionPrimary = "P", partitionSecondary = "S"
   }
 
   /// An object, or one of a relation's columns.
@@ -39,9 +41,9 @@ struct Dependencies {
   /// The system tables that list the objects on either side of a dependency.
   static let classes: [OID] = [
     AddOnKind.extension.list, AddOnKind.configuration.list, AddOnKind.dictionary.list, SystemOID.operatorClass,
-    SystemOID.operatorFamily, SystemOID.template,
+    SystemOID.operatorFamily, AddOnKind.collation.list, SystemOID.template, AddOnKind.operator.list, AddOnKind.cast.list,
     SystemOID.type, SystemOID.relation, SystemOID.defaultValue, SystemOID.constraint, SystemOID.namespace,
-    SystemOID.rule, SystemOID.trigger, SystemOID.routine,
+    SystemOID.rule, SystemOID.trigger, SystemOID.policy, SystemOID.routine,
   ]
 
   private let catalog: CatalogSnapshot
@@ -58,7 +60,8 @@ struct Dependencies {
     for type in view.sources.typeDescriptors { add(type) }
     for sequence in view.sources.sequences { add(sequence) }
     for table in view.sources.tables { add(table) }
-    for stored in view.sources.views { add(stored) }
+    for stored in view.sources.views { addSchemaAndTypes(of: .view(stored)) }
+    for stored in view.sources.views + view.sources.materializedViews { add(stored) }
     for (trigger, relation) in view.triggers { add(trigger, of: relation.identity.oid) }
     for routine in view.sources.routines { add(routine) }
     for addOn in view.sources.addOns { add(addOn) }
@@ -111,6 +114,9 @@ struct Dependencies {
   private mutating func addSchemaAndTypes(of relation: Relation) {
     let identity = relation.identity
     add(.relation(identity.oid), on: .schema(identity.schema))
+    for column in relation.columns {
+      if let oid = column.collation?.dependency { add(.relation(identity.oid, column: column.id), onObjects: [oid]) }
+    }
     for column in relation.columns where column.type.dependency != nil {
       add(.relation(identity.oid, column: column.id), on: .type(column.type.oid))
     }
@@ -120,6 +126,7 @@ struct Dependencies {
     let address = Address.routine(routine.oid)
     add(address, on: .schema(routine.schema))
     add(member: address, of: routine.extensionOID)
+    if let type = routine.constructedType { add(address, on: .type(type), .internal) }
     for oid in Set(routine.types.filter { $0.dependency != nil }.map { $0.oid }).sorted() {
       add(address, on: .type(oid))
     }
@@ -128,9 +135,11 @@ struct Dependencies {
 
   private mutating func add(_ type: TypeDescriptor) {
     if type.kind == .composite { add(.relation(type.relationOID), on: .type(type.oid), .internal) }
+    add(.type(type.oid), onObjects: type.usedFunctions)
     for column in type.columns {
-      let address: Address = type.kind == .domain ? .type(type.oid) : .relation(type.relationOID, column: column.id)
-      if column.type.dependency != nil { add(address, on: .type(column.type.oid)) }
+      let address: Address = type.kind != .composite ? .type(type.oid) : .relation(type.relationOID, column: column.id)
+      if column.type.dependency != nil { add(address, on: .type(column.type.oid), type.kind == .multirange ? .internal : .normal) }
+      if let oid = column.collation?.dependency { add(address, onObjects: [oid]) }
       add(address, onObjects: column.defaultValue?.objects ?? [])
     }
     for check in type.checks {
@@ -148,6 +157,9 @@ struct Dependencies {
 
   private mutating func add(_ table: TableDescriptor) {
     addSchemaAndTypes(of: .table(table))
+    if let type = table.ofType { add(.relation(table.oid), on: .type(type)) }
+    addPartitioning(of: table)
+    for policy in table.rowSecurity.policies { add(policy, of: table.oid) }
     for index in table.allIndexes {
       if let constraint = index.constraint { add(.relation(index.oid), on: .constraint(constraint), .internal) }
       let dependent = index.constraint.map(Address.constraint) ?? .relation(index.oid)
@@ -166,6 +178,37 @@ struct Dependencies {
     }
   }
 
+  private mutating func add(_ policy: RowPolicy, of table: OID) {
+    let address = Address(list: SystemOID.policy, oid: policy.oid)
+    add(address, on: .relation(table), .automatic)
+    for oid in Set(policy.references.map { $0.oid }).sorted() where SystemTable.descriptors.withOID(oid) == nil {
+      let columns: [UInt16] = policy.references.filter { $0.oid == oid }.flatMap { $0.usedColumns }
+      if !columns.isEmpty {
+        add(address, onColumns: columns, of: oid)
+      } else if oid != table {
+        add(address, onObjects: [oid])
+      }
+    }
+    for key in policy.conditions.flatMap({ $0.primaryKeys }) { add(address, on: .constraint(key)) }
+  }
+
+  private mutating func addPartitioning(of table: TableDescriptor) {
+    let whole = Address.relation(table.oid)
+    if let key = table.partitionKey {
+      for column in Set(key.usedColumns).sorted() { add(.relation(table.oid, column: column), on: whole, .internal) }
+      add(whole, onObjects: key.asIndex.usedObjects)
+    }
+    guard let link = table.partitionOf else { return }
+    add(whole, on: .relation(link.parent), .automatic)
+    var copies: [(list: OID, oid: OID, original: OID?)] = table.allIndexes.map { (SystemOID.relation, $0.oid, $0.inheritedFrom) }
+    for key in table.foreignKeys { copies.append((SystemOID.constraint, key.oid, key.inheritedFrom)) }
+    for trigger in table.triggers { copies.append((SystemOID.trigger, trigger.oid, trigger.inheritedFrom)) }
+    for case (let list, let oid, let original?) in copies {
+      add(Address(list: list, oid: oid), on: Address(list: list, oid: original), .partitionPrimary)
+      add(Address(list: list, oid: oid), on: whole, .partitionSecondary)
+    }
+  }
+
   private mutating func add(_ trigger: TriggerDescriptor, of relation: OID) {
     let address = Address(list: SystemOID.trigger, oid: trigger.oid)
     let referenced = trigger.constraint?.referencedTable
@@ -180,7 +223,7 @@ struct Dependencies {
 
   /// A view depends on what it reads through its rule, which has the view's OID.
   private mutating func add(_ view: ViewDescriptor) {
-    addSchemaAndTypes(of: .view(view))
+    add(member: .relation(view.oid), of: view.extensionOID)
     let rule = Address(list: SystemOID.rule, oid: view.oid)
     add(rule, on: .relation(view.oid), .internal)
     add(rule, on: .relation(view.oid))

@@ -10,13 +10,11 @@ extension SystemTable {
       "pg_foreign_data_wrapper pg_foreign_server pg_foreign_table pg_user_mapping pg_user_mappings column_options",
       "foreign_data_wrappers foreign_data_wrapper_options foreign_servers foreign_server_options foreign_tables",
       "foreign_table_options user_mappings user_mapping_options",
-      // Inheritance, partitions, rules other than those of views, and row-level security.
-      "pg_inherits pg_partitioned_table pg_rules pg_policy pg_policies",
+      // Rules other than those of views.
+      "pg_rules",
       // Event triggers, and user-defined functions.
       "pg_event_trigger pg_stat_user_functions",
       "pg_stat_xact_user_functions",
-      // Ranges.
-      "pg_range",
       // Large objects, extended statistics and prepared transactions.
       "pg_largeobject pg_largeobject_metadata pg_statistic_ext pg_statistic_ext_data pg_stats_ext pg_stats_ext_exprs",
       "pg_prepared_xacts",
@@ -30,6 +28,5 @@ extension SystemTable {
       "pg_stat_replication_slots pg_replication_origin pg_replication_origin_status",
     ].flatMap { $0.split(separator: " ") }.map { SystemTable(String($0)) { _ in [] } } + [
       SystemTable("pg_seclabels", oid: 12_006) { _ in [] },
-      SystemTable("pg_matviews", oid: 12_007) { _ in [] },
     ]
 }

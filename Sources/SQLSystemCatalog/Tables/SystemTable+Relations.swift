@@ -28,7 +28,7 @@ extension SystemTable {
     ) {
       view in
       let composites: [Relation] = view.sources.compositeTypes.map { .table($0.asTable) }
-      return try (view.sources.userRelations + composites).flatMap { try attributeRows($0, view) }
+      return try (view.sources.userRelations + composites).flatMap { try view.addingAccessLists(to: attributeRows($0, view), of: $0) }
     },
     SystemTable("pg_attrdef", keys: ["oid": .part, "adrelid": .parent]) { view in
       view.defaults.map { entry -> Row in
@@ -63,7 +63,7 @@ extension SystemTable {
     },
     // The rule of a view has the view's OID. Its action is the query as it was written, and "<>" is no condition.
     SystemTable("pg_rewrite", keys: ["oid": .source, "ev_class": .source]) { view in
-      view.sources.views.map { view -> Row in
+      (view.sources.views + view.sources.materializedViews).map { view -> Row in
         [
           "oid": .integer(view.oid), "rulename": .text("_RETURN"), "ev_class": .integer(view.oid),
           "ev_type": .text("1"),
@@ -90,13 +90,13 @@ extension SystemTable {
       "oid": .integer(oid), "relname": .text(name), "relnamespace": .integer(schema),
       "relowner": SystemView.roleOID(try view.owner(of: relation)),
       "relacl": try relation.kind == .index ? .null : view.accessList(of: view.session.securable(relation)),
-      "relfilenode": .integer(oid),
+      "relfilenode": .integer(relation.storageID ?? oid),
       "reltuples": .float(Double(Float(view.catalog.stored.statistics(of: oid)?.rows ?? -1))),
       "relpersistence": .text(oid.isTemporary ? "t" : "p"), "relnatts": .integer(relation.columns.count),
       "relispopulated": .bool(true),
       "relreplident": .text("n"),
     ]
-    if relation.kind == .table || relation.kind == .view { row["reltype"] = .integer(RowTypeOID.of(oid) ?? 0) }
+    if relation.kind != .index, relation.kind != .sequence { row["reltype"] = .integer(RowTypeOID.of(oid) ?? 0) }
     switch relation {
     case .table(let table):
       (row["relkind"], row["relam"], row["relreplident"], row["relnatts"]) = (
@@ -104,6 +104,14 @@ extension SystemTable {
       )
       (row["relhasindex"], row["relchecks"]) = (.bool(!table.allIndexes.isEmpty), .integer(table.checks.count))
       row["relhastriggers"] = .bool(table.showsTriggers)
+      row["relrowsecurity"] = .bool(table.rowSecurity.isEnabled)
+      row["relforcerowsecurity"] = .bool(table.rowSecurity.isForced)
+      row["reloftype"] = .integer(table.ofType ?? 0)
+      if let query = table.materialized {
+        row["relkind"] = .text("m")
+        row["relhasrules"] = .bool(true)
+        row["relispopulated"] = .bool(query.isPopulated)
+      }
     case .index(let index, _):
       (row["relkind"], row["relam"]) = (.text("i"), .integer(index.method.oid))
       row["relnatts"] = .integer(index.columns.count + index.included.count)
@@ -111,9 +119,6 @@ extension SystemTable {
     case .view(let stored):
       row["relkind"] = .text("v")
       row["relhastriggers"] = .bool(!stored.triggers.isEmpty)
-      if let option = stored.checkOption {
-        row["reloptions"] = .list([.text("check_option=" + option.rawValue)], of: .text)
-      }
       row["relhasrules"] = .bool(true)
       row["relfilenode"] = .int(0)
     case .system(let table):
@@ -121,6 +126,7 @@ extension SystemTable {
       row["relfilenode"] = .int(0)
     }
     relation.addHints(to: &row)
+    PartitionListing.describe(relation, in: &row, view.catalog)
     return row
   }
 
@@ -137,6 +143,10 @@ extension SystemTable {
         }
         var row = attributeRow(column, of: oid)
         column.addHints(to: &row)
+        if table.partitionOf != nil {
+          row["attislocal"] = .bool(false)
+          row["attinhcount"] = .int(1)
+        }
         if let cell = column.missingValue {
           row["atthasmissing"] = .bool(true)
           row["attmissingval"] = try missingValueText(cell, of: column.type, view)
@@ -190,9 +200,9 @@ extension SystemTable {
     return [
       "indexrelid": .integer(index.oid), "indrelid": .integer(table.oid),
       "indnatts": .integer(types.count + index.included.count),
-      "indnkeyatts": .integer(types.count), "indisunique": .bool(index.isUnique),
+      "indnkeyatts": .integer(types.count), "indisunique": .bool(index.isDeclaredUnique), "indisexclusion": .bool(index.isExclusion),
       "indnullsnotdistinct": .bool(!index.nullsAreDistinct),
-      "indisprimary": .bool(index.storage == nil), "indimmediate": .bool(true), "indisvalid": .bool(index.isValid),
+      "indisprimary": .bool(index.isDeclaredPrimary), "indimmediate": .bool(!index.isDeferrable), "indisvalid": .bool(index.isValid),
       "indisready": .bool(true), "indislive": .bool(true), "indisclustered": .bool(index.hints?[.clustered] != nil),
       "indisreplident": .bool(index.hints?[.replicaIdentity] != nil),
       "indkey": vector((index.columns.map(\.id) + index.included).map(Int.init), of: .int2),
@@ -202,6 +212,18 @@ extension SystemTable {
       "indexprs": expressions.isEmpty ? .null : .text("ROW(\(expressions.joined(separator: ", ")))"),
       "indpred": index.predicate.map { .text($0.text) } ?? .null,
     ]
+  }
+
+  private static func constraintColumns(of index: IndexDescriptor, in table: TableDescriptor, _ view: SystemView) -> Row {
+    var row: Row = ["conindid": .integer(index.oid)]
+    guard let rule = index.conflicts else { return row }
+    row["condeferrable"] = .bool(rule.isDeferrable)
+    row["condeferred"] = .bool(rule.isInitiallyDeferred)
+    if index.isExclusion, let keys = try? view.columns(of: index, in: table) {
+      let operators: [Datum] = zip(keys, rule.operators).map { Datum.integer($0.type.builtInOperator($1) ?? 0) }
+      row["conexclop"] = .list(operators, of: .oid)
+    }
+    return row
   }
 
   static func constraintRows(_ table: TableDescriptor, _ view: SystemView) -> [Row] {
@@ -224,7 +246,7 @@ extension SystemTable {
     let keys = table.allIndexes.compactMap { index in
       index.constraint.map {
         row(
-          $0, index.name, index.storage == nil ? "p" : "u", index.columns.map(\.id), ["conindid": .integer(index.oid)])
+          $0, index.name, index.conflicts?.kind.rawValue ?? (index.storage == nil ? "p" : "u"), index.columns.map(\.id), constraintColumns(of: index, in: table, view))
       }
     }
     let checks = table.checks.map {
@@ -242,7 +264,7 @@ extension SystemTable {
         "confupdtype": .text(key.options.onUpdate.rawValue), "confdeltype": .text(key.options.onDelete.rawValue),
         "confmatchtype": .text(key.options.matchesFull ? "f" : "s"),
         "conpfeqop": equalities(parents, children), "conppeqop": equalities(parents, parents),
-        "conffeqop": equalities(children, children),
+        "conffeqop": equalities(children, children), "confdelsetcols": list(key.columnsAssignedOnDelete ?? []),
       ]
       return row(key.oid, key.name, "f", key.columns, isValidated: key.isValidated, own)
     }
@@ -253,7 +275,19 @@ extension SystemTable {
       ]
       return row(constraint.oid, constraint.name, "t", [], own)
     }
-    return keys + checks + references + triggers
+    let rows: [Row] = keys + checks + references + triggers
+    return PartitionListing.describeConstraints(rows, of: table, view.catalog)
+  }
+}
+
+extension Relation {
+  /// Identifies the stored table, and so changes when the relation is rewritten.
+  fileprivate var storageID: OID? {
+    switch self {
+    case .table(let table): StorageName.parse(table.storage)?.id
+    case .index(let index, _): index.storage.flatMap { StorageName.parse($0)?.id }
+    default: nil
+    }
   }
 }
 

@@ -27,6 +27,7 @@ extension SystemTable {
       "tgnargs": .integer(trigger.arguments.count),
     ]
     row["tgattr"] = .array(SQLArray(trigger.columns.map { Datum.integer($0) }, of: .int2, lowerBound: 0))
+    row["tgparentid"] = .integer(trigger.inheritedFrom ?? 0)
     row["tgargs"] = .bytes(Array(trigger.arguments.map { $0 + "\0" }.joined().utf8))
     row["tgqual"] = trigger.condition.map { Datum.text($0.text) }
     row["tgoldtable"] = trigger.oldTable.map { Datum.text($0) }

@@ -26,8 +26,8 @@ package final class SystemTable: Sendable {
   static let all: [SystemTable] = [
     relationTables, typeTables, indexingTables, addOnTables, clusterTables, accessTables, emptyTables, views,
     informationSchema,
-    usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, routineTables,
-    RoutineListing.tables,
+    usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, PolicyListing.tables, routineTables,
+    RoutineListing.tables, PartitionListing.tables,
   ].flatMap { $0 }
   static let descriptors = SystemTableSet(all.map(\.descriptor))
   /// Never iterated.
@@ -166,4 +166,5 @@ enum SystemOID {
   static let operatorFamily: OID = 2753
   static let template: OID = 3764
   static let trigger: OID = 2620
+  static let policy: OID = 3256
 }

@@ -52,13 +52,14 @@ package struct SystemView {
       }
       guard case .table(let table) = relation else { continue }
       for index in table.allIndexes { add(index.constraintComment, index.constraint ?? 0, SystemOID.constraint) }
+      for policy in table.rowSecurity.policies { add(policy.comment, policy.oid, SystemOID.policy) }
       for check in table.checks { add(check.comment, check.oid, SystemOID.constraint) }
       for key in table.foreignKeys { add(key.comment, key.oid, SystemOID.constraint) }
     }
     return comments
   }
 
-  var defaults: [ColumnDefaults.Entry] { sources.tables.flatMap(ColumnDefaults(catalog).entries) }
+  var defaults: [ColumnDefaults.Entry] { sources.userRelations.compactMap { $0.asTable }.flatMap(ColumnDefaults(catalog).entries) }
 
   // MARK: - Indexes and constraints
 
@@ -96,7 +97,7 @@ package struct SystemView {
   private func collateClause(of key: IndexDescriptor.Column, in table: TableDescriptor) throws -> String {
     guard let collation = key.collation else { return "" }
     let source = try source(of: key, in: table)
-    return collation == source.collation ?? Collation(of: source.type) ? "" : collation.clause
+    return collation == source.collation ?? Collation(of: source.type) ? "" : names.collateClause(collation)
   }
 
   private func list(_ ids: [UInt16], of table: TableDescriptor) -> String {
@@ -107,8 +108,8 @@ package struct SystemView {
     index.included.isEmpty ? "" : " INCLUDE " + list(index.included, of: table)
   }
 
-  func definition(_ index: IndexDescriptor, of table: TableDescriptor, isPretty: Bool = false) throws -> String {
-    let columns = try zip(printer.keys(of: index, in: table, isPretty: isPretty), index.columns).map { key, column in
+  private func keyDefinitions(_ index: IndexDescriptor, of table: TableDescriptor, isPretty: Bool) throws -> [String] {
+    try zip(printer.keys(of: index, in: table, isPretty: isPretty), index.columns).map { key, column in
       let nulls = column.nullsFirst == column.isDescending ? "" : column.nullsFirst ? " NULLS FIRST" : " NULLS LAST"
       let options =
         (column.operatorClass.map {
@@ -116,10 +117,24 @@ package struct SystemView {
         } ?? "") + (column.isDescending ? " DESC" : "") + nulls
       return try key.text + collateClause(of: column, in: table) + options
     }
+  }
+
+  private func exclusionDefinition(_ index: IndexDescriptor, of table: TableDescriptor, isPretty: Bool) throws -> String {
+    let keys = try keyDefinitions(index, of: table, isPretty: isPretty)
+    let elements: [String] = zip(keys, index.conflicts?.operators ?? []).map { "\($0) WITH \($1)" }
+    let predicate = try index.predicate.map { " WHERE (\(try printer.display($0, in: table, isPretty: isPretty)))" }
+    return [
+      "EXCLUDE USING \(index.method.rawValue) (\(elements.joined(separator: ", ")))", includeClause(index, of: table),
+      index.hints?.withClause ?? "", predicate ?? "",
+    ].joined()
+  }
+
+  func definition(_ index: IndexDescriptor, of table: TableDescriptor, isPretty: Bool = false) throws -> String {
+    let columns = try keyDefinitions(index, of: table, isPretty: isPretty)
     let predicate = try index.predicate.map { " WHERE " + (try printer.display($0, in: table, isPretty: isPretty)) }
     return [
-      "CREATE \(index.isUnique ? "UNIQUE " : "")INDEX \(Quoting.identifier(index.name))",
-      " ON \(names.displayName(.table(table), isQualified: !isPretty))",
+      "CREATE \(index.isDeclaredUnique ? "UNIQUE " : "")INDEX \(Quoting.identifier(index.name))",
+      " ON \(table.isPartitioned ? "ONLY " : "")\(names.displayName(.table(table), isQualified: !isPretty))",
       " USING \(index.method.rawValue) (\(columns.joined(separator: ", ")))",
       includeClause(index, of: table), index.nullsAreDistinct ? "" : " NULLS NOT DISTINCT",
       index.hints?.withClause ?? "", predicate ?? "",
@@ -141,8 +156,11 @@ package struct SystemView {
     }
     if let key = table.foreignKeys.first(where: { $0.oid == oid }) { return definition(key, of: table) }
     guard let index = table.allIndexes.first(where: { $0.constraint == oid }) else { return nil }
-    let kind = index.storage == nil ? "PRIMARY KEY" : index.nullsAreDistinct ? "UNIQUE" : "UNIQUE NULLS NOT DISTINCT"
-    return "\(kind) \(list(index.columns.map(\.id), of: table))" + includeClause(index, of: table)
+    let isDeferred = index.conflicts?.isInitiallyDeferred == true
+    let timing = isDeferred ? " DEFERRABLE INITIALLY DEFERRED" : index.isDeferrable ? " DEFERRABLE" : ""
+    if index.isExclusion { return try exclusionDefinition(index, of: table, isPretty: isPretty) + timing }
+    let kind = index.isDeclaredPrimary ? "PRIMARY KEY" : index.nullsAreDistinct ? "UNIQUE" : "UNIQUE NULLS NOT DISTINCT"
+    return "\(kind) \(list(index.columns.map(\.id), of: table))" + includeClause(index, of: table) + timing
   }
 
   func definition(_ check: CheckDescriptor, of table: TableDescriptor, isPretty: Bool) throws -> String {
@@ -156,10 +174,11 @@ package struct SystemView {
       action == .noAction ? "" : " ON \(event) \(action.sql)"
     }
     let options = key.options
+    let assigned: String = key.columnsAssignedOnDelete.map { " " + list($0, of: table) } ?? ""
     return [
       "FOREIGN KEY \(list(key.columns, of: table))",
       " REFERENCES \(names.displayName(.table(parent)))\(list(key.parentColumns, of: parent))",
-      options.matchesFull ? " MATCH FULL" : "", clause("UPDATE", options.onUpdate), clause("DELETE", options.onDelete),
+      options.matchesFull ? " MATCH FULL" : "", clause("UPDATE", options.onUpdate), clause("DELETE", options.onDelete), assigned,
       options.isDeferrable ? " DEFERRABLE" : "", options.isInitiallyDeferred ? " INITIALLY DEFERRED" : "",
       key.isValidated ? "" : " NOT VALID",
     ].joined()
@@ -167,87 +186,9 @@ package struct SystemView {
 
   // MARK: - Views
 
-  /// Returns the view's query as it was written, except where its names would now mean something else.
-  func currentText(of view: ViewDescriptor) throws -> String {
-    var text = Array(view.text.utf8)
-    let tokens = Tokens(text)
-    for var reference in view.references.sorted(by: { $0.location > $1.location }) {
-      guard let range = tokens.rangeOfName(at: reference.location) else { continue }
-      if let routine = catalog.routine(reference.oid) {
-        let parts = Quoting.identifiers(in: String(utf8: text[range]), separator: ".") ?? []
-        let row = parts.dropLast().map(Quoting.identifier).joined(separator: ".")
-        let call = names.displayName(routine) + (reference.use == .attribute ? "(\(row).*)" : "")
-        text.replaceSubrange(range, with: call.utf8)
-        continue
-      }
-      if let addOn = catalog.addOn(reference.oid), addOn.kind != .extension {
-        text.replaceSubrange(range, with: Quoting.standardLiteral(names.displayName(addOn)).utf8)
-        continue
-      }
-      if let isArray = reference.isArrayType, let type = catalog.type(definedBy: reference.oid) {
-        text.replaceSubrange(range, with: (names.displayName(type, modifier: -1) + (isArray ? "[]" : "")).utf8)
-        continue
-      }
-      if reference.columns == nil, let relation = catalog.relation(reference.oid) {
-        text.replaceSubrange(range, with: Quoting.standardLiteral(names.displayName(relation)).utf8)
-        continue
-      }
-      let name = try Syntax.Name(text: String(utf8: text[range])).name
-      // Like the binder, this finds a native table by its name.
-      if reference.oid >= TableDescriptor.firstNativeOID,
-        let table = catalog.relation(named: name, in: SchemaDescriptor.standard.oid)
-      {
-        reference.oid = table.identity.oid
-      }
-      if let replacement = currentText(of: reference, named: name, in: view) {
-        text.replaceSubrange(range, with: replacement.utf8)
-      }
-    }
-    return String(utf8: text)
-  }
-
-  /// Returns the view's query, with the current names of its columns.
-  func definition(_ view: ViewDescriptor) throws -> String {
-    let query = try currentText(of: view)
-    // A call gives its column the name of the function, which may have changed.
-    let hasRenamedCall = view.references.compactMap { catalog.routine($0.oid) }.contains {
-      !Tokens.identifiers(in: view.text).contains($0.name)
-    }
-    let columns = view.columns.map(\.name)
-    let binder = Binder(session.statement, names: names)
-    let needsAliases = try hasRenamedCall || binder.query(of: view, depth: 0).outputs.map(\.name) != columns
-    // With a subquery in FROM, the view would no longer be updatable.
-    let mayHaveSubquery = needsAliases || query != view.text && query.contains("(SELECT ")
-    if mayHaveSubquery, let flat = try binder.updatableQuery(of: view) { return " \(flat);" }
-    guard needsAliases else { return " \(query);" }
-    return
-      " SELECT * FROM (\(query)) \(Quoting.identifier(view.name))(\(columns.map(Quoting.identifier).joined(separator: ", ")));"
-  }
-
-  private func currentText(of reference: ViewDescriptor.Reference, named name: String, in view: ViewDescriptor)
-    -> String?
-  {
-    guard let old = catalog.relation(reference.oid).flatMap({ reference.renumbered(for: $0).columns }) else {
-      return catalog.type(reference.oid).map { names.displayName($0, modifier: -1) }
-    }
-    guard let relation = catalog.relation(reference.oid) else { return nil }
-    let current = relation.columns
-    let isTarget = reference.use == .target
-    let alias = reference.hasAlias ? "" : (isTarget ? " AS " : " ") + Quoting.identifier(name)
-    let changed = current.filter { column in !old.contains { $0.id == column.id && $0.name == column.name } }
-    // A new or renamed column matters only if the query could refer to it.
-    let words = view.text.asciiLowercased
-    let matters = changed.contains { column in
-      reference.usedColumns.contains(column.id)
-        || ["*", "natural", column.name.asciiLowercased].contains { words.contains($0) }
-    }
-    guard matters, !isTarget else { return names.displayName(relation) + (relation.identity.name == name ? "" : alias) }
-    let columns = old.compactMap { column in
-      current.first { $0.id == column.id }.map {
-        "\(Quoting.identifier($0.name)) AS \(Quoting.identifier(column.name))"
-      }
-    }
-    return "(SELECT \(columns.joined(separator: ", ")) FROM \(names.displayName(relation)))" + alias
+  /// Returns the view's query. Lists are wrapped at the column `width`.
+  func definition(_ view: ViewDescriptor, isPretty: Bool = false, width: Int = 0) throws -> String {
+    try QueryPrinter.definition(of: view, Binder(session.statement, names: names), isPretty: isPretty, width: width)
   }
 }
 

@@ -26,6 +26,10 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case advisory
   /// Triggers that write and notify, and their listeners.
   case triggers
+  /// Partitions that are attached and detached beside writers.
+  case partitions
+  /// Exclusion constraints and deferred keys on split tables.
+  case exclusion
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
@@ -44,7 +48,9 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .epochs: [EpochWorkload.table]
     case .runs: [RunWorkload.table]
     case .values: [LargeValueWorkload.table]
+    case .partitions: PartitionWorkload.tables
     case .triggers: TriggerWorkload.tables
+    case .exclusion: ExclusionWorkload.tables + ExclusionWorkload.indexes
     case .planned: PlannedChangeWorkload.tables
     case .mixed, .tables, .schema, .sequences, .advisory, .access: []
     }
@@ -72,7 +78,7 @@ extension Traits {
     // A pause of a node may hit any of its lanes.
     lanes = options.lanes ?? min(lanes, focus == .pauses ? 1 : 2)
     changesCores = false
-    if focus == .epochs { hasPlacement = options.placement ?? true }
+    if focus == .exclusion || focus == .epochs { hasPlacement = options.placement ?? true }
     if focus == .snapshots, !options.standby { historyRetention = .seconds(1) }
     guard focus == .planned else { return }
     // A replica needs a spare node and a spare lane to move to.

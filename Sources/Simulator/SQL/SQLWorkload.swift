@@ -36,6 +36,8 @@ final class SQLWorkload {
   private lazy var locks = LockWorkload(clients)
   private lazy var advisoryLocks = AdvisoryLockWorkload(clients)
   private lazy var triggers = TriggerWorkload(clients)
+  private lazy var exclusion = ExclusionWorkload(clients)
+  private lazy var partitions = PartitionWorkload(clients)
   private lazy var epochs = EpochWorkload(clients)
   private lazy var runs = RunWorkload(clients, log: log.runs)
   private lazy var largeValues = LargeValueWorkload(clients)
@@ -72,6 +74,8 @@ final class SQLWorkload {
       """)
     try snapshots.createSchema(connection)
     if clients.focus == .triggers { try triggers.createSchema(connection) }
+    if clients.focus == .exclusion { try exclusion.createSchema(connection) }
+    if clients.focus == .partitions { try connection.query(PartitionWorkload.schema) }
     if clients.focus == .planned { try planned.createSchema(connection) }
   }
 
@@ -92,6 +96,8 @@ final class SQLWorkload {
     case .access: try conversions.act(connection)
     case .advisory: try advisoryLocks.act(connection)
     case .triggers: try triggers.act(connection)
+    case .exclusion: try exclusion.act(connection)
+    case .partitions: try partitions.act(connection)
     case .planned: planned.act(connection)
     }
   }
@@ -353,13 +359,17 @@ final class SQLWorkload {
     log.finalConversions = try conversions.convertedTables(connection)
     try advisoryLocks.checkAtTheEnd(connection)
     if clients.focus == .triggers { try triggers.checkTables(connection) }
+    if clients.focus == .exclusion { try exclusion.check(connection) }
+    if clients.focus == .partitions { try partitions.check(connection) }
     if clients.focus == .planned { try planned.checkAtTheEnd(connection) }
     let plannedTables = clients.focus == .planned ? PlannedChangeWorkload.tables.count : 0
+    let partitionTables = clients.focus == .partitions ? PartitionWorkload.tables.count : 0
     let triggerTables = clients.focus == .triggers ? TriggerWorkload.tables.count : 0
+    let exclusionTables = clients.focus == .exclusion ? ExclusionWorkload.tables.count : 0
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
     let expected =
       try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + EpochWorkload.storedTables
-      + LargeValueWorkload.storedTables + plannedTables + triggerTables
+      + LargeValueWorkload.storedTables + exclusionTables + plannedTables + triggerTables + partitionTables
       + log.finalConversions.count
       + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)

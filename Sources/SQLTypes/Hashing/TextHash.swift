@@ -2,7 +2,7 @@
 ///
 /// Applications derive the keys of advisory locks and the numbers of buckets from it, so the values must be PostgreSQL's.
 /// Each block of 12 bytes is added to three words of state, which are then mixed by rotations.
-struct TextHash {
+package struct TextHash {
   private var state: SIMD3<UInt32>
 
   private static let blockBytes = 12
@@ -10,9 +10,9 @@ struct TextHash {
   private static let finalRotations: [UInt32] = [14, 11, 25, 16, 4, 14, 24]
 
   /// The value of `hashtextextended`. With a seed of 0, its lower half is that of `hashtext`.
-  var value: Int64 { Int64(bitPattern: UInt64(state[1]) << 32 | UInt64(state[2])) }
+  package var value: Int64 { Int64(bitPattern: UInt64(state[1]) << 32 | UInt64(state[2])) }
 
-  init(_ bytes: [UInt8], seed: Int64) {
+  package init(_ bytes: [UInt8], seed: Int64) {
     state = SIMD3(repeating: 0x9e73_5650 &+ UInt32(truncatingIfNeeded: bytes.count))
     if seed != 0 {
       state[0] &+= UInt32(truncatingIfNeeded: seed >> 32)

@@ -1,0 +1,91 @@
+import FSSQLTypes
+import Synchronization
+
+/// Holds the map of one partitioned table from its first use on. `CatalogIndex` replaces the cell when the map would change.
+final class PartitionMapCell: Sendable {
+  let map = AtomicLazyReference<PartitionMap>()
+}
+
+extension StoredCatalog {
+  /// Returns the map of a partitioned table. Only the first call after a change of its partitions takes O(n). Throws XX001.
+  package func partitionMap(of oid: OID) throws -> PartitionMap {
+    guard let cell = index.partitionMaps[oid], let key = index[oid]?.table?.partitionKey else {
+      throw SQLError.invalidCatalog
+    }
+    return try cell.map.load() ?? cell.map.storeIfNil(PartitionMap(key: key, tables: partitions(of: oid)))
+  }
+
+  /// Returns the direct partitions of a table, sorted by OID.
+  package func partitions(of oid: OID) -> [TableDescriptor] {
+    index.members(of: .partitions(of: oid)).compactMap { $0.table }
+  }
+
+  /// Returns the partitions of a table on all levels, level by level.
+  package func descendants(of oid: OID) -> [TableDescriptor] {
+    var found = partitions(of: oid)
+    var position = 0
+    while position < found.count {
+      if found[position].isPartitioned, found[position].oid != oid { found += partitions(of: found[position].oid) }
+      position += 1
+    }
+    return found
+  }
+
+  /// Returns the tables that hold a table's rows. That is the table itself unless it is partitioned.
+  package func leaves(of table: TableDescriptor) -> [TableDescriptor] {
+    table.isPartitioned ? descendants(of: table.oid).filter { !$0.isPartitioned } : [table]
+  }
+
+  /// Returns the parent of a partition, the parent's parent, and so on.
+  package func ancestors(of table: TableDescriptor) -> [TableDescriptor] {
+    var found: [TableDescriptor] = []
+    while found.count < PartitionLink.depthMax, let link = (found.last ?? table).partitionOf,
+      let parent = index[link.parent]?.table
+    {
+      found.append(parent)
+    }
+    return found
+  }
+
+  /// Returns the index of a table that is the given index, or a partition of it on any level.
+  package func index(of table: TableDescriptor, inheriting oid: OID) -> IndexDescriptor? {
+    var found: IndexDescriptor?
+    for level in ancestors(of: table).reversed() + [table] {
+      let above: OID? = found?.oid
+      found = level.allIndexes.first { above == nil ? $0.oid == oid : $0.inheritedFrom == above }
+    }
+    return found
+  }
+}
+
+extension TableDescriptor {
+  /// Returns, for each column of another table in the same partition tree, the position of the same column here. The tables of a tree
+  /// have the same names and types, but their order and ids can differ. Throws XX001.
+  package func positions(ofColumnsOf other: TableDescriptor) throws -> [Int] {
+    let own = columns
+    return try other.columns.enumerated().map { (position: Int, column: ColumnDescriptor) -> Int in
+      if position < own.count, own[position].name == column.name { return position }
+      guard let found = own.firstIndex(where: { $0.name == column.name }) else { throw SQLError.invalidCatalog }
+      return found
+    }
+  }
+
+  /// Translates ids of columns of another table in the same partition tree. Throws XX001.
+  package func columnIDs(_ ids: [UInt16], of other: TableDescriptor) throws -> [UInt16] {
+    try ids.map { (id: UInt16) -> UInt16 in
+      let name = other.column(id).name
+      guard let found = columns.first(where: { $0.name == name }) else { throw SQLError.invalidCatalog }
+      return found.id
+    }
+  }
+}
+
+extension TableDescriptor {
+  /// Whether a constraint of a partition is a copy of one of its parent's.
+  package func inheritsConstraint(named name: String, from parent: TableDescriptor?) -> Bool {
+    guard let parent else { return false }
+    if parent.checks.contains(where: { $0.name == name }) { return true }
+    if foreignKeys.contains(where: { $0.name == name && $0.inheritedFrom != nil }) { return true }
+    return allIndexes.contains { $0.name == name && $0.constraint != nil && $0.inheritedFrom != nil }
+  }
+}

@@ -1,0 +1,28 @@
+/// How a partitioned table assigns rows to its partitions. The raw values are stored in the catalog.
+package enum PartitionStrategy: String, Codable, Sendable {
+  case range, list, hash
+}
+
+extension Syntax {
+  /// The clauses PARTITION BY and PARTITION OF of CREATE TABLE.
+  package struct Partitioning: Sendable {
+    package var key: (strategy: PartitionStrategy, columns: [IndexColumn])?
+    package var parent: (name: Name, bound: PartitionValues)?
+  }
+
+  /// FOR VALUES. In a range, MINVALUE and MAXVALUE look like columns.
+  package enum PartitionValues: Sendable {
+    case `default`
+    case list([Expression])
+    case range(from: [Expression], to: [Expression])
+    case hash(modulus: Int, remainder: Int)
+  }
+
+  /// What ALTER TABLE or ALTER INDEX does with a partition.
+  package enum PartitionChange: Sendable {
+    case attach(PartitionValues)
+    case detach(isConcurrent: Bool)
+    case finalizeDetach
+    case attachIndex
+  }
+}
